@@ -36,6 +36,7 @@ pub struct JobOrder {
     /// The tasks. Default: one task without inputs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
+    #[serde(deserialize_with = "crate::json_object::optional_list")]
     pub tasks: Option<Vec<TaskOrder>>,
     /// How many replicas must agree: `single`, or K`of`N such as `2of3`. Default: the best that the
     /// connected owners allow.
@@ -46,7 +47,8 @@ pub struct JobOrder {
     )]
     #[cfg_attr(
         feature = "schema",
-        schemars(with = "Option<String>", regex(pattern = r"^(single|[1-9][0-9]?of[1-9][0-9]?)$"))
+        schemars(with = "Option<String>", regex(pattern = r"^(single|[1-9][0-9]?of[1-9][0-9]?)$"),
+ extend("format" = "k-of-n"))
     )]
     pub verify: Option<Verification>,
     /// How the executors are drawn. Default: `fast`.
@@ -57,6 +59,7 @@ pub struct JobOrder {
     pub seed: Option<String>,
     /// What a task may use.
     #[serde(default, skip_serializing_if = "LimitsOrder::is_default")]
+    #[serde(deserialize_with = "crate::json_object::one")]
     pub limits: LimitsOrder,
     /// How long the job may take, in milliseconds. Default: a day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,6 +76,7 @@ pub struct JobOrder {
     pub deadline: Option<Time>,
     /// Requirements for the nodes that run the job.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "crate::json_object::one")]
     pub needs: NodeRequirements,
     /// Any text that is new for each job. If the node has a job that was ordered with the same key,
     /// it answers with that one and starts none. So a client that got no answer can repeat its
@@ -223,7 +227,7 @@ impl JobOrder {
     /// The task table. `size_of` gives the size of an input in bytes.
     ///
     /// # Errors
-    /// [`Code::Malformed`] with the name or count that is out of bounds.
+    /// [`Code::Refused`] with the name or count that is out of bounds.
     pub fn table(&self, size_of: impl Fn(&Cid) -> u64) -> Result<TaskTable, ApiError> {
         if self.kind.accepts_tasks() {
             let has_none =
@@ -232,7 +236,7 @@ impl JobOrder {
                 return Ok(TaskTable::of(Vec::new(), Vec::new()));
             }
             let message = "a standing order has no 'tasks', 'arguments', 'inputs' or 'environment' of its own";
-            return Err(ApiError::new(Code::Malformed, message)
+            return Err(ApiError::new(Code::Refused, message)
                 .next(format!("add them afterwards with POST {JOBS_PATH}/JOB/tasks")));
         }
         let one = [TaskOrder::default()];
@@ -282,7 +286,7 @@ fn table_of(
     let names: BTreeSet<_> = specs.iter().map(|task| task.name.clone()).collect();
     let table = TaskTable::of(arguments.to_vec(), specs).with_common(common);
     table.check().map_err(|error| {
-        let error = ApiError::new(Code::Malformed, error.to_string());
+        let error = ApiError::new(Code::Refused, error.to_string());
         let is_twice = names.len() < tasks.len();
         if is_twice { error.next("give each task a 'name' of its own") } else { error }
     })?;
@@ -293,7 +297,7 @@ fn table_of(
 /// is named after its number in the job.
 ///
 /// # Errors
-/// [`Code::Malformed`] with the name or count that is out of bounds.
+/// [`Code::Refused`] with the name or count that is out of bounds.
 pub fn table_of_added(
     request: &AddTasks,
     first: TaskIndex,

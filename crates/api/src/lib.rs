@@ -19,11 +19,13 @@ pub mod event_line;
 pub mod frame;
 mod job;
 mod job_order;
+mod json_object;
 mod line;
 #[cfg(feature = "schema")]
 mod name_schemas;
 mod named;
 mod node_api;
+mod owner_keys;
 pub mod path;
 mod program_name;
 pub mod request;
@@ -49,8 +51,9 @@ pub use job::{
 pub use job_order::{
     AddedTasks, JobOrder, JobPaths, LimitsOrder, OrderedJob, TaskOrder, table_of_added,
 };
-pub use line::{FoundingLine, JoinLine, KnownPeer, LineError};
+pub use line::{FoundingLine, JoinLine, KnownPeer, LineError, RecoveryLine};
 pub use node_api::{JobEvents, NodeApi, Reply};
+pub use owner_keys::OwnerKeysInfo;
 pub use program_name::{InterpreterName, ProgramName};
 pub use protocol::{
     AuditCount, Factors, Ineligible, JobTimes, NodeLoad, Quota, QuotaInfo, ReplicaDetail,
@@ -63,7 +66,9 @@ pub use storage::{
     PinMode, Progress, ProtectedObjectInfo, Received, StorageApi, StoredFile, USER_LABEL,
 };
 pub use task_result::TaskResult;
-pub use validators::{NextValidators, ValidatorInfo, ValidatorProposal, ValidatorsInfo};
+pub use validators::{
+    NextValidators, RecoveryInfo, ValidatorInfo, ValidatorProposal, ValidatorsInfo,
+};
 
 /// The earlier name of [`StoreStats`].
 #[deprecated(note = "use `StoreStats`")]

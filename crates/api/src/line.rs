@@ -1,4 +1,4 @@
-//! Encodes the lines of text with which people found or join a network.
+//! Encodes the lines of text with which people found or join a network, or recover their key.
 //!
 //! A line consists of a word for its kind, `1` for the version, and base32 text (RFC 4648, lower
 //! case, no padding). The text encodes canonical DAG-CBOR and the first four bytes of its SHA-256,
@@ -44,6 +44,7 @@ struct LineKind {
 
 const FOUNDING: LineKind = LineKind { noun: "founding line", prefix: "polityfound1" };
 const JOIN: LineKind = LineKind { noun: "join line", prefix: "polityjoin1" };
+const RECOVERY: LineKind = LineKind { noun: "recovery line", prefix: "polityrecover1" };
 
 impl LineKind {
     fn write<T: Serialize>(&self, value: &T) -> String {
@@ -101,6 +102,30 @@ impl FromStr for FoundingLine {
     }
 }
 
+/// The secret half of an owner's recovery key. Any person who has the line can take over the owner.
+#[derive(Clone)]
+pub struct RecoveryLine(pub SecretKey);
+
+impl fmt::Display for RecoveryLine {
+    /// Writes the whole line, including its secret.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut seed = Digest(*self.0.seed());
+        let text = Zeroizing::new(RECOVERY.write(&seed));
+        seed.0.zeroize();
+        f.write_str(&text)
+    }
+}
+
+impl FromStr for RecoveryLine {
+    type Err = LineError;
+    fn from_str(text: &str) -> Result<Self, LineError> {
+        let mut seed: Digest = RECOVERY.read(text)?;
+        let key = SecretKey::from_seed(seed.0);
+        seed.0.zeroize();
+        Ok(Self(key))
+    }
+}
+
 /// A node that a new node can contact first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -121,6 +146,8 @@ pub struct JoinLine {
     pub key: SecretKey,
     /// Some nodes that are online now.
     pub peers: Vec<KnownPeer>,
+    /// The ids of the recoveries that the inviter's ledger has gone through. The new node follows them.
+    pub recoveries: Vec<Digest>,
 }
 
 /// The encoded form of a [`JoinLine`].
@@ -131,6 +158,8 @@ struct JoinBytes {
     invitation: Signed<Invitation>,
     seed: Digest,
     peers: Vec<KnownPeer>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    recoveries: Vec<Digest>,
 }
 
 impl fmt::Display for JoinLine {
@@ -141,6 +170,7 @@ impl fmt::Display for JoinLine {
             invitation: self.invitation.clone(),
             seed: Digest(*self.key.seed()),
             peers: self.peers.clone(),
+            recoveries: self.recoveries.clone(),
         };
         let text = Zeroizing::new(JOIN.write(&bytes));
         bytes.seed.0.zeroize();
@@ -175,7 +205,8 @@ impl FromStr for JoinLine {
         if bytes.peers.len() > 16 || bytes.peers.iter().any(many) {
             return Err(JOIN.wrong("it names too many peers or addresses"));
         }
-        Ok(Self { genesis, invitation: bytes.invitation, key, peers: bytes.peers })
+        let JoinBytes { invitation, peers, recoveries, .. } = bytes;
+        Ok(Self { genesis, invitation, key, peers, recoveries })
     }
 }
 
@@ -231,6 +262,7 @@ pub(crate) mod tests {
             nonce: Digest([4; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         Signed::new(job, network, &key)
     }
@@ -248,13 +280,17 @@ pub(crate) mod tests {
         let genesis =
             Genesis::found("net".into(), Time(5), vec![founder()], 1, Params::default()).unwrap();
         let key = SecretKey::from_seed([7; 32]);
-        let invitation =
-            Invitation { kind: InvitationKind::Owner, key: key.public(), expires: Time(9) };
+        let invitation = Invitation {
+            kind: InvitationKind::Owner,
+            key: key.public(),
+            expires: Time(9),
+            owner: None,
+        };
         let sponsor = SecretKey::from_seed([8; 32]);
         let invitation = Signed::new(invitation, genesis.network(), &sponsor);
         let peers =
             vec![KnownPeer { node: key.public(), addresses: vec!["/ip4/192.0.2.1".into()] }];
-        JoinLine { genesis, invitation, key, peers }
+        JoinLine { genesis, invitation, key, peers, recoveries: Vec::new() }
     }
 
     #[test]

@@ -55,6 +55,10 @@ pub const METRICS_PATH: &str = "/metrics";
 pub const HEAD_PATH: &str = "/v1/ledger/head";
 /// A final block. Append `/{height}`.
 pub const BLOCKS_PATH: &str = "/v1/ledger/blocks";
+/// The keys of owners.
+pub const KEYS_PATH: &str = "/v1/ledger/keys";
+/// The recoveries of a ledger that has lost its quorum.
+pub const RECOVERIES_PATH: &str = "/v1/ledger/recoveries";
 /// The validators.
 pub const VALIDATORS_PATH: &str = "/v1/ledger/validators";
 /// A final transaction. Append `/{digest}`.

@@ -1,6 +1,6 @@
 //! The status of a node, and what it knows about other nodes.
 
-use crate::LostRight;
+use crate::{LostRight, OwnerKeysInfo};
 use identity::{Digest, NetworkId, PublicKey};
 use protocol::{Distinct, Height, NodeLoad, Profile, Time, Totals};
 use serde::{Deserialize, Serialize};
@@ -60,6 +60,14 @@ pub struct Status {
     /// How other nodes reach this one.
     #[serde(default)]
     pub reachability: Reachability,
+    /// The keys of its owner; `None` if the node is not admitted, or the network still follows rules
+    /// under which keys do not change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner_keys: Option<OwnerKeysInfo>,
+    /// The id of a recovery of the ledger that is under way, or that other nodes have gone through
+    /// without this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Digest>,
 }
 
 /// How other nodes reach a node that may be behind a router.

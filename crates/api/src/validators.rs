@@ -16,6 +16,8 @@ pub struct ValidatorsInfo {
     pub proposals: Vec<ValidatorProposal>,
     /// Other validators, once these are elected.
     pub next: Option<NextValidators>,
+    /// The ids of the recoveries that the ledger has gone through, in order.
+    pub recoveries: Vec<Digest>,
 }
 
 /// One validator.
@@ -47,4 +49,21 @@ pub struct NextValidators {
     /// The last block of the present validators.
     pub last: Height,
     pub validators: Vec<PublicKey>,
+}
+
+/// A proposal to continue the ledger with other validators after it has lost its quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RecoveryInfo {
+    pub id: Digest,
+    /// The last block of the old validators.
+    pub after: Height,
+    /// The new validators.
+    pub validators: Vec<PublicKey>,
+    /// The old validators that have signed it.
+    pub signed_by: Vec<PublicKey>,
+    /// How many of the old validators must sign.
+    pub needed: u32,
+    /// Whether the owner of the node that answered has agreed to it.
+    pub agreed: bool,
 }

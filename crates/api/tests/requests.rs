@@ -5,18 +5,19 @@
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
-        AddTasks, CancelJob, ChangeCluster, CloseJob, ElectValidators, EndorseOwner, FindResults,
-        GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetHead, GetJob, GetMetrics,
-        GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite,
-        ListDisputes, ListEvidence, ListJobs, ListNodes, ListPins, ListResults, ListSanctions,
-        LocateObject, OrderJob, PauseJob, RemoveNode, RemovePin, ResumeJob,
+        AddTasks, AgreeToRecovery, CancelJob, ChangeCluster, ChangeKey, CloseJob, ElectValidators,
+        EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock,
+        GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx,
+        GetValidators, HasBlocks, Invite, ListDisputes, ListEvidence, ListJobs, ListNodes,
+        ListPins, ListRecoveries, ListResults, ListSanctions, LocateObject, OrderJob, PauseJob,
+        ProposeRecovery, RemoveNode, RemovePin, ResumeJob,
     },
     visit_requests,
 };
 use api::{ClusterChange, Code, JobOrder, TaskOrder};
-use identity::{Digest, PublicKey};
+use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
-use protocol::{Height, InvitationKind, JobId, TaskIndex, TaskKey};
+use protocol::{Height, InvitationKind, JobId, KeyChange, KeyPurpose, NewKey, TaskIndex, TaskKey};
 
 fn cid() -> Cid {
     Cid::of(Codec::DagCbor, b"some content")
@@ -32,6 +33,10 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         after_label: Some("x".into()),
         after_root: Some(cid),
     };
+    let (by, signature) = (owner, identity::Signature([5; 64]));
+    let payload = NewKey { owner, purpose: KeyPurpose::Rotation, authorizer: owner };
+    let payload = KeyChange { new: Signed { payload, by, signature } };
+    let change = Box::new(Signed { payload, by, signature });
     vec![
         (ListJobs {}.into_any(), "GET /v1/jobs", ""),
         (
@@ -78,6 +83,23 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         (GetEvidence { id: digest }.into_any(), "GET /v1/ledger/evidence/DIGEST", ""),
         (EndorseOwner { owner }.into_any(), "POST /v1/secondings", r#"{"owner":"KEY"}"#),
         (RemoveNode { node: owner }.into_any(), "DELETE /v1/nodes/KEY", ""),
+        (ListRecoveries {}.into_any(), "GET /v1/ledger/recoveries", ""),
+        (
+            ProposeRecovery { validators: vec![owner], dry_run: true }.into_any(),
+            "POST /v1/ledger/recoveries",
+            r#"{"validators":["KEY"],"dry_run":true}"#,
+        ),
+        (AgreeToRecovery { id: digest }.into_any(), "PUT /v1/ledger/recoveries/DIGEST", ""),
+        (GetOwnerKeys { key: owner }.into_any(), "GET /v1/ledger/keys/KEY", ""),
+        (
+            ChangeKey { change }.into_any(),
+            "POST /v1/ledger/keys",
+            concat!(
+                r#"{"change":{"payload":{"new":{"payload":{"owner":"KEY","purpose":"rotation","#,
+                r#""authorizer":"KEY"},"by":"KEY","signature":SIGNATURE}},"#,
+                r#""by":"KEY","signature":SIGNATURE}}"#
+            ),
+        ),
         (GetValidators {}.into_any(), "GET /v1/ledger/validators", ""),
         (
             ElectValidators { add: vec![owner], remove: Vec::new() }.into_any(),
@@ -117,6 +139,7 @@ fn every_request_keeps_its_released_method_path_and_body() {
         text.replace("CID", &cid().to_string())
             .replace("KEY", &PublicKey([3; 32]).to_string())
             .replace("DIGEST", &Digest([7; 32]).to_string())
+            .replace("SIGNATURE", &serde_json::json!(identity::Signature([5; 64])).to_string())
     };
     for (request, line, body) in forms() {
         let HttpRequest { method, path, body: sent } = request.encode().unwrap();

@@ -7,9 +7,29 @@ use client::{
 use std::path::Path;
 
 /// Verbs that talk to the node of a data directory. The other verbs start a node or need none.
-const ABOUT_NODE: [&str; 20] = [
-    "cluster", "doctor", "down", "export", "get", "import", "job", "ledger", "ls", "node", "pin",
-    "put", "rerun", "run", "stat", "status", "storage", "top", "unpin", "vouch",
+const ABOUT_NODE: [&str; 22] = [
+    "cluster",
+    "doctor",
+    "down",
+    "export",
+    "get",
+    "import",
+    "job",
+    "key",
+    "ledger",
+    "ls",
+    "node",
+    "pin",
+    "put",
+    "rerun",
+    "run",
+    "stat",
+    "status",
+    "storage",
+    "top",
+    "unpin",
+    "validator",
+    "vouch",
 ];
 const COMMAND: &str = "polity ";
 

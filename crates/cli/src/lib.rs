@@ -21,6 +21,7 @@ mod out;
 mod pasted;
 mod quorum;
 mod reachability;
+mod secret_line;
 
 pub use background::{Background, BoundedLog, Ready};
 pub use launch::{Launch, PermanentFailure, UpOptions};

@@ -110,6 +110,18 @@ impl Out {
         self.bytes(&bytes)
     }
 
+    /// As [`Self::data`], for data with a secret. A file that receives it is for its owner only.
+    pub(crate) fn secret_data<T: Serialize>(
+        &self,
+        value: &T,
+        text: impl FnOnce() -> String,
+    ) -> Result<(), Failure> {
+        if let Some(warning) = crate::secret_line::protect_stdout() {
+            self.print_message(warning);
+        }
+        self.data(value, text)
+    }
+
     /// Prints the output of the user's program. On a terminal, control characters are escaped.
     pub(crate) fn program_output(&self, bytes: &[u8]) -> Result<(), Failure> {
         match self.terminal_data {

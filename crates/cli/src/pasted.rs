@@ -1,4 +1,4 @@
-//! Finds founding lines and join lines in pasted text, whatever quotes, breaks or invisible
+//! Finds founding, join and recovery lines in pasted text, whatever quotes, breaks or invisible
 //! characters a mail program, an editor or a chat added.
 //!
 //! A line is recognised by its prefix, and is complete if its checksum matches (see
@@ -13,6 +13,8 @@ use zeroize::Zeroizing;
 pub(crate) const FOUNDING: &str = "polityfound1";
 /// The prefix of a join line.
 pub(crate) const JOIN: &str = "polityjoin1";
+/// The prefix of a recovery line.
+pub(crate) const RECOVERY: &str = "polityrecover1";
 /// The most pieces that one line may be broken into.
 const PIECES: usize = 1024;
 

@@ -19,6 +19,7 @@ pub mod job;
 pub mod local_time;
 pub mod machine;
 pub mod node;
+pub mod owner_key;
 mod quantity;
 pub mod session;
 mod spelling;

@@ -2,7 +2,7 @@
 
 use crate::data::DataDir;
 use api::JoinLine;
-use identity::PublicKey;
+use identity::{Digest, PublicKey};
 use protocol::Time;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
 
@@ -18,6 +18,8 @@ pub struct NodeOptions {
     /// The node is a new machine of an owner that has lost all others: the owner's key in the
     /// directory admits the node, and no invitation is used.
     pub returns: bool,
+    /// The ids of recoveries of the ledger that the node follows when it meets them.
+    pub recoveries: Vec<Digest>,
     /// The owner's display name, sent when joining.
     pub owner_name: String,
     /// Where to listen: multiaddr texts. If empty, the network's defaults.
@@ -38,6 +40,7 @@ impl NodeOptions {
             genesis: None,
             join: None,
             returns: false,
+            recoveries: Vec::new(),
             owner_name: String::new(),
             listen: Vec::new(),
             announce: Vec::new(),

@@ -1,7 +1,7 @@
 //! The settings of a validator: those that a node may choose, and those that the genesis fixes.
 
 use crate::Error;
-use identity::{NetworkId, PublicKey};
+use identity::{Digest, NetworkId, PublicKey};
 use protocol::{Block, Certificate, Genesis, Height};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -63,6 +63,26 @@ pub struct EarlierEpoch {
     pub last: Height,
     /// As in [`Settings::validators`].
     pub validators: Vec<PublicKey>,
+    /// Whether it ended with a [`protocol::Recovery`], so that no engine made its last block.
+    pub is_recovered: bool,
+}
+
+/// The last block of the epoch before the present one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Anchor {
+    Block(Box<Block>, Certificate),
+    /// Only the digest of its header, because the ledger no longer has the block. An engine that is
+    /// not past it waits for [`crate::Handle::advance`].
+    Pruned(Digest),
+}
+
+impl Anchor {
+    pub(crate) fn digest(&self) -> Digest {
+        match self {
+            Self::Block(block, _) => block.header.digest(),
+            Self::Pruned(digest) => *digest,
+        }
+    }
 }
 
 /// The settings that all validators of an epoch share.
@@ -74,8 +94,8 @@ pub struct Settings {
     pub validators: Vec<PublicKey>,
     /// The epochs that have ended, each with its own validators, in order.
     pub earlier: Vec<EarlierEpoch>,
-    /// The last block of the epoch before this one, with its certificate; none in the first epoch.
-    pub anchor: Option<(Block, Certificate)>,
+    /// None in the first epoch.
+    pub anchor: Option<Anchor>,
     /// How long a leader may take while there is work.
     pub leader_timeout_ms: u64,
     /// Time between blocks while there is no work; at least two thirds of the leader timeout.
@@ -99,8 +119,11 @@ impl Settings {
         if self.validators.is_empty() || self.validators.windows(2).any(|pair| pair[0] >= pair[1]) {
             return Err(Error::Settings("validators must be given, ascending and distinct".into()));
         }
-        let anchor = self.anchor.as_ref().map(|(block, _)| block.header.height);
-        if anchor != self.earlier.last().map(|epoch| epoch.last) {
+        let is_anchored = match (&self.anchor, self.earlier.last()) {
+            (Some(Anchor::Block(block, _)), Some(epoch)) => block.header.height == epoch.last,
+            (anchor, epoch) => anchor.is_some() == epoch.is_some(),
+        };
+        if !is_anchored {
             return Err(Error::Settings("the last block of the epoch before is missing".into()));
         }
         if self.leader_timeout_ms < 10 {

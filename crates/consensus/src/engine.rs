@@ -20,7 +20,7 @@ use crate::{
 };
 use commonware_broadcast::buffered;
 use commonware_consensus::{
-    CertifiableAutomaton, Heightable, Relay, Reporter, Reporters,
+    CertifiableAutomaton, Relay, Reporter, Reporters,
     marshal::{
         self, Start,
         core::Actor,
@@ -109,7 +109,9 @@ pub(crate) struct Setup {
     pub(crate) validators: Set<Key>,
     pub(crate) epochs: Epochs,
     /// The last block of the epoch before this one; none in the first epoch.
-    pub(crate) anchor: Option<deliver::Floor>,
+    pub(crate) anchor: Option<(protocol::Height, sha256::Digest)>,
+    /// That block itself, if the ledger still has it.
+    pub(crate) first_floor: Option<deliver::Floor>,
     pub(crate) timing: Timing,
     pub(crate) config: Config,
     /// Free space for importing blocks that an earlier version stored.
@@ -263,7 +265,7 @@ impl<E: Runtime> EngineBuilder<E> {
             context.spawn(move |clock| delivery.run(clock, processed, delivered)),
         );
         let floors = std::mem::replace(&mut self.setup.floors, mpsc::channel(1).1);
-        let floors = (self.setup.anchor.clone(), floors);
+        let floors = (self.setup.first_floor.take(), floors);
         let progress = self.setup.progress.subscribe();
         let advance = deliver::advance(floors, store.clone(), applied.clone(), progress);
         let context = self.context.child("advance");
@@ -279,7 +281,7 @@ impl<E: Runtime> EngineBuilder<E> {
         [votes, certificates, resolver, mempool]: [&mut R; 4],
     ) -> Result<(), String> {
         let mut progress = self.setup.progress.subscribe();
-        let anchor = self.setup.anchor.as_ref().map_or(0, |(block, _)| block.height().get());
+        let anchor = self.setup.anchor.map_or(0, |(height, _)| height.0);
         loop {
             let Progress { stage, applied, .. } = *progress.borrow_and_update();
             let is_lacking = matches!(stage, Stage::Lacking(_));
@@ -373,7 +375,7 @@ impl<E: Runtime> EngineBuilder<E> {
     {
         let Setup { epochs, validators, events, timing, prefix, .. } = &self.setup;
         let (scheme, epoch) = (epochs.scheme(), epochs.present());
-        let anchor = self.setup.anchor.as_ref().map_or(&self.genesis, |(block, _)| block);
+        let anchor = self.setup.anchor.map_or(self.genesis.digest(), |(_, digest)| digest);
         let random = self.context.child("witness");
         let reporter =
             EvidenceReporter::new(random, scheme.clone(), validators.clone(), events.clone());
@@ -389,7 +391,7 @@ impl<E: Runtime> EngineBuilder<E> {
             partition: format!("{prefix}{}", journal::votes(epoch.get())),
             mailbox_size: MAILBOX,
             epoch,
-            floor: Floor::Genesis(anchor.digest()),
+            floor: Floor::Genesis(anchor),
             replay_buffer: REPLAY_BUFFER,
             write_buffer: WRITE_BUFFER,
             page_cache: self.cache.clone(),

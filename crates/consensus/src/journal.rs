@@ -130,6 +130,26 @@ pub(crate) fn prepare(dir: &Path, epoch: u64, required: bool) -> Result<(), Erro
     }
 }
 
+/// Deletes the engine's copies of blocks and certificates, unless it has started after `epoch`. If that
+/// epoch ended with a recovery, the engine may hold blocks that the ledger has left out. The votes
+/// stay until [`prepare`] has written the marker, so a crash in between repeats this.
+pub(crate) fn discard_blocks_until(dir: &Path, epoch: u64) -> Result<(), Error> {
+    let discard = || {
+        if read_marker(dir)?.is_none_or(|marker| marker.epoch > epoch) {
+            return Ok(());
+        }
+        for partition in fs::read_dir(engine_dir(dir))? {
+            let partition = partition?;
+            let is_votes = partition.file_name().to_string_lossy().starts_with(VOTES);
+            if partition.file_type()?.is_dir() && !is_votes {
+                fs::remove_dir_all(partition.path())?;
+            }
+        }
+        RealDisk.sync_dir(&engine_dir(dir))
+    };
+    discard().map_err(|source| Error::Journal { path: dir.to_path_buf(), source })
+}
+
 fn remove_votes(dir: &Path, epoch: u64) -> io::Result<()> {
     match fs::remove_dir_all(engine_dir(dir).join(votes(epoch))) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

@@ -30,6 +30,7 @@ mod gossip;
 mod journal;
 mod links;
 mod mempool;
+mod recovered_epochs;
 mod retention;
 mod scaled_runtime;
 mod service;
@@ -41,7 +42,7 @@ mod tx_validator;
 pub use application::{
     Application, BlockValidity, Draft, Event, Parent, Progress, ProposalRequest, Stage,
 };
-pub use config::{Config, EarlierEpoch, Settings};
+pub use config::{Anchor, Config, EarlierEpoch, Settings};
 pub use error::{Error, SubmitError};
 pub use journal::{create_journal, journal_epoch, journal_exists};
 pub use service::{Handle, Journal, start};

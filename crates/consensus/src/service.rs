@@ -1,7 +1,7 @@
 //! Starts and stops consensus, which runs in its own thread with its own runtime.
 
 use crate::{
-    Application, Config, Error, Event, Progress, Settings, SubmitError, convert,
+    Anchor, Application, Config, Error, Event, Progress, Settings, SubmitError, convert,
     deliver::Floor,
     encoded_block::EncodedBlock,
     engine::{self, Setup},
@@ -9,6 +9,7 @@ use crate::{
     journal::{self, FirstVote},
     links,
     mempool::Mempool,
+    recovered_epochs,
     tx_validator::{Origin, Submission},
 };
 use commonware_macros::select;
@@ -57,16 +58,20 @@ pub struct Journal {
 pub fn start(
     config: Config,
     key: &SecretKey,
-    settings: Settings,
+    mut settings: Settings,
     journal: &Journal,
     streams: Arc<dyn Streams>,
     app: Arc<dyn Application>,
 ) -> Result<(Handle, mpsc::Receiver<Event>), Error> {
     config.check()?;
     settings.check()?;
+    recovered_epochs::certify_locally(&mut settings, key);
     let scheme = convert::scheme(&settings, key)?;
     let epochs = Epochs::new(&settings, scheme, app.clone())?;
     let epoch = settings.epoch();
+    if let Some(recovered) = settings.earlier.iter().rposition(|epoch| epoch.is_recovered) {
+        journal::discard_blocks_until(&journal.dir, recovered as u64)?;
+    }
     journal::prepare(&journal.dir, epoch, journal.required)?;
     let ports = links::ValidatorStreams::take(streams)?;
 
@@ -86,15 +91,21 @@ pub fn start(
     let network = settings.network;
     let earlier = settings.earlier.iter().map(|epoch| epoch.validators.clone());
     let validators: Vec<_> = earlier.chain([settings.validators.clone()]).collect();
-    let anchor = settings.anchor.clone();
-    let anchor =
-        anchor.map(|(block, certificate)| floor(block, &certificate, network, &validators));
+    let anchor = settings.earlier.last().zip(settings.anchor.as_ref());
+    let anchor = anchor.map(|(epoch, anchor)| (epoch.last, convert::digest(anchor.digest())));
+    let first_floor = match settings.anchor.take() {
+        Some(Anchor::Block(block, certificate)) => {
+            Some(floor(*block, &certificate, network, &validators)?)
+        }
+        Some(Anchor::Pruned(_)) | None => None,
+    };
     let setup = Setup {
         network,
         me: convert::key(&key.public())?,
         validators: convert::validators(&settings.validators)?,
         epochs,
-        anchor: anchor.transpose()?,
+        anchor,
+        first_floor,
         timing: settings.timing(),
         config,
         import_bytes: journal::free_bytes(&journal.dir)? / FREE_SPACE_DIVISOR,

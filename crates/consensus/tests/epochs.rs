@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use crate::support::{Network, within_timeout};
-use consensus::{EarlierEpoch, Event, Settings};
+use consensus::{Anchor, EarlierEpoch, Event, Settings};
 use protocol::Height;
 
 const LAST: u64 = 6;
@@ -34,8 +34,12 @@ async fn ended() -> (Network, Settings) {
         earlier: vec![EarlierEpoch {
             last: Height(LAST),
             validators: network.settings.validators.clone(),
+            is_recovered: false,
         }],
-        anchor: Some((last.block.as_ref().clone().into_block(), certificate)),
+        anchor: Some(Anchor::Block(
+            Box::new(last.block.as_ref().clone().into_block()),
+            certificate,
+        )),
         ..network.settings.clone()
     };
     // As a node that follows the chain, it has all blocks.

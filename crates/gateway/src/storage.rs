@@ -78,6 +78,6 @@ pub(crate) async fn maintain(
     body: FullBody,
 ) -> HandlerResult {
     caller.check(Scope::Submit)?;
-    let task = serde_json::from_slice(&body.0).map_err(malformed)?;
+    let task = api::request::read_json(&body.0)?;
     Ok(events_response(state.api.maintain(task).await?))
 }

@@ -3,7 +3,7 @@
 use crate::{
     CheckedTx, Effect, Error, Ledger, PastEpoch, Refusal, effort, handle, handle::verdict,
 };
-use identity::{Digest, SecretKey};
+use identity::{Digest, PublicKey, SecretKey};
 use protocol::{Block, Header, Height, Time, Tx, beacon, limits, merkle, validators_digest};
 use std::{borrow::Borrow, sync::Arc};
 
@@ -24,7 +24,7 @@ impl Ledger {
         let (beacon_proof, beacon) =
             beacon::contribute(key, self.network, &self.tip.beacon, height);
         let mut unused = Vec::new();
-        let mut next = self.start_block((height, time, beacon), &mut unused);
+        let mut next = self.start_block((height, time, beacon), Some(key.public()), &mut unused);
         let (mut taken, mut refused, mut size_bytes) = (Vec::new(), Vec::new(), HEADER_BYTES);
         let mut effort = 0;
         for checked in candidates {
@@ -43,7 +43,7 @@ impl Ledger {
                 Err(refusal) => refused.push((checked.digest(), refusal)),
             }
         }
-        let next_validators = next.end_block(height, time, &mut unused);
+        let next_validators = next.end_block(taken.iter().copied(), &mut unused);
         let header = Header {
             network: self.network,
             height,
@@ -86,6 +86,9 @@ impl Ledger {
     ) -> Result<(Self, Vec<Effect>), Error> {
         let header = &block.header;
         let height = header.height;
+        if header.recovery_id().is_some() {
+            return self.apply_recovery(block);
+        }
         self.check_header(header)?;
         let checked = || checked.iter().map(Borrow::borrow);
         let same = block.txs.len() == checked().len()
@@ -97,12 +100,13 @@ impl Ledger {
             return Err(Error::Effort(height));
         }
         let mut effects = Vec::new();
-        let mut next = self.start_block((height, header.time, header.beacon), &mut effects);
+        let mut next =
+            self.start_block((height, header.time, header.beacon), header.proposer, &mut effects);
         for tx in checked() {
             handle::tx(&mut next, height, header.time, tx, &mut effects)
                 .map_err(|refusal| Error::Tx { height, digest: tx.digest(), refusal })?;
         }
-        if next.end_block(height, header.time, &mut effects) != header.next_validators {
+        if next.end_block(checked(), &mut effects) != header.next_validators {
             return Err(Error::Foreign(height));
         }
         if next.root_of_block() != header.state_root {
@@ -130,9 +134,10 @@ impl Ledger {
     }
 
     /// The state before the first transaction of a block.
-    fn start_block(
+    pub(crate) fn start_block(
         &self,
         (height, time, beacon): (Height, Time, Digest),
+        proposer: Option<PublicKey>,
         effects: &mut Vec<Effect>,
     ) -> Self {
         let mut next = self.clone();
@@ -143,6 +148,7 @@ impl Ledger {
         next.tip.time = time;
         next.tip.beacon = beacon;
         next.rules.start_block(height);
+        next.track_for_checkpoints(self, proposer);
         if time < self.tip.time {
             next.go_back(height, self.tip.time.since_ms(time), effects);
         }
@@ -167,23 +173,34 @@ impl Ledger {
         next
     }
 
-    /// Ends the epoch if the block at `height` is its last one. Returns the digest of the validators
-    /// that follow.
-    fn end_block(
+    /// Ends a block with these transactions. If it is the last one of its epoch, this returns the
+    /// digest of the validators that follow.
+    fn end_block<'a>(
         &mut self,
-        height: Height,
-        time: Time,
+        txs: impl Iterator<Item = &'a CheckedTx>,
         effects: &mut Vec<Effect>,
     ) -> Option<Digest> {
-        if self.election.next.as_ref().is_none_or(|(last, _)| *last != height) {
-            return None;
+        if let Some(tracking) = &mut self.checkpoints {
+            tracking.count(txs.map(CheckedTx::size_bytes).sum());
         }
-        let (last, validators) = self.election.next.take()?;
-        let before = std::mem::replace(&mut self.validators, Arc::new(validators));
-        self.election.votes.clear();
-        self.election.past.push(PastEpoch { last, validators: before.to_vec() });
-        verdict::forget_former_validators(self, (height, time), effects);
+        let (_, next) = self.next_validators().filter(|(last, _)| *last == self.tip.height)?;
+        self.hand_over(next.to_vec(), None, effects);
         Some(validators_digest(&self.validators))
+    }
+
+    /// Ends the epoch with the present block.
+    pub(crate) fn hand_over(
+        &mut self,
+        validators: Vec<PublicKey>,
+        recovery: Option<Digest>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let (last, time) = (self.tip.height, self.tip.time);
+        let before = std::mem::replace(&mut self.validators, Arc::new(validators));
+        self.election.next = None;
+        self.election.votes.clear();
+        self.election.past.push(PastEpoch { last, validators: before.to_vec(), recovery });
+        verdict::forget_former_validators(self, (last, time), effects);
     }
 
     /// Drops everything that has expired. Parts without expired entries stay shared with other

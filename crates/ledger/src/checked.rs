@@ -3,8 +3,8 @@
 use crate::effort;
 use identity::{Batch, Digest, Immediate, NetworkId, SignatureVerifier};
 use protocol::{
-    Admission, Cause, Claimed, Dispute, Error, HashedTx, Job, JobId, Settled, Tx, ValidatorsVote,
-    Verdicts, merkle,
+    Admission, Cause, Claimed, Dispute, Error, HashedTx, Job, JobId, KeyChange, Settled, Tx,
+    ValidatorsVote, Verdicts, merkle,
 };
 use std::sync::Arc;
 
@@ -75,6 +75,9 @@ impl CheckedTx {
             Tx::Admit(admission) => Admission::check(admission, network)?,
             Tx::Second(endorsement) => endorsement.check(network)?,
             Tx::Remove(removal) => removal.check(network)?,
+            Tx::Key(change) => KeyChange::check(change, network)?,
+            // The certificate of its block holds the signatures.
+            Tx::Recover(_) => {}
             Tx::Order(order) => {
                 Job::check_by(order, network, verifier)?;
                 result = CheckResult::Ordered(order.payload.id());

@@ -3,14 +3,39 @@
 //! that its block is final, a node needs no earlier block.
 
 use crate::Ledger;
-use identity::{Digest, canonical};
-use protocol::{CHECKPOINT_BLOCKS, Error, Header, Height, Time, limits};
+use identity::{Digest, PublicKey, canonical};
+use protocol::{Error, Header, Height, Time, limits};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, sync::Arc};
 
 /// The first rules with checkpoints.
 const RULES: u32 = 4;
 /// Most nodes in all kept rosters together. A checkpoint has every roster in full, and validators must
 /// make it while the others wait.
 const MAX_ROSTER_ENTRIES: usize = 50_000;
+/// Bytes of transactions after which a busy ledger has a checkpoint, however few blocks hold them.
+/// A new node has to fetch and check up to so many.
+const TX_BYTES: u64 = 16 << 20;
+/// The same for each job in the state, if that is more. The work for a checkpoint grows with the
+/// state, and so stays a fixed share of the work for the transactions.
+const TX_BYTES_PER_JOB: u64 = 512;
+
+/// What the state keeps for the sake of checkpoints, under rules that have them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CheckpointTracking {
+    /// Bytes of transactions until the next checkpoint.
+    remaining_bytes: u64,
+    /// See [`Ledger::has_voted`].
+    voters: Arc<BTreeSet<PublicKey>>,
+}
+
+impl CheckpointTracking {
+    /// Counts the transactions of a block.
+    pub(crate) fn count(&mut self, tx_bytes: usize) {
+        self.remaining_bytes = self.remaining_bytes.saturating_sub(tx_bytes as u64);
+    }
+}
 
 fn digest(root: &Digest, content: &[u8]) -> Digest {
     let content = Digest::of("polity checkpoint content", &[content]);
@@ -34,12 +59,44 @@ impl Ledger {
         }
     }
 
+    /// Updates the tracking at the start of the block that follows the state `before`.
+    pub(crate) fn track_for_checkpoints(&mut self, before: &Self, proposer: Option<PublicKey>) {
+        if self.rules.current < RULES {
+            return;
+        }
+        let tracking = self.checkpoints.get_or_insert_with(|| {
+            // Nobody has recorded who voted under older rules, so all validators count.
+            let voters = before.validators.iter().filter(|_| before.tip.height > Height(0));
+            let voters = Arc::new(voters.copied().collect());
+            CheckpointTracking { remaining_bytes: TX_BYTES, voters }
+        });
+        if let Some(proposer) = proposer.filter(|key| !tracking.voters.contains(key)) {
+            Arc::make_mut(&mut tracking.voters).insert(proposer);
+        }
+        if before.is_checkpoint_due() {
+            let jobs = (before.jobs.count() + before.orders.count()) as u64;
+            tracking.remaining_bytes = TX_BYTES.max(jobs * TX_BYTES_PER_JOB);
+            self.drop_unused_rosters();
+        }
+    }
+
+    /// Whether the state shows that a key has voted: it has proposed a final block, or was a validator
+    /// when the network adopted checkpoints. Validators propose in turn, so this misses only a key that
+    /// voted for less than one round.
+    pub fn has_voted(&self, key: &PublicKey) -> bool {
+        self.checkpoints.as_ref().is_some_and(|tracking| tracking.voters.contains(key))
+    }
+
+    fn is_checkpoint_due(&self) -> bool {
+        self.checkpoints.as_ref().is_some_and(|tracking| {
+            tracking.remaining_bytes == 0
+                || self.tip.height.0.is_multiple_of(self.params.checkpoint_blocks)
+        })
+    }
+
     /// Whether the header of the last block commits to a checkpoint.
     pub fn is_checkpoint(&self) -> bool {
-        self.rules.current >= RULES
-            && self.tip.height > Height(0)
-            && self.tip.height.0.is_multiple_of(CHECKPOINT_BLOCKS)
-            && self.roster_entries() <= MAX_ROSTER_ENTRIES
+        self.is_checkpoint_due() && self.roster_entries() <= MAX_ROSTER_ENTRIES
     }
 
     /// The checkpoint after the last block, if there is one.

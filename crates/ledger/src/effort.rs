@@ -18,8 +18,9 @@ const ROSTER: u64 = 50;
 /// The cost of a transaction.
 pub(crate) fn of(tx: &Tx) -> u64 {
     match tx {
-        Tx::Order(_) | Tx::Audit(_) | Tx::Validators(_) => SIGNATURE,
+        Tx::Order(_) | Tx::Audit(_) | Tx::Validators(_) | Tx::Recover(_) => SIGNATURE,
         Tx::Admit(_) => 3 * SIGNATURE + ROSTER,
+        Tx::Key(_) => 2 * SIGNATURE + ROSTER,
         Tx::Second(_) | Tx::Remove(_) => SIGNATURE + ROSTER,
         Tx::Rules(adoption) => count(adoption.votes.len()) * SIGNATURE,
         Tx::Agree(agreements) => agreed(agreements),

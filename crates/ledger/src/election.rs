@@ -12,6 +12,9 @@ pub struct PastEpoch {
     /// Its last block.
     pub last: Height,
     pub validators: Vec<PublicKey>,
+    /// The id of the recovery with which it ended, if it did not end by a vote.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Digest>,
 }
 
 /// Everything about the change of validators. It stays as it is by default until the first vote.

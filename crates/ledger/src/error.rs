@@ -13,6 +13,8 @@ pub enum Refusal {
     NotAnOwner(PublicKey),
     #[error("{0} is not an admitted node")]
     NotANode(PublicKey),
+    #[error("its owner has taken {0} out of the network")]
+    Removed(PublicKey),
     /// The owner or node is admitted already.
     #[error("{0} is admitted already")]
     Admitted(PublicKey),
@@ -118,12 +120,22 @@ pub enum Refusal {
          newer one"
     )]
     NewerRules(u32),
-    /// Validators change only under newer rules.
+    /// The transaction needs newer rules.
     #[error(
         "this network still follows rules older than {0}; it adopts them once every node is updated, \
          see: polity doctor"
     )]
     OlderRules(u32),
+    #[error("the key {0} was replaced, and no longer signs for its owner")]
+    ReplacedKey(PublicKey),
+    #[error("{0} is the key of an owner, or was one; make a new key")]
+    UsedKey(PublicKey),
+    #[error("this owner has changed its keys {0} times; only an older recovery line can go on")]
+    TooManyKeyChanges(usize),
+    #[error("this owner has {0} recovery keys; replace one: polity key recovery --replace -")]
+    TooManyRecoveryKeys(usize),
+    #[error("validators that can make a block do not recover; see: polity validator propose")]
+    NoRecovery,
     #[error("{by} does not own {node}")]
     NotTheOwner { by: PublicKey, node: PublicKey },
     /// A validator must be replaced before it can be removed.
@@ -206,6 +218,8 @@ pub enum Error {
     /// The proposer is not a validator.
     #[error("block {0} was proposed by no validator")]
     Proposer(Height),
+    #[error("block {0} is not the recovery that follows from the block before")]
+    Recovery(Height),
     /// The block names another network or another set of validators.
     #[error("block {0} names another network or other validators")]
     Foreign(Height),

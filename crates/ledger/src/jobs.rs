@@ -44,6 +44,11 @@ pub(crate) fn task_key(job: &JobId, task: TaskIndex) -> Digest {
 }
 
 impl Jobs {
+    /// Counts the jobs one by one.
+    pub(crate) fn count(&self) -> usize {
+        self.records.iter().count()
+    }
+
     pub(crate) fn is_final(&self, job: &JobId, task: TaskIndex) -> bool {
         self.records.get(&key(job)).is_some_and(|record| {
             let byte = record.settled.get(task.0 as usize / 8).copied().unwrap_or(0);

@@ -30,6 +30,11 @@ pub(crate) struct Orders {
 }
 
 impl Orders {
+    /// Counts the orders one by one.
+    pub(crate) fn count(&self) -> usize {
+        self.placed.iter().count()
+    }
+
     /// Height of the block that holds an order.
     pub(crate) fn height(&self, job: &JobId) -> Option<Height> {
         self.placed.get(&key(job)).map(|placed| placed.height)

@@ -4,10 +4,12 @@ use crate::{
     DisputeRecord, DisputeStatus, Effect, PendingAudit, Refusal,
     audits::Audits,
     beacons::Beacons,
+    checkpoint::CheckpointTracking,
     disputes::Disputes,
     election::{Election, PastEpoch},
     hashed::Hashed,
     jobs::Jobs,
+    keys::Keys,
     orders::Orders,
     rules::Rules,
     standing::Standing,
@@ -55,6 +57,10 @@ pub struct Ledger {
     pub(crate) rules: Rules,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) election: Hashed<Election>,
+    #[serde(default, skip_serializing_if = "Keys::is_empty")]
+    pub(crate) keys: Hashed<Keys>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) checkpoints: Option<CheckpointTracking>,
 }
 
 fn is_default(election: &Election) -> bool {
@@ -94,6 +100,8 @@ impl Ledger {
             settled: GrowingTree::default(),
             rules: Rules { current: genesis.params.rules, next: None },
             election: Hashed::default(),
+            keys: Hashed::default(),
+            checkpoints: None,
         };
         ledger.tip.state_root = ledger.root();
         ledger
@@ -163,6 +171,15 @@ impl Ledger {
     /// The number of nodes in all rosters that are kept together.
     pub(crate) fn roster_entries(&self) -> usize {
         self.rosters.iter().map(|(_, roster)| roster.nodes().count()).sum()
+    }
+
+    /// Drops the rosters that no draw can use, because the beacons of their blocks are gone.
+    pub(crate) fn drop_unused_rosters(&mut self) {
+        let successors = self.rosters.iter().skip(1);
+        let unused = successors.take_while(|(from, _)| self.beacons.at(*from).is_none()).count();
+        if unused > 0 {
+            Arc::make_mut(&mut self.rosters).drain(..unused);
+        }
     }
 
     /// The current roster.
@@ -381,12 +398,13 @@ impl Ledger {
         }
         let root =
             Digest::of("polity state and rules", &[root.as_bytes(), self.rules.root().as_bytes()]);
-        // Before the first vote it is that of versions whose validators do not change.
-        if self.election.is_default() {
+        // Before the first change it is that of versions whose validators and keys do not change.
+        if self.election.is_default() && self.keys.is_empty() {
             return root;
         }
-        let election = self.election.root();
-        Digest::of("polity state and validators", &[root.as_bytes(), election.as_bytes()])
+        let (election, keys) = (self.election.root(), self.keys.root());
+        let parts: [&[u8]; 3] = [root.as_bytes(), election.as_bytes(), keys.as_bytes()];
+        Digest::of("polity state, validators and keys", &parts)
     }
 }
 

@@ -164,7 +164,8 @@ impl StoppedNode {
     /// Refuses a backup that a node of another owner made.
     async fn check_owner(&self, by: PublicKey) -> anyhow::Result<()> {
         let log: Arc<dyn Log> = Arc::new(Journal::open(self.root.join("chain"))?);
-        let chain = Chain::open(self.genesis.clone(), log).await?;
+        let keep_all = crate::chain::Config { archive: Some(true), ..Default::default() };
+        let chain = Chain::open(self.genesis.clone(), log, &keep_all).await?;
         let ledger = chain.ledger();
         let owner = |node: &PublicKey| ledger.roster().node(node).map(|record| record.owner);
         let Some(mine) = owner(&self.me) else {

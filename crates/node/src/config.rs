@@ -3,7 +3,7 @@
 //! No setting changes what nodes must agree on: that comes from the genesis.
 
 use crate::{
-    home, maintenance,
+    chain, home, maintenance,
     misbehave::{self, Misbehaviour},
 };
 use anyhow::{Context, anyhow, bail};
@@ -36,6 +36,8 @@ pub struct Config {
     pub(crate) misbehave: Option<Misbehaviour>,
     /// Connections to other nodes.
     pub network: network::Config,
+    /// How long the node keeps the blocks of the ledger.
+    pub chain: chain::Config,
     /// Voting, on validators.
     pub consensus: consensus::Config,
     /// The replicated log of this owner's cluster.
@@ -70,6 +72,7 @@ impl Default for Config {
             labels: BTreeMap::new(),
             misbehave: None,
             network: network::Config::default(),
+            chain: chain::Config::default(),
             consensus: consensus::Config::default(),
             cluster: cluster::Config::default(),
             work: work::Config::default(),

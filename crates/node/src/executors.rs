@@ -56,7 +56,8 @@ pub(crate) async fn admit(
         "further executors are admitted with the owner's key, and owner.key is not here; take \
          'executors' out of config.toml",
     )?;
-    let name = roster.owner(&owner.public()).map(|record| record.name.clone());
+    let record = ledger.owner_of_key(&owner.public()).and_then(|owner| roster.owner(&owner));
+    let name = record.map(|record| record.name.clone());
     let name = name.context("the owner is not admitted yet; its executors cannot be")?;
     let mut admissions = Vec::with_capacity(missing.len());
     for key in missing {

@@ -28,10 +28,35 @@ pub(crate) fn invite(
     expires: Time,
     peers: Vec<KnownPeer>,
 ) -> JoinLine {
-    let invitation = Invitation { kind, key: one_time.public(), expires };
+    let ledger = chain.ledger();
+    let owner = ledger.owner_of_key(&sponsor.public()).filter(|owner| *owner != sponsor.public());
+    let invitation = Invitation { kind, key: one_time.public(), expires, owner };
     let invitation = Signed::new(invitation, chain.network(), sponsor);
     let peers = peers.into_iter().take(MAX_PEERS).collect();
-    JoinLine { genesis: chain.genesis().clone(), invitation, key: one_time, peers }
+    let recoveries = ledger.recoveries().collect();
+    JoinLine { genesis: chain.genesis().clone(), invitation, key: one_time, peers, recoveries }
+}
+
+/// Waits until the ledger says which owner has this key.
+///
+/// # Errors
+/// If this node has all blocks, and none names the key.
+pub(crate) async fn wait_for_owner(
+    chain: &Chain,
+    streams: &dyn Streams,
+    key: PublicKey,
+) -> Result<(), JoinError> {
+    let is_known = || chain.ledger().owner_of_key(&key).is_some();
+    if !is_known() {
+        tracing::info!("fetching the ledger from members of the network to find your key");
+    }
+    let mut head = chain.head();
+    while tokio::time::timeout(RETRY_PAUSE, head.wait_for(|_| is_known())).await.is_err() {
+        if has_all_blocks(chain, streams).await && !is_known() {
+            return Err(JoinError::Refused(Refusal::NotAnOwner(key)));
+        }
+    }
+    Ok(())
 }
 
 /// Makes an invitation for a machine that has the owner's key, for immediate use.
@@ -62,7 +87,7 @@ pub(crate) fn admission(
     let network: NetworkId = line.genesis.network();
     let one_time = &line.key;
     let (owner_key, voucher_by) = match line.invitation.payload.kind {
-        InvitationKind::Machine => (line.invitation.by, one_time),
+        InvitationKind::Machine => (Invitation::sponsor(&line.invitation), one_time),
         InvitationKind::Owner => {
             let owner = owner.ok_or_else(|| {
                 anyhow::anyhow!("a new owner needs an owner key; type 'polity key show' first")
@@ -248,7 +273,7 @@ mod tests {
     use super::*;
     use crate::chain::serve;
     use protocol::{Founder, Genesis, HashedBlock, Params, port::Answer};
-    use sim::{log::MemoryLog, streams::Mesh};
+    use sim::streams::Mesh;
 
     /// A month after the founding.
     const NOW: Time = Time(30 * 86_400_000);
@@ -275,7 +300,7 @@ mod tests {
         let founder = Signed::new(founder, NetworkId::FOUNDING, &key(1));
         let genesis =
             Genesis::found("join".into(), Time(1), vec![founder], 1, Params::default()).unwrap();
-        Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap()
+        Chain::in_memory(genesis).await
     }
 
     /// The admission of an owner and its node, with an invitation by the founder that has this

@@ -320,6 +320,7 @@ mod tests {
             nonce: identity::Digest([0; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         let key = identity::SecretKey::from_seed([1; 32]);
         let order = identity::Signed::new(payload, identity::NetworkId::FOUNDING, &key);

@@ -264,7 +264,7 @@ mod tests {
     use futures::AsyncWriteExt;
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{Founder, Genesis, Params, Speed, port::Answer};
-    use sim::{log::MemoryLog, streams::Mesh};
+    use sim::streams::Mesh;
 
     /// A clock that always shows the same time.
     struct FixedClock(Time);
@@ -288,7 +288,7 @@ mod tests {
         let founder = Signed::new(founder, NetworkId::FOUNDING, &key(1));
         let genesis =
             Genesis::found("about".into(), Time(1), vec![founder], 1, Params::default()).unwrap();
-        let chain = Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap();
+        let chain = Chain::in_memory(genesis).await;
         let speed = Some(Speed { mflops: 5, memory_mib_s: 6, disk_mib_s: 7, fuel_ms: 8 });
         let profile = Profile { cores: u16::from(n), speed, ..Profile::default() };
         let clock = Arc::new(FixedClock(Time(clock)));

@@ -254,7 +254,6 @@ mod tests {
     use super::*;
     use identity::NetworkId;
     use protocol::{Founder, Genesis, Params, port::Answer};
-    use sim::log::MemoryLog;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     /// A clock that the test sets.
@@ -297,7 +296,7 @@ mod tests {
             };
             let (founders, params) = ((1..=5).map(founder).collect(), Params::default());
             let genesis = Genesis::found("rules".into(), Time(1), founders, 4, params).unwrap();
-            let chain = Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap();
+            let chain = Chain::in_memory(genesis).await;
             RulesUpgrade::open(dir.path(), key(101), chain, clock.clone()).unwrap()
         }
 

@@ -40,8 +40,7 @@ mod tests {
     use super::*;
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{Founder, Genesis, Params, Time};
-    use sim::log::MemoryLog;
-    use std::{collections::BTreeSet, sync::Arc};
+    use std::collections::BTreeSet;
 
     fn key(n: u8) -> SecretKey {
         SecretKey::from_seed([n; 32])
@@ -61,7 +60,7 @@ mod tests {
         let founders = (1..=8).map(founder).collect();
         let genesis =
             Genesis::found("sources".into(), Time(1), founders, 1, Params::default()).unwrap();
-        let chain = Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap();
+        let chain = Chain::in_memory(genesis).await;
         let strangers = (110..=250).map(node);
         let mut connected: Vec<_> = strangers.chain((101..=107).map(node)).collect();
         connected.sort();

@@ -7,7 +7,7 @@ mod tx_routes;
 
 use crate::{
     api_service::{ApiService, CheckedPrograms, KeyedOrders, StoredInterpreters},
-    chain::{self, Chain},
+    chain::{self, Chain, RecoveryExchange},
     durability::{self, Members, Pins},
     engine_settings::{engine_fingerprint, with_packaged_programs},
     executors::LoopbackStreams,
@@ -78,7 +78,7 @@ impl Node {
         let engine = start_engine(&startup);
         // The chain is opened before the network, because the ledger tells which peers are
         // admitted.
-        let chain = Chain::open(startup.genesis.clone(), chain_log).await?;
+        let chain = Chain::open(startup.genesis.clone(), chain_log, &startup.config.chain).await?;
 
         // The network and the protocols on top of it.
         let (network, service) = start_network(&startup)?;
@@ -112,14 +112,7 @@ impl Node {
             startup.config.exchange.clone(),
         );
 
-        // A node without blocks may begin at a checkpoint, unless it needs earlier blocks: a validator
-        // for its votes (see `vote`), and a machine with jobs for their agreements. A machine without
-        // its owner's key takes over jobs of others of the same owner.
-        let is_founding_validator = startup.genesis.validators.contains(&startup.key.public());
-        let has_jobs = !cluster_log.range().is_empty() || startup.owner.is_none();
-        if !has_jobs && !is_founding_validator {
-            chain.allow_checkpoints();
-        }
+        polity::choose_start_of_chain(&startup, &chain, !cluster_log.range().is_empty());
 
         // The chain: validators vote on blocks, all other nodes follow. This node answers peers
         // before it votes, because validators ask each other before their first vote.
@@ -132,6 +125,8 @@ impl Node {
         });
         let serving = chain::serve_checkpoints(chain.clone(), streams.clone());
         tasks.spawn("the checkpoints for new nodes", async move { Ok(serving.await?) });
+        let recovery = RecoveryExchange::new(chain.clone(), streams.clone(), startup.key.clone());
+        tasks.spawn("the recovery of the ledger", recovery.clone().run(startup.clock.clone()));
         let ports = (streams.clone(), gossip.clone());
         let roles = LedgerRoles::new(&startup, chain.clone(), ports, routes);
         let consensus = roles.engine();
@@ -182,10 +177,12 @@ impl Node {
         let (chain, clock) = (home.chain.clone(), home.clock.clone());
         let counting = metrics::count_blocks(chain, clock, home.metrics.clone());
         tasks.spawn("the statistics of blocks", counting);
+        let ledger = home.chain.ledger();
         let api_service = ApiService {
             home,
             network: network.clone(),
-            owner: startup.owner.clone(),
+            data: startup.options.data.clone(),
+            recovery,
             fingerprint: engine_fingerprint(),
             peer_info,
             own_profiles,
@@ -206,6 +203,7 @@ impl Node {
         }
         let ipfs_gateway = ipfs_gateway.map(|running| (running, stop_ipfs));
         log_ready(&startup, &network, gateway.addr());
+        polity::remind_of_keys(&startup, &ledger);
         let (data, idle_exit_ms) = (startup.options.data, startup.config.idle_exit_ms);
         Ok(Self {
             data,

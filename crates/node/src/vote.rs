@@ -106,15 +106,17 @@ async fn ask_others(
     Ok(())
 }
 
-/// Whether this key proposed a block or signed a certificate, or may have done so in blocks of the
-/// present epoch that this node does not have.
+/// Whether this key proposed a block or signed a certificate, as the state of the ledger or
+/// the blocks of this node show. The state also covers blocks that are deleted.
 async fn has_trace(chain: &Chain, me: PublicKey) -> anyhow::Result<bool> {
     let ledger = chain.ledger();
-    let before = ledger.past_epochs().last().map_or(0, |epoch| epoch.last.0);
-    if chain.first_block().0 > before + 1 {
+    if ledger.has_voted(&me) {
         return Ok(true);
     }
-    for height in chain.first_block().0..=ledger.tip().height.0 {
+    // A node that was just elected must not read the whole chain while the others wait for it.
+    let others = ledger.past_epochs().iter().take_while(|epoch| !epoch.validators.contains(&me));
+    let elected = others.last().map_or(Height(0), |epoch| epoch.last);
+    for height in chain.first_block().max(elected.next()).0..=ledger.tip().height.0 {
         let Some((block, certificate)) = chain.block(Height(height)).await? else { break };
         let signed = certificate.is_some_and(|certificate| {
             let past = ledger.past_epochs().get(certificate.epoch as usize);
@@ -135,7 +137,7 @@ mod tests {
     use crate::chain::{Submit, serve};
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{Founder, Genesis, Params, Time, port::Protocol};
-    use sim::{log::MemoryLog, streams::Mesh};
+    use sim::streams::Mesh;
 
     fn key(n: u8) -> SecretKey {
         SecretKey::from_seed([n; 32])
@@ -151,7 +153,7 @@ mod tests {
         let founders = vec![founder(1), founder(2)];
         let genesis =
             Genesis::found("vote".into(), Time(1), founders, 2, Params::default()).unwrap();
-        Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap()
+        Chain::in_memory(genesis).await
     }
 
     #[tokio::test]

@@ -4,13 +4,13 @@
 #![allow(clippy::unwrap_used)]
 
 mod background_node;
-mod changing_validators;
 mod cluster;
 mod explain;
 mod faults;
 mod helia;
 mod json_orders;
 mod liars;
+mod long_lived;
 mod lost_machines;
 mod manual_setup;
 mod nat;

@@ -28,6 +28,16 @@ pub struct Invitation {
     pub key: PublicKey,
     /// The block time until which it is valid.
     pub expires: Time,
+    /// The inviting owner, if it signs with another key than its first one ([`crate::KeyChange`]).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<PublicKey>,
+}
+
+impl Invitation {
+    /// The owner in whose name an invitation is signed.
+    pub fn sponsor(invitation: &Signed<Self>) -> PublicKey {
+        invitation.payload.owner.unwrap_or(invitation.by)
+    }
 }
 
 impl Sign for Invitation {
@@ -96,12 +106,15 @@ impl Admission {
         if consent.by != voucher.payload.node || consent.payload.owner != voucher.payload.owner {
             return wrong("the node consents to another owner");
         }
+        // Versions without changes of keys cannot read the field.
+        if invitation.payload.owner == Some(invitation.by) {
+            return wrong("the invitation names its signer as its owner");
+        }
+        let sponsor = Invitation::sponsor(invitation);
         let vouched = match invitation.payload.kind {
-            InvitationKind::Owner => {
-                voucher.by == voucher.payload.owner && voucher.by != invitation.by
-            }
+            InvitationKind::Owner => voucher.by == voucher.payload.owner && voucher.by != sponsor,
             InvitationKind::Machine => {
-                voucher.by == invitation.payload.key && voucher.payload.owner == invitation.by
+                voucher.by == invitation.payload.key && voucher.payload.owner == sponsor
             }
         };
         if vouched { Ok(()) } else { wrong("the voucher is not its owner's") }

@@ -2,7 +2,8 @@
 
 use crate::{
     Accusation, Admission, Agreements, Audit, Certificate, Dispute, Endorsement, Error, Genesis,
-    Height, Job, Removal, RulesAdoption, Time, ValidatorsVote, Verdicts, beacon, limits, merkle,
+    Height, Job, KeyChange, Removal, RulesAdoption, Time, ValidatorsVote, Verdicts, beacon, limits,
+    merkle,
 };
 use bytes::Bytes;
 use identity::{Batch, Digest, NetworkId, PublicKey, Signed, canonical};
@@ -37,6 +38,11 @@ pub enum Tx {
     Remove(Signed<Removal>),
     /// A validator votes for another set of validators.
     Validators(Box<Signed<ValidatorsVote>>),
+    /// An owner gets a new key.
+    Key(Box<Signed<KeyChange>>),
+    /// The validators that take over after a [`crate::Recovery`]. Only the block of a recovery holds
+    /// this, and nothing else.
+    Recover(Vec<PublicKey>),
 }
 
 impl Tx {
@@ -90,11 +96,11 @@ pub struct Header {
     pub parent: Digest,
     /// The proposer's clock: later than the parent's, and not far ahead of the validators'.
     pub time: Time,
-    /// The validator that proposed it; block 0 has none.
+    /// The validator that proposed it; block 0 and the block of a recovery have none.
     pub proposer: Option<PublicKey>,
     /// The beacon after this block.
     pub beacon: Digest,
-    /// The proposer's VRF proof, from which the beacon follows (see [`beacon`]); empty in block 0.
+    /// The proposer's VRF proof, from which the beacon follows (see [`beacon`]); empty without a proposer.
     #[serde(with = "serde_bytes")]
     pub beacon_proof: Vec<u8>,
     /// RFC 9162 root over the canonical bytes of the transactions.

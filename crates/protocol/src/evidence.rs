@@ -1,10 +1,10 @@
 //! The evidence file, with which anybody can verify offline that a node lied.
 
 use crate::{
-    Admission, Cause, Certificate, Contradiction, Dispute, Error, Genesis, HandOver, JobId,
-    OutcomeDigest, ProvenValidators, StatementIds, TaskIndex, TaskTable, Verdicts, Warning,
-    checksummed_file, checksummed_file::FileError, dispute::verdicts_of, limits,
-    validators::is_first_epoch,
+    Admission, Cause, Certificate, Contradiction, Dispute, Error, Genesis, HandOver, Invitation,
+    JobId, KeyChange, OutcomeDigest, ProvenValidators, StatementIds, TaskIndex, TaskTable,
+    Verdicts, Warning, checksummed_file, checksummed_file::FileError, dispute::verdicts_of, limits,
+    owner_keys::ProvenKeys, validators::is_first_epoch,
 };
 use identity::{NetworkId, PublicKey, Signed};
 use serde::{Deserialize, Serialize};
@@ -86,6 +86,9 @@ pub struct Evidence {
     /// The proofs of the validators that followed those of the genesis, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hand_overs: Vec<HandOver>,
+    /// The changes that lead from owners to the later keys with which they signed in this file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key_changes: Vec<Signed<KeyChange>>,
 }
 
 /// A node that is proven to have lied, and its offence.
@@ -152,7 +155,8 @@ impl Evidence {
             return Err(EvidenceError::OtherNetwork { pinned, found: network });
         }
         let validators = ProvenValidators::new(&genesis, &self.hand_overs)?;
-        let owners = owners_of(&genesis, &self.vouchers, network)?;
+        let keys = ProvenKeys::new(&self.key_changes, network)?;
+        let owners = owners_of(&genesis, &self.vouchers, &keys, network)?;
         if !self.vouchers.is_sorted_by_key(|voucher| voucher.by) {
             return Err(Error::invalid("evidence", "its vouchers are out of order").into());
         }
@@ -270,12 +274,15 @@ impl Decided {
 pub(crate) fn owners_of(
     genesis: &Genesis,
     vouchers: &[Signed<Admission>],
+    keys: &ProvenKeys,
     network: NetworkId,
 ) -> Result<BTreeMap<PublicKey, PublicKey>, Error> {
     let founders = genesis.founders.iter().map(|founder| (founder.payload.node, founder.by));
     let mut owners: BTreeMap<_, _> = founders.collect();
     for voucher in vouchers {
         Admission::check(voucher, network)?;
+        let invitation = &voucher.payload.invitation;
+        keys.check(Invitation::sponsor(invitation), invitation.by)?;
         let statement = &voucher.payload.voucher.payload;
         // The ledger admits a node only once. Otherwise the holder of a node's key could assign the
         // node's statements to another owner afterwards.
@@ -298,6 +305,9 @@ pub(crate) fn warnings_of(
     }
     if validators.epochs().iter().any(|epoch| Certificate::quorum(epoch.len()) == epoch.len()) {
         warnings.push(Warning::NoFaultTolerance);
+    }
+    if validators.is_recovered {
+        warnings.push(Warning::Recovered);
     }
     warnings
 }

@@ -1,6 +1,6 @@
 //! The genesis document, which founds a network and fixes everything that its consensus depends on.
 
-use crate::{Error, RULES, Time, limits};
+use crate::{CHECKPOINT_BLOCKS, Error, RULES, Time, limits};
 use identity::{Digest, NetworkId, PublicKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -83,6 +83,17 @@ pub struct Params {
     /// The rules that the ledger follows from its first block on (see [`crate::RULES`]).
     #[serde(default = "first_rules", skip_serializing_if = "is_first_rules")]
     pub rules: u32,
+    /// The most blocks from one checkpoint to the next.
+    #[serde(default = "checkpoint_blocks", skip_serializing_if = "is_checkpoint_blocks")]
+    pub checkpoint_blocks: u64,
+}
+
+fn checkpoint_blocks() -> u64 {
+    CHECKPOINT_BLOCKS
+}
+
+fn is_checkpoint_blocks(blocks: &u64) -> bool {
+    *blocks == CHECKPOINT_BLOCKS
 }
 
 fn first_rules() -> u32 {
@@ -112,6 +123,7 @@ impl Default for Params {
             demonstration: false,
             distinct: Distinct::Owners,
             rules: first_rules(),
+            checkpoint_blocks: CHECKPOINT_BLOCKS,
         }
     }
 }
@@ -232,7 +244,9 @@ impl Genesis {
                 p.rules
             ));
         }
-        if p.leader_timeout_ms == 0 || p.heartbeat_ms == 0 || p.job_lifetime_ms == 0 {
+        if [p.leader_timeout_ms, p.heartbeat_ms, p.job_lifetime_ms, p.checkpoint_blocks]
+            .contains(&0)
+        {
             return wrong("a duration of zero".into());
         }
         if p.sanctions_ms.is_empty() || p.sanctions_ms.len() > 16 || p.sanctions_ms.contains(&0) {

@@ -157,6 +157,9 @@ pub struct Job {
     /// Absent in an order of a sweep.
     #[serde(default, skip_serializing_if = "is_default")]
     pub kind: Kind,
+    /// The owner, if it signs with another key than its first one ([`crate::KeyChange`]).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<PublicKey>,
 }
 
 impl Sign for Job {
@@ -166,6 +169,11 @@ impl Sign for Job {
 impl Job {
     pub fn id(&self) -> JobId {
         JobId(Cid::of_value(self))
+    }
+
+    /// The owner in whose name an order is signed.
+    pub fn submitter(order: &Signed<Self>) -> PublicKey {
+        order.payload.owner.unwrap_or(order.by)
     }
 
     /// Whether the job can have this task. Tasks can be added to a standing order.
@@ -212,6 +220,10 @@ impl Job {
             return Err(Error::ForeignNetwork { expected: network, got: job.network });
         }
         verifier.see(order, network)?;
+        // Versions without changes of keys cannot read the field.
+        if job.owner == Some(order.by) {
+            return wrong("it names its signer as its owner; leave the owner out".into());
+        }
         if job.kind.accepts_tasks() {
             if job.tasks > 0 {
                 return wrong("a standing order has no tasks of its own; add them to it".into());

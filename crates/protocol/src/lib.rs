@@ -40,6 +40,7 @@ mod machine;
 pub mod merkle;
 mod message;
 mod outcome;
+mod owner_keys;
 mod packed;
 pub mod pairs;
 mod parallel_check;
@@ -49,6 +50,7 @@ mod profile;
 mod progress;
 mod proven_leaf;
 mod receipt;
+mod recovery;
 mod roster;
 mod rules;
 mod sanction;
@@ -82,10 +84,11 @@ pub use job_tables::JobTables;
 pub use kind::Kind;
 pub use machine::Machine;
 pub use message::{
-    ChainReply, ChainRequest, CheckpointHead, PeerInfo, PeerReport, PeerStatus, ProgressReply,
-    ProgressRequest, ReplicaProgress, ToHome, ToWorker,
+    ChainReply, ChainRequest, CheckpointHead, CheckpointRequest, PeerInfo, PeerReport, PeerStatus,
+    ProgressReply, ProgressRequest, ReplicaProgress, ToHome, ToWorker,
 };
 pub use outcome::{End, NoResult, Outcome, Output, Trap};
+pub use owner_keys::{KeyChange, KeyPurpose, NewKey};
 pub use printable::{is_printable, printable};
 pub use profile::{Profile, Speed};
 pub use progress::{
@@ -96,6 +99,7 @@ pub use proven_leaf::{Batched, ProvenCommitment, ProvenLeaf, ProvenReveal};
 pub use receipt::{
     Body, NotAgreed, Part, Receipt, ReceiptError, Report, Ruled, Seal, SettledTask, Warning,
 };
+pub use recovery::{Recovery, RecoveryReport};
 pub use roster::{NodeRecord, OwnerRecord, Roster};
 pub use rules::{ADOPTION_BLOCKS, RULES, RulesAdoption, RulesVote};
 pub use sanction::{Cause, Finding, Right, Sanction};

@@ -74,6 +74,8 @@ pub const RULINGS: usize = 256;
 pub const EVIDENCE_BYTES: usize = 64 << 20;
 /// Validators of one genesis.
 pub const VALIDATORS: usize = 128;
+/// Recovery keys that one owner has at a time.
+pub const RECOVERY_KEYS: usize = 8;
 /// The state of the ledger in a checkpoint.
 pub const CHECKPOINT_BYTES: usize = 512 << 20;
 /// A signed manifest of a protected object.

@@ -185,3 +185,12 @@ impl PeerStatus {
         self.version.len() <= 64 && self.version.chars().all(|c| c.is_ascii_graphic())
     }
 }
+
+/// Which of its checkpoints a peer is asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckpointRequest {
+    Latest,
+    /// The oldest one after which the peer has all blocks.
+    Oldest,
+}

@@ -7,13 +7,14 @@
 
 use crate::{
     Admission, Agreements, Claim, Distinct, Error, Finality, Genesis, HandOver, Header, Height,
-    Job, JobId, JobTables, Outcome, OutcomeDigest, Placement, ProvenValidators, RevealBatch,
-    Settled, StatementIds, TaskIndex, TaskTable, Verdicts, checksummed_file,
+    Job, JobId, JobTables, KeyChange, Outcome, OutcomeDigest, Placement, ProvenValidators,
+    RevealBatch, Settled, StatementIds, TaskIndex, TaskTable, Verdicts, checksummed_file,
     checksummed_file::FileError,
     dispute::verdicts_of,
     evidence::{owners_of, warnings_of},
     limits,
     merkle::Inclusion,
+    owner_keys::ProvenKeys,
     packed::Packed,
     parallel_check,
     port::{Parallel, Sequential},
@@ -159,6 +160,9 @@ pub struct Body {
     /// The proofs of the validators that followed those of the genesis, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hand_overs: Vec<HandOver>,
+    /// The changes that lead from owners to the later keys with which they signed in this file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key_changes: Vec<Signed<KeyChange>>,
 }
 
 /// The home's signature over a [`Body`].
@@ -194,6 +198,8 @@ pub enum Warning {
     NoFaultTolerance,
     /// One replica: nothing was compared.
     Single,
+    /// The validators changed without a quorum: see [`crate::Recovery`].
+    Recovered,
 }
 
 /// One settled task in a [`Report`].
@@ -319,7 +325,7 @@ impl Receipt {
         Ok(Report {
             network,
             job: id,
-            submitter: body.order.by,
+            submitter: Job::submitter(&body.order),
             settled,
             unsettled,
             refuted,
@@ -371,7 +377,8 @@ impl Body {
         warnings
     }
 
-    /// The owner of every node that the file vouches for.
+    /// The owner of every node that the file vouches for. Checks that owners signed with keys of
+    /// their own.
     fn owners(
         &self,
         genesis: &Genesis,
@@ -380,7 +387,9 @@ impl Body {
         if self.vouchers.windows(2).any(|pair| pair[0].by >= pair[1].by) {
             return Err(ReceiptError::Surplus);
         }
-        Ok(owners_of(genesis, &self.vouchers, network)?)
+        let keys = ProvenKeys::new(&self.key_changes, network)?;
+        keys.check(Job::submitter(&self.order), self.order.by)?;
+        Ok(owners_of(genesis, &self.vouchers, &keys, network)?)
     }
 
     /// Every settled task of parts that were already checked, with the owners of its executors.
@@ -544,7 +553,7 @@ impl Body {
         refuted: &BTreeMap<TaskIndex, Vec<(PublicKey, PublicKey)>>,
         sealed: impl Iterator<Item = PublicKey>,
     ) -> Result<(), ReceiptError> {
-        let submitter = self.order.by;
+        let submitter = Job::submitter(&self.order);
         let founders = self.genesis.founders.iter().map(|founder| founder.by);
         let vouched = self.vouchers.iter().map(|voucher| voucher.payload.voucher.payload.owner);
         if !founders.chain(vouched).any(|owner| owner == submitter) {

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 /// The newest rules that this version can follow.
 ///
 /// 2: kinds of jobs ([`crate::Kind`]). 3: standing orders ([`crate::Kind::Standing`]). 4: validators
-/// that change ([`crate::ValidatorsVote`]), nodes that are removed ([`crate::Removal`]), and
-/// checkpoints ([`crate::CHECKPOINT_BLOCKS`]).
+/// that change ([`crate::ValidatorsVote`]), nodes that are removed ([`crate::Removal`]), new keys
+/// of owners ([`crate::KeyChange`]), and checkpoints ([`crate::CHECKPOINT_BLOCKS`]).
 pub const RULES: u32 = 4;
 
 /// Blocks from the transaction that adopts new rules to the first block that follows them.

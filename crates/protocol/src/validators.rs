@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 /// to get ready.
 pub const HAND_OVER_BLOCKS: u64 = 10;
 
-/// Blocks from one checkpoint to the next. The header of such a block commits to the whole state of
-/// the ledger, so that a new node can begin there.
+/// The default of [`crate::Params::checkpoint_blocks`]. The header of a checkpoint commits to the
+/// whole state of the ledger, so that a new node can begin there.
 pub const CHECKPOINT_BLOCKS: u64 = 1_024;
 
 /// Whether the validators of the genesis are meant: old files do not name epochs.
@@ -126,6 +126,8 @@ pub struct ProvenValidators {
     epochs: Vec<Vec<PublicKey>>,
     /// The last block of each epoch but the last one.
     ends: Vec<Height>,
+    /// Whether an epoch ended with a [`crate::Recovery`].
+    pub(crate) is_recovered: bool,
 }
 
 impl ProvenValidators {
@@ -135,7 +137,12 @@ impl ProvenValidators {
     /// The first check that fails.
     pub fn new(genesis: &Genesis, hand_overs: &[HandOver]) -> Result<Self, Error> {
         let network = genesis.network();
-        let mut proven = Self { network, epochs: vec![genesis.validators.clone()], ends: vec![] };
+        let mut proven = Self {
+            network,
+            epochs: vec![genesis.validators.clone()],
+            ends: vec![],
+            is_recovered: false,
+        };
         let mut height = Height(0);
         for HandOver { header, certificate, validators } in hand_overs {
             let wrong = |reason: &str| Err(Error::invalid("hand-over between validators", reason));
@@ -146,13 +153,15 @@ impl ProvenValidators {
             if certificate.payload != header.digest() {
                 return wrong("the certificate is another block's");
             }
-            if certificate.epoch + 1 != proven.epochs.len() as u64 {
+            if certificate.epoch != proven.ends.len() as u64 {
                 return wrong("it ends another epoch");
             }
             if header.next_validators != Some(validators_digest(validators)) {
                 return wrong("the block names other validators");
             }
-            certificate.verify(network, proven.of_header(header, certificate.epoch)?)?;
+            let signers = proven.of_header(header, certificate.epoch)?;
+            header.check_certificate(certificate, network, signers)?;
+            proven.is_recovered |= header.recovery_id().is_some();
             proven.epochs.push(validators.clone());
             proven.ends.push(header.height);
         }

@@ -19,10 +19,11 @@ use fixture::{
 use identity::{Digest, Signed, canonical};
 use protocol::{
     Addition, Agreed, Agreements, Attempt, Axis, Block, ChainReply, ChainRequest, Contradiction,
-    Dispute, Endorsement, HandOver, Height, Job, JobEvent, Kind, Member, NoResult, NotAgreed,
-    PeerInfo, PeerReport, PeerStatus, Profile, ProgressReply, ProgressRequest, Proof, Range,
-    Removal, ReplicaProgress, Ruled, RulesAdoption, RulesVote, Speed, Step, TaskIndex, TaskSpec,
-    TaskTable, Time, ToHome, ToWorker, Tx, ValidatorChange, ValidatorsVote, validators_digest,
+    Dispute, Endorsement, HandOver, Height, Job, JobEvent, KeyChange, KeyPurpose, Kind, Member,
+    NoResult, NotAgreed, PeerInfo, PeerReport, PeerStatus, Profile, ProgressReply, ProgressRequest,
+    Proof, Range, Recovery, RecoveryReport, Removal, ReplicaProgress, Ruled, RulesAdoption,
+    RulesVote, Speed, Step, TaskIndex, TaskSpec, TaskTable, Time, ToHome, ToWorker, Tx,
+    ValidatorChange, ValidatorsVote, validators_digest,
 };
 use serde::Serialize;
 use std::fmt::Write;
@@ -234,6 +235,20 @@ fn disputed(t: &mut String) {
     let mut header = header(7, Digest([6; 32]), &[]);
     header.next_validators = Some(validators_digest(&[key(101).public()]));
     let (certificate, validators) = (certificate(&header, &[0, 1, 2]), vec![key(101).public()]);
+    let signature = Recovery::sign(&header, &key(101));
+    let recovery =
+        Recovery { after: Height(6), parent: header.parent, validators: validators.clone() };
+    line(t, "recovery id", &recovery.id());
+    line(
+        t,
+        "recovery report",
+        &RecoveryReport { hand_overs: vec![], signed: Some((recovery, signature)) },
+    );
+    line(t, "tx recover", &Tx::Recover(validators.clone()));
+    for purpose in [KeyPurpose::Rotation, KeyPurpose::Revocation, KeyPurpose::Recovery] {
+        let change = KeyChange::sign(key(1).public(), purpose, &key(11), network(), &key(1));
+        line(t, &format!("tx key {purpose:?}").to_lowercase(), &Tx::Key(Box::new(change)));
+    }
     line(t, "hand-over", &HandOver { header, certificate, validators });
     line(t, "peer report", &PeerReport { info, rules: 2, in_force: 1, vote: Some(vote) });
 }

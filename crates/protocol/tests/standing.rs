@@ -88,6 +88,7 @@ fn body() -> Body {
         ruled: Vec::new(),
         verdicts: Vec::new(),
         hand_overs: Vec::new(),
+        key_changes: Vec::new(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Receipts and proofs across changes of the validators.
+//! Receipts and proofs across changes of the validators and of keys.
 
 #![allow(clippy::unwrap_used)]
 
@@ -7,10 +7,10 @@ mod fixture;
 use fixture::{
     agreements, body, certificate, certificate_of, genesis, header, key, network, part_with,
 };
-use identity::{Digest, NetworkId, PublicKey};
+use identity::{Digest, NetworkId, PublicKey, Signed};
 use protocol::{
-    Body, Genesis, HandOver, ProvenValidators, Receipt, ReceiptError, ValidatorChange,
-    validators_digest,
+    Body, Genesis, HandOver, Invitation, KeyChange, KeyPurpose, ProvenValidators, Receipt,
+    ReceiptError, Recovery, ValidatorChange, Warning, validators_digest,
 };
 
 /// The validators of epoch 1: 105 replaced 104.
@@ -97,4 +97,61 @@ fn a_change_says_what_is_wrong_with_it() {
     assert!(refusal(&[101], &[101]).contains("is a validator already"));
     assert!(refusal(&[], &[105]).contains("is no validator"));
     assert!(refusal(&[], &[101, 102, 103, 104]).contains("0 validators would be left"));
+}
+
+/// The end of the first epoch by a recovery that these nodes signed.
+fn recovery(signers: &[u8]) -> HandOver {
+    let HandOver { mut header, validators, .. } = first();
+    header.proposer = None;
+    let sign = |n: &u8| (key(*n).public(), Recovery::sign(&header, &key(*n)));
+    let signatures = signers.iter().map(sign).collect();
+    let certificate = Recovery::certificate(&header, (0, &genesis().validators), &signatures);
+    HandOver { header, certificate, validators }
+}
+
+#[test]
+fn a_receipt_names_a_recovery_and_needs_two_of_four_validators_for_it() {
+    let warnings = |hand_over: HandOver| {
+        let body = Body { hand_overs: vec![hand_over], ..later_body() };
+        let report = Receipt::seal(body, network(), &key(101)).verify(Some(network()));
+        report.map(|report| report.warnings).map_err(|error| error.to_string())
+    };
+    assert_eq!(warnings(first()), Ok(vec![]));
+    assert_eq!(warnings(recovery(&[101, 102])), Ok(vec![Warning::Recovered]));
+    assert!(warnings(recovery(&[101, 105])).unwrap_err().contains("1 of the validators signed"));
+    let mut twice = recovery(&[101]);
+    twice.certificate.signatures.push(twice.certificate.signatures[0]);
+    assert!(warnings(twice).unwrap_err().contains("repeat"));
+    let mut votes = recovery(&[101, 102]);
+    votes.certificate.signatures = certificate(&votes.header, &[0, 1]).signatures;
+    assert!(warnings(votes).unwrap_err().contains("does not hold"));
+    // Two validators cannot hide the break by naming a proposer.
+    let mut hidden = first();
+    let sign = |n: u8| (key(n).public(), Recovery::sign(&hidden.header, &key(n)));
+    let signatures = [101, 102].map(sign).into();
+    hidden.certificate =
+        Recovery::certificate(&hidden.header, (0, &genesis().validators), &signatures);
+    assert!(warnings(hidden).is_err());
+}
+
+#[test]
+fn a_later_key_speaks_for_an_owner_only_with_the_changes_that_lead_to_it() {
+    let owner = key(1).public();
+    let mut admission = fixture::admission().payload;
+    let invitation = Invitation { owner: Some(owner), ..admission.invitation.payload };
+    admission.invitation = Signed::new(invitation, network(), &key(12));
+    let vouchers = vec![Signed::new(admission, network(), &key(200))];
+    let with = |links: &[(u8, u8)]| {
+        let sign = |&(by, new): &(u8, u8)| {
+            KeyChange::sign(owner, KeyPurpose::Rotation, &key(new), network(), &key(by))
+        };
+        let key_changes = links.iter().map(sign).collect();
+        verify(Body { vouchers: vouchers.clone(), key_changes, ..body() })
+    };
+    with(&[(1, 11), (11, 12)]).unwrap();
+    for broken in [&[][..], &[(1, 11)], &[(11, 12)], &[(2, 12)], &[(12, 12)], &[(11, 12), (1, 11)]]
+    {
+        let refusal = with(broken).unwrap_err().to_string();
+        assert!(refusal.contains("nothing in the file shows"), "{broken:?}: {refusal}");
+    }
 }

@@ -1,4 +1,4 @@
-//! Runs many seeds of the hostile setting on all processors, and prints statistics at the end.
+//! Runs many seeds of the hostile and the changing setting on all processors, and prints statistics.
 //!
 //! `cargo run --release -p sim --example soak -- [--from SEED] [--seeds N]`
 
@@ -72,12 +72,14 @@ fn work(next: &AtomicU64, end: u64) -> ThreadResult {
         if seed >= end {
             return ran;
         }
-        match panic::catch_unwind(|| World::new(Setting::hostile(seed)).run()) {
-            Ok(ending) => {
-                ran.statistics.add(&ending.statistics);
-                ran.digests.push((seed, ending.trace.digest()));
+        for setting in [Setting::hostile(seed), Setting::changing(seed)] {
+            match panic::catch_unwind(|| World::new(setting).run()) {
+                Ok(ending) => {
+                    ran.statistics.add(&ending.statistics);
+                    ran.digests.push((seed, ending.trace.digest()));
+                }
+                Err(_) => ran.failed.push(seed),
             }
-            Err(_) => ran.failed.push(seed),
         }
     }
 }

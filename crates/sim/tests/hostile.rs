@@ -62,9 +62,14 @@ fn hostile_runs_keep_all_invariants_3_and_cover_every_fault() {
 }
 
 #[test]
-fn validators_are_replaced_in_spite_of_all_faults() {
+fn validators_and_keys_change_in_spite_of_all_faults() {
     let statistics = run(0..50, Setting::changing);
-    assert!(statistics.of("replaced validators") > 20, "{statistics}");
+    for often in ["replaced validators", "recovered ledgers", "recovered keys", "checkpoints"] {
+        assert!(statistics.of(often) > 20, "{often}: {statistics}");
+    }
+    for once in ["keys that a thief had replaced", "revoked jobs"] {
+        assert!(statistics.of(once) > 0, "{once}: {statistics}");
+    }
 }
 
 /// If all nodes are honest, every task is settled, unless its job was cancelled or has too few
@@ -82,12 +87,14 @@ fn every_task_is_settled_if_all_nodes_are_honest() {
     }
 }
 
-/// `SIM_SEED` chooses a seed of the hostile setting. The whole trace is printed.
+/// `SIM_SEED` chooses a seed of the hostile and the changing setting. The whole traces are printed.
 #[test]
 fn one_seed_of_choice() {
     let seed = std::env::var("SIM_SEED").map_or(0, |text| text.parse().unwrap());
-    let ending = World::new(Setting::hostile(seed)).run();
-    println!("{}\n{}", ending.trace, ending.statistics);
+    for setting in [Setting::hostile(seed), Setting::changing(seed)] {
+        let ending = World::new(setting).run();
+        println!("{}\n{}", ending.trace, ending.statistics);
+    }
 }
 
 /// Every job ends in spite of all reasons to wait, and no task runs twice.

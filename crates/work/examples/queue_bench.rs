@@ -148,6 +148,7 @@ impl Home {
             nonce: Digest::of("nonce", &[&self.jobs.to_be_bytes()]),
             terms: Scheduling { priority, ..Scheduling::default() },
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         let submitter = &self.submitters[self.jobs as usize % self.submitters.len()];
         Signed::new(job, NETWORK, submitter)

@@ -46,11 +46,11 @@ impl Work {
         }
         let roster = record.roster().and_then(|root| self.rosters.get(&root));
         let owner = roster.and_then(|roster| roster.node(node)).map(|node| node.owner);
-        if !kind.may_run(owner == Some(record.order.by)) {
+        if !kind.may_run(owner == Some(record.submitter())) {
             return Some(Ineligible::Owner);
         }
         roster
-            .and_then(|roster| wrong_owner(needs, &record.order.by, roster, node))
+            .and_then(|roster| wrong_owner(needs, &record.submitter(), roster, node))
             .or_else(|| self.too_far(needs, node))
             .or_else(|| self.missing_resource(record, node))
     }

@@ -108,7 +108,7 @@ impl Work {
             let running = u64::from(record.progress.running);
             if running > 0 {
                 queue.open += running;
-                *queue.shares.entry(record.order.by).or_default() +=
+                *queue.shares.entry(record.submitter()).or_default() +=
                     running * record.replicas_per_task();
             }
             let idle = record.draw.is_none() || record.paused;
@@ -118,7 +118,7 @@ impl Work {
             let priority = record.order.payload.terms.priority;
             queue.entries.push(QueuedJob {
                 job: *job,
-                submitter: record.order.by,
+                submitter: record.submitter(),
                 priority: inherited.get(job).copied().map_or(priority, |p| p.min(priority)),
                 deadline: record.order.payload.terms.deadline.unwrap_or(Time(u64::MAX)),
                 last_turn: record.last_turn,

@@ -1,6 +1,6 @@
 //! Quotas: how much one submitter may have running.
 
-use crate::{Config, Error, Work};
+use crate::{Config, Error, JobRecord, Work};
 use identity::PublicKey;
 use protocol::{JobId, Quota, QuotaInfo, Time};
 use std::collections::BTreeSet;
@@ -17,16 +17,16 @@ impl Work {
     /// The quotas of all submitters that have one of their own or jobs in progress, sorted by
     /// submitter.
     pub fn quota_infos(&self) -> Vec<QuotaInfo> {
-        let with_jobs = self.jobs.values().map(|record| &record.order.by);
-        let all: BTreeSet<_> = self.quotas.keys().chain(with_jobs).collect();
-        all.into_iter().map(|submitter| self.quota_info(submitter)).collect()
+        let with_jobs = self.jobs.values().map(JobRecord::submitter);
+        let all: BTreeSet<_> = self.quotas.keys().copied().chain(with_jobs).collect();
+        all.iter().map(|submitter| self.quota_info(submitter)).collect()
     }
 
     /// The quota of a submitter and its use.
     pub fn quota_info(&self, submitter: &PublicKey) -> QuotaInfo {
         let (quota, own) = (self.quota(submitter), self.quotas.contains_key(submitter));
         let mut info = QuotaInfo { owner: *submitter, quota, own, jobs: 0, tasks: 0, replicas: 0 };
-        for record in self.jobs.values().filter(|record| record.order.by == *submitter) {
+        for record in self.jobs.values().filter(|record| record.submitter() == *submitter) {
             info.jobs += 1;
             info.tasks += record.pending_tasks();
             info.replicas += u64::from(record.progress.running) * record.replicas_per_task();

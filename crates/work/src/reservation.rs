@@ -93,7 +93,7 @@ impl Work {
         let others = self.reservations.values().filter(|reservation| {
             reservation.from <= self.now
                 && self.now < reservation.until
-                && reservation.submitter != record.order.by
+                && reservation.submitter != record.submitter()
                 && reservation.nodes.contains(node)
         });
         for reservation in others {
@@ -111,7 +111,7 @@ impl Work {
     /// Resources that the replicas of a submitter use on a node.
     fn used_by(&self, submitter: &PublicKey, node: &PublicKey) -> Resources {
         let of_submitter = |(job, _): &(JobId, TaskIndex)| {
-            self.jobs.get(job).is_some_and(|record| record.order.by == *submitter)
+            self.jobs.get(job).is_some_and(|record| record.submitter() == *submitter)
         };
         let Some(state) = self.fleet.state(node) else { return Resources::default() };
         let taken = state.taken.iter().filter(|(at, _)| of_submitter(at));

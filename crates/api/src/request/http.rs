@@ -113,7 +113,10 @@ impl HttpRequest {
 
 /// Reads a body. Whole numbers may be written as `1e9` or `1000.0`, as programs do that calculate
 /// them.
-fn read_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+///
+/// # Errors
+/// [`Code::Malformed`] with the reason.
+pub fn read_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     let read = serde_json::from_slice(body);
     read.or_else(|_| serde_json::from_slice(&write_whole_numbers(body))).map_err(malformed)
 }

@@ -7,21 +7,22 @@ use super::{AnswerSchema, RequestSchemas};
 use super::{DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, decode_answer};
 use crate::{
     AddedTasks, ApiError, ClusterChange, ClusterInfo, Code, DisputeInfo, EvidenceInfo, FinalBlock,
-    JobDetail, JobOrder, JobSummary, JoinLine, KnownTask, NodeInfo, OrderedJob, PinInfo, PlacedTx,
-    ProtectedObjectInfo, SanctionInfo, Status, StoreStats, TaskOrder, TaskResult, ValidatorsInfo,
+    JobDetail, JobOrder, JobSummary, JoinLine, KnownTask, NodeInfo, OrderedJob, OwnerKeysInfo,
+    PinInfo, PlacedTx, ProtectedObjectInfo, RecoveryInfo, SanctionInfo, Status, StoreStats,
+    TaskOrder, TaskResult, ValidatorsInfo,
     error::malformed_answer,
     path::{
         self, BLOBS_PATH, BLOCKS_PATH, CLUSTER_PATH, DISPUTES_PATH, EVIDENCE_PATH, HAS_PATH,
-        HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KNOWN_PATH, METRICS_PATH, NODES_PATH, PINS_PATH,
-        SANCTIONS_PATH, SECONDINGS_PATH, STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH,
-        WHERE_PATH,
+        HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH, METRICS_PATH, NODES_PATH,
+        PINS_PATH, RECOVERIES_PATH, SANCTIONS_PATH, SECONDINGS_PATH, STATUS_PATH, STOCK_PATH,
+        TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
 };
 use bytes::Bytes;
-use identity::{Digest, PublicKey};
+use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
-use protocol::{Header, Height, InvitationKind, JobId, TaskIndex, TaskKey};
+use protocol::{Header, Height, InvitationKind, JobId, KeyChange, TaskIndex, TaskKey};
 use serde::{Deserialize, Serialize};
 
 /// The form of a pin's label.
@@ -133,6 +134,7 @@ requests! {
         environment: Vec<(String, String)>,
         /// A task without a name is named after its index.
         #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
+        #[serde(deserialize_with = "crate::json_object::list")]
         tasks: Vec<TaskOrder>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         first: Option<TaskIndex>,
@@ -251,6 +253,32 @@ requests! {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         remove: Vec<PublicKey>,
     } -> Digest as Json, Manage, "POST", VALIDATORS_PATH "";
+
+    /// Asks the connected nodes for recoveries of the ledger that this node has not gone through.
+    #[derive(Copy, Default)]
+    ListRecoveries {} -> Vec<RecoveryInfo> as Json, Read, "GET", RECOVERIES_PATH "";
+
+    /// Proposes that the ledger continues with these validators after its last block, and agrees to
+    /// that. [`Code::Refused`] if this node is no validator, or reaches a quorum of the validators, or
+    /// too few for a recovery.
+    ProposeRecovery {
+        validators: Vec<PublicKey>,
+        /// Only checks the proposal.
+        #[serde(default)]
+        dry_run: bool,
+    } -> RecoveryInfo as Json, Manage, "POST", RECOVERIES_PATH "";
+
+    /// Lets this node follow a recovery of the ledger. A validator signs it, and stops voting with the
+    /// old validators.
+    AgreeToRecovery { id: Digest } -> RecoveryInfo as Json, Manage, "PUT", RECOVERIES_PATH "/{id}";
+
+    /// Gives the keys of the owner that has this key, or had it.
+    GetOwnerKeys { key: PublicKey } -> OwnerKeysInfo as Json, Read, "GET", KEYS_PATH "/{key}";
+
+    /// Puts a signed change of an owner's keys on the ledger, and waits until it is final. After
+    /// [`Code::Unavailable`] the change may still become final.
+    ChangeKey { change: Box<Signed<KeyChange>> }
+        -> OwnerKeysInfo as Json, Manage, "POST", KEYS_PATH "";
 
     /// Creates a join line, with which one owner, or one more machine of this owner, can join
     /// within `lifetime_ms`.

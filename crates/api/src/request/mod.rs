@@ -13,8 +13,8 @@ mod schema;
 
 pub use caller::{Caller, Scope};
 pub use format::{DagCbor, Format, Json, Raw, Text};
-pub use http::HttpRequest;
 pub(crate) use http::escaped;
+pub use http::{HttpRequest, read_json};
 pub use list::{AnyRequest, RequestVisitor, visit_requests};
 #[cfg(feature = "schema")]
 pub use schema::{AnswerSchema, RequestSchemas};

@@ -337,7 +337,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Cluster(command) => cluster::run(command, context),
         Command::Top(args) => block_on(top::run(args, context)),
         Command::Ledger(command) => block_on(ledger::run(command, context)),
-        Command::Key(command) => key::run(command, context),
+        Command::Key(command) => block_on(key::run(command, context)),
         Command::Completions(args) => completions::run(args, context),
         Command::Man(args) => man::run(args, context),
     }

@@ -4,7 +4,7 @@ use super::Context;
 use crate::{
     background,
     launch::{PermanentFailure, UpOptions},
-    pasted,
+    pasted, secret_line,
 };
 use api::{JoinLine, LineError};
 use client::{
@@ -13,20 +13,17 @@ use client::{
     failure::Failure,
     machine,
     node::NodeOptions,
-    text, whole_file,
+    text,
 };
+use identity::Digest;
 use protocol::InvitationKind;
 use std::{
-    fs::File,
-    io::{self, BufRead, IsTerminal},
+    io::{self, IsTerminal},
     net::{IpAddr, SocketAddr, UdpSocket},
-    os::fd::AsFd,
     path::PathBuf,
     time::Duration,
 };
 use zeroize::Zeroizing;
-
-const LINE_BYTES: usize = 4 << 20;
 
 const AFTER: &str = "\
 On the first start, a founder gives --genesis FILE, and everybody else --join
@@ -59,6 +56,9 @@ pub(super) struct Args {
     /// A copy of your owner.key, to return after you lost your last machine
     #[arg(long, value_name = "FILE")]
     owner_key: Option<PathBuf>,
+    /// Follow this recovery of the ledger, which the network went through without this node
+    #[arg(long, value_name = "ID")]
+    accept_recovery: Vec<Digest>,
     /// Your name in the network, for --join
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
@@ -119,6 +119,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         genesis: args.genesis,
         join,
         returns: args.owner_key.is_some(),
+        recoveries: args.accept_recovery,
         listen,
         announce: or(args.announce, settings.announce),
         bootstrap: or(args.bootstrap, settings.bootstrap),
@@ -216,17 +217,10 @@ fn check_network(args: &Args, join: Option<&JoinLine>, data: &DataDir) -> Result
 
 /// Reads the join line from the argument, from stdin, or from a file.
 fn read_join(text: &str) -> Result<JoinLine, Failure> {
-    let (text, is_typed) = match (text, text.strip_prefix('@')) {
-        ("-", _) => {
-            let bytes = read_stdin().map_err(|error| Failure::file("stdin".as_ref(), &error))?;
-            (pasted::text(&bytes), io::stdin().is_terminal())
-        }
-        (_, Some(path)) => {
-            let bytes = whole_file::read_bounded(path.as_ref(), LINE_BYTES as u64)
-                .map_err(|error| Failure::file(path.as_ref(), &error))?;
-            (pasted::text(&Zeroizing::new(bytes)), false)
-        }
-        _ => (Zeroizing::new(text.to_string()), false),
+    let is_typed = text == "-" && io::stdin().is_terminal();
+    let text = match text == "-" || text.starts_with('@') {
+        true => secret_line::read(text, pasted::JOIN)?,
+        false => Zeroizing::new(text.to_string()),
     };
     find_join(&text).map_err(|error| {
         // A terminal passes on at most 4,096 characters of a line, including its end (termios(3)).
@@ -257,28 +251,6 @@ fn find_join(text: &str) -> Result<JoinLine, LineError> {
         }
     }
     found.ok_or(wrong)
-}
-
-/// Reads stdin. A file is read to its end. Otherwise reading stops after the first row that a user
-/// typed, or that contains a join line, because the program that starts the node may keep its stdin
-/// open.
-fn read_stdin() -> io::Result<Zeroizing<Vec<u8>>> {
-    let mut stdin = io::stdin().lock();
-    let is_file = File::from(stdin.as_fd().try_clone_to_owned()?).metadata()?.is_file();
-    let is_typed = stdin.is_terminal();
-    let mut bytes = Zeroizing::new(Vec::new());
-    while bytes.len() < LINE_BYTES {
-        let more = stdin.fill_buf()?;
-        let read = more.len();
-        bytes.extend_from_slice(more);
-        stdin.consume(read);
-        let is_row = bytes.ends_with(b"\n") && bytes.iter().any(u8::is_ascii_alphanumeric);
-        let is_enough = || is_typed || pasted::contains(&pasted::text(&bytes), pasted::JOIN);
-        if read == 0 || (is_row && !is_file && is_enough()) {
-            break;
-        }
-    }
-    Ok(bytes)
 }
 
 /// An invitation that has expired on the local clock has most likely expired on the ledger too.

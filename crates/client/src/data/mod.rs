@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! owner.key        0600  the owner's secret key, created when it is first needed
+//! owner-next.key   0600  the key that replaces it, while `polity key rotate` waits for the ledger
 //! node.key         0600  the node's secret key, likewise
 //! genesis.polity         the network that this directory belongs to
 //! settings.json          the node's addresses (`polity key show --listen`)
@@ -45,6 +46,7 @@ use std::{
 };
 use zeroize::Zeroizing;
 
+const NEXT_OWNER_KEY: &str = "owner-next.key";
 /// The largest file that is read whole here, apart from the genesis.
 const SMALL_BYTES: u64 = 64 << 10;
 const GENESIS: &str = "genesis.polity";
@@ -176,6 +178,29 @@ impl DataDir {
     pub fn owner_key_or_new(&self, entropy: [u8; 32]) -> Result<SecretKey, Error> {
         self.create()?;
         key_file::read_or_new(&self.root.join("owner.key"), "owner", entropy)
+    }
+
+    /// The key that is to replace the owner's key. If there is none, it is created from `entropy`.
+    pub(crate) fn next_owner_key(&self, entropy: [u8; 32]) -> Result<SecretKey, Error> {
+        key_file::read_or_new(&self.root.join(NEXT_OWNER_KEY), "owner", entropy)
+    }
+
+    /// Whether a replacement of the owner's key has begun and not ended.
+    pub(crate) fn has_next_owner_key(&self) -> bool {
+        self.root.join(NEXT_OWNER_KEY).exists()
+    }
+
+    /// Puts the next key in the place of the owner's key, durably.
+    pub(crate) fn promote_next_owner_key(&self) -> Result<(), Error> {
+        let path = self.root.join("owner.key");
+        let renamed = std::fs::rename(self.root.join(NEXT_OWNER_KEY), &path);
+        renamed.and_then(|()| RealDisk.sync_dir(&self.root)).map_err(|e| Error::io(&path, e))
+    }
+
+    /// Deletes a next key that will never sign.
+    pub(crate) fn discard_next_owner_key(&self) -> Result<(), Error> {
+        let path = self.root.join(NEXT_OWNER_KEY);
+        std::fs::remove_file(&path).map_err(|error| Error::io(&path, error))
     }
 
     /// Copies an owner's key from a file into this directory.

@@ -152,6 +152,7 @@ mod tests {
             nonce: Digest::default(),
             terms: Scheduling { needs, ..Scheduling::default() },
             kind: protocol::Kind::Sweep,
+            owner: None,
         }
     }
 

@@ -213,6 +213,7 @@ impl Plan {
             nonce: machine::nonce()?,
             terms: scheduling,
             kind: protocol::Kind::Sweep,
+            owner: (home.owner() != home.key.public()).then(|| home.owner()),
         })
     }
 }
@@ -232,7 +233,8 @@ pub fn read_program(path: &Path) -> Result<Bytes, Failure> {
 pub struct Home {
     pub status: Status,
     pub genesis: Genesis,
-    owner: SecretKey,
+    /// The present key of the owner.
+    key: SecretKey,
 }
 
 impl Home {
@@ -241,8 +243,12 @@ impl Home {
     pub fn of(data: &DataDir, status: Status) -> Result<Self, Failure> {
         let dir = text::path(data.root());
         let genesis = network_genesis(data, &status)?;
-        let owner = data.owner_key()?.filter(|key| key.public() == status.owner);
-        let owner = owner.ok_or_else(|| {
+        let present = status.owner_keys.as_ref().map_or(status.owner, |keys| keys.key);
+        let key = data.owner_key()?;
+        if present != status.owner && key.as_ref().is_some_and(|key| key.public() != present) {
+            return Err(crate::owner_key::replaced(data));
+        }
+        let key = key.filter(|key| key.public() == present).ok_or_else(|| {
             let owner = status.owner;
             Failure::usage(format!("{dir}/owner.key is not the key of this node's owner, {owner}"))
                 .next("submit jobs on the machine that has this key, or copy owner.key from there")
@@ -254,17 +260,17 @@ impl Home {
             )
             .next("ask a member for a line of 'polity invite', then type: polity up --join -"));
         }
-        Ok(Self { status, genesis, owner })
+        Ok(Self { status, genesis, key })
     }
 
     /// The owner who signs orders.
     pub fn owner(&self) -> PublicKey {
-        self.owner.public()
+        self.status.owner
     }
 
     /// Signs an order, and checks that the node would accept it.
     pub fn sign(&self, job: Job) -> Result<Signed<Job>, Failure> {
-        let order = Signed::new(job, self.status.network, &self.owner);
+        let order = Signed::new(job, self.status.network, &self.key);
         Job::check(&order, self.status.network).map_err(|e| Failure::usage(e.to_string()))?;
         Ok(order)
     }

@@ -1,7 +1,12 @@
 //! Checks an evidence file offline: which node lied, and what proves it.
 
 use super::{
-    NetworkPins, deciding_validators, item, network_lines, owners::OwnerNames, rerun::Rerun, row,
+    NetworkPins,
+    breaks::{self, Break},
+    deciding_validators, item, network_lines,
+    owners::OwnerNames,
+    rerun::Rerun,
+    row,
 };
 use crate::{exit::Exit, text};
 use identity::PublicKey;
@@ -126,6 +131,8 @@ impl ValidEvidence {
         }
         let word = if self.pinned_by.is_some() { "OK" } else { "??" };
         lines.extend(network_lines(word, self.report.network, self.pinned_by.as_deref()));
+        let breaks = breaks::of(&self.evidence.genesis, &self.evidence.hand_overs);
+        lines.extend(breaks.iter().map(Break::row));
         let mut text = lines.join("\n") + "\n";
         if let Some(rerun) = &self.rerun {
             text.push_str(&rerun.text(|node| self.node(node)));
@@ -156,6 +163,7 @@ impl ValidEvidence {
                 Warning::NoFaultTolerance => {
                     "that no validator lied: with fewer than four, one liar is enough".into()
                 }
+                Warning::Recovered => breaks::NOT_PROVEN.into(),
                 Warning::Single => "that results were compared: only one node computed them".into(),
             });
         }
@@ -199,6 +207,7 @@ impl ValidEvidence {
             "verdict": verdict,
             "rerun": self.rerun.as_ref().map(Rerun::json),
             "warnings": self.report.warnings,
+            "recoveries": breaks::of(&self.evidence.genesis, &self.evidence.hand_overs),
             "not_proven": self.not_proven(),
         })
     }

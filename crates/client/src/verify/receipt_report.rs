@@ -2,8 +2,12 @@
 //! the receipt does not prove.
 
 use super::{
-    Files, Rerun, ValidReceipt, deciding_validators, item, network_lines, owners::OwnerNames, row,
-    single_owner, unsuccessful_tasks::UnsuccessfulTasks,
+    Files, Rerun, ValidReceipt,
+    breaks::{self, Break},
+    deciding_validators, item, network_lines,
+    owners::OwnerNames,
+    row, single_owner,
+    unsuccessful_tasks::UnsuccessfulTasks,
 };
 use crate::{exit::Exit, text};
 use identity::PublicKey;
@@ -194,6 +198,8 @@ impl ValidReceipt {
             label = "";
         }
         lines.extend(network_lines(label, self.report.network, self.pinned_by.as_deref()));
+        let breaks = breaks::of(&self.receipt.body.genesis, &self.receipt.body.hand_overs);
+        lines.extend(breaks.iter().map(Break::row));
     }
 
     /// What readers might wrongly conclude from the receipt.
@@ -205,6 +211,7 @@ impl ValidReceipt {
                 Warning::NoFaultTolerance => {
                     "that no validator lied: with fewer than four, one liar is enough".into()
                 }
+                Warning::Recovered => breaks::NOT_PROVEN.into(),
                 Warning::Single => "that the results are right: only one node computed them".into(),
             });
         }
@@ -320,6 +327,7 @@ impl ValidReceipt {
             "without_result": unsuccessful.without_result(),
             "files": self.files.as_ref().map(files_json),
             "warnings": warnings,
+            "recoveries": breaks::of(&self.receipt.body.genesis, &self.receipt.body.hand_overs),
             "not_proven": self.not_proven(),
         })
     }

@@ -82,8 +82,11 @@ fn add_bounds(value: &mut Value) {
                 Some("uint8") => u8::MAX.into(),
                 Some("uint16") => u16::MAX.into(),
                 Some("uint32") => u32::MAX.into(),
-                // Some tools read no larger number.
-                Some("uint64") => i64::MAX as u64,
+                // Some tools read no whole number of that size, and 2^64 is exact in floating point.
+                Some("uint64") if !fields.contains_key("maximum") => {
+                    fields.insert("exclusiveMaximum".into(), 2_f64.powi(64).into());
+                    return;
+                }
                 _ => return,
             };
             fields.entry("maximum").or_insert(most.into());

@@ -1,6 +1,9 @@
 //! A fake node with fixed answers, its REST server, and a client.
 
-use crate::{storage::Recorded, validators::validators};
+use crate::{
+    storage::Recorded,
+    validators::{owner_keys, recovery, validators},
+};
 use api::{
     AddedTasks, ApiError, AuditCount, ClaimInfo, Client, Code, DisputeInfo, DisputeState,
     EvidenceInfo, FinalBlock, JobDetail, JobError, JobEvents, JobOrder, JobPaths, JobState,
@@ -11,12 +14,13 @@ use api::{
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
-            AddTasks, CancelJob, ChangeCluster, CloseJob, ElectValidators, EndorseOwner,
-            FindResults, GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetHead,
-            GetJob, GetMetrics, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators,
-            HasBlocks, Invite, ListDisputes, ListEvidence, ListJobs, ListNodes, ListPins,
-            ListResults, ListSanctions, LocateObject, OrderJob, PauseJob, RemoveNode, RemovePin,
-            ResumeJob,
+            AddTasks, AgreeToRecovery, CancelJob, ChangeCluster, ChangeKey, CloseJob,
+            ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster,
+            GetEvidence, GetFinalBlock, GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt,
+            GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite, ListDisputes,
+            ListEvidence, ListJobs, ListNodes, ListPins, ListRecoveries, ListResults,
+            ListSanctions, LocateObject, OrderJob, PauseJob, ProposeRecovery, RemoveNode,
+            RemovePin, ResumeJob,
         },
     },
 };
@@ -87,6 +91,7 @@ pub(crate) fn order() -> Signed<Job> {
         nonce: Digest([4; 32]),
         terms: protocol::Scheduling::default(),
         kind: protocol::Kind::Sweep,
+        owner: None,
     };
     Signed::new(job, network, &key)
 }
@@ -241,6 +246,8 @@ pub(crate) fn status() -> Status {
         },
         uptime_ms: Some(5),
         reachability: api::Reachability::default(),
+        owner_keys: None,
+        recovery: None,
     }
 }
 
@@ -328,11 +335,12 @@ pub(crate) fn proven() -> EvidenceInfo {
 
 pub(crate) fn join_line(kind: InvitationKind, lifetime_ms: u64) -> JoinLine {
     let key = SecretKey::from_seed([7; 32]);
-    let invitation = Invitation { kind, key: key.public(), expires: Time(lifetime_ms) };
+    let invitation =
+        Invitation { kind, key: key.public(), expires: Time(lifetime_ms), owner: None };
     let sponsor = SecretKey::from_seed([8; 32]);
     let invitation = Signed::new(invitation, genesis().network(), &sponsor);
     let peers = vec![KnownPeer { node: key.public(), addresses: Vec::new() }];
-    JoinLine { genesis: genesis(), invitation, key, peers }
+    JoinLine { genesis: genesis(), invitation, key, peers, recoveries: Vec::new() }
 }
 
 fn reply<T: Send + 'static>(value: T) -> Reply<'static, T> {
@@ -384,6 +392,11 @@ impl RequestHandler for FakeNode {
             Any::ListEvidence(ListEvidence {}) => ListEvidence::reply(self.evidence()),
             Any::GetEvidence(GetEvidence { id }) => GetEvidence::reply(self.evidence_file(id)),
             Any::EndorseOwner(EndorseOwner { owner }) => EndorseOwner::reply(self.endorse(owner)),
+            Any::ListRecoveries(_) => ListRecoveries::reply(reply(vec![recovery()])),
+            Any::ProposeRecovery(_) => ProposeRecovery::reply(reply(recovery())),
+            Any::AgreeToRecovery(_) => AgreeToRecovery::reply(reply(recovery())),
+            Any::GetOwnerKeys(_) => GetOwnerKeys::reply(reply(owner_keys())),
+            Any::ChangeKey(_) => ChangeKey::reply(reply(owner_keys())),
             Any::RemoveNode(RemoveNode { .. }) => RemoveNode::reply(reply(())),
             Any::GetValidators(GetValidators {}) => GetValidators::reply(reply(validators())),
             Any::ElectValidators(_) => ElectValidators::reply(reply(Digest([8; 32]))),

@@ -26,7 +26,7 @@ async fn document(server: &TestServer) -> Value {
 
 /// A request for every operation that answers with JSON: method, path and body. `JOB`, `CID`, `KEY`
 /// and `DIGEST` stand for values.
-const REQUESTS: [(&str, &str, &str); 34] = [
+const REQUESTS: [(&str, &str, &str); 39] = [
     ("POST", "/v1/jobs", r#"{"program":"CID"}"#),
     ("GET", "/v1/jobs", ""),
     ("GET", "/v1/jobs/JOB?from=3", ""),
@@ -49,6 +49,19 @@ const REQUESTS: [(&str, &str, &str); 34] = [
     ("DELETE", "/v1/nodes/KEY", ""),
     ("GET", "/v1/ledger/validators", ""),
     ("POST", "/v1/ledger/validators", r#"{"add":["KEY"]}"#),
+    ("GET", "/v1/ledger/recoveries", ""),
+    ("POST", "/v1/ledger/recoveries", r#"{"validators":["KEY"]}"#),
+    ("PUT", "/v1/ledger/recoveries/DIGEST", ""),
+    ("GET", "/v1/ledger/keys/KEY", ""),
+    (
+        "POST",
+        "/v1/ledger/keys",
+        concat!(
+            r#"{"change":{"payload":{"new":{"payload":{"owner":"KEY","purpose":"rotation","#,
+            r#""authorizer":"KEY"},"by":"KEY","signature":SIGNATURE}},"#,
+            r#""by":"KEY","signature":SIGNATURE}}"#
+        ),
+    ),
     ("POST", "/v1/secondings", r#"{"owner":"KEY"}"#),
     ("POST", "/v1/invitations", r#"{"kind":"owner","lifetime_ms":7}"#),
     ("GET", "/v1/storage/pins", ""),
@@ -95,6 +108,7 @@ async fn real_answers_match_their_schemas() {
                 .replace("KEY", &identity::PublicKey([3; 32]).to_string())
                 .replace("DIGEST", &identity::Digest([8; 32]).to_string())
                 .replace("DIRECTORY", &empty.cid.to_string())
+                .replace("SIGNATURE", &serde_json::json!(identity::Signature([5; 64])).to_string())
         };
         let (path, body) = (named(path), named(body));
         let sent = request(method, &path, body.as_bytes());

@@ -2,7 +2,9 @@
 
 use crate::{Effect, Ledger, Refusal};
 use identity::{Digest, Signed};
-use protocol::{Admission, Distinct, Height, InvitationKind, NodeRecord, OwnerRecord, Time};
+use protocol::{
+    Admission, Distinct, Height, Invitation, InvitationKind, NodeRecord, OwnerRecord, Time,
+};
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
@@ -14,11 +16,9 @@ pub(crate) fn apply(
     let invitation = &admission.payload.invitation;
     let voucher = &admission.payload.voucher.payload;
     let expires = invitation.payload.expires;
-    let sponsor = invitation.by;
+    let sponsor = Invitation::sponsor(invitation);
     let roster = &ledger.roster;
-    if roster.owner(&sponsor).is_none() {
-        return Err(Refusal::NotAnOwner(sponsor));
-    }
+    ledger.check_present_key(&sponsor, &invitation.by)?;
     if expires < time {
         return Err(Refusal::Expired { expires, time });
     }
@@ -29,14 +29,17 @@ pub(crate) fn apply(
     if ledger.spent.get(&one_time).is_some() {
         return Err(Refusal::Spent);
     }
-    if roster.node(&voucher.node).or(roster.removed_node(&voucher.node)).is_some() {
+    if roster.removed_node(&voucher.node).is_some() {
+        return Err(Refusal::Removed(voucher.node));
+    }
+    if roster.node(&voucher.node).is_some() {
         return Err(Refusal::Admitted(voucher.node));
     }
     let kind = invitation.payload.kind;
     if kind == InvitationKind::Owner && ledger.params.distinct == Distinct::Nodes {
         return Err(Refusal::OneOwner);
     }
-    if kind == InvitationKind::Owner && roster.owner(&voucher.owner).is_some() {
+    if kind == InvitationKind::Owner && ledger.owner_of_key(&voucher.owner).is_some() {
         return Err(Refusal::Admitted(voucher.owner));
     }
     ledger.spent.insert(one_time, expires);

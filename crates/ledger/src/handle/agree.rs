@@ -24,10 +24,16 @@ pub(crate) fn apply(
     let beacon = ledger.beacon_at(drawn).ok_or(unknown.clone())?;
     let roster = ledger.roster_at(drawn).ok_or(unknown)?.clone();
     order::check_additions(ledger, job, &agreements.additions)?;
+    // This comes first: a home that repeats final results must not learn that they are refused.
+    if let Some(task) = settled.iter().find(|task| ledger.is_final(id, task.task)) {
+        return Err(Refusal::Final { job: *id, task: task.task });
+    }
+    ledger.check_not_revoked(&agreements.order)?;
+    let mut adders = agreements.additions.iter().filter_map(|addition| addition.home);
+    if let Some(adder) = adders.find(|adder| ledger.roster.removed_node(&adder.by).is_some()) {
+        return Err(Refusal::Removed(adder.by));
+    }
     for task in settled {
-        if ledger.is_final(id, task.task) {
-            return Err(Refusal::Final { job: *id, task: task.task });
-        }
         if task.executors.len() > usize::from(job.verification.n) {
             return Err(Refusal::TooMany(task.task));
         }
@@ -80,7 +86,8 @@ fn check_dispute(ledger: &Ledger, settled: &Settled) -> Result<(), Refusal> {
 
 /// Checks that nodes of these owners may run a job of this kind.
 fn check_owners(roster: &Roster, order: &Signed<Job>, settled: &Settled) -> Result<(), Refusal> {
-    let is_own = |node: &PublicKey| roster.node(node).is_some_and(|node| node.owner == order.by);
+    let submitter = Job::submitter(order);
+    let is_own = |node: &PublicKey| roster.node(node).is_some_and(|node| node.owner == submitter);
     let mut executors = settled.executors.iter();
     match executors.find(|node| !order.payload.kind.may_run(is_own(node))) {
         Some(node) => Err(Refusal::NotEligible { task: settled.task, node: *node }),

@@ -10,11 +10,8 @@ pub(crate) fn apply(
     endorsement: &Signed<Endorsement>,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
-    let (by, owner) = (endorsement.by, endorsement.payload.owner);
+    let (by, owner) = (ledger.owner_signing_with(&endorsement.by)?, endorsement.payload.owner);
     let roster = &ledger.roster;
-    if roster.owner(&by).is_none() {
-        return Err(Refusal::NotAnOwner(by));
-    }
     // Otherwise a sanctioned owner could create further parties for itself.
     if roster.barred_parties().contains(&roster.party(&by)) {
         let until = ledger.standing.active(&by, Right::Execute).map(|s| s.until);

@@ -5,6 +5,7 @@ mod admit;
 mod adopt_rules;
 mod agree;
 mod audit;
+mod change_key;
 mod dispute;
 mod elect;
 mod endorse;
@@ -31,6 +32,8 @@ pub(crate) fn tx(
         (Tx::Order(order), CheckResult::Ordered(id)) => {
             order::apply(ledger, at, (id, order), effects)
         }
+        (Tx::Key(change), _) => change_key::apply(ledger, time, change),
+        (Tx::Recover(_), _) => Err(Refusal::NoRecovery),
         (Tx::Audit(audit), _) => audit::apply(ledger, audit, effects),
         (Tx::Rules(adoption), _) => adopt_rules::apply(ledger, at, adoption, effects),
         (Tx::Validators(vote), _) => elect::apply(ledger, at, vote, effects),

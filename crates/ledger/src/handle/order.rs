@@ -13,6 +13,7 @@ pub(crate) fn apply(
 ) -> Result<(), Refusal> {
     let job = &order.payload;
     check(ledger, order, time)?;
+    ledger.check_not_revoked(order)?;
     if !job.is_ordered_first() {
         return Err(Refusal::NotSealed(*id));
     }
@@ -23,19 +24,15 @@ pub(crate) fn apply(
     Ok(())
 }
 
-/// Checks for every transaction about a job: the submitter and the home must be admitted, and the
-/// order must be valid now.
+/// Checks for every transaction about a job: the submitter and the home must have been admitted, and
+/// the order must be valid now.
 pub(crate) fn check(ledger: &Ledger, order: &Signed<Job>, time: Time) -> Result<(), Refusal> {
     let job = &order.payload;
     if job.kind.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) {
         return Err(Refusal::UnknownKind(job.kind));
     }
-    if ledger.roster.owner(&order.by).is_none() {
-        return Err(Refusal::NotAnOwner(order.by));
-    }
-    if ledger.roster.node(&job.home).is_none() {
-        return Err(Refusal::NotANode(job.home));
-    }
+    ledger.check_any_key(&Job::submitter(order), &order.by)?;
+    ledger.owner_ever(&job.home)?;
     let expires = job.expires;
     if expires < time {
         return Err(Refusal::Expired { expires, time });
@@ -55,7 +52,7 @@ pub(crate) fn check_additions(
     job: &Job,
     additions: &[Addition],
 ) -> Result<(), Refusal> {
-    let owner = |node: &PublicKey| ledger.roster.node(node).map(|record| record.owner);
+    let owner = |node: &PublicKey| ledger.owner_ever(node).ok();
     let is_home = |by: &PublicKey| {
         *by == job.home || owner(by).is_some_and(|other| owner(&job.home) == Some(other))
     };

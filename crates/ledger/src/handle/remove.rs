@@ -13,7 +13,7 @@ pub(crate) fn apply(
     removal: &Signed<Removal>,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
-    let (node, by) = (removal.payload.node, removal.by);
+    let (node, by) = (removal.payload.node, ledger.owner_signing_with(&removal.by)?);
     if ledger.rules.current < RULES {
         return Err(Refusal::OlderRules(RULES));
     }

@@ -1,12 +1,13 @@
 //! Checkpoints: a state that a new node takes over instead of all earlier blocks.
 
 use crate::{
-    fixture::{Polity, agree},
+    fixture::{Polity, agree, public},
     rules::updated,
 };
 use identity::Digest;
 use ledger::{Checkpoint, Ledger};
-use protocol::{CHECKPOINT_BLOCKS, Header, Height, Time, Verification};
+use protocol::{CHECKPOINT_BLOCKS, Header, Height, Placement, RULES, Time, Tx, Verification};
+use std::collections::BTreeSet;
 
 /// A polity with orders, rosters and beacons behind it, at a checkpoint.
 fn at_checkpoint() -> Polity {
@@ -67,4 +68,38 @@ fn a_changed_checkpoint_or_another_header_is_refused() {
     assert!(Ledger::from_checkpoint(&other, header.clone()).is_err());
     let other = Header { state_root: Digest([1; 32]), ..header };
     assert!(Ledger::from_checkpoint(&checkpoint, other).is_err());
+}
+
+#[test]
+fn the_state_knows_which_validators_have_voted() {
+    let mut new = Polity::with(|params| params.rules = RULES);
+    new.block(vec![]);
+    assert_eq!([101, 102].map(|node| new.ledger.has_voted(&public(node))), [true, false]);
+    // Under older rules nobody recorded it.
+    let old = updated().ledger;
+    assert_eq!([102, 105].map(|node| old.has_voted(&public(node))), [true, false]);
+}
+
+#[test]
+fn a_busy_ledger_has_a_checkpoint_after_sixteen_megabytes() {
+    let mut polity = Polity::with(|params| params.rules = RULES);
+    let nodes: BTreeSet<_> = (0..=255).map(public).collect();
+    let mut size_bytes = 0;
+    for block in 0..30 {
+        let order = |n: u8| {
+            Tx::Order(Box::new(polity.order_with(|job| {
+                (job.placement, job.nonce.0[0], job.nonce.0[1]) = (Placement::Sealed, block, n);
+                job.terms.needs.nodes = nodes.iter().copied().collect();
+            })))
+        };
+        let txs: Vec<_> = (0..100).map(order).collect();
+        size_bytes += txs.iter().map(|tx| tx.encode().len()).sum::<usize>();
+        polity.block(txs);
+        assert_eq!(polity.ledger.is_checkpoint(), size_bytes >= 16 << 20);
+        if polity.ledger.is_checkpoint() {
+            polity.block(vec![]);
+            return assert!(!polity.ledger.is_checkpoint());
+        }
+    }
+    panic!("the orders are too small");
 }

@@ -60,7 +60,7 @@ fn a_quorum_of_equal_votes_replaces_a_validator_some_blocks_later() {
     let new = sorted(&[101, 102, 103, 105]);
     assert_eq!(polity.ledger.tip().validators, validators_digest(&old));
     assert_eq!(polity.ledger.tip().next_validators, Some(validators_digest(&new)));
-    assert_eq!(polity.ledger.past_epochs(), [PastEpoch { last, validators: old }]);
+    assert_eq!(polity.ledger.past_epochs(), [PastEpoch { last, validators: old, recovery: None }]);
     assert_eq!((polity.ledger.epoch(), polity.ledger.validators()), (1, &*new));
     let by_former = polity.ledger.propose(&key(104), polity.time().after_ms(100), []).0;
     assert!(polity.ledger.apply_final(&by_former).is_err(), "104 proposes no more blocks");

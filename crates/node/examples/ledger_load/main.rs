@@ -2,11 +2,11 @@
 //! starts, and follows them until they are final. `cargo xtask bench ledger` starts the validators
 //! between `found` and `load`.
 
-mod hand_overs;
 mod load;
 mod polity;
 mod progress;
 mod txs;
+mod year;
 
 use anyhow::{Context, bail};
 use load::Load;
@@ -21,8 +21,9 @@ ledger_load load DIR OWNERS VALIDATORS KIND COUNT RATE LIMIT_S
     Sends COUNT transactions of OWNERS keys to all validators and prints what came of them, as JSON.
     KIND is order (one signature) or agree (three); RATE is how many in a second, 0 for as many as
     they take; after LIMIT_S it gives up. It prints 'started' when the clock starts.
-ledger_load hand-overs CHANGES
-    Prints the milliseconds in which a reader checks so many changes of the validators, at most 190.";
+ledger_load year DIR BLOCKS TXS_PER_BLOCK CHANGES HEARTBEAT_MS
+    Founds a polity a year ago, and writes its ledger with so many changes of the validators into
+    the directory owner-1 of its last validator. Prints the bytes of all blocks.";
 
 fn main() -> anyhow::Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -44,8 +45,14 @@ fn main() -> anyhow::Result<()> {
             println!("{report}");
             Ok(())
         }
-        ["hand-overs", changes] => {
-            println!("{}", hand_overs::check(number(changes)?)?);
+        ["year", dir, blocks, txs_per_block, changes, heartbeat_ms] => {
+            let year = year::Year {
+                blocks: number(blocks)?,
+                txs_per_block: number(txs_per_block)?,
+                changes: number(changes)?,
+                heartbeat_ms: number(heartbeat_ms)?,
+            };
+            println!("{}", tokio::runtime::Runtime::new()?.block_on(year.write(dir.as_ref()))?);
             Ok(())
         }
         _ => bail!("{HELP}"),

@@ -8,7 +8,7 @@ use objects::{Cid, Codec};
 use protocol::{
     Agreed, Agreements, Attempt, ChainRequest, CommitBatch, Commitment, Distinct, Genesis, Height,
     Job, Limits, Member, NodeRecord, OutcomeDigest, OwnerRecord, Placement, Reveal, RevealBatch,
-    Roster, Salt, TaskIndex, Tx, Verification, beacon, commitment_of, draw, set_digest,
+    Roster, Salt, TaskIndex, Time, Tx, Verification, beacon, commitment_of, draw, set_digest,
 };
 use std::{collections::BTreeMap, str::FromStr};
 
@@ -36,7 +36,7 @@ impl FromStr for Kind {
 }
 
 /// The keys of all signers, and what they sign about.
-struct Signers {
+pub(crate) struct Signers {
     network: NetworkId,
     beacon: Digest,
     roster: Roster,
@@ -70,7 +70,7 @@ pub(crate) fn number_of(tx: &Tx) -> Option<usize> {
 }
 
 impl Signers {
-    fn new(polity: &Polity, genesis: &Genesis) -> anyhow::Result<Self> {
+    pub(crate) fn new(polity: &Polity, genesis: &Genesis) -> anyhow::Result<Self> {
         let mut roster = Roster::new(Distinct::Owners);
         for founder in &genesis.founders {
             let name = founder.payload.name.clone();
@@ -94,7 +94,7 @@ impl Signers {
     }
 
     fn request(&self, kind: Kind, number: usize) -> anyhow::Result<Bytes> {
-        let order = self.order(kind, number)?;
+        let order = self.order(kind, number, (now()?, LIFETIME_MS))?;
         let tx = match kind {
             Kind::Order => Tx::Order(Box::new(order)),
             Kind::Agree => Tx::Agree(Box::new(self.agreements(order)?)),
@@ -102,11 +102,15 @@ impl Signers {
         Ok(canonical::encode(&ChainRequest::Submit(Box::new(tx))).into())
     }
 
-    fn order(&self, kind: Kind, number: usize) -> anyhow::Result<Signed<Job>> {
+    pub(crate) fn order(
+        &self,
+        kind: Kind,
+        number: usize,
+        (issued, lifetime_ms): (Time, u64),
+    ) -> anyhow::Result<Signed<Job>> {
         let at = number % self.owners.len();
         let mut nonce = self.run;
         nonce.0[..8].copy_from_slice(&u64::try_from(number)?.to_be_bytes());
-        let issued = now()?;
         let job = Job {
             network: self.network,
             // The nodes of the first owners run, and would look for the jobs of which they are the
@@ -124,10 +128,11 @@ impl Signers {
             },
             verification: Verification::SINGLE,
             issued,
-            expires: issued.after_ms(LIFETIME_MS),
+            expires: issued.after_ms(lifetime_ms),
             nonce,
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         Ok(Signed::new(job, self.network, &self.owners[at]))
     }

@@ -23,7 +23,9 @@ impl ApiService {
         let vouchers = self.home.chain.vouchers(&named, &[]).await.map_err(internal)?;
         let genesis = self.home.chain.genesis().clone();
         let hand_overs = self.home.chain.hand_overs(ledger.epoch()).await.map_err(internal)?;
-        let evidence = Evidence { genesis, vouchers, proof, hand_overs };
+        let inviters = vouchers.iter().map(|voucher| voucher.payload.invitation.by);
+        let key_changes = ledger.key_proofs(inviters);
+        let evidence = Evidence { genesis, vouchers, proof, hand_overs, key_changes };
         evidence.verify(Some(self.home.chain.network())).map_err(internal)?;
         Ok(evidence.encode().into())
     }
@@ -43,11 +45,13 @@ impl ApiService {
         let disputes = chain.filings(record).await.map_err(internal)?;
         let verdicts =
             chain.verdicts_on(std::slice::from_ref(record), true).await.map_err(internal)?;
-        let first = disputes.first().ok_or_else(|| internal("the chain has no such dispute"))?;
+        let first = disputes.first().ok_or_else(|| self.pruned("the block of this dispute"))?;
         let table = self.table_of(&first.payload).await?;
         let claims = disputes.iter().flat_map(|dispute| &dispute.payload.claims);
         let audits = disputes.iter().flat_map(|dispute| &dispute.payload.audits);
-        let nodes = claims.map(protocol::Claim::node).chain(audits.map(|audit| audit.by)).collect();
+        let nodes = claims.map(protocol::Claim::node).chain(audits.map(|audit| audit.by));
+        // A validator that ruled differently is named too.
+        let nodes = nodes.chain(verdicts.iter().map(|verdict| verdict.by)).collect();
         Ok((Proof::Verdict(Box::new(Decided { table, disputes, verdicts, epoch })), nodes))
     }
 
@@ -60,7 +64,8 @@ impl ApiService {
     /// The proof of a contradiction, from the transaction with the accusation.
     async fn contradiction(&self, tx: Digest) -> Result<(Proof, BTreeSet<PublicKey>), ApiError> {
         let found = self.home.chain.find(&tx).await.map_err(internal)?;
-        let tx = found.and_then(|(block, index)| block.txs.into_iter().nth(index));
+        let (block, index) = found.ok_or_else(|| self.pruned("the block of this accusation"))?;
+        let tx = block.txs.into_iter().nth(index);
         let Some(Tx::Accuse(accusation)) = tx else { return Err(internal("it accuses nobody")) };
         let named = BTreeSet::from([accusation.payload.against]);
         Ok((Proof::Contradiction(Box::new(accusation.payload.contradiction)), named))

@@ -16,7 +16,7 @@ pub(super) fn summary(job: JobId, record: &JobRecord) -> JobSummary {
     let terms = &record.order().payload.terms;
     JobSummary {
         job,
-        submitter: record.order().by,
+        submitter: record.submitter(),
         issued: record.order().payload.issued,
         state: JobState::Running,
         tasks: record.task_count(),

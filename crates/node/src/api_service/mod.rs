@@ -18,6 +18,7 @@ mod owner;
 mod placement;
 mod programs;
 mod reach;
+mod recovery;
 mod results;
 mod validators;
 
@@ -26,6 +27,7 @@ pub(crate) use keyed_orders::KeyedOrders;
 pub(crate) use programs::CheckedPrograms;
 
 use crate::{
+    chain::RecoveryExchange,
     home::{Home, blob_error, unavailable},
     job_events::Missed,
     join,
@@ -39,16 +41,18 @@ use api::{
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
-            AddTasks, CancelJob, ChangeCluster, CloseJob, ElectValidators, EndorseOwner,
-            FindResults, GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetHead,
-            GetJob, GetMetrics, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators,
-            HasBlocks, Invite, ListDisputes, ListEvidence, ListJobs, ListNodes, ListPins,
-            ListResults, ListSanctions, LocateObject, OrderJob, PauseJob, RemoveNode, RemovePin,
-            ResumeJob,
+            AddTasks, AgreeToRecovery, CancelJob, ChangeCluster, ChangeKey, CloseJob,
+            ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster,
+            GetEvidence, GetFinalBlock, GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt,
+            GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite, ListDisputes,
+            ListEvidence, ListJobs, ListNodes, ListPins, ListRecoveries, ListResults,
+            ListSanctions, LocateObject, OrderJob, PauseJob, ProposeRecovery, RemoveNode,
+            RemovePin, ResumeJob,
         },
     },
 };
 use bytes::Bytes;
+use client::data::DataDir;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use identity::{Digest, PublicKey, SecretKey};
 use network::Network;
@@ -63,7 +67,9 @@ use std::{
 pub(crate) struct ApiService {
     pub(crate) home: Home,
     pub(crate) network: Network,
-    pub(crate) owner: Option<SecretKey>,
+    /// Has the key of the owner, which a command can replace while the node runs.
+    pub(crate) data: DataDir,
+    pub(crate) recovery: RecoveryExchange,
     pub(crate) fingerprint: Digest,
     /// What peers report about themselves.
     pub(crate) peer_info: PeerInfoCache,
@@ -119,10 +125,14 @@ impl ApiService {
         let parties: BTreeSet<_> =
             connected.iter().filter_map(|node| roster.party_of_node(node)).collect();
         let owner = roster.node(&me).map(|record| record.owner);
-        let configured_owner = self.owner.as_ref().map(SecretKey::public);
+        // Requests that need the key say why it cannot be read.
+        let configured_owner = || {
+            let key = self.data.owner_key().ok()??.public();
+            Some(ledger.owner_of_key(&key).unwrap_or(key))
+        };
         Status {
             node: me,
-            owner: owner.or(configured_owner).unwrap_or(me),
+            owner: owner.or_else(configured_owner).unwrap_or(me),
             network: ledger.network(),
             network_name: genesis.name.clone(),
             version: env!("CARGO_PKG_VERSION").to_string(),
@@ -144,6 +154,10 @@ impl ApiService {
             sync: self.home.chain.peer_heights().sync(&connected),
             uptime_ms: u64::try_from(self.started.elapsed().as_millis()).ok(),
             reachability: reach::of_this_node(&self.network),
+            owner_keys: owner
+                .filter(|_| ledger.allows_key_changes())
+                .map(|owner| owner::keys_of(&ledger, owner)),
+            recovery: self.home.chain.open_recovery(),
         }
     }
 
@@ -207,20 +221,35 @@ impl ApiService {
             let header = ledger::Ledger::genesis(chain.genesis()).tip().clone();
             return Ok(FinalBlock { block: Block { header, txs: Vec::new() }, finality: None });
         }
+        if height < chain.first_block() {
+            return Err(self.pruned(&format!("block {height}")));
+        }
         let found = chain.block(height).await.map_err(internal)?;
         let (block, _) = found.ok_or_else(|| {
             let head = *chain.head().borrow();
             ApiError::new(Code::NotFound, format!("there is no block {height}; the last is {head}"))
                 .next("see the last one with: polity ledger head")
         })?;
-        let finality = chain.finality(&block).await.map_err(internal)?;
+        let finality = chain.finality(height).await.map_err(internal)?;
         Ok(FinalBlock { block, finality })
+    }
+
+    /// The error for something that is in none of the blocks that this node has kept.
+    fn pruned(&self, what: &str) -> ApiError {
+        let first = self.home.chain.first_block();
+        let message =
+            format!("this node keeps the blocks from {first} on, and does not have {what}");
+        ApiError::new(Code::NotFound, message)
+            .next("ask on a node with archive = true under [chain] in its config.toml")
     }
 
     async fn find_tx(&self, digest: Digest) -> Result<PlacedTx, ApiError> {
         let found = self.home.chain.find(&digest).await.map_err(internal)?;
-        let (block, index) = found.ok_or_else(|| {
-            ApiError::new(Code::NotFound, format!("no final transaction is named {digest}"))
+        let (block, index) = found.ok_or_else(|| match self.home.chain.first_block() {
+            Height(1) => {
+                ApiError::new(Code::NotFound, format!("no final transaction is named {digest}"))
+            }
+            _ => self.pruned(&format!("a transaction named {digest}")),
         })?;
         let height = block.header.height;
         let tx = block
@@ -237,15 +266,7 @@ impl ApiService {
         lifetime_ms: u64,
     ) -> Result<JoinLine, ApiError> {
         let chain = &self.home.chain;
-        let sponsor = self.owner.as_ref().ok_or_else(|| {
-            ApiError::new(Code::NotAdmitted, "this machine does not have the owner's key")
-                .next("invite from the machine on which 'polity key show' names the owner")
-        })?;
-        let ledger = chain.ledger();
-        if ledger.roster().owner(&sponsor.public()).is_none() {
-            let message = format!("{} is not an admitted owner", sponsor.public());
-            return Err(ApiError::new(Code::NotAdmitted, message));
-        }
+        let ((_, sponsor), ledger) = (self.owner_key()?, chain.ledger());
         let is_background_polity = ledger.params().distinct == Distinct::Nodes;
         if is_background_polity
             && (kind == InvitationKind::Owner || self.network.addresses().is_empty())
@@ -289,7 +310,7 @@ impl ApiService {
             },
         ));
         let one_time = SecretKey::from_seed(seed);
-        Ok(join::invite(chain, sponsor, one_time, kind, expires, peers))
+        Ok(join::invite(chain, &sponsor, one_time, kind, expires, peers))
     }
 }
 
@@ -382,6 +403,17 @@ impl RequestHandler for ApiService {
                 let change = ValidatorChange { add, remove };
                 ElectValidators::reply(self.vote_for_validators(change))
             }
+            Any::ListRecoveries(ListRecoveries {}) => ListRecoveries::reply(self.list_recoveries()),
+            Any::ProposeRecovery(ProposeRecovery { validators, dry_run }) => {
+                ProposeRecovery::reply(self.propose_recovery(validators, dry_run))
+            }
+            Any::AgreeToRecovery(AgreeToRecovery { id }) => {
+                AgreeToRecovery::reply(self.agree_to_recovery(id))
+            }
+            Any::GetOwnerKeys(GetOwnerKeys { key }) => {
+                GetOwnerKeys::reply(async move { self.find_owner_keys(key) })
+            }
+            Any::ChangeKey(ChangeKey { change }) => ChangeKey::reply(self.change_key(change)),
             Any::EndorseOwner(EndorseOwner { owner }) => {
                 EndorseOwner::reply(self.endorse_owner(owner))
             }

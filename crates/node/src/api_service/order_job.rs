@@ -13,10 +13,7 @@ use std::collections::{BTreeMap, btree_map::Entry};
 
 impl ApiService {
     pub(super) async fn order_job(&self, order: JobOrder) -> Result<OrderedJob, ApiError> {
-        let owner = self.owner.as_ref().ok_or_else(|| {
-            ApiError::new(Code::NotAdmitted, "this machine does not have the owner's key to sign")
-                .next("order on the machine on which 'polity key show' names the owner")
-        })?;
+        let (owner, key) = self.owner_key()?;
         let nonce = match &order.idempotency_key {
             Some(key) => work::keyed_nonce(key, &canonical::encode(&order)),
             None => random_nonce()?,
@@ -34,7 +31,8 @@ impl ApiService {
         let table_block = table_block(&table)?;
         let (job, verify_reason) =
             self.complete(&order, program, (&table, table_block.cid), nonce)?;
-        let mut signed = Signed::new(job, self.home.chain.network(), owner);
+        let job = Job { owner: (owner != key.public()).then_some(owner), ..job };
+        let mut signed = Signed::new(job, self.home.chain.network(), &key);
         if order.idempotency_key.is_some() {
             signed = self.keyed_orders.first(signed)?;
         }
@@ -114,6 +112,7 @@ impl ApiService {
             nonce,
             terms: Scheduling { priority, deadline, needs },
             kind: order.kind,
+            owner: None,
         };
         Ok((job, verify_reason))
     }

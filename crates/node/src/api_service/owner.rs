@@ -1,23 +1,62 @@
-//! What an owner says on the ledger about others and its own nodes, with the key on this machine.
+//! What an owner says on the ledger about its keys, its nodes and other owners.
 
 use super::ApiService;
-use api::{ApiError, Code};
+use crate::home::refused_key;
+use api::{ApiError, Code, OwnerKeysInfo};
 use identity::{Digest, PublicKey, SecretKey, Signed};
 use ledger::Ledger;
-use protocol::{Endorsement, Removal, Tx};
+use protocol::{Endorsement, KeyChange, Removal, Tx};
+
+pub(super) fn keys_of(ledger: &Ledger, owner: PublicKey) -> OwnerKeysInfo {
+    let recovery = ledger.recovery_keys(&owner).to_vec();
+    OwnerKeysInfo { owner, key: ledger.present_key(&owner), recovery }
+}
 
 impl ApiService {
-    /// The owner's key, if it is on this machine.
-    fn owner_key(&self) -> Result<&SecretKey, ApiError> {
-        self.owner.as_ref().ok_or_else(|| {
+    /// The owner and its present key, if that is on this machine.
+    pub(super) fn owner_key(&self) -> Result<(PublicKey, SecretKey), ApiError> {
+        let key = self.data.owner_key().map_err(|error| {
+            ApiError::new(Code::NotAdmitted, error.to_string()).next("see why with: polity doctor")
+        })?;
+        let key = key.ok_or_else(|| {
             ApiError::new(Code::NotAdmitted, "this machine does not have the owner's key")
-                .next("do this on the machine on which 'polity key show' names the owner")
+                .next("do this on the machine that has owner.key")
+        })?;
+        let owner = self.home.chain.ledger().owner_signing_with(&key.public());
+        Ok((owner.map_err(refused_key)?, key))
+    }
+
+    pub(super) fn find_owner_keys(&self, key: PublicKey) -> Result<OwnerKeysInfo, ApiError> {
+        let ledger = self.home.chain.ledger();
+        ledger.owner_of_key(&key).map(|owner| keys_of(&ledger, owner)).ok_or_else(|| {
+            ApiError::new(Code::NotFound, format!("no owner in this network has the key {key}"))
+                .next("see which network this is, and whether its ledger is here: polity status")
         })
+    }
+
+    /// Waits until a change of keys is final, and gives the keys of the owner after it.
+    pub(super) async fn change_key(
+        &self,
+        change: Box<Signed<KeyChange>>,
+    ) -> Result<OwnerKeysInfo, ApiError> {
+        let (owner, key) = (change.payload.owner(), change.payload.key());
+        // The ledger waits for keys that it does not know, because their change may be under way.
+        if self.find_owner_keys(change.by)?.owner != owner {
+            return Err(ApiError::new(
+                Code::Refused,
+                format!("{} is no key of {owner}", change.by),
+            ));
+        }
+        KeyChange::check(&change, self.home.chain.network())
+            .map_err(|error| ApiError::new(Code::BadSignature, error.to_string()))?;
+        let is_final = |ledger: &Ledger| ledger.key_proofs([key]).contains(&change);
+        self.submit_until_final(&Tx::Key(change.clone()), is_final).await?;
+        self.find_owner_keys(owner)
     }
 
     /// Takes a node of this owner out of the network, and waits until that is final.
     pub(super) async fn remove_node(&self, node: PublicKey) -> Result<(), ApiError> {
-        let (key, network) = (self.owner_key()?, self.home.chain.network());
+        let ((_, key), network) = (self.owner_key()?, self.home.chain.network());
         if node == self.me() {
             return Err(ApiError::new(Code::Refused, "this is the node that you ask")
                 .next("remove it from another machine of yours"));
@@ -27,24 +66,24 @@ impl ApiService {
             return Err(ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
                 .next("see which there are with: polity node list"));
         }
-        let tx = Tx::Remove(Signed::new(Removal { node }, network, key));
+        let tx = Tx::Remove(Signed::new(Removal { node }, network, &key));
         let is_removed = |ledger: &Ledger| ledger.roster().removed_node(&node).is_some();
         self.submit_until_final(&tx, is_removed).await
     }
 
     /// Endorses an owner with this machine's owner key, and waits until that is final.
     pub(super) async fn endorse_owner(&self, owner: PublicKey) -> Result<Digest, ApiError> {
-        let key = self.owner_key()?;
+        let (endorser, key) = self.owner_key()?;
         if self.home.chain.ledger().roster().owner(&owner).is_none() {
             let message = format!("{owner} is not an admitted owner");
             return Err(ApiError::new(Code::NotFound, message)
                 .next("see which there are with: polity node list --json"));
         }
         let network = self.home.chain.network();
-        let tx = Tx::Second(Signed::new(Endorsement { owner }, network, key));
+        let tx = Tx::Second(Signed::new(Endorsement { owner }, network, &key));
         let is_endorsed = |ledger: &Ledger| {
             let record = ledger.roster().owner(&owner);
-            record.is_some_and(|record| record.seconds.contains(&key.public()))
+            record.is_some_and(|record| record.seconds.contains(&endorser))
         };
         self.submit_until_final(&tx, is_endorsed).await?;
         Ok(tx.digest())

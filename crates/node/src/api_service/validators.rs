@@ -29,6 +29,7 @@ impl ApiService {
             validators: ledger.validators().iter().map(info).collect(),
             quorum: count(Certificate::quorum(ledger.validators().len())),
             proposals: proposals(&ledger),
+            recoveries: ledger.recoveries().collect(),
             next: ledger
                 .next_validators()
                 .map(|(last, next)| NextValidators { last, validators: next.to_vec() }),
@@ -55,7 +56,19 @@ impl ApiService {
             return Err(ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
                 .next("see which there are with: polity node list"));
         }
-        self.check_quorum_after(&change, &ledger)?;
+        let after = change.apply(ledger.validators());
+        let after = after.map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
+        self.check_quorum_of(&after)?;
+        let (connected, all) = (self.connected_nodes(), ledger.validators());
+        let there = all.iter().filter(|node| connected.contains(node)).count();
+        let (all, needed) = (all.len(), Certificate::quorum(all.len()));
+        if there < needed {
+            let message = format!(
+                "a change needs {needed} of the {all} validators, and this node reaches {there}"
+            );
+            return Err(ApiError::new(Code::Refused, message)
+                .next("start the others; if they are gone for good: polity validator recover"));
+        }
         let (network, epoch) = (ledger.network(), ledger.epoch());
         let id = change.id(network, epoch);
         let issued = self.home.clock.now();
@@ -64,22 +77,18 @@ impl ApiService {
         let is_counted = |ledger: &Ledger| {
             let voted =
                 |(by, vote): &(PublicKey, ValidatorsVote)| *by == me && vote.change == change;
-            ledger.epoch() != epoch
-                || ledger.next_validators().is_some()
+            // If another change wins, the ledger refuses this vote and says why.
+            ledger.validators() == after
+                || ledger.next_validators().is_some_and(|(_, next)| next == after)
                 || ledger.votes_for_validators().iter().any(voted)
         };
         self.submit_until_final(&tx, is_counted).await?;
         Ok(id)
     }
 
-    /// Refuses a change after which too few validators would be there to make a block.
-    fn check_quorum_after(
-        &self,
-        change: &ValidatorChange,
-        ledger: &Ledger,
-    ) -> Result<(), ApiError> {
+    /// Refuses new validators of which too few would be there to make a block.
+    pub(super) fn check_quorum_of(&self, after: &[PublicKey]) -> Result<(), ApiError> {
         let refused = |reason: String| ApiError::new(Code::Refused, reason);
-        let after = change.apply(ledger.validators()).map_err(|e| refused(e.to_string()))?;
         let connected = self.connected_nodes();
         let away: Vec<_> = after.iter().filter(|node| !connected.contains(node)).collect();
         let (needed, there) = (Certificate::quorum(after.len()), after.len() - away.len());

@@ -92,12 +92,12 @@ impl Chain {
             let first = own_nodes.min_by_key(|(node, record)| (record.since, **node));
             nodes.extend(first.map(|(node, _)| *node));
         }
-        let history = self.state().history.clone();
         let mut found = BTreeMap::new();
         for node in nodes {
             let record = roster.node(&node).or_else(|| roster.removed_node(&node));
             let since = record.map_or(Height(0), |record| record.since);
             let Some((block, _)) = self.block(since).await? else {
+                let history = self.state().history.clone();
                 found.extend(history.admission(&node).map(|known| (known.by, known.clone())));
                 continue;
             };

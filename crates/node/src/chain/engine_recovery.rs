@@ -1,5 +1,5 @@
 //! Helps a consensus engine that is stuck because it lacks old blocks. The engines of other
-//! validators keep blocks only for a while, but their ledgers keep all. So this node's ledger
+//! validators keep blocks only for a while, but their ledgers for longer. So this node's ledger
 //! fetches the missing blocks from theirs, and the engine continues from there.
 
 use super::{
@@ -98,7 +98,7 @@ impl EngineMonitor {
 
     /// Moves the engine to the last block of the ledger that has a certificate of its own.
     async fn advance_engine(&mut self, head: Height, applied: Height) -> anyhow::Result<()> {
-        for height in (applied.0 + 1..=head.0).rev().map(Height) {
+        for height in (applied.next().max(self.chain.first_block()).0..=head.0).rev().map(Height) {
             let Some((block, certificate)) = self.chain.block(height).await? else { continue };
             if let Some(certificate) = certificate {
                 if let Err(error) = (self.advance)(block, certificate).await {

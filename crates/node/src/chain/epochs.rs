@@ -2,8 +2,8 @@
 //! followed each other.
 
 use super::{Chain, ChainError};
-use consensus::{EarlierEpoch, Settings};
-use protocol::{Block, Certificate, HandOver, Height};
+use consensus::{Anchor, EarlierEpoch, Settings};
+use protocol::{Certificate, HandOver, Header, Height};
 
 impl Chain {
     /// The settings with which a validator of the present epoch starts.
@@ -15,12 +15,20 @@ impl Chain {
         let past = ledger.past_epochs();
         let earlier = past
             .iter()
-            .map(|epoch| EarlierEpoch { last: epoch.last, validators: epoch.validators.clone() })
+            .map(|epoch| EarlierEpoch {
+                last: epoch.last,
+                validators: epoch.validators.clone(),
+                is_recovered: epoch.recovery.is_some(),
+            })
             .collect();
-        let anchor = match past.last() {
-            Some(epoch) => Some(self.certified_block(epoch.last).await?),
-            None => None,
-        };
+        let mut anchor = None;
+        if let Some(epoch) = past.last() {
+            let (header, certificate) = self.end_of_epoch(epoch.last).await?;
+            anchor = Some(match self.block(epoch.last).await? {
+                Some((block, _)) => Anchor::Block(Box::new(block), certificate),
+                None => Anchor::Pruned(header.digest()),
+            });
+        }
         let validators = ledger.validators().to_vec();
         Ok(Settings { validators, earlier, anchor, ..Settings::of(self.genesis()) })
     }
@@ -40,29 +48,24 @@ impl Chain {
         let sets = past.iter().skip(1).map(|epoch| epoch.validators.as_slice());
         let sets = sets.chain([ledger.validators()]);
         let mut found = Vec::new();
-        let history = self.state().history.clone();
-        let known = history.hand_overs.iter().map(Some).chain(std::iter::repeat(None));
-        for ((ended, validators), known) in past.iter().zip(sets).zip(known).take(epoch as usize) {
-            if let Some(known) = known {
-                found.push(known.clone());
-                continue;
-            }
-            let (block, certificate) = self.certified_block(ended.last).await?;
-            let validators = validators.to_vec();
-            found.push(HandOver { header: block.header, certificate, validators });
+        for (ended, validators) in past.iter().zip(sets).take(epoch as usize) {
+            let (header, certificate) = self.end_of_epoch(ended.last).await?;
+            found.push(HandOver { header, certificate, validators: validators.to_vec() });
         }
         Ok(found)
     }
 
-    /// The last block of an epoch, which always has a certificate of its own.
-    async fn certified_block(&self, height: Height) -> Result<(Block, Certificate), ChainError> {
-        match self.block(height).await? {
-            Some((block, Some(certificate))) => Ok((block, certificate)),
-            _ => {
-                let reason = "the certificate of the last block of an epoch is missing".into();
-                Err(ChainError::Damaged { height, reason })
-            }
+    /// The header of the last block of an epoch, which always has a certificate of its own.
+    async fn end_of_epoch(&self, height: Height) -> Result<(Header, Certificate), ChainError> {
+        if let Some((block, Some(certificate))) = self.block(height).await? {
+            return Ok((block.header, certificate));
         }
+        let history = self.state().history.clone();
+        let known = history.hand_overs.get(self.epoch_of(height) as usize).cloned();
+        known.map(|known| (known.header, known.certificate)).ok_or_else(|| {
+            let reason = "the certificate of the last block of an epoch is missing".into();
+            ChainError::Damaged { height, reason }
+        })
     }
 
     /// The last block of an epoch, once other validators are elected: in the ledger, or in a

@@ -1,14 +1,12 @@
-//! Follows the chain without voting: asks peers for blocks, checks their certificates, and applies
-//! them.
+//! Follows the chain without voting: decides when to ask which peer for blocks.
 
-use super::{Chain, ChainError, ask, checkpoint::take_checkpoint};
+use super::{Chain, ChainError, ask, catch_up};
 use bytes::Bytes;
 use futures::StreamExt;
 use identity::PublicKey;
-use ledger::Ledger;
 use protocol::{
-    Block, CHECKPOINT_BLOCKS, Certificate, ChainReply, ChainRequest, HashedBlock, Height,
-    port::{Gossip, Offence, PeerEvent, Streams, Topic},
+    ChainReply, ChainRequest, Height,
+    port::{Gossip, PeerEvent, Streams, Topic},
 };
 use std::{
     collections::BTreeMap,
@@ -28,10 +26,6 @@ const MAX_STRANGER_REQUESTS: usize = 1;
 /// How long the current requests may bring no block before the next peer with a new block is asked
 /// too.
 const STALL_TIMEOUT: Duration = Duration::from_millis(500);
-/// Blocks in one write to disk: each write waits for the disk.
-const WRITE_BLOCKS: usize = 256;
-/// Consecutive replies of one peer that came too late to be of use, at most.
-const MAX_LATE_REPLIES: usize = 4;
 
 /// Announces every new head to peers until the chain closes.
 pub(crate) async fn announce(chain: Chain, gossip: Arc<dyn Gossip>) {
@@ -231,126 +225,15 @@ async fn ask_head(chain: &Chain, streams: &dyn Streams, peer: PublicKey) -> bool
     }
 }
 
-/// Fetches all blocks that `peer` has and this node lacks. True if the peer answered for its whole
-/// chain.
-///
-/// # Errors
-/// A [`ChainError`] that stops the node.
-pub(crate) async fn catch_up(
-    chain: &Chain,
-    streams: &dyn Streams,
-    peer: PublicKey,
-) -> Result<bool, ChainError> {
-    let mut late_replies = 0;
-    while late_replies < MAX_LATE_REPLIES {
-        let from = chain.head().borrow().next();
-        let (head, blocks) = match ask(streams, peer, &ChainRequest::Blocks { from }).await {
-            Ok(ChainReply::Blocks { head, blocks }) => (head, blocks),
-            Ok(_) => {
-                streams.penalise(peer, Offence::Malformed);
-                return Ok(false);
-            }
-            Err(error) => {
-                tracing::debug!(%error, "the peer did not answer a request for blocks");
-                return Ok(false);
-            }
-        };
-        chain.peer_heights().report(peer, head);
-        let is_new = from == Height(1) && head.0 >= CHECKPOINT_BLOCKS;
-        if is_new && chain.takes_checkpoints() && take_checkpoint(chain, streams, peer).await? {
-            continue;
-        }
-        let blocks = until_hand_over(blocks);
-        // A peer that began at a checkpoint has a higher head, and may lack these blocks.
-        let Some((first, _)) = blocks.first() else { return Ok(head < from) };
-        if first.header.height != from {
-            streams.penalise(peer, Offence::Malformed);
-            return Ok(false);
-        }
-        let ledger = chain.ledger();
-        if ledger.tip().height.next() != from {
-            // Other peers have sent blocks meanwhile: ask again for those that are still missing.
-            late_replies += 1;
-            continue;
-        }
-        if let Err(offence) = check(&ledger, &blocks) {
-            streams.penalise(peer, offence);
-            return Ok(false);
-        }
-        late_replies = 0;
-        write(chain, blocks).await?;
-        if *chain.head().borrow() >= head {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-/// Applies blocks in groups. It goes on if the caller stops waiting, as at the end of an epoch.
-async fn write(chain: &Chain, blocks: Vec<(Block, Option<Certificate>)>) -> Result<(), ChainError> {
-    let chain = chain.clone();
-    let writing = tokio::spawn(async move {
-        let blocks = blocks.into_iter().map(|(block, proof)| (HashedBlock::new(block), proof));
-        let blocks: Vec<_> = blocks.collect();
-        for group in blocks.chunks(WRITE_BLOCKS) {
-            let group: Vec<_> = group.iter().map(|(block, proof)| (block, proof.clone())).collect();
-            chain.extend_all(&group).await?;
-        }
-        Ok(())
-    });
-    match writing.await {
-        Ok(written) => written,
-        Err(error) => match error.try_into_panic() {
-            Ok(panic) => std::panic::resume_unwind(panic),
-            // The node is stopping.
-            Err(_) => Ok(()),
-        },
-    }
-}
-
-/// The blocks up to the end of the epoch. Other validators certify the later ones, and the ledger
-/// has to know them first.
-fn until_hand_over(
-    mut blocks: Vec<(Block, Option<Certificate>)>,
-) -> Vec<(Block, Option<Certificate>)> {
-    let end = blocks.iter().position(|(block, _)| block.header.next_validators.is_some());
-    blocks.truncate(end.map_or(blocks.len(), |end| end + 1));
-    blocks
-}
-
-/// Checks that the blocks continue this node's chain and that the last one has a certificate. That
-/// certificate also covers the blocks before; certificates in between must be valid too.
-fn check(ledger: &Ledger, blocks: &[(Block, Option<Certificate>)]) -> Result<(), Offence> {
-    let mut parent = ledger.tip().digest();
-    for (block, certificate) in blocks {
-        if block.header.parent != parent || block.check_root().is_err() {
-            return Err(Offence::BadContent);
-        }
-        parent = block.header.digest();
-        if let Some(certificate) = certificate {
-            let holds = certificate.payload == parent
-                && certificate.epoch == ledger.epoch()
-                && certificate.verify(ledger.network(), ledger.validators()).is_ok();
-            if !holds {
-                return Err(Offence::BadSignature);
-            }
-        }
-    }
-    match blocks.last() {
-        Some((_, Some(_))) => Ok(()),
-        _ => Err(Offence::Malformed),
-    }
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::chain::{SNAPSHOT, serve};
+    use crate::chain::{Config, SNAPSHOT, catch_up::WRITE_BLOCKS, serve};
     use futures::AsyncReadExt;
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{
-        Founder, Genesis, Params, Time, limits,
-        port::{Log, Protocol, read_frame, write_frame},
+        Block, Certificate, Founder, Genesis, HashedBlock, Params, Time, limits,
+        port::{Log, Offence, Protocol, read_frame, write_frame},
     };
     use sim::{log::MemoryLog, streams::Mesh};
 
@@ -370,11 +253,18 @@ pub(super) mod tests {
         let founders = vec![founder(1), founder(2)];
         let genesis =
             Genesis::found("follow".into(), Time(1), founders, 1, Params::default()).unwrap();
-        Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap()
+        Chain::in_memory(genesis).await
     }
 
     /// Appends a certified block to a chain.
     pub(in crate::chain) async fn grow(chain: &Chain) -> (Block, Option<Certificate>) {
+        let (block, certificate) = certified_block(chain);
+        chain.extend(&HashedBlock::new(block.clone()), certificate.clone()).await.unwrap();
+        (block, certificate)
+    }
+
+    /// The next block of a chain.
+    pub(in crate::chain) fn certified_block(chain: &Chain) -> (Block, Option<Certificate>) {
         let ledger = chain.ledger();
         let (block, _) = ledger.propose(&key(101), ledger.tip().time.after_ms(100), &[]);
         let height = block.header.height.0;
@@ -387,7 +277,6 @@ pub(super) mod tests {
         };
         let message = certificate.signing_bytes(chain.network());
         certificate.signatures.push((0, key(101).sign(&message)));
-        chain.extend(&HashedBlock::new(block.clone()), Some(certificate.clone())).await.unwrap();
         (block, Some(certificate))
     }
 
@@ -432,7 +321,9 @@ pub(super) mod tests {
     async fn fetched_blocks_are_there_after_a_restart() {
         let (mesh, longer_chain) = (Mesh::new(), chain().await);
         let log = Arc::new(MemoryLog::new());
-        let ours = Chain::open(longer_chain.genesis().clone(), log.clone()).await.unwrap();
+        let ours = Chain::open(longer_chain.genesis().clone(), log.clone(), &Config::default())
+            .await
+            .unwrap();
         // One block ahead, so that no group ends at the height of a snapshot.
         let (block, certificate) = grow(&longer_chain).await;
         ours.extend(&HashedBlock::new(block), certificate).await.unwrap();
@@ -449,7 +340,7 @@ pub(super) mod tests {
         }
         assert_eq!(*ours.ledger().tip(), tip);
         assert!(log.value(SNAPSHOT).await.unwrap().is_some());
-        let again = Chain::open(ours.genesis().clone(), log).await.unwrap();
+        let again = Chain::open(ours.genesis().clone(), log, &Config::default()).await.unwrap();
         assert_eq!(*again.ledger().tip(), tip);
     }
 

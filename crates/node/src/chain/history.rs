@@ -1,4 +1,4 @@
-//! What a node that began at a checkpoint must know of the blocks before it.
+//! What a node must know of the blocks that it has deleted, or never had.
 
 use identity::{PublicKey, Signed};
 use protocol::{Admission, HandOver};

@@ -2,8 +2,11 @@
 //! that transactions are final.
 
 mod application;
+mod catch_up;
 mod checked_txs;
 mod checkpoint;
+mod checkpoint_exchange;
+mod config;
 mod dispute_records;
 mod double_votes;
 mod engine_events;
@@ -13,16 +16,21 @@ mod follow;
 mod history;
 mod network_height;
 mod peer_heights;
+mod recovery;
+mod recovery_exchange;
 mod serve;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use application::{Fair, Proposer, Proposing};
-pub(crate) use checkpoint::serve_checkpoints;
+pub(crate) use catch_up::catch_up;
+pub(crate) use checkpoint_exchange::serve_checkpoints;
+pub(crate) use config::Config;
 pub(crate) use engine_events::handle_engine_events;
 pub(crate) use engine_recovery::unblock_engine;
-pub(crate) use follow::{announce, catch_up, follow};
+pub(crate) use follow::{announce, follow};
 pub(crate) use network_height::network_height;
+pub(crate) use recovery_exchange::{OpenRecovery, RecoveryExchange};
 pub(crate) use serve::{Submit, ask, serve, submit_to_validators};
 
 use crate::stream_permits::IsAdmitted;
@@ -33,23 +41,30 @@ use identity::{Digest, NetworkId, PublicKey, canonical};
 use ledger::{CheckedTx, Ledger};
 use peer_heights::PeerHeights;
 use protocol::{
-    Block, Certificate, Finality, Genesis, HashedBlock, HashedTx, Header, Height, JobId, Machine,
-    Tx, limits,
+    Block, Certificate, Finality, Genesis, HashedBlock, HashedTx, Header, Height, JobId, Tx,
+    limits,
     merkle::Inclusion,
-    port::{Log, LogError},
+    port::{Log, LogError, Streams},
 };
+use recovery::RecoveryState;
+use serde::{Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
+    time::Instant,
 };
 use tokio::sync::watch;
 
 const SNAPSHOT_BLOCKS: u64 = 512;
 /// Key of the snapshot in the journal.
 const SNAPSHOT: &str = "state";
+/// Key of the [`History`] in the journal.
+const HISTORY: &str = "history";
+/// The most peers that are asked when the answer of every node matters.
+const ASKED_PEERS: usize = 256;
 /// Transactions whose height is cached; for others the journal is searched.
 const MAX_TX_HEIGHTS: usize = 100_000;
 
@@ -86,9 +101,15 @@ struct Inner {
     head: watch::Sender<Height>,
     peer_heights: PeerHeights,
     takes_checkpoints: AtomicBool,
+    /// See [`Config::retention_ms`].
+    retention_ms: Option<u64>,
+    /// When this node last tried to get past blocks that peers have deleted. Held while it fetches a
+    /// checkpoint.
+    last_gap: tokio::sync::Mutex<Option<Instant>>,
+    recovery: watch::Sender<RecoveryState>,
 }
 
-/// Blocks that are about to be written.
+/// What some consecutive blocks change.
 struct WrittenBlocks {
     after: Arc<Ledger>,
     checkpoint: Option<Arc<Ledger>>,
@@ -110,62 +131,65 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal cannot be read, or is not of this genesis.
-    pub(crate) async fn open(genesis: Genesis, log: Arc<dyn Log>) -> Result<Self, ChainError> {
-        let mut ledger = Ledger::genesis(&genesis);
-        if let Some(bytes) = log.value(SNAPSHOT).await? {
-            let stored: Ledger = canonical::decode(&bytes, usize::MAX).map_err(|error| {
-                ChainError::Damaged { height: Height(0), reason: error.to_string() }
-            })?;
-            if stored.network() != genesis.network() {
-                let reason = format!("it is of network {}", stored.network());
-                return Err(ChainError::Damaged { height: stored.tip().height, reason });
-            }
-            ledger = stored;
+    pub(crate) async fn open(
+        genesis: Genesis,
+        log: Arc<dyn Log>,
+        config: &Config,
+    ) -> Result<Self, ChainError> {
+        let snapshot: Option<Ledger> = read_value(log.as_ref(), SNAPSHOT).await?;
+        let ledger = snapshot.unwrap_or_else(|| Ledger::genesis(&genesis));
+        let (network, height) = (genesis.network(), ledger.tip().height);
+        if ledger.network() != network {
+            let reason = format!("it is of network {}", ledger.network());
+            return Err(ChainError::Damaged { height, reason });
         }
-        let history = match log.value(checkpoint::HISTORY).await? {
-            Some(bytes) => canonical::decode(&bytes, usize::MAX).map_err(|error| {
-                ChainError::Damaged { height: Height(0), reason: error.to_string() }
-            })?,
-            None => History::default(),
-        };
-        if log.range().end <= ledger.tip().height.0 {
+        if log.range().end <= height.0 {
             // The node took over a checkpoint, and ended before it emptied the journal.
-            log.purge(ledger.tip().height.next().0).await?;
+            log.purge(height.next().0).await?;
         }
-        let mut tx_heights = HashMap::new();
-        let range = log.range();
-        for height in (ledger.tip().height.0 + 1).max(range.start)..range.end {
-            let height = Height(height);
-            let (block, ..) = read_entry(log.as_ref(), height).await?;
-            cache_tx_heights(&mut tx_heights, height, block.txs.iter().map(Tx::digest));
-            let mut effects = Vec::new();
-            ledger.step(block.header.time, block, &mut effects);
-            if ledger.tip().height != height {
-                return Err(ChainError::Damaged { height, reason: format!("{effects:?}") });
-            }
-        }
-        let ledger_height = ledger.tip().height;
-        let (head, _) = watch::channel(ledger_height);
-        let network = genesis.network();
+        let agreed = read_value(log.as_ref(), recovery::AGREED).await?;
+        let history = read_value(log.as_ref(), HISTORY).await?.unwrap_or_default();
+        let peer_heights = PeerHeights::new(ledger.validators(), height);
         let state = State {
             ledger: Arc::new(ledger),
             proposals: BTreeMap::new(),
             checked: CheckedTxCache::default(),
-            tx_heights,
+            tx_heights: HashMap::new(),
             history: Arc::new(history),
         };
-        let peer_heights = PeerHeights::new(state.ledger.validators(), ledger_height);
-        let inner = Inner {
+        let chain = Self(Arc::new(Inner {
             peer_heights,
+            retention_ms: config.retention_ms(&genesis),
             genesis,
             network,
             log,
             state: Mutex::new(state),
             writing: tokio::sync::Mutex::new(()),
-            head,
+            head: watch::Sender::new(height),
             takes_checkpoints: AtomicBool::new(false),
-        };
-        Ok(Self(Arc::new(inner)))
+            last_gap: tokio::sync::Mutex::new(None),
+            recovery: watch::Sender::new(RecoveryState::new(agreed)),
+        }));
+        chain.replay().await?;
+        Ok(chain)
+    }
+
+    /// Applies the blocks that the journal has after the snapshot.
+    async fn replay(&self) -> Result<(), ChainError> {
+        for height in (self.ledger().tip().height.next().0..self.0.log.range().end).map(Height) {
+            let damaged = |reason: String| ChainError::Damaged { height, reason };
+            let (block, _) =
+                self.block(height).await?.ok_or_else(|| damaged("the entry is missing".into()))?;
+            let block = HashedBlock::new(block);
+            let after = self.after(&self.ledger(), &block).map_err(|error| match error {
+                ChainError::Broken { reason, .. } => damaged(reason),
+                other => other,
+            })?;
+            let checkpoint = after.is_checkpoint().then(|| after.clone());
+            let txs = vec![(height, block.tx_digests().to_vec())];
+            self.advance(WrittenBlocks { after, checkpoint, txs }).await?;
+        }
+        Ok(())
     }
 
     pub(crate) fn genesis(&self) -> &Genesis {
@@ -203,8 +227,17 @@ impl Chain {
         &self.0.peer_heights
     }
 
-    /// Lets this node begin at a checkpoint if it has no blocks. Nodes that need earlier blocks must
-    /// not: validators, and machines that share jobs with others.
+    /// The connected peers, within a bound: validators first, then other members, then strangers.
+    fn best_peers(&self, streams: &dyn Streams) -> Vec<PublicKey> {
+        let (ledger, mut peers) = (self.ledger(), streams.peers());
+        let is_stranger = |peer: &PublicKey| ledger.roster().node(peer).is_none();
+        peers.sort_by_key(|peer| (is_stranger(peer), !ledger.validators().contains(peer)));
+        peers.truncate(ASKED_PEERS);
+        peers
+    }
+
+    /// Lets this node begin at the latest checkpoint if it has no blocks. Otherwise it takes all
+    /// blocks that its peers have.
     pub(crate) fn allow_checkpoints(&self) {
         self.0.takes_checkpoints.store(true, Ordering::Relaxed);
     }
@@ -259,14 +292,15 @@ impl Chain {
         if entries.is_empty() {
             return Ok(());
         }
-        self.write(entries, written).await
+        self.0.log.append(tip.next().0, entries).await?;
+        self.advance(written).await
     }
 
-    async fn write(&self, entries: Vec<Bytes>, written: WrittenBlocks) -> Result<(), ChainError> {
+    /// Moves the state to the end of blocks that are in the journal.
+    async fn advance(&self, written: WrittenBlocks) -> Result<(), ChainError> {
         let WrittenBlocks { after, checkpoint, txs } = written;
         let (before, height) = (self.ledger(), after.tip().height);
         let tip = before.tip().height;
-        self.0.log.append(tip.next().0, entries).await?;
         {
             let mut state = self.state();
             state.ledger = after.clone();
@@ -276,12 +310,12 @@ impl Chain {
                 cache_tx_heights(&mut state.tx_heights, height, digests.into_iter());
             }
         }
-        if let Some(state) = checkpoint {
-            self.store_checkpoint(&state).await?;
-        }
-        if height.0 / SNAPSHOT_BLOCKS > tip.0 / SNAPSHOT_BLOCKS {
+        if checkpoint.is_some() || height.0 / SNAPSHOT_BLOCKS > tip.0 / SNAPSHOT_BLOCKS {
             let snapshot = canonical::encode(after.as_ref());
             self.0.log.set(SNAPSHOT, snapshot.into()).await?;
+        }
+        if let Some(state) = checkpoint {
+            self.store_checkpoint(&state).await?;
         }
         if after.epoch() != before.epoch() {
             self.0.peer_heights.set_validators(after.validators());
@@ -308,7 +342,8 @@ impl Chain {
         Height(self.0.log.range().start.max(1))
     }
 
-    /// A final block with its own certificate, if it has one; `None` above the head.
+    /// A final block with its own certificate, if it has one; `None` above the head and below
+    /// [`Self::first_block`].
     ///
     /// # Errors
     /// If the journal fails.
@@ -327,7 +362,11 @@ impl Chain {
         if !self.0.log.range().contains(&height.0) {
             return Ok(None);
         }
-        read_entry(self.0.log.as_ref(), height).await.map(Some)
+        match read_entry(self.0.log.as_ref(), height).await {
+            // The block was deleted in this moment.
+            Err(_) if height < self.first_block() => Ok(None),
+            entry => entry.map(Some),
+        }
     }
 
     /// The block of a final transaction and its index there; `None` if the transaction is not
@@ -342,7 +381,7 @@ impl Chain {
             None => self.0.log.range(),
         };
         for height in heights.rev() {
-            let (block, ..) = read_entry(self.0.log.as_ref(), Height(height)).await?;
+            let Some((block, _)) = self.block(Height(height)).await? else { break };
             if let Some(index) = block.txs.iter().position(|other| other.digest() == *tx) {
                 return Ok(Some((block, index)));
             }
@@ -362,7 +401,7 @@ impl Chain {
     ) -> Result<Option<(Inclusion, Finality)>, ChainError> {
         let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
         let Some(inclusion) = Inclusion::of(&leaves, index) else { return Ok(None) };
-        Ok(self.finality(block).await?.map(|finality| (inclusion, finality)))
+        Ok(self.finality(block.header.height).await?.map(|finality| (inclusion, finality)))
     }
 
     /// The proof that a block is final; `None` if neither this block nor a later one has a
@@ -370,12 +409,12 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn finality(&self, block: &Block) -> Result<Option<Finality>, ChainError> {
+    pub(crate) async fn finality(&self, block: Height) -> Result<Option<Finality>, ChainError> {
         let mut above: Vec<Header> = Vec::new();
-        let mut height = block.header.height;
+        let mut height = block;
         loop {
             let Some((found, certificate)) = self.block(height).await? else { return Ok(None) };
-            if height > block.header.height {
+            if height > block {
                 above.push(found.header);
             }
             if let Some(certificate) = certificate {
@@ -444,6 +483,32 @@ fn cache_tx_heights(
         tx_heights.clear();
     }
     tx_heights.extend(names.map(|name| (name, height)));
+}
+
+/// Runs a write to its end even if the caller stops waiting, as at the end of an epoch.
+async fn run_to_end(
+    write: impl Future<Output = Result<(), ChainError>> + Send + 'static,
+) -> Result<(), ChainError> {
+    match tokio::spawn(write).await {
+        Ok(written) => written,
+        Err(error) => match error.try_into_panic() {
+            Ok(panic) => std::panic::resume_unwind(panic),
+            // The node is stopping.
+            Err(_) => Ok(()),
+        },
+    }
+}
+
+/// Reads a value that is stored beside the blocks.
+async fn read_value<T: Serialize + DeserializeOwned>(
+    log: &dyn Log,
+    name: &'static str,
+) -> Result<Option<T>, ChainError> {
+    let Some(bytes) = log.value(name).await? else { return Ok(None) };
+    canonical::decode(&bytes, usize::MAX).map(Some).map_err(|error| ChainError::Damaged {
+        height: Height(log.range().start),
+        reason: format!("its value '{name}': {error}"),
+    })
 }
 
 async fn read_entry(

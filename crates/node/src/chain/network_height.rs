@@ -38,8 +38,7 @@ mod tests {
         Founder, Genesis, Params, Time, limits,
         port::{read_frame, write_frame},
     };
-    use sim::{log::MemoryLog, streams::Mesh};
-    use std::sync::Arc;
+    use sim::streams::Mesh;
 
     /// The height in a network of this many validators, of which the first ones report these
     /// heights.
@@ -53,7 +52,7 @@ mod tests {
         let (founders, params) = ((0..validators).map(founder).collect(), Params::default());
         let genesis =
             Genesis::found("height".into(), Time(1), founders, validators.into(), params).unwrap();
-        let chain = Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap();
+        let chain = Chain::in_memory(genesis).await;
         let mesh = Mesh::new();
         let me = mesh.node(key(99).public());
         for (n, report) in (0..).zip(reports) {

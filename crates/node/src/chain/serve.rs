@@ -231,7 +231,7 @@ mod tests {
     use crate::chain::follow::tests::grow;
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{Endorsement, Founder, Genesis, HashedBlock, Params, Time};
-    use sim::{log::MemoryLog, streams::Mesh};
+    use sim::streams::Mesh;
 
     fn key(n: u8) -> SecretKey {
         SecretKey::from_seed([n; 32])
@@ -242,7 +242,7 @@ mod tests {
         let founder = Signed::new(founder, NetworkId::FOUNDING, &key(1));
         let genesis =
             Genesis::found("ask".into(), Time(1), vec![founder], 1, Params::default()).unwrap();
-        Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap()
+        Chain::in_memory(genesis).await
     }
 
     #[tokio::test]

@@ -1,12 +1,25 @@
 //! Tests of the chain on a simulated disk, with killed processes and power failures.
 
-use super::Chain;
+mod checkpoints;
+mod recoveries;
+
+use super::{Chain, Config};
 use futures::FutureExt;
 use identity::{NetworkId, SecretKey, Signed};
 use protocol::{Founder, Genesis, HashedBlock, Height, Params, Time};
-use sim::disk::{ProcessEnd, SimDisk};
+use sim::{
+    disk::{ProcessEnd, SimDisk},
+    log::MemoryLog,
+};
 use std::sync::Arc;
 use storage::{Journal, JournalConfig};
+
+impl Chain {
+    /// A chain without blocks, whose journal is in memory.
+    pub(crate) async fn in_memory(genesis: Genesis) -> Self {
+        Self::open(genesis, Arc::new(MemoryLog::new()), &Config::default()).await.unwrap()
+    }
+}
 
 fn key(n: u8) -> SecretKey {
     SecretKey::from_seed([n; 32])
@@ -22,7 +35,7 @@ fn genesis() -> Genesis {
 fn open(disk: &SimDisk) -> Chain {
     let config = JournalConfig { segment_bytes: 2_000, ..JournalConfig::default() };
     let log = Journal::open_on(disk.mount(), "chain", config).expect("the journal opens");
-    Chain::open(genesis(), Arc::new(log))
+    Chain::open(genesis(), Arc::new(log), &Config::default())
         .now_or_never()
         .expect("the simulated disk never waits")
         .expect("the chain is complete")

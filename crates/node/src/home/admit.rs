@@ -65,11 +65,7 @@ impl OrderChecker<'_> {
             .next("submit it to that node"));
         }
         let roster = ledger.roster();
-        if roster.owner(&order.by).is_none() {
-            let message = format!("{} is not an admitted owner", order.by);
-            return Err(ApiError::new(Code::NotAdmitted, message)
-                .next("ask an owner of this network to run: polity invite"));
-        }
+        ledger.check_present_key(&Job::submitter(&order), &order.by).map_err(refused_key)?;
         if roster.node(&self.me).is_none() {
             let message = "this node is not admitted yet".to_string();
             return Err(ApiError::new(Code::NotAdmitted, message)
@@ -175,7 +171,7 @@ impl Home {
         };
         let admitted = checker.check(submission.order)?;
         let id = admitted.order().payload.id();
-        let (tasks, by) = (admitted.order().payload.tasks, admitted.order().by);
+        let (tasks, by) = (admitted.order().payload.tasks, Job::submitter(admitted.order()));
         let deadline = admitted.order().payload.terms.deadline;
         let now = self.clock.now();
         let after = submission.after;
@@ -372,6 +368,14 @@ pub(crate) fn blob_error(error: BlobError) -> ApiError {
     ApiError::new(code, error.to_string())
 }
 
+/// The error for a key that signs for no owner.
+pub(crate) fn refused_key(refusal: ledger::Refusal) -> ApiError {
+    ApiError::new(Code::NotAdmitted, refusal.to_string()).next(match refusal {
+        ledger::Refusal::ReplacedKey(_) => client::owner_key::REPLACED_ADVICE,
+        _ => "ask an owner of this network to run: polity invite",
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -380,8 +384,6 @@ mod tests {
     use protocol::{
         Founder, Genesis, HashedBlock, Limits, Params, Placement, Verification, port::Answer,
     };
-    use sim::log::MemoryLog;
-    use std::sync::Arc;
 
     struct FrozenClock(Time);
 
@@ -412,7 +414,7 @@ mod tests {
         let (founders, params) = ((1..=owners).map(founder).collect(), Params::default());
         let genesis = Genesis::found("gate".into(), Time(1_000), founders, owners.into(), params);
         let genesis = genesis.unwrap();
-        Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap()
+        Chain::in_memory(genesis).await
     }
 
     fn job(chain: &Chain) -> Job {
@@ -432,6 +434,7 @@ mod tests {
             nonce: Digest([2; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         }
     }
 

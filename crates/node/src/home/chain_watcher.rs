@@ -19,6 +19,7 @@ impl Home {
         let mut roster = self.submit_roster().await?;
         loop {
             let last = *head.borrow_and_update();
+            next = next.max(self.chain.first_block());
             while next <= last {
                 let Some((block, _)) = self.chain.block(next).await? else { break };
                 self.read_block(&block).await?;
@@ -38,6 +39,9 @@ impl Home {
 
     async fn read_block(&self, block: &Block) -> Result<(), HomeError> {
         let height = block.header.height;
+        if block.txs.iter().any(|tx| matches!(tx, Tx::Key(_) | Tx::Remove(_))) {
+            self.cancel_revoked_jobs().await?;
+        }
         for (job, digest, tx) in agreements_in(block) {
             let Tx::Agree(agreements) = tx else { continue };
             // A transaction that this cluster submitted is in its own state.
@@ -60,6 +64,22 @@ impl Home {
         Ok(())
     }
 
+    /// Cancels the jobs for which the ledger takes no further results.
+    async fn cancel_revoked_jobs(&self) -> Result<(), HomeError> {
+        let ledger = self.chain.ledger();
+        let revoked = move |work: &Work| -> Vec<_> {
+            let refusal = |record: &JobRecord| ledger.check_not_revoked(record.order()).err();
+            work.jobs().filter_map(|(job, record)| Some((*job, refusal(record)?))).collect()
+        };
+        for (job, refusal) in self.cluster.read(revoked).await? {
+            if !refusal.is_temporary() {
+                tracing::warn!(%job, "cancelled a job, because {refusal}");
+                self.submit_input(Input::Cancel { job }).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// The height after which blocks may concern live jobs.
     async fn first_height_to_read(&self, head: Height) -> Result<Height, HomeError> {
         let (drawn, admitted) = self.cluster.read(first_live).await?;
@@ -67,7 +87,7 @@ impl Home {
         let Some(admitted) = admitted else { return Ok(drawn) };
         // A job without a draw in this state may have been drawn in a newer state that was lost.
         let admitted = Time(admitted.0.saturating_sub(CLOCKS_MS));
-        let (mut low, mut high) = (Height(0), head);
+        let (mut low, mut high) = (Height(self.chain.first_block().0 - 1), head);
         while low < high {
             let middle = Height(low.0 + (high.0 - low.0).div_ceil(2));
             match self.chain.block(middle).await? {

@@ -22,7 +22,7 @@ mod tests;
 mod worker_messages;
 mod workers;
 
-pub(crate) use admit::{blob_error, unavailable};
+pub(crate) use admit::{blob_error, refused_key, unavailable};
 pub(crate) use job_errors::JobErrors;
 pub(crate) use result_cache::ResultCache;
 pub(crate) use workers::{HomeFaultInjection, HonestHome, Workers};

@@ -13,7 +13,8 @@ use identity::{NetworkId, PublicKey, Signed};
 use ledger::DisputeStatus;
 use objects::{Block, Cid};
 use protocol::{
-    Body, Claim, JobId, Outcome, Part, Receipt, Ruled, TaskIndex, TaskTable, Verdicts, port::Blobs,
+    Body, Claim, JobId, NotAgreed, Outcome, Part, Receipt, Ruled, TaskIndex, TaskTable, Verdicts,
+    port::Blobs,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -127,6 +128,13 @@ impl Home {
     async fn parts_of(&self, all: Vec<Included>) -> Result<Option<Vec<Part>>, ChainError> {
         let mut parts = Vec::new();
         for included in all {
+            if included.height < self.chain.first_block() {
+                tracing::warn!(
+                    block = %included.height,
+                    "a receipt leaves out results, because this node no longer has their block"
+                );
+                continue;
+            }
             let Some((block, index)) = self.chain.find(&included.tx).await? else {
                 return Ok(None);
             };
@@ -165,7 +173,14 @@ impl Home {
         let (home, me) = (record.order().payload.home, self.key.public());
         let sealed = [home, me].into_iter().filter(|_| home != me);
         let nodes = executors.into_iter().chain(claimants).chain(sealed).collect();
-        let vouchers = self.chain.vouchers(&nodes, &[record.order().by]).await?;
+        let vouchers = self.chain.vouchers(&nodes, &[record.submitter()]).await?;
+        let inviters = vouchers.iter().map(|voucher| voucher.payload.invitation.by);
+        let key_changes = self.chain.ledger().key_proofs(inviters.chain([record.order().by]));
+        // Tasks whose blocks are deleted have no proof.
+        let unproven = record.outcomes().filter(|outcome| !settled.contains(&outcome.task));
+        let mut unsettled: BTreeMap<_, _> =
+            unproven.map(|outcome| (outcome.task, NotAgreed::Expired)).collect();
+        unsettled.extend(record.unsettled());
         let certified = parts.iter().map(|part| part.finality.certificate.epoch).max();
         let epoch = match verdicts.is_empty() {
             true => certified.unwrap_or(0),
@@ -180,11 +195,12 @@ impl Home {
             vouchers,
             outcomes: outcomes.into_values().collect(),
             parts,
-            unsettled: record.unsettled(),
+            unsettled: unsettled.into_iter().collect(),
             dissent: record.dissent(),
             ruled,
             verdicts,
             hand_overs,
+            key_changes,
         })
     }
 

@@ -44,7 +44,7 @@ async fn world(input_bytes: usize) -> World {
     };
     let founders = [1, 2, 3].map(founder).into();
     let genesis = Genesis::found("home".into(), Time(1), founders, 1, Params::default()).unwrap();
-    let chain = Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap();
+    let chain = Chain::in_memory(genesis).await;
     let (mesh, clock) = (Mesh::new(), Arc::new(SystemClock::new()));
     let streams = mesh.node(node(101));
     let (messenger, messages) = Messenger::new(streams.clone());
@@ -122,6 +122,7 @@ impl World {
             nonce: Digest([nonce; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         Signed::new(job, home.chain.network(), &key(1))
     }

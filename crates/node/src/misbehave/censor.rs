@@ -2,7 +2,7 @@
 
 use crate::chain::Proposing;
 use identity::PublicKey;
-use protocol::{Genesis, Tx};
+use protocol::{Genesis, Job, Tx};
 
 pub(super) struct Censor {
     victim: Option<PublicKey>,
@@ -18,8 +18,8 @@ impl Censor {
 impl Proposing for Censor {
     fn considers(&self, tx: &Tx) -> bool {
         let submitter = match tx {
-            Tx::Agree(agreements) => Some(agreements.order.by),
-            Tx::Order(order) => Some(order.by),
+            Tx::Agree(agreements) => Some(Job::submitter(&agreements.order)),
+            Tx::Order(order) => Some(Job::submitter(order)),
             _ => None,
         };
         submitter.is_none() || submitter != self.victim

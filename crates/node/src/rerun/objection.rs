@@ -10,7 +10,7 @@ impl Rerun {
     pub(super) async fn check_final_blocks(&mut self) -> Result<(), ChainError> {
         let last = self.parts.chain.ledger().tip().height;
         while self.checked_height < last && !self.pending_txs.is_full() {
-            let next = self.checked_height.next();
+            let next = self.checked_height.next().max(self.parts.chain.first_block());
             let Some((block, _)) = self.parts.chain.block(next).await? else { break };
             for tx in block.txs {
                 if let Tx::Agree(agreements) = tx {

@@ -59,6 +59,8 @@ pub(super) struct LedgerRoles {
 /// The role in one epoch.
 pub(super) struct LedgerRole {
     epoch: u64,
+    /// Whether this validator only follows because it waits for a recovery of the ledger.
+    is_paused: bool,
     engine: Option<Arc<Handle>>,
     tasks: TaskSet,
 }
@@ -118,12 +120,18 @@ impl LedgerRoles {
             if !ledger.validators().contains(&me) {
                 return Ok(self.follow(epoch));
             }
+            if let Some(recovery) = self.chain.awaited_recovery() {
+                tracing::info!(%recovery, "this validator waits for a recovery, and does not vote");
+                return Ok(LedgerRole { is_paused: true, ..self.follow(epoch) });
+            }
             let voted = consensus::journal_epoch(&dir)?;
             if voted > epoch {
                 tracing::info!(epoch, voted, "this validator first fetches the ledger it lost");
                 return Ok(self.follow(epoch));
             }
-            if vote::may_vote(&self.chain, &self.streams, me, &self.root, &dir).await? {
+            if vote::may_vote(&self.chain, &self.streams, me, &self.root, &dir).await?
+                && self.chain.begin_voting()
+            {
                 return self.vote(epoch).await;
             }
         }
@@ -136,7 +144,7 @@ impl LedgerRoles {
         tasks.spawn("the copy of the ledger", async move { Ok(following.await?) });
         let to_validators = chain::submit_to_validators(&self.chain, &self.streams);
         self.routes.set(to_validators.clone(), to_validators);
-        LedgerRole { epoch, engine: None, tasks }
+        LedgerRole { epoch, is_paused: false, engine: None, tasks }
     }
 
     async fn vote(&self, epoch: u64) -> anyhow::Result<LedgerRole> {
@@ -178,34 +186,47 @@ impl LedgerRoles {
             let mut progress = handle.progress();
             let _ended = progress.wait_for(|progress| progress.stage != Stage::Opening).await;
         }
-        Ok(LedgerRole { epoch, engine: Some(handle), tasks })
+        Ok(LedgerRole { epoch, is_paused: false, engine: Some(handle), tasks })
     }
 
-    /// Changes the role at the end of each epoch.
+    /// Changes the role at the end of each epoch, and before a recovery.
     ///
     /// # Errors
     /// The failure of a part without which the node cannot go on.
     pub(super) async fn run(self, mut role: LedgerRole) -> anyhow::Result<()> {
-        let mut head = self.chain.head();
+        let (mut head, mut recovery) = (self.chain.head(), self.chain.recovery_changes());
         loop {
-            let epoch = role.epoch;
+            while self.is_over(&role) {
+                role = self.change(role).await?;
+            }
             tokio::select! {
                 error = role.failed() => return Err(error),
-                changed = head.wait_for(|_| self.chain.ledger().epoch() != epoch) => changed?,
+                changed = head.changed() => changed?,
+                changed = recovery.changed() => changed?,
             };
-            role = self.change(role).await?;
         }
+    }
+
+    fn is_over(&self, role: &LedgerRole) -> bool {
+        self.chain.ledger().epoch() != role.epoch
+            || match self.chain.awaited_recovery() {
+                Some(_) => role.engine.is_some(),
+                None => role.is_paused,
+            }
     }
 
     async fn change(&self, mut role: LedgerRole) -> anyhow::Result<LedgerRole> {
         role.tasks.shutdown().await;
         self.engine.shutdown().await?;
+        self.chain.end_voting();
         // The engine takes no more of them now.
         let waiting = role.engine.map(|engine| engine.waiting_txs()).unwrap_or_default();
         let mut next = self.begin().await?;
         let validators = self.chain.ledger().validators().len();
         let votes = next.engine.is_some();
-        tracing::info!(epoch = next.epoch, validators, votes, "the validators have changed");
+        if next.epoch != role.epoch {
+            tracing::info!(epoch = next.epoch, validators, votes, "the validators have changed");
+        }
         let submit = self.routes.own();
         next.tasks.spawn("the transactions of the last epoch", async move {
             for tx in waiting {

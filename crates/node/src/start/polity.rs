@@ -8,9 +8,43 @@ use crate::{
     task_set::TaskSet,
 };
 use identity::PublicKey;
-use protocol::port::{Clock, Gossip, Streams};
+use ledger::Ledger;
+use protocol::{
+    Distinct,
+    port::{Clock, Gossip, Streams},
+};
 use std::sync::Arc;
 use tokio::sync::oneshot;
+
+/// Tells the chain which recoveries to follow, and whether it may begin at the latest checkpoint. It
+/// may unless this node needs earlier blocks: a validator for its engine, a machine with jobs for their
+/// agreements, and an archive.
+pub(super) fn choose_start_of_chain(startup: &StartupContext, chain: &Chain, has_queue: bool) {
+    let options = &startup.options;
+    let of_inviter = options.join.iter().flat_map(|line| &line.recoveries);
+    chain.accept_recoveries(of_inviter.chain(&options.recoveries).copied());
+    let is_founding_validator = startup.genesis.validators.contains(&startup.key.public());
+    // A machine without its owner's key takes over jobs of others of the same owner.
+    let has_jobs = has_queue || startup.owner.is_none();
+    if !has_jobs && !is_founding_validator && startup.config.chain.archive != Some(true) {
+        chain.allow_checkpoints();
+    }
+}
+
+/// Warns an owner whose key on this machine is replaced, or who could not replace a lost key.
+pub(super) fn remind_of_keys(startup: &StartupContext, ledger: &Ledger) {
+    let Some(key) = startup.owner.as_ref().map(|key| key.public()) else { return };
+    let Some(owner) = ledger.owner_of_key(&key) else { return };
+    let has_others = ledger.params().distinct == Distinct::Owners;
+    if ledger.present_key(&owner) != key {
+        tracing::warn!("owner.key on this machine was replaced; see what to do: polity doctor");
+    } else if has_others && ledger.allows_key_changes() && ledger.recovery_keys(&owner).is_empty() {
+        tracing::warn!(
+            "nothing can replace owner.key if it is lost or stolen; make a line for your drawer: \
+             polity key recovery"
+        );
+    }
+}
 
 /// Announces new blocks to peers. Warns this machine's owner if the clock is behind the last block.
 pub(super) async fn announce(
@@ -46,7 +80,10 @@ pub(super) async fn join_polity(
 ) -> anyhow::Result<()> {
     let (me, clock) = (startup.key.public(), startup.clock.as_ref());
     let line = match (&startup.options.join, &startup.owner) {
-        (_, Some(owner)) if startup.options.returns => join::invite_own(chain, clock, owner)?,
+        (_, Some(owner)) if startup.options.returns => {
+            join::wait_for_owner(chain, streams.as_ref(), owner.public()).await?;
+            join::invite_own(chain, clock, owner)?
+        }
         (Some(line), _) => line.clone(),
         (None, _) => {
             let (chain, streams) = (chain.clone(), streams.clone());

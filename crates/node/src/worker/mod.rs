@@ -225,7 +225,10 @@ impl Worker {
             }
             new_replicas.push(replica);
         }
-        let Some(submitter) = new_replicas.first().map(|replica| replica.order.by) else { return };
+        let Some(submitter) = new_replicas.first().map(|replica| Job::submitter(&replica.order))
+        else {
+            return;
+        };
         if let Err(rejected) = self.loading.push(submitter, new_replicas) {
             self.decline_busy(from, job, rejected).await;
         }
@@ -276,7 +279,7 @@ impl Worker {
         }
         let mut busy = Vec::new();
         for replica in replicas {
-            if let Err(rejected) = self.waiting.push(order.by, replica) {
+            if let Err(rejected) = self.waiting.push(Job::submitter(&order), replica) {
                 busy.push(rejected);
             }
         }
@@ -296,7 +299,7 @@ impl Worker {
         if !acts_for(roster, &from, &order.payload.home) {
             return Err("it was sent by a node of another owner than its home's");
         }
-        if roster.node(&from).is_none() || roster.owner(&order.by).is_none() {
+        if roster.node(&from).is_none() || ledger.check_not_revoked(order).is_err() {
             return Err("its home or its submitter is not admitted");
         }
         if order.payload.expires <= self.parts.clock.now() {

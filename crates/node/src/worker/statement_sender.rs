@@ -241,6 +241,7 @@ mod tests {
             nonce: Digest([2; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         }
     }
 

@@ -15,7 +15,7 @@ use protocol::{
         RunResult, Runtime, read_frame, write_frame,
     },
 };
-use sim::{log::MemoryLog, streams::Mesh};
+use sim::streams::Mesh;
 use storage::{Store, exchange::Fetcher};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -47,7 +47,7 @@ async fn world_with(runtime: Arc<dyn Runtime>) -> World {
     };
     let founders = [1, 2].map(founder).into();
     let genesis = Genesis::found("work".into(), Time(1), founders, 1, Params::default()).unwrap();
-    let chain = Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap();
+    let chain = Chain::in_memory(genesis).await;
     let dir = tempfile::tempdir().unwrap();
     let store = storage::open(dir.path(), storage::Config::default()).unwrap();
     let (mesh, clock) = (Mesh::new(), Arc::new(SystemClock::new()));
@@ -95,6 +95,7 @@ impl World {
             nonce: Digest([2; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         Signed::new(job, self.parts.chain.network(), &key(2))
     }

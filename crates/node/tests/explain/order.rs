@@ -93,6 +93,7 @@ impl<'a> Order<'a> {
             nonce,
             terms: self.terms,
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         let id = job.id();
         ApiClient::of(&home.data).submit_after(

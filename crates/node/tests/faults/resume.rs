@@ -76,6 +76,7 @@ impl Sweep {
             nonce: Digest([nonce; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         Self { order, table, blobs }
     }

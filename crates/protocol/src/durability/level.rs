@@ -108,6 +108,7 @@ impl schemars::JsonSchema for Durability {
     fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
         schemars::json_schema!({
             "type": "string",
+            "format": "durability",
             "description": "Data and parity shards, as in 4+2, or the number of whole copies, as in x3.",
             "pattern": r"^(([1-9]|[1-5][0-9]|6[0-4])[+]([1-9]|[1-9][0-9]|1[01][0-9]|12[0-6])|x([2-9]|[1-9][0-9]|1[01][0-9]|12[0-8]))$",
         })

@@ -13,9 +13,9 @@ mod unpack;
 
 use crate::{
     Addition, Admission, Attempt, Axis, Common, End, Finality, Genesis, HandOver, Header, Height,
-    Job, JobId, JobTables, Member, NotAgreed, Outcome, OutcomeDigest, Reveal, RevealBatch, Ruled,
-    Salt, Seal, StatementIds, TaskIndex, TaskTable, Verdicts, commitment_of, draw::Skip,
-    merkle::Inclusion, set_digest,
+    Job, JobId, JobTables, KeyChange, Member, NotAgreed, Outcome, OutcomeDigest, Reveal,
+    RevealBatch, Ruled, Salt, Seal, StatementIds, TaskIndex, TaskTable, Verdicts, commitment_of,
+    draw::Skip, merkle::Inclusion, set_digest,
 };
 use identity::{Digest, PublicKey, Signature, Signed};
 use objects::Cid;
@@ -51,6 +51,8 @@ pub(crate) struct Packed {
     verdicts: Vec<Signed<Verdicts>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     hand_overs: Vec<HandOver>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    key_changes: Vec<Signed<KeyChange>>,
     seal: Signed<Seal>,
 }
 

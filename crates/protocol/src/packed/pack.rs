@@ -116,6 +116,7 @@ impl Packed {
             ruled: body.ruled.clone(),
             verdicts: body.verdicts.clone(),
             hand_overs: body.hand_overs.clone(),
+            key_changes: body.key_changes.clone(),
             seal: receipt.seal.clone(),
             cids: cids.list,
         }

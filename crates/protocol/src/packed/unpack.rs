@@ -98,6 +98,7 @@ impl Packed {
             ruled: self.ruled,
             verdicts: self.verdicts,
             hand_overs: self.hand_overs,
+            key_changes: self.key_changes,
             order: self.order,
         };
         Ok(Receipt { body, seal: self.seal })

@@ -94,6 +94,7 @@ impl Sample {
             vouchers: Vec::new(),
             proof,
             hand_overs: Vec::new(),
+            key_changes: Vec::new(),
         }
     }
 

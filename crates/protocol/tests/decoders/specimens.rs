@@ -149,6 +149,7 @@ impl Sample {
             nonce: Digest([2; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         let id = job.id();
         Self { genesis, network, order: Signed::new(job, network, &key(1)), id }
@@ -158,6 +159,7 @@ impl Sample {
     fn admission(&self) -> Signed<Admission> {
         let one_time = key(50);
         let invitation = Invitation {
+            owner: None,
             kind: InvitationKind::Owner,
             key: one_time.public(),
             expires: Time(500_000),
@@ -317,6 +319,7 @@ impl Sample {
             ruled: Vec::new(),
             verdicts: Vec::new(),
             hand_overs: Vec::new(),
+            key_changes: Vec::new(),
         };
         Receipt::seal(body, self.network, &key(101))
     }

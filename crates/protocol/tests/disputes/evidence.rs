@@ -189,6 +189,7 @@ fn a_node_without_a_voucher_cannot_be_accused() {
             vouchers,
             proof: Proof::Contradiction(Box::new(contradiction.clone())),
             hand_overs: Vec::new(),
+            key_changes: Vec::new(),
         };
         let alone = with(Vec::new()).verify(Some(network())).unwrap_err();
         let vouched = with(vec![admission()]).verify(Some(network()));
@@ -329,6 +330,7 @@ fn a_contradiction_with_a_changed_byte_is_refused_under_a_right_checksum() {
             vouchers: Vec::new(),
             proof: Proof::Contradiction(Box::new(contradiction)),
             hand_overs: Vec::new(),
+            key_changes: Vec::new(),
         });
     }
 }

@@ -91,6 +91,7 @@ fn about_nothing(context: &NodeContext<'_>, other: &SecretKey, height: u64) -> T
         nonce: Digest::of("polity sim nothing", &[&me.0, &height.to_be_bytes()]),
         terms: protocol::Scheduling::default(),
         kind: protocol::Kind::Sweep,
+        owner: None,
     };
     let id = job.id();
     let mut claims = vec![

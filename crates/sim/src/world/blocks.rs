@@ -4,7 +4,7 @@ use super::{BLOCK_MS, Event, World};
 use crate::liars::ProposerAction;
 use identity::PublicKey;
 use ledger::{Effect, Ledger};
-use protocol::{Certificate, Height, Tx};
+use protocol::{Certificate, Height, Job, Tx};
 use std::collections::BTreeSet;
 use work::Input;
 
@@ -42,7 +42,9 @@ impl World {
         let is_reachable = |validator: &PublicKey| {
             let index =
                 self.polity.index_of(validator).expect("validators are nodes of the polity");
-            self.nodes[index].up && self.linked(node, index)
+            self.nodes[index].up
+                && self.linked(node, index)
+                && !self.lost_validators.contains(&index)
         };
         validators.filter(is_reachable).collect()
     }
@@ -108,12 +110,13 @@ impl World {
         self.schedule(self.setting.params.leader_timeout_ms, Event::MakeBlock);
     }
 
-    fn announce(&mut self, height: Height, leader: usize) {
+    pub(super) fn announce(&mut self, height: Height, leader: usize) {
         self.overdue = false;
         let txs = self.chain.made(height).map_or(0, |made| made.block.txs.len());
         self.log(format_args!("= block {height} with {txs} transactions is final"));
         self.schedule(self.setting.params.heartbeat_ms, Event::Heartbeat(height));
         self.check_block(height);
+        self.check_newcomer(height);
         for node in 0..self.nodes.len() {
             let after_ms = self.random.between(1, 20);
             if self.linked(leader, node) {
@@ -141,6 +144,7 @@ impl World {
                 match tx {
                     Tx::Agree(agreements) => self.dispute_wrong_outcomes(node, agreements),
                     Tx::Verdict(verdicts) => self.see_rulings(node, verdicts),
+                    Tx::Key(_) => self.cancel_revoked_jobs(node),
                     _ => {}
                 }
             }
@@ -202,13 +206,14 @@ impl World {
 fn is_of(ledger: &Ledger, tx: &Tx, owner: &PublicKey) -> bool {
     let node_of = |node: &PublicKey| ledger.roster().node(node).map(|record| record.owner);
     match tx {
-        Tx::Agree(agreements) => agreements.order.by == *owner,
-        Tx::Order(order) => order.by == *owner,
+        Tx::Agree(agreements) => Job::submitter(&agreements.order) == *owner,
+        Tx::Order(order) => Job::submitter(order) == *owner,
         Tx::Dispute(dispute) => node_of(&dispute.by) == Some(*owner),
         Tx::Accuse(accusation) => node_of(&accusation.by) == Some(*owner),
         Tx::Verdict(verdicts) => node_of(&verdicts.by) == Some(*owner),
         Tx::Audit(audit) => node_of(&audit.by) == Some(*owner),
         Tx::Validators(vote) => node_of(&vote.by) == Some(*owner),
-        Tx::Admit(_) | Tx::Second(_) | Tx::Rules(_) | Tx::Remove(_) => false,
+        Tx::Key(change) => change.payload.owner() == *owner,
+        Tx::Admit(_) | Tx::Recover(_) | Tx::Second(_) | Tx::Rules(_) | Tx::Remove(_) => false,
     }
 }

@@ -5,8 +5,8 @@ use super::Polity;
 use identity::{Digest, NetworkId, PublicKey, SecretKey};
 use ledger::{CheckedTx, DisputeStatus, Effect, Ledger, Refusal};
 use protocol::{
-    Agreements, Block, Certificate, Finality, HandOver, Height, JobId, Part, TaskIndex, Time, Tx,
-    merkle::Inclusion,
+    Agreements, Block, Certificate, Finality, HandOver, Height, JobId, Part, Recovery, TaskIndex,
+    Time, Tx, merkle::Inclusion,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -196,6 +196,29 @@ impl Chain {
         BlockAttempt { height: Some(height), refused }
     }
 
+    /// Appends the block of a recovery, unless the signatures of `signers` are too few for it.
+    pub(super) fn recover(
+        &mut self,
+        polity: &Polity,
+        validators: &[PublicKey],
+        signers: &BTreeSet<PublicKey>,
+    ) -> bool {
+        let block = self.tip.recovery_block(validators).expect("these nodes can be validators");
+        let (after, effects) =
+            self.tip.apply_final(&block).expect("the block of a recovery applies");
+        let (epoch, signers) =
+            ((self.tip.epoch(), self.tip.validators().to_vec()), signers.iter().copied().collect());
+        let made =
+            FinalBlock { block, checked: Vec::new(), after, effects, view: 0, signers, epoch };
+        let (header, certificate) = (&made.block.header, made.certify(polity));
+        let holds = header.check_certificate(&certificate, polity.network(), &made.epoch.1).is_ok();
+        if holds {
+            self.tip = made.after.clone();
+            self.blocks.push(made);
+        }
+        holds
+    }
+
     /// Proves that agreements are on the ledger.
     ///
     /// # Panics
@@ -240,7 +263,14 @@ impl Chain {
 
 impl FinalBlock {
     /// The signatures of the validators that voted for the block.
-    fn certify(&self, polity: &Polity) -> Certificate {
+    pub(super) fn certify(&self, polity: &Polity) -> Certificate {
+        let header = &self.block.header;
+        if header.recovery_id().is_some() {
+            let secrets = self.signers.iter().filter_map(|key| polity.secret(key));
+            let signatures =
+                secrets.map(|key| (key.public(), Recovery::sign(header, key))).collect();
+            return Recovery::certificate(header, (self.epoch.0, &self.epoch.1), &signatures);
+        }
         let mut certificate = Certificate {
             epoch: self.epoch.0,
             view: self.view,

@@ -28,6 +28,7 @@ impl World {
                 self.check_agreements(&before, &after, agreements);
             }
         }
+        self.check_keys(&before, &after, &txs);
         self.check_effects(&effects, &after, time);
         self.check_disputes(&after);
         self.check_audits(&after);
@@ -214,7 +215,10 @@ impl World {
     /// last block, and the ledger waits for nothing that an honest node could do.
     pub(super) fn is_quiet(&self) -> bool {
         let over = BEGIN.after_ms(FIRST_MS + self.setting.healed_ms());
-        if self.unsubmitted > 0 || !self.waiting.is_empty() || !self.active_partitions.is_empty() {
+        if self.unsubmitted + self.unfinished_scenarios > 0
+            || !self.waiting.is_empty()
+            || !self.active_partitions.is_empty()
+        {
             return false;
         }
         let tip = self.chain.tip();
@@ -333,7 +337,8 @@ impl World {
             return "lies: everybody said the same, and nobody audited it";
         }
         let plan = self.jobs.get(&at.0).map(|ordered| &ordered.plan);
-        if settled.is_none() && plan.is_some_and(|plan| plan.cancel_ms.is_some()) {
+        let is_cancelled = plan.is_some_and(|plan| plan.cancel_ms.is_some());
+        if settled.is_none() && (is_cancelled || self.is_revoked(&at.0, self.chain.tip())) {
             return "lies: the job was taken back";
         }
         if settled.is_none() && lie == Lie::Outcome {

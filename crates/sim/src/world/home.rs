@@ -16,14 +16,17 @@ impl World {
         if !self.nodes[home].up {
             return self.schedule(100, Event::Submit(number));
         }
-        self.unsubmitted -= 1;
         let (order, table) = self.polity.order(number, &plan, self.now);
+        let Some(order) = self.with_present_key(home, order) else {
+            return self.schedule(100, Event::Submit(number));
+        };
+        self.unsubmitted -= 1;
         let job = order.payload.id();
         if self.nodes[home].is_honest() {
             self.waiting.insert(job, self.now);
         }
         let sealed = order.payload.is_ordered_first();
-        self.jobs.insert(job, Ordered { plan, table });
+        self.jobs.insert(job, Ordered { plan, table, signer: order.by });
         let tip = self.nodes[home].ledger.tip();
         let (drawn, beacon) = (tip.height, tip.beacon);
         let input =

@@ -14,12 +14,15 @@ mod duties;
 mod faults;
 mod home;
 mod lie_records;
+mod newcomer;
 mod node;
 mod polity;
 mod receipt;
+mod recover;
 mod replace;
 mod setting;
 mod statistics;
+mod theft;
 mod trace;
 pub(crate) mod truth;
 mod worker;
@@ -87,6 +90,9 @@ enum Event {
     Cut(usize),
     Heal(usize),
     Replace(usize),
+    LoseQuorum,
+    Recover,
+    Theft,
     Disconnected { home: usize, node: usize },
     Connected { home: usize, node: usize },
     Stored { home: usize, job: JobId, receipt: Cid },
@@ -96,6 +102,8 @@ enum Event {
 struct Ordered {
     plan: Plan,
     table: TaskTable,
+    /// The key that signed its order.
+    signer: PublicKey,
 }
 
 /// A final task.
@@ -137,6 +145,12 @@ pub struct World {
     waiting: BTreeMap<JobId, Time>,
     /// The number of jobs that are not submitted yet.
     unsubmitted: usize,
+    /// The number of thefts and losses of the quorum that have not been recovered from.
+    unfinished_scenarios: usize,
+    /// Validators that never vote again.
+    lost_validators: BTreeSet<usize>,
+    /// The ledger of a node that began at the last checkpoint.
+    newcomer: Option<Ledger>,
     now: Time,
     number: u64,
     events: BTreeMap<(Time, u64), Event>,
@@ -190,6 +204,9 @@ impl World {
             jobs: BTreeMap::new(),
             waiting: BTreeMap::new(),
             unsubmitted: setting.plans.len(),
+            unfinished_scenarios: 0,
+            lost_validators: BTreeSet::new(),
+            newcomer: None,
             now: BEGIN,
             number: 0,
             events: BTreeMap::new(),
@@ -289,6 +306,13 @@ impl World {
         for (number, replacement) in self.setting.replacements.clone().into_iter().enumerate() {
             self.schedule(FIRST_MS + replacement.at_ms, Event::Replace(number));
         }
+        let Setting { theft_ms, quorum_loss_ms, .. } = self.setting;
+        for (at_ms, event) in [(theft_ms, Event::Theft), (quorum_loss_ms, Event::LoseQuorum)] {
+            if let Some(at_ms) = at_ms {
+                self.unfinished_scenarios += 1;
+                self.schedule(FIRST_MS + at_ms, event);
+            }
+        }
         self.schedule(self.setting.params.heartbeat_ms, Event::Heartbeat(Height(0)));
     }
 
@@ -341,6 +365,9 @@ impl World {
             Event::Restart(node) => self.restart(node),
             Event::Cut(partition) => self.cut(partition),
             Event::Heal(partition) => self.heal(partition),
+            Event::LoseQuorum => self.lose_quorum(),
+            Event::Recover => self.recover(),
+            Event::Theft => self.advance_theft(),
             Event::Replace(number) => self.replace(number),
             Event::Disconnected { home, node } => self.disconnected(home, node),
             Event::Connected { home, node } => self.connected(home, node),

@@ -89,6 +89,7 @@ impl Polity {
             nonce: Digest::of("polity sim nonce", nonce),
             terms: plan.terms.clone(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         (Signed::new(job, self.network(), &self.owners[plan.home]), table)
     }

@@ -36,6 +36,7 @@ impl World {
             verdicts: self.verdicts_on(&job, &ruled),
             ruled,
             hand_overs: self.chain.hand_overs(&self.polity),
+            key_changes: node.ledger.key_proofs([record.order().by]),
         };
         let network = self.polity.network();
         let written = Receipt::seal(body, network, &node.key);
@@ -116,7 +117,7 @@ impl World {
                 NotAgreed::Undecided | NotAgreed::After(_) => false,
             };
             assert!(
-                excused || !self.nodes[home].is_honest(),
+                excused || self.is_revoked(job, self.chain.tip()) || !self.nodes[home].is_honest(),
                 "task {task} is unsettled without a reason: {why:?}"
             );
         }

@@ -94,6 +94,10 @@ pub struct Setting {
     pub cordons: Vec<Cordon>,
     /// Changes of the validators, one after the other.
     pub replacements: Vec<Replacement>,
+    /// When the first owner begins to change its keys, one of which is stolen, in milliseconds.
+    pub theft_ms: Option<u64>,
+    /// The earliest time at which too many validators are lost, in milliseconds.
+    pub quorum_loss_ms: Option<u64>,
     /// The parameters of the genesis.
     pub params: Params,
 }
@@ -121,6 +125,8 @@ impl Setting {
             partitions: Vec::new(),
             cordons: Vec::new(),
             replacements: Vec::new(),
+            theft_ms: None,
+            quorum_loss_ms: None,
             params: Params { audit_per_mille: 0, ..Params::default() },
         }
     }
@@ -189,11 +195,14 @@ impl Setting {
             partitions,
             cordons: Vec::new(),
             replacements: Vec::new(),
+            theft_ms: None,
+            quorum_loss_ms: None,
             params,
         }
     }
 
-    /// As [`Self::hostile`], while honest nodes take the places of validators.
+    /// As [`Self::hostile`], while honest nodes take the places of validators, a key is stolen,
+    /// the quorum is lost, and new nodes begin at checkpoints.
     pub fn changing(seed: u64) -> Self {
         let mut setting = Self::hostile(seed);
         let mut random = Random::new(seed ^ 0x6368_616e_6765);
@@ -208,6 +217,11 @@ impl Setting {
             at_ms += random.between(1, 5_000);
             setting.replacements.push(Replacement { at_ms, add, remove });
         }
+        setting.theft_ms = random.chance(70).then(|| random.between(0, 4_000));
+        setting.quorum_loss_ms = random.chance(60).then(|| at_ms + random.between(0, 4_000));
+        let at_ms = random.between(1_000, 15_000);
+        setting.plans.push(Plan { at_ms, ..setting.plans[0].clone() });
+        setting.params.checkpoint_blocks = random.between(5, 30);
         setting.params.rules = RULES;
         setting
     }
@@ -237,7 +251,10 @@ impl Setting {
     /// Whether replicas or messages can be lost.
     pub fn loses(&self) -> bool {
         let crashes = self.behaviours.iter().any(|behaviour| behaviour.crash.is_some());
-        self.loss_percent > 0 || crashes || !self.partitions.is_empty()
+        self.loss_percent > 0
+            || self.quorum_loss_ms.is_some()
+            || crashes
+            || !self.partitions.is_empty()
     }
 
     /// When the last fault ends, in milliseconds.

@@ -63,7 +63,7 @@ impl Work {
         if is_full {
             return Err(Error::FullOrder { tasks: count });
         }
-        self.check_tasks(&record.order.by, tasks)
+        self.check_tasks(&record.submitter(), tasks)
     }
 
     /// The job that statements with this id are about.

@@ -30,7 +30,7 @@ impl Work {
         step.event(job, JobEvent::Finished { settled, unsettled, receipt });
         self.finished.push_back(Summary {
             job,
-            submitter: record.order.by,
+            submitter: record.submitter(),
             nonce: Some(record.order.payload.nonce).filter(is_keyed_nonce),
             admitted: record.admitted,
             finished: step.now,

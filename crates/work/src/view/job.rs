@@ -6,7 +6,7 @@ use crate::state::{
 };
 use identity::{Digest, PublicKey};
 use protocol::{
-    Agreements, Attempt, Contradiction, Height, NotAgreed, Outcome, ReplicaState, RevealBatch,
+    Agreements, Attempt, Contradiction, Height, Job, NotAgreed, Outcome, ReplicaState, RevealBatch,
     TaskIndex, draw,
 };
 use std::collections::BTreeSet;
@@ -54,6 +54,11 @@ pub struct Included {
 }
 
 impl JobRecord {
+    /// The owner that ordered the job.
+    pub fn submitter(&self) -> PublicKey {
+        Job::submitter(&self.order)
+    }
+
     /// The status of a task; `None` if the job has no such task.
     pub fn status(&self, task: TaskIndex) -> Option<TaskStatus<'_>> {
         let Some(record) = self.tasks.get(task) else {

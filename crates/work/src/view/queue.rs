@@ -46,7 +46,7 @@ impl Work {
             jobs_before: ahead.len(),
             tasks_before,
             wait_ms: shortest_ms.filter(|_| own.is_some() && slots > 0).map(wait),
-            quota: self.quota_info(&record.order.by),
+            quota: self.quota_info(&record.submitter()),
         })
     }
 

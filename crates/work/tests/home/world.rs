@@ -162,6 +162,7 @@ impl World {
             nonce: Digest([self.jobs; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         Signed::new(job, self.network, &self.submitter)
     }

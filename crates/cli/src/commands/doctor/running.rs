@@ -3,7 +3,7 @@
 use super::{Check, NodeAnswers, NodeFacts, check::capitalized};
 use crate::reachability::{self, Reached};
 use api::{ClusterInfo, LedgerSync, NodeInfo};
-use client::text;
+use client::{data::DataDir, text};
 use protocol::{Certificate, Distinct};
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,6 +13,7 @@ const NAMED: usize = 6;
 pub(super) fn checks(facts: &NodeFacts<'_>) -> Vec<Check> {
     let Some(node) = &facts.node else { return Vec::new() };
     let mut checks = vec![admission(node), versions(node)];
+    checks.extend(owner_key(facts.data, node));
     checks.extend(cordoned(node));
     checks.extend(node.cluster.as_ref().and_then(cluster));
     let parties: BTreeSet<_> = node.nodes.iter().map(|info| info.party).collect();
@@ -50,6 +51,24 @@ fn admission(node: &NodeAnswers) -> Check {
         format!("This node gets no tasks until {until}, because {who} is sanctioned."),
     )
     .next("polity ledger evidence")
+}
+
+/// Checks whether the owner's key on this machine still signs, and whether it could be replaced.
+fn owner_key(data: &DataDir, node: &NodeAnswers) -> Option<Check> {
+    let keys = node.status.owner_keys.as_ref()?;
+    // Another check reports a key that cannot be read.
+    if data.owner_key().ok()??.public() != keys.key {
+        return Some(Check::failed("owner key", &client::owner_key::replaced(data)));
+    }
+    // Nobody else knows the owner of a node in the background.
+    (node.status.distinct == Distinct::Owners).then(|| match keys.recovery.len() {
+        0 => Check::warn("owner key", "Nothing can replace owner.key if it is lost or stolen.")
+            .next("make a line for your drawer: polity key recovery"),
+        lines => {
+            let lines = text::plural(lines, "recovery line");
+            Check::good("owner key", format!("{lines} can replace owner.key."))
+        }
+    })
 }
 
 /// A warning if the node is cordoned.
@@ -160,6 +179,10 @@ fn router(node: &NodeAnswers) -> Option<Check> {
 
 /// Checks whether enough validators are connected to make blocks.
 fn validators(node: &NodeAnswers) -> Check {
+    if let Some(id) = node.status.recovery {
+        let message = format!("The ledger on this node waits for the recovery {id}.");
+        return Check::bad("validators", message).next("see who agrees: polity validator recover");
+    }
     let all = node.status.validators as usize;
     let quorum = Certificate::quorum(all);
     let of = |connected: bool| {
@@ -187,6 +210,10 @@ fn validators(node: &NodeAnswers) -> Check {
         false => "start them with 'polity up' on their machines",
     };
     if seen - behind.len() < quorum {
+        let next = match seen < quorum {
+            true => format!("{next}; if they are gone for good: polity validator recover --help"),
+            false => next.into(),
+        };
         return Check::bad("validators", format!("{message} The ledger has stopped.")).next(next);
     }
     if node.status.ledger_is_stalled() && !node.status.is_stuck() {

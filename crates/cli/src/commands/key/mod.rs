@@ -1,6 +1,8 @@
-//! `polity key …`: shows the keys of the owner and the node.
+//! `polity key …`: shows the keys of the owner and the node, and replaces the owner's.
 
 pub(super) mod addresses;
+mod recovery;
+mod rotate;
 mod show;
 
 pub(super) use show::ADVICE;
@@ -11,7 +13,9 @@ use client::{exit::Exit, failure::Failure};
 const AFTER: &str = "\
 Examples:
   polity key show
-  polity key show --name 'Lab A' --listen 4870";
+  polity key show --name 'Lab A' --listen 4870
+  polity key recovery                  once: prints a line for your drawer
+  polity key rotate --recovery -       when owner.key is lost or stolen";
 
 /// `polity key`
 #[derive(Debug, clap::Subcommand)]
@@ -19,10 +23,16 @@ Examples:
 pub(super) enum Command {
     /// Print your keys, and your line for founding a network
     Show(show::Args),
+    /// Make a line with which you can replace a lost or stolen owner.key
+    Recovery(recovery::Args),
+    /// Replace owner.key by a new key
+    Rotate(rotate::Args),
 }
 
-pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
+pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
     match command {
-        Command::Show(args) => show::run(args, context),
+        Command::Show(args) => show::run(args, context).await,
+        Command::Recovery(args) => recovery::run(args, context).await,
+        Command::Rotate(args) => rotate::run(args, context).await,
     }
 }

@@ -5,10 +5,17 @@ use super::{
     addresses::{self, Reachability},
 };
 use crate::out;
-use api::FoundingLine;
-use client::{exit::Exit, failure::Failure, machine, text};
-use identity::{NetworkId, Signed};
+use api::{
+    FoundingLine,
+    request::{call, list::GetOwnerKeys},
+};
+use client::{data::DataDir, exit::Exit, failure::Failure, machine, text};
+use identity::{NetworkId, PublicKey, Signed};
 use protocol::Founder;
+use std::time::Duration;
+
+/// How long a running node may take to name the owner of a key.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 const AFTER: &str = "\
 The command saves --listen, --address and --name in the data directory, where
@@ -47,7 +54,7 @@ pub(in crate::commands) struct Args {
     address: Vec<String>,
 }
 
-pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
     let before = data.settings()?;
     let mut settings = before.clone();
@@ -76,13 +83,18 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let founder = Founder { node: node.public(), name: name.clone(), addresses };
     let addresses = founder.addresses.clone();
     let line = FoundingLine(Signed::new(founder, NetworkId::FOUNDING, &owner)).to_string();
-    let (owner, node) = (owner.public(), node.public());
+    let (key, node) = (owner.public(), node.public());
+    let owner = owner_of(key, &data).await.unwrap_or(key);
     let report = serde_json::json!({
         "owner": owner, "node": node, "name": name, "addresses": addresses, "founding_line": line,
+        "owner_key": key,
     });
     context.out.data(&report, || {
         let mut text = out::fields(&[
-            ("owner", owner.to_string()),
+            (
+                "owner",
+                if key == owner { owner.to_string() } else { format!("{owner}\nsigns as {key}") },
+            ),
             ("node", node.to_string()),
             ("name", name.clone()),
             ("reached at", addresses.join("\n")),
@@ -104,4 +116,11 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         Some(Reachability::Anywhere) => {}
     }
     Ok(Exit::Success)
+}
+
+/// The id of the owner, which differs from its key once that was replaced. Only a running node knows.
+async fn owner_of(key: PublicKey, data: &DataDir) -> Option<PublicKey> {
+    let node = client::connect::running(data).ok()?;
+    let keys = tokio::time::timeout(ANSWER_TIMEOUT, call(&node, GetOwnerKeys { key })).await;
+    Some(keys.ok()?.ok()?.owner)
 }

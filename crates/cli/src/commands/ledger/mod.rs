@@ -9,7 +9,7 @@ mod tx;
 
 use super::Context;
 use client::{exit::Exit, failure::Failure};
-use protocol::{Header, Tx, ValidatorChange};
+use protocol::{Header, KeyPurpose, Tx, ValidatorChange};
 
 const AFTER: &str = "\
 Examples:
@@ -80,6 +80,20 @@ fn describe_tx(tx: &Tx) -> String {
         }
         Tx::Remove(removal) => {
             format!("…{} removes node …{}", removal.by.short(), removal.payload.node.short())
+        }
+        Tx::Key(change) => {
+            let (owner, key) = (change.payload.owner().short(), change.payload.key().short());
+            match change.payload.purpose() {
+                KeyPurpose::Rotation => format!("owner …{owner} now signs with …{key}"),
+                KeyPurpose::Revocation => {
+                    format!("owner …{owner} now signs with …{key}, and revokes its earlier keys")
+                }
+                KeyPurpose::Recovery => format!("owner …{owner} gets the recovery key …{key}"),
+            }
+        }
+        Tx::Recover(validators) => {
+            let validators = client::text::plural(validators.len(), "validator");
+            format!("the ledger lost its quorum, and continues with {validators}")
         }
         Tx::Agree(agreements) => {
             let job = client::text::short_id(agreements.order.payload.id());

@@ -145,8 +145,12 @@ fn sanctions() {
 fn transactions_of_a_block() {
     let network = NetworkId(Digest([7; 32]));
     let (sponsor, once) = (SecretKey::from_seed([1; 32]), SecretKey::from_seed([2; 32]));
-    let invitation =
-        Invitation { kind: InvitationKind::Owner, key: once.public(), expires: Time(1) };
+    let invitation = Invitation {
+        kind: InvitationKind::Owner,
+        key: once.public(),
+        expires: Time(1),
+        owner: None,
+    };
     let voucher = Voucher { owner: key(3), node: key(4), name: long_name() };
     let admission = Admission {
         invitation: Signed::new(invitation, network, &sponsor),

@@ -258,11 +258,12 @@ fn a_node_without_a_network_does_not_start() {
 fn invite(world: &World, kind: InvitationKind, lifetime_ms: u64) -> String {
     let key = SecretKey::from_seed([77; 32]);
     let expires = machine::now().after_ms(lifetime_ms);
-    let invitation = protocol::Invitation { kind, key: key.public(), expires };
+    let invitation = protocol::Invitation { kind, key: key.public(), expires, owner: None };
     let sponsor = world.data.owner_key().unwrap().unwrap();
     let genesis = world.polity.genesis.clone();
     let invitation = Signed::new(invitation, genesis.network(), &sponsor);
-    let line = api::JoinLine { genesis, invitation, key, peers: Vec::new() };
+    let line =
+        api::JoinLine { genesis, invitation, key, peers: Vec::new(), recoveries: Vec::new() };
     world.write("line.txt", format!("{line}\n").as_bytes());
     format!("@{}", world.text("line.txt"))
 }

@@ -96,7 +96,13 @@ impl Lie {
             epoch: 0,
         };
         let proof = Proof::Verdict(Box::new(decided));
-        Evidence { genesis: genesis.clone(), vouchers: Vec::new(), proof, hand_overs: Vec::new() }
+        Evidence {
+            genesis: genesis.clone(),
+            vouchers: Vec::new(),
+            proof,
+            hand_overs: Vec::new(),
+            key_changes: Vec::new(),
+        }
     }
 
     fn finding(&self, genesis: &Genesis, liar: &SecretKey) -> (Finding, String) {
@@ -155,5 +161,11 @@ pub(crate) fn contradiction(genesis: &Genesis, key: &SecretKey) -> Evidence {
     };
     let contradiction = Contradiction::Verdicts { first: rule(1), second: rule(2) };
     let proof = Proof::Contradiction(Box::new(contradiction));
-    Evidence { genesis: genesis.clone(), vouchers: Vec::new(), proof, hand_overs: Vec::new() }
+    Evidence {
+        genesis: genesis.clone(),
+        vouchers: Vec::new(),
+        proof,
+        hand_overs: Vec::new(),
+        key_changes: Vec::new(),
+    }
 }

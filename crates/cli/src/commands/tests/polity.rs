@@ -192,6 +192,7 @@ impl FakePolity {
             ruled: lies.iter().map(Lie::ruled).collect(),
             verdicts: lies.iter().flat_map(|lie| lie.verdicts.clone()).collect(),
             hand_overs: Vec::new(),
+            key_changes: Vec::new(),
         };
         let mut receipt = Receipt::seal(body, self.network(), &self.nodes[0]).encode();
         if self.fault == Fault::ForgesReceipt {
@@ -475,6 +476,8 @@ impl FakePolity {
             sync: Default::default(),
             uptime_ms: None,
             reachability: api::Reachability::default(),
+            owner_keys: None,
+            recovery: None,
         })
     }
 
@@ -558,8 +561,14 @@ impl FakePolity {
     fn invite(&self, kind: InvitationKind, lifetime_ms: u64) -> Reply<'_, JoinLine> {
         let key = SecretKey::from_seed([77; 32]);
         let expires = client::machine::now().after_ms(lifetime_ms);
-        let invitation = Invitation { kind, key: key.public(), expires };
+        let invitation = Invitation { kind, key: key.public(), expires, owner: None };
         let invitation = Signed::new(invitation, self.network(), &self.owner);
-        reply(JoinLine { genesis: self.genesis.clone(), invitation, key, peers: Vec::new() })
+        reply(JoinLine {
+            genesis: self.genesis.clone(),
+            invitation,
+            key,
+            peers: Vec::new(),
+            recoveries: Vec::new(),
+        })
     }
 }

@@ -90,6 +90,8 @@ fn answer(at: u64, settled: u32) -> Answer {
         sync: Default::default(),
         uptime_ms: None,
         reachability: api::Reachability::default(),
+        owner_keys: None,
+        recovery: None,
     };
     let jobs = vec![
         job(1, Priority::Normal, settled),

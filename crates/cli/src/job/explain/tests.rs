@@ -69,6 +69,8 @@ fn status() -> Status {
         sync: Default::default(),
         uptime_ms: None,
         reachability: api::Reachability::default(),
+        owner_keys: None,
+        recovery: None,
     }
 }
 
@@ -90,6 +92,7 @@ fn detail(state: TaskState, dispute: Option<DisputeState>) -> JobDetail {
         nonce: Digest([4; 32]),
         terms: protocol::Scheduling::default(),
         kind: protocol::Kind::Sweep,
+        owner: None,
     };
     let task = TaskDetail {
         task: TaskIndex(0),

@@ -79,7 +79,7 @@ impl TestPolity {
         let (one_time, network) = (secret("an invitation", number), self.genesis.network());
         let kind = InvitationKind::Owner;
         let expires = Time(self.genesis.params.invitation_lifetime_ms);
-        let invitation = Invitation { kind, key: one_time.public(), expires };
+        let invitation = Invitation { kind, key: one_time.public(), expires, owner: None };
         let name = format!("owner {number}");
         let voucher = Voucher { owner: owner.public(), node: node.public(), name };
         let admission = Admission {
@@ -116,6 +116,7 @@ impl TestPolity {
             nonce: Digest::of("a nonce", &[&number.to_be_bytes()]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         Tx::Order(Box::new(Signed::new(job, network, &self.owners[0])))
     }

@@ -239,6 +239,7 @@ impl World {
             validators: convert::validators(&settings.validators).unwrap(),
             epochs: Epochs::new(settings, scheme, app.clone()).unwrap(),
             anchor: None,
+            first_floor: None,
             timing: settings.timing(),
             config,
             import_bytes: u64::MAX,

@@ -17,7 +17,7 @@ use protocol::{
     port::{Answer, Blobs, Clock},
     set_digest,
 };
-use sim::{log::MemoryLog, streams::Mesh};
+use sim::streams::Mesh;
 use std::sync::{
     Arc, Mutex,
     atomic::{AtomicU64, Ordering},
@@ -83,7 +83,7 @@ impl World {
             Params { audit_per_mille: 1_000, auditors: 1, verdict_ms: 6_000, ..Params::default() };
         let founders = (1..=5).map(founder).collect();
         let genesis = Genesis::found("again".into(), Time(1_000), founders, 4, params).unwrap();
-        let chain = Chain::open(genesis, Arc::new(MemoryLog::new())).await.unwrap();
+        let chain = Chain::in_memory(genesis).await;
         let dir = tempfile::tempdir().unwrap();
         let store = storage::open(dir.path(), storage::Config::default()).unwrap();
         let (mesh, clock) = (Mesh::new(), Arc::new(ManualClock::default()));
@@ -187,6 +187,7 @@ impl World {
             nonce: Digest([2; 32]),
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
+            owner: None,
         };
         Signed::new(job, self.chain.network(), &key(1))
     }

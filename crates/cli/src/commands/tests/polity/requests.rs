@@ -47,6 +47,16 @@ impl RequestHandler for FakePolity {
             Any::ListEvidence(ListEvidence {}) => ListEvidence::reply(self.evidence()),
             Any::GetEvidence(GetEvidence { id }) => GetEvidence::reply(self.evidence_file(id)),
             Any::EndorseOwner(EndorseOwner { owner }) => EndorseOwner::reply(self.endorse(owner)),
+            // Tests with real nodes cover these.
+            Any::ListRecoveries(_)
+            | Any::ProposeRecovery(_)
+            | Any::AgreeToRecovery(_)
+            | Any::GetOwnerKeys(_)
+            | Any::ChangeKey(_) => {
+                let error =
+                    api::ApiError::new(api::Code::NotFound, "this polity has no such request");
+                Box::pin(async { Err(error) })
+            }
             Any::RemoveNode(RemoveNode { node }) => RemoveNode::reply(self.remove_node(node)),
             Any::GetValidators(GetValidators {}) => GetValidators::reply(self.validators()),
             Any::ElectValidators(ElectValidators { add, remove }) => {

@@ -26,6 +26,7 @@ impl FakePolity {
             quorum: Certificate::quorum(validators.len()) as u32,
             proposals: self.state.lock().unwrap().change.iter().map(proposal).collect(),
             next: None,
+            recoveries: Vec::new(),
             validators,
         };
         future::ready(Ok(info)).boxed()

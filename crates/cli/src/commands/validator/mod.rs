@@ -1,5 +1,7 @@
 //! `polity validator …`: shows the validators, and votes for others.
 
+mod recover;
+
 use super::Context;
 use crate::{
     connect,
@@ -16,7 +18,7 @@ use api::{
 use client::{exit::Exit, failure::Failure, text};
 use identity::{Digest, PublicKey};
 use protocol::{Certificate, HAND_OVER_BLOCKS, ValidatorChange};
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 /// How often, and after which pause, a node is asked again for a proposal that it does not know.
 const ATTEMPTS: u32 = 20;
@@ -30,7 +32,8 @@ gone for good, replace it by another node.
 Examples:
   polity validator list                           the validators and proposals
   polity validator propose --add 7hTqK2Lm --remove 9fBcD3Xy
-  polity validator approve 3k2mzq                 on each of the others";
+  polity validator approve 3k2mzq                 on each of the others
+  polity validator recover                        when too many are gone";
 
 /// `polity validator`
 #[derive(Debug, clap::Subcommand)]
@@ -42,6 +45,8 @@ pub(super) enum Command {
     Propose(ProposeArgs),
     /// Vote for a proposal with this node
     Approve(ApproveArgs),
+    /// Continue the ledger with other validators when too many are gone for good
+    Recover(recover::Args),
 }
 
 /// `polity validator propose`
@@ -74,18 +79,13 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Propose(args) => {
             let nodes: Vec<_> = node.nodes().await?.iter().map(|node| node.node).collect();
             let present: Vec<_> = info.validators.iter().map(|info| info.node).collect();
-            let find = |texts: &[String], among: &[PublicKey]| {
-                let keys = texts.iter().map(|text| find_id(text, &NODES, among.iter().copied()));
-                let mut keys = keys.collect::<Result<Vec<_>, _>>()?;
-                keys.sort();
-                Ok::<_, Failure>(keys)
-            };
             let change = ValidatorChange {
-                add: find(&args.add, &nodes)?,
-                remove: find(&args.remove, &present)?,
+                add: find_nodes(&args.add, &nodes)?,
+                remove: find_nodes(&args.remove, &present)?,
             };
             vote(&node, change, context).await
         }
+        Command::Recover(args) => recover::run(args, &node, &info, context).await,
         Command::Approve(args) => {
             const PROPOSALS: ItemNames = ItemNames {
                 singular: "proposal",
@@ -102,6 +102,12 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
             vote(&node, change, context).await
         }
     }
+}
+
+/// The keys of the nodes that a user means, sorted.
+fn find_nodes(texts: &[String], among: &[PublicKey]) -> Result<Vec<PublicKey>, Failure> {
+    let keys = texts.iter().map(|text| find_id(text, &NODES, among.iter().copied()));
+    Ok(keys.collect::<Result<BTreeSet<_>, _>>()?.into_iter().collect())
 }
 
 /// Asks again for a moment if there is no such proposal: it may have just been made on another machine.
@@ -168,6 +174,9 @@ pub(super) fn describe(info: &ValidatorsInfo) -> String {
         "\n\n{} of {validators} make a block, so {faults} may be away.",
         info.quorum
     ));
+    for id in &info.recoveries {
+        shown.push_str(&format!("\nThe ledger went through the recovery {id}."));
+    }
     for proposal in &info.proposals {
         let names = |nodes: &[PublicKey]| -> String {
             nodes.iter().map(|node| format!(" {}", text::short_id(*node))).collect()

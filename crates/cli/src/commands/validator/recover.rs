@@ -1,0 +1,161 @@
+//! `polity validator recover`: proposes a recovery of the ledger, or agrees to one.
+
+use super::{
+    super::{Context, confirm::confirmed},
+    find_nodes,
+};
+use crate::id_lookup::{ItemNames, find_id};
+use api::{
+    NodeApi, NodeInfo, RecoveryInfo, ValidatorsInfo,
+    request::{
+        call,
+        list::{AgreeToRecovery, ListRecoveries, ProposeRecovery},
+    },
+};
+use client::{exit::Exit, failure::Failure, text};
+use identity::PublicKey;
+use protocol::Certificate;
+use std::collections::BTreeSet;
+
+const AFTER: &str = "\
+Use this only when so many validators are gone for good that the others can make
+no block. Ask their owners first: if those machines are only cut off from you,
+and their owners recover too, there will be two networks.
+
+The owner of one remaining validator types the command without an ID. The new
+validators are the connected ones, and those of --add. Then every member types
+the line that it prints, on each of its machines. A node follows the new
+validators only after that, and all later receipts name the break.
+
+Examples:
+  polity validator recover --add 7hTqK2Lm --add 4kWn8Pzc
+  polity validator recover 3k2mzq                  on every other machine";
+
+const RECOVERIES: ItemNames = ItemNames {
+    singular: "recovery",
+    plural: "recoveries",
+    list_command: "polity validator recover",
+};
+
+/// `polity validator recover`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// The recovery to agree to, given by its id, or the beginning or end of it
+    #[arg(value_name = "ID", conflicts_with_all = ["add", "remove"])]
+    id: Option<String>,
+    /// A further node that becomes a validator
+    #[arg(long, value_name = "NODE")]
+    add: Vec<String>,
+    /// A connected validator that no longer is one
+    #[arg(long, value_name = "NODE")]
+    remove: Vec<String>,
+    /// Do not ask
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) async fn run(
+    args: Args,
+    node: &impl NodeApi,
+    present: &ValidatorsInfo,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let open = call(node, ListRecoveries {}).await?;
+    let nodes = node.nodes().await?;
+    let confirm = |validators: &[PublicKey]| {
+        context.out.print_message(describe_change(validators, present, &nodes));
+        confirmed(
+            args.yes,
+            "This cannot be undone. Are the lost validators gone for good?",
+            context,
+        )
+    };
+    let agreed = if let Some(text) = &args.id {
+        let known = open.iter().map(|info| info.id).chain(present.recoveries.iter().copied());
+        let id = find_id(text, &RECOVERIES, known)?;
+        let Some(chosen) = open.iter().find(|info| info.id == id) else {
+            context.out.data(&serde_json::json!({ "id": id }), || id.to_string())?;
+            context.out.print_message("This node has gone through that recovery already.");
+            return Ok(Exit::Success);
+        };
+        if !confirm(&chosen.validators)? {
+            return Ok(Exit::Success);
+        }
+        call(node, AgreeToRecovery { id }).await?
+    } else if args.add.is_empty() && args.remove.is_empty() && !open.is_empty() {
+        context.out.data(&open, || describe_open(&open, &nodes))?;
+        return Ok(Exit::Success);
+    } else {
+        let validators = new_validators(&args, present, &nodes)?;
+        call(node, ProposeRecovery { validators: validators.clone(), dry_run: true }).await?;
+        if !confirm(&validators)? {
+            return Ok(Exit::Success);
+        }
+        call(node, ProposeRecovery { validators, dry_run: false }).await?
+    };
+    context.out.data(&agreed, || agreed.id.to_string())?;
+    context.out.print_message(describe_progress(&agreed));
+    Ok(Exit::Success)
+}
+
+fn new_validators(
+    args: &Args,
+    present: &ValidatorsInfo,
+    nodes: &[NodeInfo],
+) -> Result<Vec<PublicKey>, Failure> {
+    let all: Vec<_> = nodes.iter().map(|info| info.node).collect();
+    let connected = present.validators.iter().filter(|info| info.connected).map(|info| info.node);
+    let wanted: BTreeSet<_> = connected.chain(find_nodes(&args.add, &all)?).collect();
+    let removed = find_nodes(&args.remove, &all)?;
+    Ok(wanted.into_iter().filter(|node| !removed.contains(node)).collect())
+}
+
+fn names<'a>(keys: impl IntoIterator<Item = &'a PublicKey>, nodes: &[NodeInfo]) -> String {
+    let name = |key: &PublicKey| match nodes.iter().find(|info| info.node == *key) {
+        Some(info) => format!("\n  {} of {}", text::short_id(key), text::escape(&info.owner_name)),
+        None => format!("\n  {}", text::short_id(key)),
+    };
+    keys.into_iter().map(name).collect()
+}
+
+fn describe_change(new: &[PublicKey], present: &ValidatorsInfo, nodes: &[NodeInfo]) -> String {
+    let lost = present.validators.iter().map(|info| &info.node).filter(|node| !new.contains(node));
+    let spare = new.len() - Certificate::quorum(new.len());
+    format!(
+        "These validators count as lost:{}\nThese continue the ledger, and {spare} of them may be \
+         away:{}",
+        names(lost, nodes),
+        names(new, nodes),
+    )
+}
+
+fn describe_open(open: &[RecoveryInfo], nodes: &[NodeInfo]) -> String {
+    let describe = |info: &RecoveryInfo| {
+        let RecoveryInfo { id, after, needed, .. } = info;
+        let next = match info.agreed {
+            true => "This node has agreed to it.".into(),
+            false => format!("Ask their owners; then agree with:\n  polity validator recover {id}"),
+        };
+        format!(
+            "Recovery {id}\nAfter block {after} the validators would be:{}\n{needed} of the old ones \
+             must sign it, and these have:{}\n{next}\n",
+            names(&info.validators, nodes),
+            names(&info.signed_by, nodes),
+        )
+    };
+    open.iter().map(describe).collect::<Vec<_>>().join("\n")
+}
+
+fn describe_progress(info: &RecoveryInfo) -> String {
+    let (signed, needed) = (info.signed_by.len(), info.needed as usize);
+    let state = match signed >= needed {
+        true => "Enough validators have signed, and this node follows the new ones.".into(),
+        false => format!("{needed} of the old validators must sign, and {signed} did so far."),
+    };
+    format!(
+        "{state}\nOn every other machine of the network, its owner agrees with:\n  polity validator \
+         recover {}",
+        info.id
+    )
+}

@@ -1,0 +1,153 @@
+//! Replaces the key of an owner, and makes recovery keys. No secret leaves this process: the node
+//! only gets signatures.
+
+use crate::{data::DataDir, exit::Exit, failure::Failure, job::order, machine, text};
+use api::{
+    ApiError, Code, OwnerKeysInfo, RecoveryLine,
+    request::{
+        RequestHandler, call,
+        list::{ChangeKey, GetOwnerKeys, GetStatus},
+    },
+};
+use identity::{NetworkId, PublicKey, SecretKey};
+use protocol::{KeyChange, KeyPurpose};
+
+/// What to do on a machine whose `owner.key` the ledger no longer accepts.
+pub const REPLACED_ADVICE: &str = "copy owner.key from the machine on which you replaced it; if that \
+                                   was not you, use your recovery line: polity key rotate --recovery -";
+
+/// The failure for a directory whose `owner.key` the ledger no longer accepts.
+pub fn replaced(data: &DataDir) -> Failure {
+    let message = format!("the key in {}/owner.key was replaced", text::path(data.root()));
+    Failure::new(Exit::Refused, message).next(match data.has_next_owner_key() {
+        true => "finish the replacement that began here: polity key rotate",
+        false => REPLACED_ADVICE,
+    })
+}
+
+/// Changes the keys of the owner of a data directory.
+pub struct KeyChanger<'a, N> {
+    node: &'a N,
+    data: &'a DataDir,
+    network: NetworkId,
+    /// The key that signs the changes: `owner.key`, or a recovery key.
+    authorizer: SecretKey,
+    keys: OwnerKeysInfo,
+}
+
+impl<'a, N: RequestHandler> KeyChanger<'a, N> {
+    /// Finds the owner of a recovery line, or without one that of `owner.key`.
+    ///
+    /// # Errors
+    /// If there is no such owner, the line is no longer valid, or the directory is another owner's.
+    pub async fn new(
+        node: &'a N,
+        data: &'a DataDir,
+        line: Option<RecoveryLine>,
+    ) -> Result<Self, Failure> {
+        let status = call(node, GetStatus {}).await?;
+        let network = order::network_genesis(data, &status)?.network();
+        let dir = text::path(data.root());
+        let (stored, is_recovery) = (data.owner_key()?, line.is_some());
+        let authorizer = line.map(|line| line.0).or(stored.clone()).ok_or_else(|| {
+            Failure::usage(format!("{dir} has no owner.key"))
+                .next("use the machine that has it; if it is lost: polity key rotate --recovery -")
+        })?;
+        let keys = keys_of(node, authorizer.public()).await?.ok_or_else(|| {
+            let what = if is_recovery { "this recovery line" } else { "this owner.key" };
+            let message = format!("no owner in the network {} has {what}", status.network_name);
+            Failure::new(Exit::Refused, message).next(
+                "see whether this is the right network, and has all its blocks: polity status",
+            )
+        })?;
+        if is_recovery && !keys.recovery.contains(&authorizer.public()) {
+            let message = "this recovery line was replaced, or an older one has overruled it";
+            return Err(Failure::new(Exit::Refused, message).next("use another line of yours"));
+        }
+        if status.admitted && status.owner != keys.owner {
+            let message = format!("the node of {dir} belongs to another owner, {}", status.owner);
+            return Err(Failure::usage(message).next("use a machine of yours, or a new directory"));
+        }
+        if let Some(stored) = stored
+            && keys_of(node, stored.public()).await?.is_none_or(|of| of.owner != keys.owner)
+        {
+            let message = format!("{dir}/owner.key was never a key of the owner of this line");
+            return Err(Failure::usage(message).next("move that file elsewhere, and try again"));
+        }
+        Ok(Self { node, data, network, authorizer, keys })
+    }
+
+    /// The keys of the owner before any change.
+    pub fn keys(&self) -> &OwnerKeysInfo {
+        &self.keys
+    }
+
+    /// Replaces `owner.key`, on the ledger and then on the disk. The new key is on the disk before the
+    /// ledger hears of it, so a second call finishes what an interrupted one began.
+    ///
+    /// # Errors
+    /// If the ledger refuses the change or takes too long, or the disk fails.
+    pub async fn rotate(mut self, purpose: KeyPurpose) -> Result<OwnerKeysInfo, Failure> {
+        if self.data.has_next_owner_key() {
+            let begun = self.data.next_owner_key(machine::entropy()?)?;
+            if begun.public() == self.keys.key {
+                self.data.promote_next_owner_key()?;
+                if purpose == KeyPurpose::Rotation {
+                    return Ok(self.keys);
+                }
+                // The interrupted change may have revoked nothing, so another one follows.
+                if !self.is_recovering() {
+                    self.authorizer = begun;
+                }
+            } else if self.is_recovering() || keys_of(self.node, begun.public()).await?.is_some() {
+                // A thief of the directory would have this key too.
+                self.data.discard_next_owner_key()?;
+            }
+        }
+        self.check_authorizer()?;
+        let next = self.data.next_owner_key(machine::entropy()?)?;
+        let keys = self.submit(purpose, &next).await.map_err(|error| match error.code {
+            Code::Refused => Failure::from(error),
+            _ => Failure::from(error).next("the key may still change; type the same command again"),
+        })?;
+        self.data.promote_next_owner_key()?;
+        Ok(keys)
+    }
+
+    /// Checks that the ledger would accept a change that this changer signs.
+    ///
+    /// # Errors
+    /// If `owner.key` was replaced.
+    pub fn check_authorizer(&self) -> Result<(), Failure> {
+        let is_valid = self.is_recovering() || self.authorizer.public() == self.keys.key;
+        if is_valid { Ok(()) } else { Err(replaced(self.data)) }
+    }
+
+    /// Puts a new key on the ledger, and gives the keys of the owner after that.
+    ///
+    /// # Errors
+    /// [`Code::Refused`] if the ledger refuses it. After other errors it may still become final.
+    pub async fn submit(
+        &self,
+        purpose: KeyPurpose,
+        new: &SecretKey,
+    ) -> Result<OwnerKeysInfo, ApiError> {
+        let change = KeyChange::sign(self.keys.owner, purpose, new, self.network, &self.authorizer);
+        call(self.node, ChangeKey { change: Box::new(change) }).await
+    }
+
+    fn is_recovering(&self) -> bool {
+        self.keys.recovery.contains(&self.authorizer.public())
+    }
+}
+
+/// The keys of the owner that has this key, or had it.
+async fn keys_of(
+    node: &impl RequestHandler,
+    key: PublicKey,
+) -> Result<Option<OwnerKeysInfo>, ApiError> {
+    match call(node, GetOwnerKeys { key }).await {
+        Err(error) if error.code == Code::NotFound => Ok(None),
+        keys => keys.map(Some),
+    }
+}

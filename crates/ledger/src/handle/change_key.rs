@@ -1,0 +1,62 @@
+//! An owner gets a new key.
+//!
+//! The keys of an owner have ranks: first the recovery keys, the oldest first, then the present key.
+//! A key can only remove itself and keys after it. So a thief of the present key cannot take away a
+//! recovery key that the owner made before, and that key undoes all changes of the thief.
+
+use crate::{
+    Ledger, Refusal,
+    keys::{OwnerKeys, RULES},
+};
+use identity::Signed;
+use protocol::{KeyChange, KeyPurpose, Time, limits::RECOVERY_KEYS};
+
+/// Changes of one owner after which its present key can make no more.
+const CHANGES: usize = 512;
+/// Further changes for each higher rank, so that a thief cannot use up those of the owner.
+const CHANGES_PER_RANK: usize = 32;
+
+pub(crate) fn apply(
+    ledger: &mut Ledger,
+    time: Time,
+    change: &Signed<KeyChange>,
+) -> Result<(), Refusal> {
+    let (owner, key) = (change.payload.owner(), change.payload.key());
+    if !ledger.allows_key_changes() {
+        return Err(Refusal::OlderRules(RULES));
+    }
+    // No key is used twice, so no change can be replayed.
+    if ledger.owner_of_key(&key).is_some() {
+        return Err(Refusal::UsedKey(key));
+    }
+    let rank = ledger.recovery_keys(&owner).iter().position(|key| *key == change.by);
+    if rank.is_none() {
+        ledger.check_present_key(&owner, &change.by)?;
+    }
+    let mut keys = ledger.keys.0.get(&owner).cloned().unwrap_or_else(|| OwnerKeys::new(owner));
+    let most = CHANGES + rank.map_or(0, |rank| (RECOVERY_KEYS - rank) * CHANGES_PER_RANK);
+    if keys.changes.len() >= most {
+        return Err(Refusal::TooManyKeyChanges(most));
+    }
+    if let Some(rank) = rank {
+        keys.recovery.truncate(rank + 1);
+    }
+    match (change.payload.purpose(), rank) {
+        (KeyPurpose::Rotation, _) => {
+            keys.retired.push((keys.present, time));
+            keys.present = key;
+        }
+        (KeyPurpose::Revocation, _) => {
+            keys.retired.clear();
+            keys.present = key;
+        }
+        (KeyPurpose::Recovery, Some(rank)) => keys.recovery[rank] = key,
+        (KeyPurpose::Recovery, None) if keys.recovery.len() < RECOVERY_KEYS => {
+            keys.recovery.push(key);
+        }
+        (KeyPurpose::Recovery, None) => return Err(Refusal::TooManyRecoveryKeys(RECOVERY_KEYS)),
+    }
+    keys.changes.push(change.clone());
+    ledger.keys.0.insert(owner, keys);
+    Ok(())
+}

@@ -1,0 +1,137 @@
+//! The keys of owners that have more than their first one.
+
+use crate::{Ledger, Refusal, hashed::Rooted};
+use identity::{Digest, PublicKey, Signed, canonical};
+use protocol::{Job, KeyChange, Time, pairs};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The first rules under which keys change.
+pub(crate) const RULES: u32 = 4;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Keys(#[serde(with = "pairs")] pub(crate) BTreeMap<PublicKey, OwnerKeys>);
+
+/// The keys of one owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OwnerKeys {
+    /// The key with which the owner signs now.
+    pub(crate) present: PublicKey,
+    /// Earlier keys that are not revoked, each with the block time at which it was replaced.
+    pub(crate) retired: Vec<(PublicKey, Time)>,
+    /// The recovery keys. Each overrules those after it.
+    pub(crate) recovery: Vec<PublicKey>,
+    /// All changes, in order. Receipts need them when their blocks are long gone.
+    pub(crate) changes: Vec<Signed<KeyChange>>,
+}
+
+impl OwnerKeys {
+    pub(crate) fn new(owner: PublicKey) -> Self {
+        Self { present: owner, retired: Vec::new(), recovery: Vec::new(), changes: Vec::new() }
+    }
+
+    fn has_added(&self, key: &PublicKey) -> bool {
+        self.changes.iter().any(|change| change.payload.key() == *key)
+    }
+}
+
+impl Keys {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl Rooted for Keys {
+    fn root(&self) -> Digest {
+        Digest::of("polity keys of owners", &[&canonical::encode(self)])
+    }
+}
+
+impl Ledger {
+    /// Whether the network follows rules under which keys change.
+    pub fn allows_key_changes(&self) -> bool {
+        self.rules.current >= RULES
+    }
+
+    /// The key with which an owner signs now.
+    pub fn present_key(&self, owner: &PublicKey) -> PublicKey {
+        self.keys.0.get(owner).map_or(*owner, |keys| keys.present)
+    }
+
+    /// The recovery keys of an owner. Each overrules those after it.
+    pub fn recovery_keys(&self, owner: &PublicKey) -> &[PublicKey] {
+        self.keys.0.get(owner).map_or(&[], |keys| &keys.recovery)
+    }
+
+    /// The owner that has this key, or had it, for any purpose.
+    pub fn owner_of_key(&self, key: &PublicKey) -> Option<PublicKey> {
+        if self.roster.owner(key).is_some() {
+            return Some(*key);
+        }
+        self.keys.0.iter().find(|(_, keys)| keys.has_added(key)).map(|(owner, _)| *owner)
+    }
+
+    /// The owner that signs with this key now.
+    ///
+    /// # Errors
+    /// If no owner does.
+    pub fn owner_signing_with(&self, key: &PublicKey) -> Result<PublicKey, Refusal> {
+        let owner = self.owner_of_key(key).ok_or(Refusal::NotAnOwner(*key))?;
+        self.check_present_key(&owner, key).map(|()| owner)
+    }
+
+    /// Checks that an admitted owner signs with this key now.
+    ///
+    /// # Errors
+    /// If it does not.
+    pub fn check_present_key(&self, owner: &PublicKey, key: &PublicKey) -> Result<(), Refusal> {
+        self.check_any_key(owner, key)?;
+        if self.present_key(owner) == *key { Ok(()) } else { Err(Refusal::ReplacedKey(*key)) }
+    }
+
+    /// Checks that an admitted owner has this key, or had it.
+    pub(crate) fn check_any_key(&self, owner: &PublicKey, key: &PublicKey) -> Result<(), Refusal> {
+        let is_first = key == owner && self.roster.owner(owner).is_some();
+        if is_first || self.keys.0.get(owner).is_some_and(|keys| keys.has_added(key)) {
+            return Ok(());
+        }
+        Err(Refusal::NotAnOwner(*key))
+    }
+
+    /// Checks that an order may get results: its home is not removed, and its owner signed it with the
+    /// present key, or with an earlier one before that was replaced and has not revoked it since.
+    /// Disputes do not ask for this, or a submitter could protect wrong results by revoking.
+    ///
+    /// # Errors
+    /// If the order may not.
+    pub fn check_not_revoked(&self, order: &Signed<Job>) -> Result<(), Refusal> {
+        if self.roster.removed_node(&order.payload.home).is_some() {
+            return Err(Refusal::Removed(order.payload.home));
+        }
+        let owner = Job::submitter(order);
+        let was_present = |(key, until): &(PublicKey, Time)| {
+            *key == order.by && order.payload.issued <= until.after_ms(self.params.clock_drift_ms)
+        };
+        if self.keys.0.get(&owner).is_some_and(|keys| keys.retired.iter().any(was_present)) {
+            return Ok(());
+        }
+        self.check_present_key(&owner, &order.by)
+    }
+
+    /// The changes that lead from the first keys of their owners to these keys, in the order in which
+    /// a reader follows them.
+    pub fn key_proofs(&self, keys: impl IntoIterator<Item = PublicKey>) -> Vec<Signed<KeyChange>> {
+        let mut needed: BTreeSet<_> = keys.into_iter().collect();
+        let mut proofs = Vec::new();
+        for change in self.keys.0.values().flat_map(|keys| &keys.changes).rev() {
+            if needed.contains(&change.payload.key()) {
+                needed.insert(change.by);
+                proofs.push(change.clone());
+            }
+        }
+        proofs.reverse();
+        proofs
+    }
+}

@@ -1,0 +1,117 @@
+//! Proposes recoveries of the ledger and agrees to them, unless the ledger can go on without one.
+
+use super::{ApiService, internal};
+use crate::chain::OpenRecovery;
+use api::{ApiError, Code, RecoveryInfo};
+use identity::{Digest, PublicKey};
+use ledger::Ledger;
+use protocol::{Certificate, Recovery};
+
+fn refused(reason: impl Into<String>) -> ApiError {
+    ApiError::new(Code::Refused, reason)
+}
+
+impl ApiService {
+    pub(super) async fn list_recoveries(&self) -> Result<Vec<RecoveryInfo>, ApiError> {
+        let open = self.recovery.list().await.map_err(internal)?;
+        Ok(open.iter().map(|open| self.recovery.describe(open)).collect())
+    }
+
+    pub(super) async fn propose_recovery(
+        &self,
+        mut validators: Vec<PublicKey>,
+        dry_run: bool,
+    ) -> Result<RecoveryInfo, ApiError> {
+        validators.sort();
+        validators.dedup();
+        let open = self.recovery.list().await.map_err(internal)?;
+        let ledger = self.home.chain.ledger();
+        if !ledger.validators().contains(&self.me()) {
+            return Err(refused(
+                "only a remaining validator proposes a recovery, and this node is none",
+            )
+            .next("ask the owners of those in: polity validator list"));
+        }
+        ledger.recovery_block(&validators).map_err(|refusal| refused(refusal.to_string()))?;
+        let proposed = OpenRecovery::unsigned(ledger.recovery(validators), &ledger);
+        self.check_recovery(&proposed, &open).await?;
+        if dry_run { Ok(self.recovery.describe(&proposed)) } else { self.agree(proposed).await }
+    }
+
+    pub(super) async fn agree_to_recovery(&self, id: Digest) -> Result<RecoveryInfo, ApiError> {
+        let open = self.recovery.list().await.map_err(internal)?;
+        let chosen = open.iter().find(|open| open.recovery.id() == id).ok_or_else(|| {
+            ApiError::new(Code::NotFound, format!("no connected node knows a recovery {id}"))
+                .next("see which there are with: polity validator recover")
+        })?;
+        self.check_recovery(chosen, &open).await?;
+        self.agree(chosen.clone()).await
+    }
+
+    async fn agree(&self, chosen: OpenRecovery) -> Result<RecoveryInfo, ApiError> {
+        let agreed = self.recovery.agree(chosen).await.map_err(internal)?;
+        Ok(self.recovery.describe(&agreed))
+    }
+
+    /// Checks that this node can follow a recovery, and that a validator may sign it.
+    async fn check_recovery(
+        &self,
+        chosen: &OpenRecovery,
+        open: &[OpenRecovery],
+    ) -> Result<(), ApiError> {
+        let ledger = self.home.chain.ledger();
+        let (id, after, tip) = (chosen.recovery.id(), chosen.recovery.after, ledger.tip().height);
+        if chosen.is_signed() && tip > after {
+            return Err(refused(format!(
+                "the recovery continues after block {after}, and this node has blocks up to {tip} \
+                 that it leaves out"
+            ))
+            .next(format!(
+                "tell the other owners. To follow them, stop this node, set its directory 'chain' \
+                 aside, and type: polity up --accept-recovery {id}"
+            )));
+        }
+        if !chosen.is_signed() && ledger.validators().contains(&self.me()) {
+            self.check_quorum_is_lost(&ledger, open)?;
+            self.check_quorum_of(&chosen.recovery.validators)?;
+            if let Some((_, None)) = self.home.chain.block(tip).await.map_err(internal)? {
+                return Err(refused(format!("block {tip} became final through a later block"))
+                    .next("start a node that has that block, and try again"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the validators which this node reaches are too few for a block, and enough for a
+    /// recovery.
+    fn check_quorum_is_lost(&self, ledger: &Ledger, open: &[OpenRecovery]) -> Result<(), ApiError> {
+        if let Some(signed) = open.iter().find(|open| open.is_signed()) {
+            return Err(refused("enough validators have signed another recovery already").next(
+                format!("look at it with: polity validator recover {}", signed.recovery.id()),
+            ));
+        }
+        let (all, connected) = (ledger.validators().len(), self.connected_nodes());
+        let reached = || ledger.validators().iter().filter(|node| connected.contains(node));
+        // A validator that has signed a recovery no longer votes.
+        let votes = |node: &&PublicKey| open.iter().all(|open| !open.signatures.contains_key(node));
+        let (voting, quorum) = (reached().filter(votes).count(), Certificate::quorum(all));
+        if voting >= quorum {
+            return Err(refused(format!(
+                "the ledger needs no recovery: {quorum} of its {all} validators make a block, and \
+                 this node reaches {voting}"
+            ))
+            .next("replace lost validators with: polity validator propose"));
+        }
+        let (reached, needed) = (reached().count(), Recovery::threshold(all));
+        if reached < needed {
+            return Err(refused(format!(
+                "{needed} of the {all} validators must sign a recovery, and this node reaches \
+                 {reached}"
+            ))
+            .next(
+                "start the others; if no more are left, found a new network: polity found --help",
+            ));
+        }
+        Ok(())
+    }
+}

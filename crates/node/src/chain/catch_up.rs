@@ -1,0 +1,209 @@
+//! Fetches what the ledger lacks from a peer: blocks with their certificates, or a checkpoint.
+
+use super::{Chain, ChainError, ask, checkpoint_exchange::Offer, run_to_end};
+use futures::future::join_all;
+use identity::PublicKey;
+use ledger::Ledger;
+use protocol::{
+    Block, Certificate, ChainReply, ChainRequest, CheckpointRequest, HashedBlock, Height,
+    port::{Offence, Streams},
+};
+use std::time::{Duration, Instant};
+
+/// Blocks in one write to disk: each write waits for the disk.
+pub(super) const WRITE_BLOCKS: usize = 256;
+/// Consecutive replies of one peer that came too late to be of use, at most.
+const MAX_LATE_REPLIES: usize = 4;
+/// Shortest time between two attempts to get past blocks that peers have deleted.
+const GAP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How far a peer has brought this node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fetched {
+    /// This node has all blocks of the peer.
+    All,
+    /// The peer has later blocks, but not the next one.
+    Gap,
+    /// The peer did not answer, or its answer was of no use.
+    Part,
+}
+
+/// Fetches all blocks that `peer` has and this node lacks. True if the peer answered for its whole
+/// chain.
+///
+/// # Errors
+/// A [`ChainError`] that stops the node.
+pub(crate) async fn catch_up(
+    chain: &Chain,
+    streams: &dyn Streams,
+    peer: PublicKey,
+) -> Result<bool, ChainError> {
+    take_first_checkpoint(chain, streams, peer).await?;
+    let mut fetched = fetch_blocks(chain, streams, peer).await?;
+    if fetched == Fetched::Gap && close_gap(chain, streams).await? {
+        fetched = fetch_blocks(chain, streams, peer).await?;
+    }
+    Ok(fetched == Fetched::All)
+}
+
+/// Lets a node without blocks begin at the latest checkpoint of a peer, if it needs no earlier blocks.
+async fn take_first_checkpoint(
+    chain: &Chain,
+    streams: &dyn Streams,
+    peer: PublicKey,
+) -> Result<(), ChainError> {
+    let is_new = || chain.takes_checkpoints() && *chain.head().borrow() == Height(0);
+    if is_new()
+        && let Some(offer) = Offer::ask(chain, streams, peer, CheckpointRequest::Latest).await
+    {
+        // Several peers answer at the same time, and one state is enough.
+        let _one_at_a_time = chain.0.last_gap.lock().await;
+        if is_new() {
+            offer.take(chain, streams).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Gets past blocks that a peer has deleted: with the blocks of another peer, or else with the oldest
+/// checkpoint of any peer. True if the ledger has grown.
+async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainError> {
+    let Ok(mut last_attempt) = chain.0.last_gap.try_lock() else { return Ok(false) };
+    if last_attempt.is_some_and(|at| at.elapsed() < GAP_INTERVAL) {
+        return Ok(false);
+    }
+    *last_attempt = Some(Instant::now());
+    let (tip, peers) = (*chain.head().borrow(), chain.best_peers(streams));
+    let mut lacking = Vec::new();
+    for peer in peers {
+        if fetch_blocks(chain, streams, peer).await? == Fetched::Gap {
+            lacking.push(peer);
+        }
+        if *chain.head().borrow() > tip {
+            return Ok(true);
+        }
+    }
+    let ask = |peer: &PublicKey| Offer::ask(chain, streams, *peer, CheckpointRequest::Oldest);
+    let mut offers: Vec<_> =
+        join_all(lacking.iter().map(ask)).await.into_iter().flatten().collect();
+    // A checkpoint costs this node all its blocks, so an honest validator must lack the next one too.
+    offers.retain(|Offer { validators, .. }| {
+        let faults = validators.len() - Certificate::quorum(validators.len());
+        *validators == [streams.me()]
+            || validators.iter().filter(|node| lacking.contains(node)).count() > faults
+    });
+    if !offers.is_empty() && tip > Height(0) && chain.0.retention_ms.is_none() {
+        tracing::warn!(
+            block = %tip.next(),
+            "this node keeps all blocks of the ledger, and no connected node has the next one. Start \
+             a node that has it; or stop this one, set its directory 'chain' aside, and start it again"
+        );
+        return Ok(false);
+    }
+    offers.sort_by_key(|offer| offer.header().height);
+    for offer in offers {
+        if offer.take(chain, streams).await? {
+            return Ok(true);
+        }
+    }
+    tracing::info!(block = %tip.next(), "waiting for validators, or another node with this block");
+    Ok(false)
+}
+
+async fn fetch_blocks(
+    chain: &Chain,
+    streams: &dyn Streams,
+    peer: PublicKey,
+) -> Result<Fetched, ChainError> {
+    let mut late_replies = 0;
+    while late_replies < MAX_LATE_REPLIES {
+        let from = chain.head().borrow().next();
+        let (head, blocks) = match ask(streams, peer, &ChainRequest::Blocks { from }).await {
+            Ok(ChainReply::Blocks { head, blocks }) => (head, blocks),
+            Ok(_) => {
+                streams.penalise(peer, Offence::Malformed);
+                return Ok(Fetched::Part);
+            }
+            Err(error) => {
+                tracing::debug!(%error, "the peer did not answer a request for blocks");
+                return Ok(Fetched::Part);
+            }
+        };
+        chain.peer_heights().report(peer, head);
+        if blocks.is_empty() {
+            return Ok(if head < from { Fetched::All } else { Fetched::Gap });
+        }
+        let mut blocks = until_hand_over(blocks);
+        blocks.pop_if(|(block, _)| !chain.may_follow(&block.header));
+        let Some((first, _)) = blocks.first() else { return Ok(Fetched::Part) };
+        if first.header.height != from {
+            streams.penalise(peer, Offence::Malformed);
+            return Ok(Fetched::Part);
+        }
+        let ledger = chain.ledger();
+        if ledger.tip().height.next() != from {
+            // Other peers have sent blocks meanwhile: ask again for those that are still missing.
+            late_replies += 1;
+            continue;
+        }
+        if let Err(offence) = check(&ledger, &blocks) {
+            streams.penalise(peer, offence);
+            return Ok(Fetched::Part);
+        }
+        late_replies = 0;
+        write(chain, blocks).await?;
+        if *chain.head().borrow() >= head {
+            return Ok(Fetched::All);
+        }
+    }
+    Ok(Fetched::Part)
+}
+
+/// Applies blocks in groups.
+async fn write(chain: &Chain, blocks: Vec<(Block, Option<Certificate>)>) -> Result<(), ChainError> {
+    let chain = chain.clone();
+    run_to_end(async move {
+        let blocks = blocks.into_iter().map(|(block, proof)| (HashedBlock::new(block), proof));
+        let blocks: Vec<_> = blocks.collect();
+        for group in blocks.chunks(WRITE_BLOCKS) {
+            let group: Vec<_> = group.iter().map(|(block, proof)| (block, proof.clone())).collect();
+            chain.extend_all(&group).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// The blocks up to the end of the epoch. Other validators certify the later ones, and the ledger
+/// has to know them first.
+fn until_hand_over(
+    mut blocks: Vec<(Block, Option<Certificate>)>,
+) -> Vec<(Block, Option<Certificate>)> {
+    let end = blocks.iter().position(|(block, _)| block.header.next_validators.is_some());
+    blocks.truncate(end.map_or(blocks.len(), |end| end + 1));
+    blocks
+}
+
+/// Checks that the blocks continue this node's chain and that the last one has a certificate. That
+/// certificate also covers the blocks before; certificates in between must be valid too.
+fn check(ledger: &Ledger, blocks: &[(Block, Option<Certificate>)]) -> Result<(), Offence> {
+    let mut parent = ledger.tip().digest();
+    for (block, certificate) in blocks {
+        if block.header.parent != parent || block.check_root().is_err() {
+            return Err(Offence::BadContent);
+        }
+        parent = block.header.digest();
+        if let Some(certificate) = certificate {
+            let (network, validators) = (ledger.network(), ledger.validators());
+            let holds = certificate.epoch == ledger.epoch()
+                && block.header.check_certificate(certificate, network, validators).is_ok();
+            if !holds {
+                return Err(Offence::BadSignature);
+            }
+        }
+    }
+    match blocks.last() {
+        Some((_, Some(_))) => Ok(()),
+        _ => Err(Offence::Malformed),
+    }
+}

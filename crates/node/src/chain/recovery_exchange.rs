@@ -1,0 +1,299 @@
+//! Exchanges recoveries of the ledger with peers, and completes the one that the owner has agreed to
+//! once enough validators have signed it.
+
+use super::{Chain, ChainError, catch_up, run_to_end};
+use crate::stream_permits::{StreamLimits, StreamPermits};
+use api::RecoveryInfo;
+use futures::{AsyncWriteExt, future::join_all};
+use identity::{Digest, PublicKey, SecretKey, Signature, canonical};
+use ledger::Ledger;
+use protocol::{
+    Block, HandOver, HashedBlock, ProvenValidators, Recovery, RecoveryReport, limits,
+    port::{Clock, Incoming, Offence, Protocol, StreamError, Streams, read_frame, write_frame},
+};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use tokio::{sync::Mutex, time::timeout};
+
+const RECOVERIES: Protocol = Protocol("/polity/recovery/1");
+const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 64, strangers: 8, per_peer: 4 };
+/// How long a peer may take for its report.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a node whose ledger stands asks its peers.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A recovery that the ledger of this node has not gone through.
+#[derive(Clone)]
+pub(crate) struct OpenRecovery {
+    pub(crate) recovery: Recovery,
+    /// The valid signatures of old validators.
+    pub(crate) signatures: BTreeMap<PublicKey, Signature>,
+    pub(crate) needed: usize,
+}
+
+impl OpenRecovery {
+    /// A proposal to recover after the last block of a ledger.
+    pub(crate) fn unsigned(recovery: Recovery, ledger: &Ledger) -> Self {
+        let needed = Recovery::threshold(ledger.validators().len());
+        Self { recovery, signatures: BTreeMap::new(), needed }
+    }
+
+    pub(crate) fn is_signed(&self) -> bool {
+        self.signatures.len() >= self.needed
+    }
+}
+
+/// A cheap handle; clones share everything.
+#[derive(Clone)]
+pub(crate) struct RecoveryExchange {
+    chain: Chain,
+    streams: Arc<dyn Streams>,
+    key: SecretKey,
+    /// Held from asking peers to using their answers, so that the agreement does not change between.
+    turn: Arc<Mutex<()>>,
+}
+
+impl RecoveryExchange {
+    pub(crate) fn new(chain: Chain, streams: Arc<dyn Streams>, key: SecretKey) -> Self {
+        Self { chain, streams, key, turn: Arc::default() }
+    }
+
+    /// Answers peers, and asks them while the ledger stands.
+    ///
+    /// # Errors
+    /// If the journal fails.
+    pub(crate) async fn run(self, clock: Arc<dyn Clock>) -> anyhow::Result<()> {
+        tokio::select! {
+            served = self.serve() => Ok(served?),
+            error = self.watch(clock.as_ref()) => Err(error.into()),
+        }
+    }
+
+    /// The open recoveries, those with most signatures first. This first fetches the blocks of all
+    /// peers, because a recovery must follow the last block that any of them has.
+    ///
+    /// # Errors
+    /// If the journal fails.
+    pub(crate) async fn list(&self) -> Result<Vec<OpenRecovery>, ChainError> {
+        let _turn = self.turn.lock().await;
+        self.fetch_blocks().await?;
+        Ok(self.survey().await)
+    }
+
+    /// Agrees to a recovery, and goes through it if it has enough signatures. Returns it with the
+    /// signatures that it has now.
+    ///
+    /// # Errors
+    /// If the journal fails.
+    pub(crate) async fn agree(&self, open: OpenRecovery) -> Result<OpenRecovery, ChainError> {
+        let _turn = self.turn.lock().await;
+        self.chain.store_agreement(open.recovery.clone()).await?;
+        let now_open = self.survey().await;
+        self.complete(&now_open).await?;
+        self.fetch_blocks().await?;
+        Ok(now_open.into_iter().find(|other| other.recovery == open.recovery).unwrap_or(open))
+    }
+
+    pub(crate) fn describe(&self, open: &OpenRecovery) -> RecoveryInfo {
+        let id = open.recovery.id();
+        RecoveryInfo {
+            id,
+            after: open.recovery.after,
+            validators: open.recovery.validators.clone(),
+            signed_by: open.signatures.keys().copied().collect(),
+            needed: u32::try_from(open.needed).unwrap_or(u32::MAX),
+            agreed: self.chain.has_agreed_to(id),
+        }
+    }
+
+    async fn fetch_blocks(&self) -> Result<(), ChainError> {
+        let streams = self.streams.as_ref();
+        let peers = self.chain.best_peers(streams).into_iter();
+        let fetched = join_all(peers.map(|peer| catch_up(&self.chain, streams, peer))).await;
+        fetched.into_iter().try_for_each(|result| result.map(drop))
+    }
+
+    /// Runs until the journal fails.
+    async fn watch(&self, clock: &dyn Clock) -> ChainError {
+        let mut logged = None;
+        loop {
+            tokio::time::sleep(SURVEY_INTERVAL).await;
+            let _turn = self.turn.lock().await;
+            let ledger = self.chain.ledger();
+            let is_stalled =
+                clock.now().since_ms(ledger.tip().time) / 2 > ledger.params().heartbeat_ms;
+            let has_declined = self.chain.0.recovery.borrow().has_declined;
+            if !is_stalled && !has_declined && self.chain.open_recovery().is_none() {
+                continue;
+            }
+            let open = self.survey().await;
+            let id = open.first().map(|open| open.recovery.id());
+            if let Some(id) = id.filter(|id| logged != Some(*id) && !self.chain.has_agreed_to(*id))
+            {
+                logged = Some(id);
+                tracing::warn!(
+                    "other owners say that the ledger has lost its validators, and continue it with \
+                     new ones. Ask them; to agree, type: polity validator recover {id} (or, if this \
+                     node is still starting: polity up --accept-recovery {id})"
+                );
+            }
+            if let Err(error) = self.complete(&open).await {
+                return error;
+            }
+        }
+    }
+
+    /// Appends the block of the recovery that this validator has signed, if enough others have too.
+    /// All other nodes fetch that block like any other.
+    async fn complete(&self, open: &[OpenRecovery]) -> Result<(), ChainError> {
+        let ledger = self.chain.ledger();
+        let Some((recovery, block)) = self.own_proposal(&ledger) else { return Ok(()) };
+        let signed = open.iter().find(|open| open.recovery == recovery && open.is_signed());
+        let Some(OpenRecovery { signatures, .. }) = signed else { return Ok(()) };
+        let validators = ledger.validators();
+        let certificate =
+            Recovery::certificate(&block.header, (ledger.epoch(), validators), signatures);
+        // A peer may have reported signatures for another block with the same id.
+        if let Err(error) =
+            block.header.check_certificate(&certificate, ledger.network(), validators)
+        {
+            tracing::warn!(%error, "the signatures of a recovery are not for this ledger");
+            return Ok(());
+        }
+        let chain = self.chain.clone();
+        run_to_end(async move { chain.extend(&HashedBlock::new(block), Some(certificate)).await })
+            .await
+    }
+
+    /// The recovery that this node signs as a validator, and its block.
+    fn own_proposal(&self, ledger: &Ledger) -> Option<(Recovery, Block)> {
+        let recovery = self.chain.agreed_recovery()?;
+        let is_voting = self.chain.0.recovery.borrow().is_voting;
+        if is_voting || !ledger.validators().contains(&self.key.public()) {
+            return None;
+        }
+        block_of(&recovery, ledger).map(|block| (recovery, block))
+    }
+
+    fn own_signature(&self) -> Option<(Recovery, Signature)> {
+        let (recovery, block) = self.own_proposal(&self.chain.ledger())?;
+        Some((recovery, Recovery::sign(&block.header, &self.key)))
+    }
+
+    /// Asks all peers. No signature is kept from one survey to the next, because its validator may
+    /// agree to another recovery meanwhile.
+    async fn survey(&self) -> Vec<OpenRecovery> {
+        let peers = self.chain.best_peers(self.streams.as_ref());
+        let reports = join_all(peers.iter().map(|peer| self.ask(*peer))).await;
+        let own = RecoveryReport { hand_overs: Vec::new(), signed: self.own_signature() };
+        let ledger = self.chain.ledger();
+        let mut found = BTreeMap::<Digest, OpenRecovery>::new();
+        for (node, report) in peers.into_iter().zip(reports).chain([(self.key.public(), own)]) {
+            let proposed = report.signed.and_then(|signed| proposed_by(node, signed, &ledger));
+            for open in
+                self.completed_by(node, &report.hand_overs, &ledger).into_iter().chain(proposed)
+            {
+                let known = found.entry(open.recovery.id()).or_insert_with(|| open.clone());
+                known.signatures.extend(open.signatures);
+            }
+        }
+        let mut open: Vec<_> = found.into_values().collect();
+        open.sort_by_key(|open| std::cmp::Reverse(open.signatures.len()));
+        let reported = open.first().map(|open| open.recovery.id());
+        self.chain.0.recovery.send_modify(|state| {
+            (state.reported, state.has_declined) = (reported, false);
+        });
+        open
+    }
+
+    /// The first recovery in the hand-overs of a peer that the owner of this node has not agreed to,
+    /// or else the first that the ledger lacks.
+    fn completed_by(
+        &self,
+        peer: PublicKey,
+        hand_overs: &[HandOver],
+        ledger: &Ledger,
+    ) -> Option<OpenRecovery> {
+        let recoveries = hand_overs.iter().enumerate();
+        let (epoch, recovery) = recoveries
+            .filter_map(|(epoch, hand_over)| Some((epoch, hand_over.recovery()?)))
+            // Validators that have handed over long ago have no say.
+            .filter(|(epoch, _)| *epoch as u64 + 1 >= ledger.epoch())
+            .filter(|(_, recovery)| ledger.recoveries().all(|done| done != recovery.id()))
+            .min_by_key(|(_, recovery)| self.chain.has_agreed_to(recovery.id()))?;
+        let proven = ProvenValidators::new(self.chain.genesis(), &hand_overs[..=epoch]);
+        let proven = proven.inspect_err(|error| {
+            tracing::warn!(?peer, %error, "refused a recovery of the ledger");
+            self.streams.penalise(peer, Offence::BadSignature);
+        });
+        let validators = proven.ok()?.epochs()[epoch].clone();
+        let signatures = hand_overs[epoch].certificate.signatures.iter();
+        let signatures = signatures.map(|(at, signature)| (validators[*at as usize], *signature));
+        let needed = Recovery::threshold(validators.len());
+        Some(OpenRecovery { recovery, signatures: signatures.collect(), needed })
+    }
+
+    /// The report of a peer; an empty one if the peer gives none, as older versions do.
+    async fn ask(&self, peer: PublicKey) -> RecoveryReport {
+        let exchange = async {
+            let mut stream = self.streams.open(peer, RECOVERIES).await?;
+            let frame = read_frame(&mut stream, limits::MESSAGE_BYTES).await?;
+            anyhow::Ok(canonical::decode(&frame.unwrap_or_default(), limits::MESSAGE_BYTES)?)
+        };
+        let report =
+            timeout(REPORT_TIMEOUT, exchange).await.unwrap_or_else(|late| Err(late.into()));
+        report.unwrap_or_else(|error| {
+            tracing::debug!(?peer, %error, "the peer did not report its recoveries");
+            RecoveryReport::default()
+        })
+    }
+
+    async fn serve(&self) -> Result<(), StreamError> {
+        let incoming = self.streams.accept(RECOVERIES)?;
+        let permits =
+            StreamPermits::new(self.streams.clone(), self.chain.is_admitted(), STREAM_LIMITS);
+        let handle = |Incoming { peer, mut stream }, permit| {
+            let exchange = self.clone();
+            async move {
+                let send = async {
+                    let report = exchange.report().await.map_err(io::Error::other)?;
+                    write_frame(&mut stream, &canonical::encode(&report)).await?;
+                    stream.close().await
+                };
+                let sent =
+                    timeout(REPORT_TIMEOUT, send).await.unwrap_or_else(|late| Err(late.into()));
+                if let Err(error) = sent {
+                    tracing::debug!(?peer, %error, "the recoveries were not reported");
+                }
+                drop(permit);
+            }
+        };
+        permits.serve(incoming, |next| next.peer, handle).await;
+        Ok(())
+    }
+
+    async fn report(&self) -> Result<RecoveryReport, ChainError> {
+        let signed = self.own_signature();
+        let ledger = self.chain.ledger();
+        let last = ledger.past_epochs().iter().rposition(|epoch| epoch.recovery.is_some());
+        let hand_overs = self.chain.hand_overs(last.map_or(0, |last| last as u64 + 1)).await?;
+        Ok(RecoveryReport { hand_overs, signed })
+    }
+}
+
+/// The block of a recovery, if that can follow the last block of the ledger.
+fn block_of(recovery: &Recovery, ledger: &Ledger) -> Option<Block> {
+    let block = ledger.recovery_block(&recovery.validators).ok()?;
+    (block.header.recovery_id() == Some(recovery.id())).then_some(block)
+}
+
+/// The recovery that a node has signed, if the node is a validator and has the same last block.
+fn proposed_by(
+    node: PublicKey,
+    (recovery, signature): (Recovery, Signature),
+    ledger: &Ledger,
+) -> Option<OpenRecovery> {
+    let is_valid = ledger.validators().contains(&node)
+        && Recovery::is_signed(&block_of(&recovery, ledger)?.header, node, signature);
+    let signatures = BTreeMap::from([(node, signature)]);
+    is_valid.then(|| OpenRecovery { signatures, ..OpenRecovery::unsigned(recovery, ledger) })
+}

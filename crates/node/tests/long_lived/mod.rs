@@ -1,0 +1,104 @@
+//! A network over the years: validators and keys change, and old blocks go.
+
+mod keys;
+mod pruning;
+mod validators;
+
+use crate::test_network::{
+    CommandOutput, Node, found, free_port, inputs, polity, program, until, up_all,
+};
+use protocol::{Params, RULES};
+use serde_json::Value;
+use std::{fs, path::Path};
+
+/// Founds a network with the newest rules, and starts its nodes with these settings.
+fn start(
+    dir: &Path,
+    (founders, validators): (u8, usize),
+    params: Params,
+    config: &str,
+) -> Vec<Node> {
+    let homes = found(dir, founders, validators, Params { rules: RULES, ..params });
+    homes.iter().for_each(|home| fs::write(home.join("config.toml"), config).unwrap());
+    program(dir);
+    inputs(dir, 4);
+    let mut nodes = up_all(dir, &homes);
+    nodes.iter_mut().for_each(|node| node.ready(founders.into()));
+    nodes
+}
+
+/// Starts a further node on a port of its own.
+fn start_new(data: &Path, args: &[&str], stdin: Option<&str>) -> Node {
+    let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+    Node::up(data, &[args, &["--listen", &listen]].concat(), stdin)
+}
+
+/// Lets a new node join with an invitation, and waits until it is admitted.
+fn join(inviter: &Node, invite: &[&str], name: &str) -> Node {
+    let line = inviter.polity(invite).ok().out;
+    let mut node = start_new(&inviter.data.with_file_name(name), &["--join", "-"], Some(&line));
+    node.ready(2);
+    node
+}
+
+/// Runs a job of four tasks whose results go to the directory `out`.
+pub(crate) fn run(node: &Node, out: &str) -> CommandOutput {
+    let run = ["run", "copy.wasm", "--fresh", "--each", "in/*.txt", "--arg", "{}", "-o", out];
+    node.polity(&[&run[..], &["--verify", "2of2"]].concat())
+}
+
+/// Verifies results as a reader who has only the genesis, and returns the report.
+fn verify(dir: &Path, out: &str) -> String {
+    polity(dir, &["verify", out, "--genesis", "genesis.polity"]).ok().out
+}
+
+fn describe(node: &Node) -> Value {
+    node.polity(&["node", "describe", "--json"]).ok().json()
+}
+
+pub(crate) fn key(node: &Node) -> String {
+    describe(node)["node"].as_str().unwrap().to_string()
+}
+
+fn is_validator(node: &Node) -> bool {
+    describe(node)["validator"] == true
+}
+
+/// Votes on all these nodes for a change of the validators, and waits until it has taken place.
+pub(crate) fn change_validators(voters: &[&Node], change: &[&str]) {
+    let epoch =
+        |node: &Node| node.polity(&["validator", "list", "--json"]).ok().json()["epoch"].clone();
+    let before = epoch(voters[0]);
+    let id = voters[0].polity(&[&["validator", "propose"], change].concat()).ok().out;
+    for voter in &voters[1..] {
+        voter.polity(&["validator", "approve", id.trim()]).ok();
+    }
+    until("the next epoch", || voters.iter().all(|voter| epoch(voter) != before).then_some(()));
+}
+
+/// Proposes a recovery as soon as the node has noticed which validators are lost; returns its id.
+pub(crate) fn propose_recovery(node: &Node, remaining: usize, change: &[&str]) -> String {
+    wait_for_validators(node, remaining);
+    node.polity(&[&["validator", "recover", "--yes"], change].concat()).ok().out.trim().into()
+}
+
+/// Waits until a node reaches so many validators, including itself.
+pub(crate) fn wait_for_validators(node: &Node, count: usize) {
+    until("the node to notice which validators are there", || {
+        let list = node.polity(&["validator", "list", "--json"]).ok().json();
+        let connected = list["validators"].as_array()?.iter().filter(|v| v["connected"] == true);
+        (connected.count() == count).then_some(())
+    });
+}
+
+/// Waits until a node has all blocks that another one has now.
+fn catch_up(node: &Node, with: &Node) {
+    let height = with.height();
+    until("a node to catch up", || (node.height() >= height).then_some(()));
+}
+
+/// Checks that a command failed for this reason.
+#[track_caller]
+fn assert_refused(output: CommandOutput, reason: &str) {
+    assert!(output.code != Some(0) && output.err.contains(reason), "{output:?}");
+}
