@@ -8,6 +8,7 @@
 mod baselines;
 pub(crate) mod bench_env;
 pub(crate) mod cluster;
+mod epochs;
 mod execution;
 mod figure;
 mod idle;
@@ -36,10 +37,11 @@ use std::path::PathBuf;
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 13] = [
+const BENCHES: [(&str, Bench); 14] = [
     ("warm", warm::run),
     ("sweep", sweep::run),
     ("ledger", ledger::run),
+    ("epochs", epochs::run),
     ("execution", execution::run),
     ("programs", programs::run),
     ("pool", pool::run),
@@ -100,6 +102,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     if options.build {
         let examples = [
             ("ledger", ledger::EXAMPLE),
+            ("epochs", ledger::EXAMPLE),
             ("execution", execution::EXAMPLE),
             ("queue", queue::EXAMPLE),
         ];

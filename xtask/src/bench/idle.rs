@@ -118,7 +118,7 @@ pub(crate) fn cpu_seconds(stat: &str) -> anyhow::Result<f64> {
 }
 
 /// Size of all files below a directory; 0 if there is no such directory.
-fn size_of(dir: &Path) -> anyhow::Result<u64> {
+pub(super) fn size_of(dir: &Path) -> anyhow::Result<u64> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
         entries => entries.with_context(|| dir.display().to_string())?,

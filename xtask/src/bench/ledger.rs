@@ -4,7 +4,7 @@
 use super::{
     bench_env::BenchEnv,
     figure::{Figure, Goal, Unit},
-    local_network::LocalNetwork,
+    local_network::{LocalNetwork, Node},
     process,
 };
 use crate::steps::Steps;
@@ -33,8 +33,6 @@ const GAP_GOAL_MS: f64 = 2_000.0;
 
 /// Goal: the longest time without a block while the validators change.
 const CHANGE_GOAL_MS: f64 = 1_000.0;
-/// Changes of the validators whose proofs a reader checks, and the goal for the time of that.
-const CHANGES: (u32, f64) = (100, 100.0);
 
 /// What happens halfway through a load.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,7 +40,7 @@ enum Halfway {
     Nothing,
     /// A validator is killed.
     Kill,
-    /// The validators vote that one of them no longer is one.
+    /// The validators vote that a new node takes the place of one of them.
     Change,
 }
 
@@ -72,28 +70,13 @@ const CALM: Load = Load {
     halfway: Halfway::Nothing,
 };
 
-const LOADS: [Load; 8] = [
+const LOADS: [Load; 6] = [
     CALM,
     Load { title: "at the goal", rate: 8_000, amount: 10, ..CALM },
     Load { title: "at an eighth", rate: 1_000, amount: 15, ..CALM },
-    Load {
-        title: "at an eighth, seven validators",
-        rate: 1_000,
-        amount: 15,
-        validators: 7,
-        ..CALM
-    },
     Load { owners: 1_000, amount: 40_000, ..CALM },
     Load { kind: "agree", amount: 20_000, ..CALM },
     Load { title: "a validator killed", rate: 500, amount: 20, halfway: Halfway::Kill, ..CALM },
-    Load {
-        title: "one of five validators leaves",
-        rate: 500,
-        amount: 20,
-        validators: 5,
-        halfway: Halfway::Change,
-        ..CALM
-    },
 ];
 
 /// The results that the example prints.
@@ -113,12 +96,19 @@ struct Report {
 
 /// Measures all loads.
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    let mut figures = Vec::new();
-    for load in LOADS {
-        figures.push(measure(env, load)?);
-    }
-    figures.push(hand_overs(env)?);
-    Ok(figures)
+    LOADS.into_iter().map(|load| measure(env, load)).collect()
+}
+
+/// Measures a load while one of so many validators is replaced.
+pub(super) fn with_change(
+    env: &BenchEnv,
+    title: &'static str,
+    validators: usize,
+) -> anyhow::Result<Figure> {
+    measure(
+        env,
+        Load { title, rate: 500, amount: 20, validators, halfway: Halfway::Change, ..CALM },
+    )
 }
 
 /// Measures one load with a new polity, so that earlier transactions have no influence.
@@ -131,6 +121,8 @@ fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
     process::run(&env.scratch, &mut found, MAX_FOUND)?;
     let homes: Vec<_> = (1..=load.validators).map(|n| dir.join(format!("owner-{n}"))).collect();
     let mut network = LocalNetwork::start_founded(env, &homes, dir.join("genesis.polity"))?;
+    let successor =
+        (load.halfway == Halfway::Change).then(|| network.start_guest(env)).transpose()?;
     let amount = env.full_or_quick(load.amount, (load.amount / 4).max(4));
     let count = if load.rate == 0 { amount } else { load.rate * amount };
     let mut command = Command::new(&program);
@@ -144,34 +136,31 @@ fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
         match load.halfway {
             Halfway::Nothing => Ok(()),
             Halfway::Kill => network.nodes[load.validators - 1].kill(),
-            Halfway::Change => remove_last_validator(env, &network),
+            Halfway::Change => {
+                replace_validator(env, &network, successor.as_ref().context("no new node")?)
+            }
         }
     })?;
     Ok(figure(load, &report))
 }
 
-/// Lets all validators vote that the last one leaves.
-fn remove_last_validator(env: &BenchEnv, network: &LocalNetwork) -> anyhow::Result<()> {
-    let (leaving, voters) = network.nodes.split_last().context("there are no validators")?;
-    let described = leaving.query(env, &["node", "describe"])?;
-    let key = described["node"].as_str().context("no key")?;
-    let proposed = voters[0].query(env, &["validator", "propose", "--remove", key])?;
+/// Lets a quorum of the validators vote that a node takes the place of the last one.
+fn replace_validator(env: &BenchEnv, network: &LocalNetwork, by: &Node) -> anyhow::Result<()> {
+    let key = |node: &Node| {
+        let described = node.query(env, &["node", "describe"])?;
+        described["node"].as_str().map(str::to_string).context("no key")
+    };
+    let (add, remove) = (key(by)?, key(network.nodes.last().context("there are no validators")?)?);
+    let proposed =
+        network.home().query(env, &["validator", "propose", "--add", &add, "--remove", &remove])?;
     let id = proposed["id"].as_str().context("no id")?;
-    for voter in &voters[1..] {
+    let quorum = network.nodes.len() - (network.nodes.len() - 1) / 3;
+    for voter in &network.nodes[1..quorum] {
         voter.query(env, &["validator", "approve", id])?;
     }
-    Ok(())
-}
-
-/// The time for the proofs that receipts carry after many changes.
-fn hand_overs(env: &BenchEnv) -> anyhow::Result<Figure> {
-    let (changes, goal_ms) = CHANGES;
-    let mut command = Command::new(env.example(EXAMPLE.1)?);
-    command.args(["hand-overs", &changes.to_string()]);
-    let printed = process::run(&env.scratch, &mut command, MAX_FOUND)?.stdout;
-    Ok(Figure::new(format!("a reader checks {changes} changes of four validators"))
-        .with("", printed.trim().parse()?, Unit::Ms)
-        .goal("", Goal::AtMost(goal_ms)))
+    process::until("the new validator", MAX_FOUND, || {
+        Ok((by.query(env, &["node", "describe"])?["validator"] == true).then_some(()))
+    })
 }
 
 fn figure(load: Load, report: &Report) -> Figure {

@@ -94,8 +94,21 @@ impl LocalNetwork {
     /// Starts another machine of the last owner, which joins the owner's cluster.
     pub(crate) fn start_machine(&self, env: &BenchEnv) -> anyhow::Result<Node> {
         let first = self.nodes.last().context("the network has no nodes")?;
-        let mut add = first.polity(&["cluster", "add"]);
-        let join_line = process::run(&env.scratch, &mut add, MAX_COMMAND)?.stdout;
+        let node = Self::join(env, first.polity(&["cluster", "add"]), 2)?;
+        // Benches submit jobs on every machine, which needs the owner's key.
+        let (from, to) = (first.data.join("owner.key"), node.data.join("owner.key"));
+        fs::copy(&from, &to).with_context(|| to.display().to_string())?;
+        Ok(node)
+    }
+
+    /// Starts the node of a new owner, which the first one invites.
+    pub(crate) fn start_guest(&self, env: &BenchEnv) -> anyhow::Result<Node> {
+        Self::join(env, self.home().polity(&["invite"]), self.nodes.len() as u64)
+    }
+
+    /// Starts a node with the line that a command prints, and waits until it sees so many parties.
+    fn join(env: &BenchEnv, mut invite: Command, parties: u64) -> anyhow::Result<Node> {
+        let join_line = process::run(&env.scratch, &mut invite, MAX_COMMAND)?.stdout;
         let data = env.new_dir("machine")?.join("node");
         let port = free_ports(1)?[0];
         let listen = format!("/ip4/127.0.0.1/udp/{port}/quic-v1");
@@ -105,10 +118,7 @@ impl LocalNetwork {
         let join = ["--join".to_string(), format!("@{}", file.display())];
         let args: Vec<_> = join.into_iter().chain(restart_args.clone()).collect();
         let mut node = Node::start(&env.polity, &data, &args, restart_args)?;
-        node.wait_until_ready(env, 2)?;
-        // Benches submit jobs on every machine, which needs the owner's key.
-        let (from, to) = (first.data.join("owner.key"), data.join("owner.key"));
-        fs::copy(&from, &to).with_context(|| to.display().to_string())?;
+        node.wait_until_ready(env, parties)?;
         Ok(node)
     }
 
@@ -145,7 +155,11 @@ fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
 
 impl Node {
     /// Starts a node that was founded with its polity.
-    fn start_founded(polity: &Path, data: &Path, genesis: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn start_founded(
+        polity: &Path,
+        data: &Path,
+        genesis: &Path,
+    ) -> anyhow::Result<Self> {
         let args = vec!["--genesis".to_string(), genesis.display().to_string()];
         Self::start(polity, data, &args.clone(), args)
     }

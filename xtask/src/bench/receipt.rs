@@ -46,7 +46,12 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
 }
 
 /// Verifies the receipt in `dir` several times, each from the start of the process to its exit.
-fn verify(env: &BenchEnv, dir: &Path, genesis: &Path, times: u64) -> anyhow::Result<Sample> {
+pub(super) fn verify(
+    env: &BenchEnv,
+    dir: &Path,
+    genesis: &Path,
+    times: u64,
+) -> anyhow::Result<Sample> {
     let mut taken = Vec::new();
     for _ in 0..times {
         let mut command = Command::new(&env.polity);
