@@ -10,7 +10,8 @@ from polity import _node
 SETTINGS = Path(__file__).with_name("schemathesis.toml")
 
 
-def test_a_node_treats_requests_as_its_document_says(node, tmp_path):
+def test_a_node_treats_requests_as_its_document_says(node, tmp_path, monkeypatch):
+    monkeypatch.setenv("SCHEMATHESIS_HOOKS", str(SETTINGS.with_name("openapi_formats.py")))
     # The first request starts the node.
     assert _node.Node().request("GET", "/v1/status")
     address = json.loads((node / "api.json").read_text())["addr"]
