@@ -1,8 +1,8 @@
 //! CIDs as links and requests spell them: of both versions, with any codec and hash.
 
-use crate::{Block, Cid, Codec, Error};
+use crate::{Block, Cid, Codec, Error, protobuf::Fields};
 use bytes::Bytes;
-use cid::{CidGeneric, serde::CID_SERDE_PRIVATE_IDENTIFIER};
+use cid::{CidGeneric, multibase::Base, serde::CID_SERDE_PRIVATE_IDENTIFIER};
 use serde::{Serialize, Serializer};
 use std::{fmt, str::FromStr};
 
@@ -11,6 +11,8 @@ use std::{fmt, str::FromStr};
 const MAX_DIGEST_BYTES: usize = 128;
 /// The code of the identity hash, whose digest is the block itself (multicodec table).
 const IDENTITY: u64 = 0;
+/// The bytes of an oversized CID that an error shows.
+const SHOWN_BYTES: usize = 36;
 
 type External = CidGeneric<MAX_DIGEST_BYTES>;
 
@@ -27,6 +29,9 @@ enum Spelling {
     /// The codec and the bytes of a block that is in its own CID.
     Inline(Codec, Bytes),
     Foreign(Box<External>),
+    /// All bytes of a CID that contains a block of more than [`MAX_DIGEST_BYTES`]. It counts as
+    /// foreign.
+    Oversized(Bytes),
 }
 
 impl LinkCid {
@@ -38,6 +43,9 @@ impl LinkCid {
         if let Ok((cid, rest)) = Cid::read_foreign(bytes) {
             let is_old = bytes[0] != 1;
             return Ok((Self(if is_old { Spelling::V0(cid) } else { Spelling::V1(cid) }), rest));
+        }
+        if let Some((cid, rest)) = split_oversized(bytes) {
+            return Ok((Self(Spelling::Oversized(Bytes::copy_from_slice(cid))), rest));
         }
         let mut rest = bytes;
         let external = External::read_bytes(&mut rest);
@@ -66,6 +74,9 @@ impl LinkCid {
             Spelling::V1(cid) | Spelling::V0(cid) => Ok(*cid),
             Spelling::Inline(codec, bytes) => Ok(Cid::of(*codec, bytes)),
             Spelling::Foreign(_) => Err(Error::ForeignCid(self.to_string())),
+            Spelling::Oversized(bytes) => {
+                Err(Error::ForeignCid(format!("{}…", base32(&bytes[..SHOWN_BYTES]))))
+            }
         }
     }
 
@@ -85,6 +96,7 @@ impl LinkCid {
     pub fn to_bytes(&self) -> Vec<u8> {
         match &self.0 {
             Spelling::V1(cid) => cid.to_bytes(),
+            Spelling::Oversized(bytes) => bytes.to_vec(),
             _ => self.external().to_bytes(),
         }
     }
@@ -106,8 +118,23 @@ impl LinkCid {
                 External::new_v1(codec.code().into(), wrap(IDENTITY, bytes))
             }
             Spelling::Foreign(external) => **external,
+            Spelling::Oversized(_) => unreachable!("callers use the bytes of an oversized CID"),
         }
     }
+}
+
+/// Splits `bytes` after their first CID, if that contains a block of more than [`MAX_DIGEST_BYTES`].
+fn split_oversized(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let mut fields = Fields(bytes);
+    let mut number = || fields.varint().ok();
+    let (version, _codec, hash, length) = (number()?, number()?, number()?, number()?);
+    let digest = fields.take(length).ok()?;
+    let is_oversized = version == 1 && hash == IDENTITY && digest.len() > MAX_DIGEST_BYTES;
+    is_oversized.then(|| bytes.split_at(bytes.len() - fields.0.len()))
+}
+
+fn base32(bytes: &[u8]) -> String {
+    cid::multibase::encode(Base::Base32Lower, bytes)
 }
 
 impl From<Cid> for LinkCid {
@@ -118,7 +145,10 @@ impl From<Cid> for LinkCid {
 
 impl fmt::Display for LinkCid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.external().fmt(f)
+        match &self.0 {
+            Spelling::Oversized(bytes) => base32(bytes).fmt(f),
+            _ => self.external().fmt(f),
+        }
     }
 }
 
@@ -199,8 +229,17 @@ mod tests {
         let (link, _) = LinkCid::read(&most).unwrap();
         assert_eq!(link.inline().unwrap().bytes.len(), 128);
         assert_eq!(link.to_string().parse(), Ok(link));
-        let more = [&[1, 0x55, 0, 0x81, 1][..], &[7; 129]].concat();
-        assert!(matches!(LinkCid::read(&more), Err(Error::Cid(_))));
+    }
+
+    #[test]
+    fn a_cid_with_too_large_a_block_is_foreign() {
+        let cid = [&[1, 0x55, 0, 0x81, 1][..], &[7; 129]].concat();
+        let bytes = [&cid[..], b"tail"].concat();
+        let (link, rest) = LinkCid::read(&bytes).unwrap();
+        assert_eq!((link.to_bytes(), link.inline(), rest), (cid.clone(), None, &b"tail"[..]));
+        assert!(matches!(link.cid(), Err(Error::ForeignCid(_))));
+        assert!(link.to_string().starts_with("bafkq"));
+        assert!(matches!(LinkCid::read(&cid[..133]), Err(Error::Cid(_))));
     }
 
     #[test]
