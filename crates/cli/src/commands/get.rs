@@ -119,10 +119,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     if written.refused > 0 {
         let names = text::plural(written.refused as usize, "name");
-        line.push_str(&format!(
-            "; {names} left out, which you can save with: polity export {}",
-            report.cid
-        ));
+        line.push_str(&format!("; {names} left out"));
     }
     context.out.print_message(line);
     context.out.data(&report, || text::path(&path))?;

@@ -42,7 +42,7 @@ pub struct RestoreStats {
     pub unchanged: u64,
     /// Symbolic links that lead outside of the target.
     pub left_out: u64,
-    /// Entries with invalid names.
+    /// Entries with invalid names, and entries that cannot be read as files, directories or links.
     pub refused: u64,
 }
 
@@ -117,6 +117,10 @@ impl<'a, N: NodeApi> Restore<'a, N> {
         open: &mut Vec<(Cid, PathBuf, usize)>,
     ) -> Result<(), Failure> {
         if cid.codec() == Codec::DagCbor {
+            if depth > 0 {
+                self.refuse(path, &objects::Error::Unsupported { cid, what: "a DAG-CBOR value" });
+                return Ok(());
+            }
             let message = format!("{cid} is a DAG-CBOR value, neither a file nor a directory");
             return Err(Failure::usage(message).next(format!("polity export {cid} -o value.car")));
         }
@@ -124,7 +128,7 @@ impl<'a, N: NodeApi> Restore<'a, N> {
         let node = match Node::parse_lenient(cid, block.clone()) {
             Ok((node, _)) => node,
             // It does not keep its neighbours from being written.
-            Err(why @ objects::Error::ForeignCid(_)) if depth > 0 => {
+            Err(why) if depth > 0 => {
                 self.refuse(path, &why);
                 return Ok(());
             }
@@ -141,7 +145,8 @@ impl<'a, N: NodeApi> Restore<'a, N> {
                 Ok(())
             }
             Node::Symlink(to) => {
-                self.links.push((path.into(), to, attributes));
+                // A link has no mode of its own: setting one would change the link's target.
+                self.links.push((path.into(), to, Attributes { mode: None, ..attributes }));
                 Ok(())
             }
         }
@@ -197,7 +202,10 @@ impl<'a, N: NodeApi> Restore<'a, N> {
     ) -> Result<(), Failure> {
         let failed = |error: io::Error| Failure::file(path, &error);
         if let Some(found) = metadata(path).map_err(failed)? {
-            if found.is_file() && is_same(path, cid, attributes).map_err(failed)? {
+            if found.is_file() && self.has_content(path, cid, &block, attributes).await? {
+                if self.force {
+                    set_attributes(path, attributes).map_err(failed)?;
+                }
                 self.written.unchanged += 1;
                 self.observer.written(found.len());
                 return Ok(());
@@ -219,6 +227,38 @@ impl<'a, N: NodeApi> Restore<'a, N> {
         self.finish_file(cid, path, bytes, attributes)
     }
 
+    /// Whether the file at `path` has the content of `cid`, whose first block is `root`.
+    async fn has_content(
+        &mut self,
+        path: &Path,
+        cid: Cid,
+        root: &Bytes,
+        attributes: Attributes,
+    ) -> Result<bool, Failure> {
+        let failed = |error: io::Error| Failure::file(path, &error);
+        if is_same(path, cid, attributes).map_err(failed)? {
+            return Ok(true);
+        }
+        // Other programs split files differently, so equal bytes can have another CID.
+        let mut file = File::open(path).map_err(failed)?;
+        let mut walker = FileWalker::new(cid, FILE_BYTES);
+        let mut content = walker.give(cid, root.clone()).map_err(unreadable)?;
+        if walker.size_bytes() != Some(file.metadata().map_err(failed)?.len()) {
+            return Ok(false);
+        }
+        loop {
+            let mut found = vec![0; content.len()];
+            file.read_exact(&mut found).map_err(failed)?;
+            if found != content {
+                return Ok(false);
+            }
+            let Some(wanted) = walker.wanted() else { return Ok(true) };
+            let upcoming: Vec<_> = walker.upcoming().take(PREFETCH_BLOCKS).collect();
+            let block = self.prefetcher.next(wanted, &upcoming).await?;
+            content = walker.give(wanted, block).map_err(unreadable)?;
+        }
+    }
+
     /// Writes a file of several blocks, and continues an unfinished one if there is any.
     async fn large_file(
         &mut self,
@@ -231,7 +271,7 @@ impl<'a, N: NodeApi> Restore<'a, N> {
         let failed = |error: io::Error| Failure::file(&part_path, &error);
         let mut from = resumable(&part_path).map_err(failed)?;
         loop {
-            let mut file = open_part(&part_path, from).map_err(failed)?;
+            let mut file = open_part(&part_path, from, attributes).map_err(failed)?;
             self.observer.written(from);
             let mut walker = FileWalker::range(cid, FILE_BYTES, from..u64::MAX);
             let mut block = Some(root.clone());
@@ -382,8 +422,11 @@ fn resumable(part: &Path) -> io::Result<u64> {
     })
 }
 
-fn open_part(part: &Path, from: u64) -> io::Result<File> {
-    let mut file = options().create(true).open(part)?;
+/// Opens an unfinished file at the offset `from`. A file that gets a mode at the end is private until
+/// then.
+fn open_part(part: &Path, from: u64, attributes: Attributes) -> io::Result<File> {
+    let mode = if attributes.mode.is_some() { 0o600 } else { 0o666 };
+    let mut file = options().create(true).mode(mode).open(part)?;
     file.set_len(from)?;
     file.seek(SeekFrom::Start(from))?;
     Ok(file)
@@ -462,5 +505,13 @@ mod tests {
         ] {
             assert!(!inside(path, to), "{path} -> {to}");
         }
+    }
+
+    #[test]
+    fn an_unfinished_file_with_a_mode_is_private() {
+        let dir = tempfile::tempdir().unwrap();
+        let attributes = Attributes { mode: Some(0o400), mtime: None };
+        let file = open_part(&dir.path().join("part"), 0, attributes).unwrap();
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     }
 }

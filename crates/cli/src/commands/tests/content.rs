@@ -484,3 +484,54 @@ fn entries_beside_unusual_cids_can_be_used() {
     assert_eq!(run_with_cid(&other, "get % -o @out", whole), Exit::Success);
     assert_eq!(listing(&other.path("out")), ["good", "in/good", "text"]);
 }
+
+#[test]
+fn entries_that_are_no_files_are_left_out() {
+    let world = World::new();
+    let value = Block::of(Codec::DagCbor, vec![0xa0]);
+    let no_unixfs = Block::of(Codec::DagPb, Vec::new());
+    let good = Block::of(Codec::Raw, &b"good"[..]);
+    let root = store_directory(&world, &[("a", &value), ("b", &no_unixfs), ("good", &good)]);
+    assert_eq!(run_with_cid(&world, "get % -o @out", root), Exit::Unverified);
+    assert_eq!(listing(&world.path("out")), ["good"]);
+    assert_eq!(run_with_cid(&world, "get % -o @value", value.cid), Exit::Usage);
+}
+
+fn mode_of(world: &World, name: &str) -> u32 {
+    fs::metadata(world.path(name)).unwrap().mode() & 0o777
+}
+
+/// A node without links whose UnixFS message has this type and data, and the mode 0o700.
+fn node_with_mode(unixfs_type: u8, data: [u8; 4]) -> Block {
+    let head = [0x0a, 13, 8, unixfs_type, 0x12, 4];
+    Block::of(Codec::DagPb, [&head[..], &data, &[0x18, 4, 0x38, 0xc0, 3]].concat())
+}
+
+#[test]
+fn the_mode_of_a_link_changes_no_file() {
+    let world = World::new();
+    world.write("out/mine", b"mine");
+    let before = mode_of(&world, "out/mine");
+    let [dangling, to_file] = [*b"none", *b"mine"].map(|to| node_with_mode(4, to));
+    let root = store_directory(&world, &[("a", &dangling), ("b", &to_file)]);
+    assert_eq!(run_with_cid(&world, "get % -o @out", root), Exit::Success);
+    assert_eq!(mode_of(&world, "out/b"), before);
+}
+
+#[test]
+fn an_equal_file_of_foreign_blocks_is_kept_and_gets_its_mode_with_force() {
+    let world = World::new();
+    let leaf = node_with_mode(2, *b"text");
+    let part = objects::FileRoot { cid: leaf.cid, size_bytes: 4, dag_size_bytes: 15 };
+    let (_, above) = objects::file_with_attributes(part, objects::Attributes::default());
+    let root = store_directory(&world, &[("a", &leaf), ("b", &above)]);
+    world.write("out/a", b"text");
+    let before = mode_of(&world, "out/a");
+    for (text, exit) in [("test", Exit::Usage), ("texts", Exit::Usage), ("text", Exit::Success)] {
+        world.write("out/b", text.as_bytes());
+        assert_eq!(run_with_cid(&world, "get % -o @out", root), exit, "{text}");
+    }
+    assert_eq!(mode_of(&world, "out/a"), before);
+    assert_eq!(run_with_cid(&world, "get % -o @out --force", root), Exit::Success);
+    assert_eq!(mode_of(&world, "out/a"), 0o700);
+}
