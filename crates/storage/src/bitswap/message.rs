@@ -117,10 +117,11 @@ impl Message {
     /// Decodes a message without its length. Blocks share its memory.
     pub(super) fn decode(bytes: Bytes) -> Result<Self, &'static str> {
         let mut message = Self::default();
+        let mut cancelled = 0;
         let mut fields = Fields(bytes);
         while let Some((field, value)) = fields.next()? {
             match (field, value) {
-                (1, Value::Bytes(list)) => message.read_wantlist(list)?,
+                (1, Value::Bytes(list)) => message.read_wantlist(list, &mut cancelled)?,
                 // Blocks of version 1.0. They all have the same kind of CID.
                 (2, Value::Bytes(data)) => {
                     let prefix = Bytes::from_static(&[0, 0x70, 0x12, 0x20]);
@@ -138,16 +139,16 @@ impl Message {
     }
 
     /// Reads a wantlist. Entries past the limits are left out: peers do not know them.
-    fn read_wantlist(&mut self, bytes: Bytes) -> Result<(), &'static str> {
+    /// `cancelled` counts the cancelled wants of the message, which can have many wantlists.
+    fn read_wantlist(&mut self, bytes: Bytes, cancelled: &mut usize) -> Result<(), &'static str> {
         let mut fields = Fields(bytes);
-        let mut cancelled = self.wants.iter().filter(|entry| entry.cancel).count();
         while let Some((field, value)) = fields.next()? {
             match (field, value) {
                 (1, Value::Bytes(entry)) => {
                     let Some(entry) = read_entry(entry)? else { continue };
-                    let wanted = self.wants.len() - cancelled;
-                    if entry.cancel && cancelled < MAX_CANCELLED {
-                        cancelled += 1;
+                    let wanted = self.wants.len() - *cancelled;
+                    if entry.cancel && *cancelled < MAX_CANCELLED {
+                        *cancelled += 1;
                         self.wants.push(entry);
                     } else if !entry.cancel && wanted < MAX_ITEMS {
                         self.wants.push(entry);

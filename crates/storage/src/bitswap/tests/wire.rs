@@ -1,7 +1,7 @@
 //! Tests of the encoding of messages.
 
 use super::{
-    super::message::{MAX_ITEMS, MESSAGE_BYTES, Presence},
+    super::message::{MAX_CANCELLED, MAX_ITEMS, MESSAGE_BYTES, Presence},
     *,
 };
 use futures::io::Cursor;
@@ -74,6 +74,15 @@ fn of_a_long_wantlist_only_wants_are_cut_off_and_cids_that_are_too_long_are_skip
     let message = Message::decode(parts.into()).expect("peers do not know the limits");
     let cancelled = message.wants.iter().filter(|entry| entry.cancel).count();
     assert_eq!((message.wants.len() - cancelled, cancelled), (MAX_ITEMS, MAX_ITEMS + 5));
+}
+
+#[test]
+fn the_wantlists_of_one_message_share_their_limits() {
+    let wanted = want(&Cid::of(Codec::Raw, b"a"), Kind::Block);
+    let list = vec![Entry { cancel: true, ..wanted.clone() }, wanted];
+    let bytes = wants(list).encode()[1..].concat().repeat(MAX_CANCELLED + 1);
+    let message = Message::decode(bytes.into()).expect("peers do not know the limits");
+    assert_eq!(message.wants.len(), MAX_CANCELLED + MAX_ITEMS);
 }
 
 #[tokio::test]
