@@ -7,7 +7,7 @@ const UNKNOWN: &str = "application/octet-stream";
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 /// The number of bytes that the guess considers.
-const SNIFFED_BYTES: usize = 512;
+pub(super) const SNIFFED_BYTES: usize = 512;
 
 /// File extensions and their media types.
 const TYPES: &[(&[&str], &str)] = &[
@@ -67,10 +67,7 @@ const STARTS: &[(&[u8], &str)] = &[
 /// The media type that the extension of `name` stands for, or else the one that the first bytes
 /// show.
 pub(super) fn media_type(name: Option<&str>, start: &[u8]) -> &'static str {
-    let end = name.and_then(|name| name.rsplit_once('.')).map(|(_, end)| end.to_ascii_lowercase());
-    if let Some(end) = end
-        && let Some((_, media_type)) = TYPES.iter().find(|(ends, _)| ends.contains(&end.as_str()))
-    {
+    if let Some(media_type) = name.and_then(of_name) {
         return media_type;
     }
     let start = &start[..start.len().min(SNIFFED_BYTES)];
@@ -81,6 +78,12 @@ pub(super) fn media_type(name: Option<&str>, start: &[u8]) -> &'static str {
         None if is_json(start) => JSON,
         None => TEXT,
     }
+}
+
+/// The media type that the extension of `name` stands for.
+pub(super) fn of_name(name: &str) -> Option<&'static str> {
+    let end = name.rsplit_once('.')?.1.to_ascii_lowercase();
+    TYPES.iter().find(|(ends, _)| ends.contains(&end.as_str())).map(|(_, media_type)| *media_type)
 }
 
 /// Whether the bytes are an object or a list in JSON, or the beginning of a longer one.

@@ -6,8 +6,10 @@ use super::{
     file::{self, Content},
     head::{CACHE_FOREVER, ResponseHead},
     http_error::HttpError,
-    listing, media_type,
+    listing,
+    media_type::{self, SNIFFED_BYTES},
     prefetch::BlockSource,
+    range::{self, RequestedRange},
     request::ContentRequest,
     resolve::{ResolvedPath, resolve},
 };
@@ -15,7 +17,7 @@ use axum::{
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use objects::{Node, Resolved};
+use objects::{FileWalker, Node, Resolved};
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The file that is shown instead of the listing of its directory.
@@ -53,8 +55,13 @@ pub(super) async fn respond(
         }
         Some(Node::Raw(_) | Node::File(_)) => {
             let name = request.segments.last().map(String::as_str);
-            let head = head(request, &resolved, name);
-            Ok(file::respond(request, head, Content::of(end), source, permit))
+            let (mut head, content) = (head(request, &resolved, name), Content::of(end));
+            let by_name = request.filename.as_deref().or(name).and_then(media_type::of_name);
+            if by_name.is_none() && may_fetch_start(request, &head.etag, &content) {
+                head.media_type =
+                    media_type::media_type(None, &first_bytes(source, end).await?).into();
+            }
+            Ok(file::respond(request, head, content, source, permit))
         }
         None => {
             let mut head = head(request, &resolved, None);
@@ -85,6 +92,31 @@ async fn index_page(
         Err(error) if error.status == StatusCode::NOT_FOUND && !error.came_from_node() => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// Whether the first leaf of a file is fetched for its media type. A later range must not depend on
+/// that leaf, unless the client demands a format.
+fn may_fetch_start(request: &ContentRequest, etag: &str, content: &Content) -> bool {
+    if matches!(content, Content::Here(_)) || request.has(etag) || (request.head && request.cached)
+    {
+        return false;
+    }
+    let range = range::applicable_range(request.range.as_deref(), request.if_range.as_ref(), etag);
+    match range::parse_range(range, content.size_bytes()) {
+        RequestedRange::Whole => true,
+        RequestedRange::Bytes(part) => part.start == 0 || request.format != Format::Plain,
+        RequestedRange::Unsatisfiable => false,
+    }
+}
+
+/// The first [`SNIFFED_BYTES`] of a file.
+async fn first_bytes(source: &BlockSource, file: &Resolved) -> Result<Vec<u8>, HttpError> {
+    let mut walker = FileWalker::range(file.cid, u64::MAX, 0..SNIFFED_BYTES as u64);
+    let mut start = walker.give(file.cid, file.bytes.clone())?.to_vec();
+    while let Some(cid) = walker.wanted() {
+        start.extend_from_slice(&walker.give(cid, source.block(cid).await?)?);
+    }
+    Ok(start)
 }
 
 fn head(request: &ContentRequest, resolved: &ResolvedPath, name: Option<&str>) -> ResponseHead {

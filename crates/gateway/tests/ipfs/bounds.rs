@@ -135,7 +135,8 @@ async fn only_a_few_blocks_are_fetched_ahead() {
     let release = Arc::new(Notify::new());
     let second = Cid::of(Codec::Raw, &vec![1; CHUNK_BYTES]);
     server.node.set_fault(second, BlockFault::After(release.clone()));
-    let mut stream: TcpStream = server.send("GET", &format!("/ipfs/{file}"), &[]).await;
+    let mut stream: TcpStream =
+        server.send("GET", &format!("/ipfs/{file}?filename=a.tar"), &[]).await;
     let mut first = vec![0; CHUNK_BYTES];
     stream.read_exact(&mut first).await.unwrap();
     // The root, the first chunk, the second one, and seven after it.

@@ -45,7 +45,8 @@ async fn a_range_of_a_file_fetches_only_the_blocks_of_the_range() {
         ("bytes=1048570-1048585", 1_048_570, 1_048_586, 3),
         ("bytes=-4", 4 * CHUNK_BYTES + 6, 4 * CHUNK_BYTES + 10, 2),
         ("bytes=2097152-3145727", 2 * CHUNK_BYTES, 3 * CHUNK_BYTES, 2),
-        ("bytes=0-", 0, bytes.len(), 6),
+        // The first leaf is also read for the media type.
+        ("bytes=0-", 0, bytes.len(), 7),
     ] {
         server.node.asked();
         let response = server.request("GET", &path, &[("range", range)]).await;
@@ -241,4 +242,23 @@ async fn the_error_for_a_missing_name_contains_the_name() {
     assert_eq!(response.status, 404);
     assert_eq!(response.text(), format!("{root} has nothing called \"b\"\n"));
     assert_eq!(server.get(format!("/ipfs/{root}/a/b")).await.status, 404);
+}
+
+#[tokio::test]
+async fn the_media_type_of_a_file_of_several_blocks_follows_its_first_leaf() {
+    let server = TestServer::start().await;
+    let large = server.node.file(format!("[{}1]", "1,".repeat(CHUNK_BYTES)).as_bytes());
+    let leaf =
+        objects::FileRoot { cid: server.node.file(b"[1]"), size_bytes: 3, dag_size_bytes: 3 };
+    let attributes = objects::Attributes { mode: Some(0o644), mtime: None };
+    let preserved = server.node.add(objects::file_with_attributes(leaf, attributes).1);
+    for file in [large, preserved] {
+        for (method, query) in [("GET", ""), ("HEAD", ""), ("GET", "?format=json")] {
+            let response = server.request(method, format!("/ipfs/{file}{query}"), &[]).await;
+            assert_eq!(
+                (response.status, response.header("content-type")),
+                (200, "application/json")
+            );
+        }
+    }
 }
