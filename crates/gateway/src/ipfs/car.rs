@@ -199,7 +199,7 @@ impl CarStream {
                 None => (self.traversal.wanted_link(), self.traversal.wanted()),
             };
             let Some((link, cid)) = link.cloned().zip(wanted.first().copied()) else {
-                return Ok(None);
+                return self.finish().await.map(|()| None);
             };
             match self.read(cid, &wanted).await {
                 Ok(Some(bytes)) => self.add(&link, bytes),
@@ -207,6 +207,18 @@ impl CarStream {
                 Err(error) => return Err(abort_body("CAR stream", cid, &error)),
             }
         }
+    }
+
+    /// Ends the stream, with an error if it lacks blocks of a codec or hash that is not supported.
+    async fn finish(self) -> Result<(), io::Error> {
+        let Traversal::All(walker) = &self.traversal else { return Ok(()) };
+        let Some(Err(error)) = walker.left_out().first.as_ref().map(LinkCid::cid) else {
+            return Ok(());
+        };
+        tracing::debug!(reason = %error, "a CAR stream was cut off");
+        // Lets the server send the blocks in its buffer, which it drops at an error.
+        tokio::task::yield_now().await;
+        Err(io::Error::other(error))
     }
 
     /// Reads the next block; `None` if it was sent before.

@@ -81,6 +81,6 @@ async fn entries_beside_unusual_cids_are_served() {
         }
         reader.finish().unwrap();
         let expected = if scope == "all" { vec![root, leaf] } else { vec![root] };
-        assert_eq!((car.whole, blocks), (true, expected), "{scope}");
+        assert_eq!((car.whole, blocks), (scope != "all", expected), "{scope}");
     }
 }
