@@ -34,8 +34,7 @@ impl TokenAuth {
         if [path::OPENAPI_PATH, path::DOCS_PATH].contains(&request.uri().path()) {
             return Ok(None);
         }
-        let token = text(headers, header::AUTHORIZATION).strip_prefix("Bearer ");
-        match token {
+        match bearer_token(headers) {
             Some(token) if digest(token) == *self.0 => {
                 // The token is the owner's.
                 Ok(Some(Caller::owner()))
@@ -60,6 +59,12 @@ pub(crate) fn host_is(host: &str, names: &[impl AsRef<str>]) -> bool {
         let rest = host.strip_prefix(name.as_ref());
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
     })
+}
+
+/// The token of the `Authorization` header, whose scheme can have any case (RFC 9110, section 11.1).
+fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = text(headers, header::AUTHORIZATION).split_once(' ')?;
+    scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim_start_matches(' '))
 }
 
 fn digest(token: &str) -> Digest {

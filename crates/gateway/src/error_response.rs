@@ -19,7 +19,10 @@ impl From<ApiError> for ErrorResponse {
 impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
         let body = serde_json::to_vec(&self.0).expect("an API error can always be written as JSON");
-        (status(self.0.code), [(header::CONTENT_TYPE, path::JSON)], body).into_response()
+        // RFC 9110, section 15.5.2.
+        let challenge =
+            (self.0.code == Code::Unauthorized).then_some([(header::WWW_AUTHENTICATE, "Bearer")]);
+        (status(self.0.code), challenge, [(header::CONTENT_TYPE, path::JSON)], body).into_response()
     }
 }
 

@@ -223,3 +223,17 @@ async fn a_client_that_stops_reading_a_file_is_disconnected() {
     open.wait_for(|connections| *connections == 1).await.unwrap();
     open.wait_for(|connections| *connections == 0).await.unwrap();
 }
+
+#[tokio::test]
+async fn the_bearer_scheme_has_any_case_and_a_refusal_names_it() {
+    let server = TestServer::start().await;
+    for (scheme, status) in [("bearer", 200), ("BEARER", 200), ("Basic", 401)] {
+        let request = format!(
+            "GET /v1/status HTTP/1.1\r\nhost: 127.0.0.1\r\nauthorization: {scheme} {TOKEN}\r\n\
+             connection: close\r\n\r\n"
+        );
+        let response = send_raw(server.addr(), request.as_bytes()).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
+        assert_eq!(response.contains("www-authenticate: Bearer\r\n"), status == 401, "{response}");
+    }
+}
