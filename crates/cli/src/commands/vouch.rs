@@ -1,6 +1,6 @@
 //! `polity vouch`: vouches for an owner that another owner invited.
 
-use super::Context;
+use super::{Context, scheduling_options};
 use crate::{
     connect,
     id_lookup::{ItemNames, find_id},
@@ -22,7 +22,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// The owner, given by its key, or the beginning or end of it
+    /// The owner, given by its name, its key, or the beginning or end of its key
     #[arg(value_name = "OWNER")]
     owner: String,
 }
@@ -45,5 +45,8 @@ async fn find_owner(node: &impl NodeApi, text: &str) -> Result<PublicKey, Failur
     if let Ok(owner) = text.parse() {
         return Ok(owner);
     }
-    find_id(text, &OWNERS, node.nodes().await?.into_iter().map(|node| node.owner))
+    let nodes = node.nodes().await?;
+    // Owners choose their names, so a name must never stand in for a part of another owner's key.
+    find_id(text, &OWNERS, nodes.iter().map(|node| node.owner))
+        .or_else(|_| scheduling_options::owner(text, &nodes))
 }

@@ -138,12 +138,15 @@ fn disputes_sanctions_and_evidence_can_be_listed_and_saved() {
 }
 
 #[test]
-fn an_owner_is_vouched_for_by_its_key_or_the_end_of_it() {
+fn an_owner_is_vouched_for_by_its_name_its_key_or_the_end_of_it() {
     let world = World::new();
     let stranger = identity::SecretKey::from_seed([55; 32]).public();
     assert_eq!(world.run_polity(&format!("vouch {stranger}")), Exit::Success);
     let member = world.polity.genesis.founders[1].by.short();
     assert_eq!(world.run_polity(&format!("vouch {member} --json")), Exit::Refused);
+    let name = &world.polity.genesis.founders[1].payload.name;
+    let args = ["--data", world.data.root().to_str().unwrap(), "vouch", name];
+    assert_eq!(super::world::run_polity(&FakeLaunch::default(), &args), Exit::Refused);
     assert_eq!(world.run_polity("vouch zzzzzzzz"), Exit::Usage);
 }
 
