@@ -4,6 +4,7 @@
 use super::{
     Context, EXIT_CODES, block_on, install,
     order_job::{OrderRequest, Source, order},
+    program_args::ProgramArgs,
     run_options::{ExecutionOptions, ResultOptions, RunOptions, TaskOptions},
 };
 use crate::{
@@ -119,10 +120,11 @@ impl Args {
     pub(super) fn sweep(
         program: PathBuf,
         each: Vec<String>,
+        args: ProgramArgs,
         verify: Verification,
         output: PathBuf,
     ) -> Self {
-        let tasks = TaskOptions { each, ..TaskOptions::default() };
+        let tasks = TaskOptions { each, args, ..TaskOptions::default() };
         let execution = ExecutionOptions { verify: Some(verify), ..ExecutionOptions::default() };
         let result_options = ResultOptions { output: Some(output), ..ResultOptions::default() };
         Self {

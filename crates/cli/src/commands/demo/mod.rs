@@ -6,7 +6,7 @@ mod liars;
 mod network;
 mod tamper;
 
-use super::{Context, ledger::evidence, run as run_command};
+use super::{Context, ledger::evidence, program_args::ProgramArgs, run as run_command};
 use crate::{
     connect,
     launch::{Launch, rerun},
@@ -45,7 +45,7 @@ airports, one week for each task.
 Examples:
   polity demo
   polity demo --nodes 7 --liars 2 --keep
-  polity demo --program fit.wasm --each 'data/*.csv'";
+  polity demo --program fit.wasm --each 'data/*.csv' --arg {}";
 
 /// `polity demo`
 #[derive(Debug, clap::Args)]
@@ -68,10 +68,16 @@ pub(super) struct Args {
         long, value_name = "GLOB", num_args = 1.., env = "POLITY_DEMO_EACH", requires = "program"
     )]
     each: Vec<String>,
+    #[command(flatten)]
+    arguments: ProgramArgs,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     check_liars(args.nodes, args.liars)?;
+    if args.program.is_none() && !args.arguments.0.is_empty() {
+        return Err(Failure::usage("the demo's own program takes no arguments")
+            .next("name another one with --program"));
+    }
     let dir = tempfile::Builder::new()
         .prefix("polity-demo-")
         .tempdir()
@@ -81,8 +87,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         Some(program) => (program, args.each),
         None => example::write(&dir.path.join("example"))?,
     };
-    let order =
-        run_command::Args::sweep(program, each, Verification { k: 2, n: 3 }, dir.path.join("out"));
+    let order = run_command::Args::sweep(
+        program,
+        each,
+        args.arguments,
+        Verification { k: 2, n: 3 },
+        dir.path.join("out"),
+    );
     let demo = Demo { out: context.out, dir: &dir.path, started: Instant::now() };
     let shown = tokio::select! {
         // Ctrl-C comes first, because the job below would otherwise print how to continue it.
@@ -181,6 +192,7 @@ impl Demo<'_> {
         self.step("A job: nodes of two different owners must agree on every result");
         let exit = run_command::order_and_wait(order, plan, network.first(), self.out).await?;
         if exit != Exit::Success {
+            self.step(why_it_ends(exit));
             return Ok(exit);
         }
         let evidence = self.check_liars_are_accused(network.first(), &liars).await?;
@@ -294,6 +306,17 @@ impl Demo<'_> {
     }
 }
 
+/// Why the demo ends after a job that did not succeed.
+fn why_it_ends(exit: Exit) -> &'static str {
+    match exit {
+        Exit::Program(_) | Exit::Stopped => {
+            "The demo ends here, because the program failed\n  \
+             Give it arguments with --arg, or keep its output with --keep."
+        }
+        _ => "The demo ends here, because the job did not succeed",
+    }
+}
+
 /// The program and the inputs of the demo, for running tasks again.
 fn rerun_inputs(plan: &Plan, order: &run_command::Args) -> RerunInputs {
     let files = plan.contents.iter().filter_map(|item| match &item.content {
@@ -377,5 +400,11 @@ mod tests {
         assert_eq!(failure.exit, Exit::Usage);
         assert_eq!(failure.next.unwrap(), "use --liars 1, or --nodes 7");
         assert_eq!(check_liars(16, 200).unwrap_err().exit, Exit::Usage);
+    }
+
+    #[test]
+    fn a_failed_program_is_named_as_the_reason_for_the_end() {
+        assert!(why_it_ends(Exit::Program(2)).contains("--arg"));
+        assert!(!why_it_ends(Exit::NotAgreed).contains("program"));
     }
 }

@@ -88,6 +88,7 @@ fn every_documented_command_line_parses() {
         "polity demo --nodes 5 --keep",
         "polity demo --nodes 5 --liars 1 --keep",
         "polity demo",
+        "polity demo --program p.wasm --each x --arg -v --arg {}",
         "polity demo --liars 0",
         "polity found LINE1 LINE2 --validators 4 --name co-op -o g.polity",
         "polity up --data DIR --genesis FILE",
@@ -175,6 +176,7 @@ fn invalid_command_lines_are_usage_errors() {
         "man nonsense",
         "man run --dir man1",
         "demo --nodes 3",
+        "demo --arg x",
         "demo --nodes 5 --liars 2 --program p.wasm --each x",
         "demo --program p.wasm",
     ];
