@@ -168,12 +168,15 @@ impl ValidReceipt {
         let least = self.report.settled.values().map(|task| task.executors.len()).min();
         let tasks = text::plural(self.report.settled.len(), "task");
         let (nodes, least) = (text::plural(by.len(), "node"), least.unwrap_or(0));
+        let founders = self.receipt.body.genesis.founders.iter().map(|founder| founder.by);
+        let invited = invited_note(&owners, &founders.collect());
         let owners = text::plural(owners.len(), "owner");
         let signed = format!("signed: {tasks}, each by {least} or more of {nodes} of {owners}");
         lines.push(row("OK", &signed));
         for name in names {
             lines.push(format!("          {name}"));
         }
+        lines.extend(invited.map(|note| row("", &note)));
         if let Some(single_owner_note) = self.single_owner_note() {
             lines.push(format!("          {single_owner_note}"));
         }
@@ -368,6 +371,18 @@ impl ValidReceipt {
     }
 }
 
+/// A note if the network may count fewer parties than `owners`. A receipt has no endorsements, so it
+/// cannot give their number.
+fn invited_note(owners: &BTreeSet<PublicKey>, founders: &BTreeSet<PublicKey>) -> Option<String> {
+    let invited = owners.difference(founders).count();
+    (invited > 0 && owners.len() > 1).then(|| {
+        format!(
+            "{invited} of these owners joined by invitation. Such an owner and its inviter count as \
+             one until another owner vouches for it; the receipt does not show whether one has."
+        )
+    })
+}
+
 /// The first of some files, below a line that says what they are. Nothing if there are none.
 fn path_list(what: &str, paths: &[PathBuf]) -> Vec<String> {
     if paths.is_empty() {
@@ -410,4 +425,17 @@ fn files_json(files: &Files) -> Value {
         "partial": files.partial,
         "strangers": files.unknown,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invited_owners_are_counted() {
+        let keys = |all: &[u8]| all.iter().map(|n| PublicKey([*n; 32])).collect();
+        let note = |owners: &[u8]| invited_note(&keys(owners), &keys(&[1, 2, 3]));
+        assert_eq!((note(&[1, 2]), note(&[4])), (None, None));
+        assert!(note(&[1, 4, 5]).unwrap().starts_with("2 of these owners joined by invitation"));
+    }
 }
