@@ -4,6 +4,7 @@ use super::{
     job_progress::{JobProgress, Stage, Wait, reason_text},
     names::OwnerNames,
     results::{ResultsDir, TaskResult},
+    stall::Stall,
 };
 use crate::{exit::Exit, failure::Failure, text};
 use api::{ApiError, Code, JobEvents, NodeApi};
@@ -149,6 +150,8 @@ pub async fn follow<N: NodeApi>(
     let deadline = timeout.map(|timeout| Instant::now() + timeout + GRACE);
     // The message appears once: a single task may take longer than this.
     let mut silence = job.map(|job| (job, Instant::now() + SILENCE));
+    let mut reported_stall = None;
+    let mut next_stall = std::pin::pin!(Stall::watch(node, reported_stall));
     let why = loop {
         while writing.len() < MAX_WRITERS && !due.is_empty() {
             let group: Vec<_> = due.drain(..due.len().min(GROUP_TASKS)).collect();
@@ -168,6 +171,7 @@ pub async fn follow<N: NodeApi>(
                     names = OwnerNames::fetch(node).await.unwrap_or_default();
                 }
                 silence = silence.map(|(job, _)| (job, Instant::now() + SILENCE));
+                next_stall.set(Stall::watch(node, reported_stall));
                 let arrived = job_progress.apply(&event, wait);
                 if wait != Wait::Outcome {
                     due.extend(arrived.iter().filter_map(|task| {
@@ -182,6 +186,11 @@ pub async fn follow<N: NodeApi>(
                     observer.message(&format!("results of {task} are missing: {failure}"));
                     missing_results.push((task, failure));
                 }
+            }
+            stall = &mut next_stall, if !done => {
+                observer.message(&stall.to_string());
+                (reported_stall, silence) = (Some(stall), None);
+                next_stall.set(Stall::watch(node, reported_stall));
             }
             () = sleep_until(silence.map_or_else(Instant::now, |(_, at)| at)), if silence.is_some() && !done => {
                 if let Some((job, _)) = silence.take() {

@@ -34,6 +34,7 @@ pub mod requirements;
 pub mod reruns;
 pub mod results;
 pub mod script;
+mod stall;
 pub mod standing;
 pub mod upload;
 mod written_files;
