@@ -148,6 +148,7 @@ impl Config {
     /// [`Error::Config`] or [`Error::Address`].
     pub fn check(&self) -> Result<(), Error> {
         self.check_positive()?;
+        self.check_sizes()?;
         let fault = |field, reason: String| Err(Error::Config { field, reason });
         if self.max_connections_per_peer < 2 {
             // With a limit of one, two nodes that dial each other at the same time would both
@@ -171,6 +172,9 @@ impl Config {
         }
         if self.dial_backoff_max_ms < self.dial_interval_ms {
             return fault("dial_backoff_max_ms", "must be dial_interval_ms or more".into());
+        }
+        if self.providers.again_ms < MIN_AGAIN_MS {
+            return fault("providers.again_ms", format!("must be {MIN_AGAIN_MS} or more"));
         }
         if self.bootstrap.len() > self.max_known_peers {
             let least = self.bootstrap.len();
@@ -206,9 +210,28 @@ impl Config {
             ("guests.max", u64::from(self.guests.max)),
             ("guests.max_streams_per_guest", u64::from(self.guests.max_streams_per_guest)),
             ("guests.idle_ms", self.guests.idle_ms),
+            ("relay.direct_again_ms", self.relay.direct_again_ms),
         ];
         match fields.into_iter().find(|(_, value)| *value == 0) {
             Some((field, _)) => Err(Error::Config { field, reason: "must not be 0".into() }),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses sizes at which libraries overflow, or allocate all memory in advance.
+    fn check_sizes(&self) -> Result<(), Error> {
+        let per_member = self.relay.max_connections_per_member as usize;
+        let fields = [
+            ("accept_queue", self.accept_queue, MAX_QUEUE),
+            ("gossip_queue", self.gossip_queue, MAX_QUEUE),
+            ("gossip_listener_queue", self.gossip_listener_queue, MAX_QUEUE),
+            ("gossip_max_bytes", self.gossip_max_bytes, MAX_GOSSIP_BYTES),
+            ("relay.max_connections_per_member", per_member, MAX_RELAYED_PER_MEMBER),
+        ];
+        match fields.into_iter().find(|(_, value, most)| value > most) {
+            Some((field, _, most)) => {
+                Err(Error::Config { field, reason: format!("must be {most} or less") })
+            }
             None => Ok(()),
         }
     }
@@ -230,6 +253,12 @@ impl Config {
 pub(crate) const OWN_STREAMS: u32 = 32;
 /// The most streams of a TCP connection for which yamux can promise the least window.
 const YAMUX_STREAMS: usize = 4_096;
+const MAX_QUEUE: usize = 1 << 20;
+const MAX_GOSSIP_BYTES: usize = 1 << 30;
+/// Each relayed connection is a stream, and QUIC allocates an entry for every allowed stream.
+const MAX_RELAYED_PER_MEMBER: usize = 1 << 16;
+/// Libp2p-kad panics if the pause between announcements is over before it first reads the timer.
+const MIN_AGAIN_MS: u64 = 1_000;
 
 /// Parses a multiaddr.
 pub(crate) fn multiaddr(text: &str) -> Result<Multiaddr, Error> {

@@ -111,7 +111,7 @@ pub(crate) fn behaviour(config: &ProviderConfig, names: &Names, me: PeerId) -> O
         max_value_bytes: 0,
         max_providers_per_key: config.max_per_object,
         // The limit covers the objects of this node and of others.
-        max_provided_keys: config.max_records + config.max_provided,
+        max_provided_keys: config.max_records.saturating_add(config.max_provided),
     };
     let store = store::MemoryStore::with_config(me, bounds);
     let mut behaviour = Behaviour::with_config(me, store, settings);
