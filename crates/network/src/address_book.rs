@@ -52,7 +52,7 @@ struct Entry {
     own: Vec<Multiaddr>,
     /// Addresses that other peers reported since then.
     reported: Vec<Multiaddr>,
-    /// Whether the peer was ever connected.
+    /// Whether the peer was connected since this node started.
     was_connected: bool,
     connected: bool,
     /// The version of the book with the last change that other peers should learn.
@@ -104,7 +104,6 @@ impl AddressBook {
     pub(crate) fn recall(&mut self, peer: PublicKey, own: Vec<Multiaddr>, now: Instant) {
         if let Some(entry) = self.entry(peer, now).filter(|entry| !entry.was_connected) {
             entry.own = own;
-            entry.was_connected = true;
         }
     }
 
@@ -239,7 +238,7 @@ impl AddressBook {
         entry.map(|entry| entry.addresses().cloned().collect()).unwrap_or_default()
     }
 
-    /// Whether there are peers that others are connected to, and this node never was.
+    /// Whether there are peers that others are connected to, and this node was not since it started.
     pub(crate) fn has_unreached(&self) -> bool {
         self.entries.values().any(|entry| {
             !entry.connected
@@ -422,6 +421,19 @@ mod tests {
         book.add_reported(peer(1), vec![tcp(3)], now);
         book.left(&peer(1), now);
         assert_eq!(book.begin(&peer(1)), Some(vec![tcp(2)]));
+    }
+
+    #[test]
+    fn a_peer_from_before_a_restart_is_unreached_if_others_reach_it() {
+        let (mut book, now) = (book(), Instant::now());
+        book.recall(peer(1), vec![tcp(1)], now);
+        for _ in 0..UNREACHED_FAILURES {
+            book.begin(&peer(1));
+            book.failed(&peer(1), now);
+        }
+        assert!(!book.has_unreached(), "the peer may be turned off");
+        book.add_reported(peer(1), vec![tcp(1)], now);
+        assert!(book.has_unreached());
     }
 
     #[test]

@@ -32,6 +32,7 @@ mod rate_limiter;
 mod reach;
 mod refusals;
 mod relay;
+mod relayed_transport;
 mod service;
 mod sessions;
 mod streams;

@@ -334,7 +334,12 @@ impl Links {
 
     /// The router in front of this node, if a connected peer sees one.
     pub(crate) fn router(&self) -> Option<IpAddr> {
-        self.peers.values().flatten().find_map(|link| link.router)
+        self.routers().next()
+    }
+
+    /// The address of that router as each peer sees it.
+    pub(crate) fn routers(&self) -> impl Iterator<Item = IpAddr> {
+        self.peers.values().flatten().filter_map(|link| link.router)
     }
 
     pub(crate) fn peers(&self) -> Vec<PeerId> {

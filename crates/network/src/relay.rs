@@ -5,19 +5,12 @@
 //! each other and encrypt everything, so a relay can only drop or delay what it carries.
 
 use crate::address;
-use futures::ready;
 use identity::PublicKey;
-use libp2p::{
-    Multiaddr, PeerId,
-    core::transport::{DialOpts, ListenerId, Transport, TransportError, TransportEvent},
-    relay,
-};
+use libp2p::{Multiaddr, PeerId, relay};
 use serde::{Deserialize, Serialize};
 use std::{
     num::NonZeroU32,
-    pin::Pin,
     sync::{Arc, OnceLock},
-    task::{Context, Poll},
     time::Duration,
 };
 
@@ -102,14 +95,16 @@ pub(crate) fn server(
         let members = members.clone();
         Box::new(move |peer: PeerId, _: &Multiaddr, _| members.contains(&peer))
     };
+    // Libp2p-relay allows a peer one connection more than its setting says.
+    let per_member = (config.max_connections_per_member as usize).checked_sub(1);
     let settings = relay::Config {
         max_reservations: config.max_members,
         // A member has one connection to this node, and a second one for a moment.
         max_reservations_per_peer: 2,
         reservation_duration: RESERVATION,
         reservation_rate_limiters: vec![members_only()],
-        max_circuits: config.max_connections,
-        max_circuits_per_peer: config.max_connections_per_member as usize,
+        max_circuits: if per_member.is_some() { config.max_connections } else { 0 },
+        max_circuits_per_peer: per_member.unwrap_or(0),
         max_circuit_duration: Duration::from_millis(config.max_connection_ms.min(MAX_CIRCUIT_MS)),
         max_circuit_bytes: config.max_connection_bytes,
         circuit_src_rate_limiters: vec![members_only()],
@@ -118,47 +113,4 @@ pub(crate) fn server(
         relay::Behaviour::new(me, settings.circuit_src_per_peer(REQUESTS, REQUEST_PAUSE));
     server.set_status(Some(relay::Status::Enable));
     config.serve.then_some(server)
-}
-
-/// The transport for relayed connections, without the addresses that relays report for this node. A
-/// relay could name anybody's. The node uses the address at which it reached the relay.
-pub(crate) struct RelayedTransport(pub(crate) relay::client::Transport);
-
-impl Transport for RelayedTransport {
-    type Output = <relay::client::Transport as Transport>::Output;
-    type Error = <relay::client::Transport as Transport>::Error;
-    type ListenerUpgrade = <relay::client::Transport as Transport>::ListenerUpgrade;
-    type Dial = <relay::client::Transport as Transport>::Dial;
-
-    fn listen_on(
-        &mut self,
-        id: ListenerId,
-        at: Multiaddr,
-    ) -> Result<(), TransportError<Self::Error>> {
-        self.0.listen_on(id, at)
-    }
-
-    fn remove_listener(&mut self, id: ListenerId) -> bool {
-        self.0.remove_listener(id)
-    }
-
-    fn dial(
-        &mut self,
-        address: Multiaddr,
-        options: DialOpts,
-    ) -> Result<Self::Dial, TransportError<Self::Error>> {
-        self.0.dial(address, options)
-    }
-
-    fn poll(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<TransportEvent<Self::ListenerUpgrade, Self::Error>> {
-        loop {
-            match ready!(Pin::new(&mut self.0).poll(cx)) {
-                TransportEvent::NewAddress { .. } => {}
-                event => return Poll::Ready(event),
-            }
-        }
-    }
 }

@@ -1,6 +1,6 @@
 //! The transports: QUIC, and TCP with noise and yamux.
 
-use crate::{Config, Error, address, config::OWN_STREAMS, relay::RelayedTransport};
+use crate::{Config, Error, address, config::OWN_STREAMS, relayed_transport::RelayedTransport};
 use libp2p::{
     Multiaddr, PeerId, Transport,
     core::{
@@ -42,13 +42,14 @@ pub(crate) fn with_relays(
     config: &Config,
     key: &Keypair,
 ) -> Result<Boxed<Muxed>, Error> {
-    let relayed = RelayedTransport(relays)
+    let relayed = relays
         .upgrade(Version::V1Lazy)
         .authenticate(authentication(key)?)
         .multiplex(muxing(config))
         .timeout(config.open_timeout())
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
-        .map_err(io::Error::other);
+        .boxed();
+    let relayed = RelayedTransport::new(relayed, config.max_pending_connections);
     let either = relayed.or_transport(direct).map(|muxed, _| muxed.into_inner());
     Ok(either.map_err(|error| error.into_inner()).boxed())
 }

@@ -20,6 +20,25 @@ use std::{
 const MISSING: Duration = Duration::from_secs(5);
 /// The pause between two questions to the local network.
 const ASK_AGAIN: Duration = Duration::from_secs(60);
+/// The pause before this node asks a router again that forwards no port.
+const MAP_AGAIN: Duration = Duration::from_secs(300);
+/// The shortest pause between two requests to the router, whatever addresses peers report.
+const MAP_PAUSE: Duration = Duration::from_secs(10);
+
+/// The last request to the router. Libp2p-upnp looks for the router and reads its address only once.
+pub(super) struct PortRequest {
+    /// The address of the router at that time, as a peer saw it.
+    router: IpAddr,
+    since: Instant,
+}
+
+impl PortRequest {
+    /// Whether to ask again, now that peers see the router at the addresses `seen`.
+    fn is_stale(&self, seen: &[IpAddr], is_mapped: bool, now: Instant) -> bool {
+        let age = now.saturating_duration_since(self.since);
+        age >= MAP_PAUSE && !seen.contains(&self.router) || age >= MAP_AGAIN && !is_mapped
+    }
+}
 
 impl Driver {
     /// Records that this node may have moved, if an earlier address of it is gone.
@@ -28,10 +47,15 @@ impl Driver {
             return;
         }
         self.has_moved = true;
-        if !self.swarm.behaviour().ports.is_enabled() {
+        // libp2p-upnp then removes the ports of all addresses, and does not ask for them again.
+        self.forget_ports();
+    }
+
+    /// Ends the request to the router, and takes back the addresses that the router gave.
+    fn forget_ports(&mut self) {
+        if self.port_request.take().is_none() {
             return;
         }
-        // libp2p-upnp then removes the ports of all addresses, and does not ask for them again.
         self.swarm.behaviour_mut().ports = None.into();
         let external = self.channels.listening.borrow().external.clone();
         for address in external.iter().filter(|address| !is_relayed(address)) {
@@ -42,14 +66,14 @@ impl Driver {
 
     /// Looks for missing peers on the local network, if this node has got another address. They may
     /// have got others as well, so that nobody knows where the others are.
+    ///
+    /// The search lasts until the node stops. The tasks of libp2p-mdns outlive their behaviour, and
+    /// would go on answering with old addresses.
     pub(super) fn look_around(&mut self, now: Instant) {
         let is_looking = self.swarm.behaviour().neighbours.is_enabled();
         let is_needed = self.has_moved
             && self.shared.config.search_locally
             && lock(&self.shared.book).has_missing(now, MISSING);
-        if is_looking && !is_needed {
-            self.swarm.behaviour_mut().neighbours = None.into();
-        }
         if is_looking || !is_needed {
             return;
         }
@@ -81,13 +105,17 @@ impl Driver {
     }
 
     /// Asks the router to forward the ports of this node, if there is one.
-    pub(super) fn map_ports(&mut self) {
+    pub(super) fn map_ports(&mut self, now: Instant) {
         let config = &self.shared.config;
-        let is_asked = self.swarm.behaviour().ports.is_enabled();
-        let is_wanted = config.map_ports && config.announce.is_empty() && !is_asked;
-        let Some(peer) = self.links.behind_router().filter(|_| is_wanted) else {
+        let is_wanted = config.map_ports && config.announce.is_empty();
+        let seen: Vec<_> = self.links.routers().collect();
+        let Some(&router) = seen.first().filter(|_| is_wanted) else { return };
+        let is_mapped = self.channels.listening.borrow().reachability.mapped;
+        if self.port_request.as_ref().is_some_and(|last| !last.is_stale(&seen, is_mapped, now)) {
             return;
-        };
+        }
+        self.forget_ports();
+        let Some(peer) = self.links.behind_router() else { return };
         let listening = self.channels.listening.borrow().addresses.clone();
         let Some(own) = own_address_towards(&peer) else { return };
         let facing = |address: &Multiaddr| socket(address).is_some_and(|(ip, ..)| ip == own);
@@ -95,6 +123,7 @@ impl Driver {
         let mut ports = upnp::tokio::Behaviour::default();
         introduce(&mut ports, &facing);
         self.swarm.behaviour_mut().ports = Some(ports).into();
+        self.port_request = Some(PortRequest { router, since: now });
     }
 
     pub(super) fn on_ports(&mut self, event: upnp::Event) {
@@ -122,4 +151,21 @@ fn own_address_towards(other: &Multiaddr) -> Option<IpAddr> {
     let probe = UdpSocket::bind((any, 0)).ok()?;
     probe.connect((ip, port)).ok()?;
     Some(probe.local_addr().ok()?.ip())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_router_is_asked_again_if_it_has_a_new_address_or_forwards_nothing() {
+        let [old, new] = [1, 2].map(|n| IpAddr::from([198, 51, 100, n]));
+        let since = Instant::now();
+        let request = PortRequest { router: old, since };
+        assert!(!request.is_stale(&[new], true, since));
+        assert!(request.is_stale(&[new], true, since + MAP_PAUSE));
+        assert!(!request.is_stale(&[new, old], true, since + MAP_AGAIN), "one peer may lie");
+        assert!(!request.is_stale(&[old], false, since + MAP_PAUSE));
+        assert!(request.is_stale(&[old], false, since + MAP_AGAIN));
+    }
 }

@@ -1,6 +1,6 @@
 //! The main loop of the network's thread.
 
-use super::{bindings::Bindings, relays::Relays};
+use super::{bindings::Bindings, discovery::PortRequest, relays::Relays};
 use crate::{
     Error,
     address::peer_id,
@@ -79,6 +79,7 @@ pub(super) struct Driver {
     pub(super) foreign_keys: ForeignKeys,
     pub(super) bindings: Bindings,
     pub(super) relays: Relays,
+    pub(super) port_request: Option<PortRequest>,
     /// Whether an earlier address of this node is gone.
     pub(super) has_moved: bool,
     subscribed: BTreeSet<String>,
@@ -114,6 +115,7 @@ impl Driver {
             channels,
             bindings,
             relays: Relays::default(),
+            port_request: None,
             has_moved: false,
             waiting: HashMap::new(),
             session: 0,
@@ -296,9 +298,10 @@ impl Driver {
         self.close_idle_guests(now);
         self.try_holes_again(now);
         self.keep_relays(now);
+        self.probe_relay(now);
         self.end_searches(now);
         self.look_around(now);
-        self.map_ports();
+        self.map_ports(now);
         self.listen_again();
         self.waiting.retain(|_, waiting| {
             for late in waiting.extract_if(.., |waiting| waiting.until <= now) {

@@ -36,8 +36,16 @@ impl Driver {
                 tracing::debug!(%peer_id, ?cause, "a connection closed");
                 self.on_closed(peer_id, connection_id);
             }
-            SwarmEvent::OutgoingConnectionError { peer_id: Some(peer_id), error, .. } => {
-                self.on_dial_error(peer_id, &error);
+            SwarmEvent::OutgoingConnectionError {
+                peer_id: Some(peer_id),
+                connection_id,
+                error,
+            } => {
+                if peer_id == *self.swarm.local_peer_id() {
+                    self.on_probed(connection_id, &error);
+                } else {
+                    self.on_dial_error(peer_id, &error);
+                }
             }
             SwarmEvent::IncomingConnectionError { error, send_back_addr, .. } => {
                 tracing::debug!(%send_back_addr, %error, "refused a connection");

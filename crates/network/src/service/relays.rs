@@ -1,8 +1,11 @@
 //! Finds relays for this node while a router or a firewall keeps other nodes out.
+//!
+//! A relay may accept a node and then carry nothing. So the node probes each relay: it dials itself
+//! over the relay. A failed dial of a peer would prove nothing, because the peer may be dead.
 
 use super::driver::Driver;
 use crate::{
-    address::{is_own, is_private, is_relayed, peer_id, public_key, relay_of, without_peer},
+    address::{is_own, is_private, is_relayed, public_key, relay_of, without_peer},
     error::causes,
     lock::lock,
     providers::belongs_in,
@@ -14,7 +17,11 @@ use libp2p::{
     dcutr, identify,
     multiaddr::Protocol,
     relay::{HOP_PROTOCOL_NAME, outbound::hop::ReserveError},
-    swarm::dial_opts::{DialOpts, PeerCondition},
+    swarm::{
+        ConnectionId, DialError, FromSwarm, NetworkBehaviour,
+        behaviour::ExternalAddrConfirmed,
+        dial_opts::{DialOpts, PeerCondition},
+    },
 };
 use std::{
     collections::{BTreeMap, HashMap},
@@ -25,18 +32,46 @@ use std::{
 
 /// The first and the longest pause before a relay that refused this node is asked again.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(300)];
+/// The pause between two probes of a relay that works.
+const PROBE_AGAIN: Duration = Duration::from_secs(60);
+/// Failed probes in a row after which a relay loses its place. A busy relay may fail one.
+const PROBE_FAILURES: u32 = 2;
 
 /// The relays that this node asked to accept connections for it.
 #[derive(Default)]
 pub(super) struct Relays {
     asked: HashMap<ListenerId, AskedRelay>,
     refused: BTreeMap<PeerId, Refusal>,
+    /// Whether this node has missed a peer that others reach. A relay that helps hides this sign of
+    /// a firewall, but the node still needs a successor for that relay.
+    suspects_firewall: bool,
 }
 
 struct AskedRelay {
     relay: PeerId,
     /// Whether only nodes of the local network can reach the relay.
     is_private: bool,
+    /// The address of this node at the relay.
+    address: Multiaddr,
+    probe: Probe,
+    /// Failed probes in a row.
+    failures: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Probe {
+    /// The relay has not accepted this node yet.
+    AwaitsReservation,
+    Due(Instant),
+    Running(ConnectionId),
+}
+
+impl AskedRelay {
+    /// A failing relay takes no place, and this node does not announce it. Its connections stay. So
+    /// does its listener, because libp2p-relay panics if a listener ends during a renewal.
+    fn is_failing(&self) -> bool {
+        self.failures >= PROBE_FAILURES
+    }
 }
 
 /// A relay that accepts no connections for this node.
@@ -49,13 +84,28 @@ struct Refusal {
 
 impl Relays {
     fn may_ask(&self, relay: &PeerId, now: Instant) -> bool {
-        let is_due = self.refused.get(relay).is_none_or(|refusal| refusal.next <= now);
-        is_due && !self.asked.values().any(|asked| asked.relay == *relay)
+        self.is_due(relay, now) && !self.asked.values().any(|asked| asked.relay == *relay)
+    }
+
+    fn is_due(&self, relay: &PeerId, now: Instant) -> bool {
+        self.refused.get(relay).is_none_or(|refusal| refusal.next <= now)
     }
 
     /// The relays of one kind. Those of the local network do not take the places of public ones.
     fn count(&self, is_private: bool) -> usize {
-        self.asked.values().filter(|asked| asked.is_private == is_private).count()
+        let working = self.asked.values().filter(|asked| !asked.is_failing());
+        working.filter(|asked| asked.is_private == is_private).count()
+    }
+
+    /// A relay to probe now. A failing one waits for the end of its pause and for a free place.
+    fn next_to_probe(&mut self, wanted: usize, now: Instant) -> Option<&mut AskedRelay> {
+        let (&id, _) = self.asked.iter().find(|(_, asked)| {
+            let may_return =
+                || self.is_due(&asked.relay, now) && self.count(asked.is_private) < wanted;
+            matches!(asked.probe, Probe::Due(at) if at <= now)
+                && (!asked.is_failing() || may_return())
+        })?;
+        self.asked.get_mut(&id)
     }
 
     fn refuse(&mut self, relay: PeerId, reason: &'static str, now: Instant) {
@@ -96,12 +146,16 @@ impl Driver {
         (!is_own(ip)).then_some(ip)
     }
 
-    /// Names an address of this node to those for whom it is a relay. In the public table it must be
-    /// one that leads here from everywhere.
+    /// Names an address of this node to others. The public table gets only addresses that lead here
+    /// from everywhere.
     pub(super) fn offer_address(&mut self, address: &Multiaddr) {
         if belongs_in(self.shared.config.providers.table, address) {
             self.swarm.add_external_address(address.clone());
             self.update_dht_mode();
+        } else {
+            // The client of libp2p-relay rejects a reservation that names no address.
+            let event = FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr: address });
+            self.swarm.behaviour_mut().relay.on_swarm_event(event);
         }
     }
 
@@ -114,6 +168,7 @@ impl Driver {
     /// Asks for as many relays as this node needs.
     pub(super) fn keep_relays(&mut self, now: Instant) {
         let wanted = self.shared.config.relay.max_relays;
+        self.relays.suspects_firewall |= lock(&self.shared.book).has_unreached();
         if self.relays.count(false) >= wanted || !self.needs_relay() {
             return;
         }
@@ -123,9 +178,12 @@ impl Driver {
                 continue;
             }
             let at = without_peer(address).with(Protocol::P2p(relay)).with(Protocol::P2pCircuit);
+            let address = at.clone().with(Protocol::P2p(*self.swarm.local_peer_id()));
             match self.swarm.listen_on(at) {
                 Ok(listener) => {
-                    self.relays.asked.insert(listener, AskedRelay { relay, is_private });
+                    let probe = Probe::AwaitsReservation;
+                    let asked = AskedRelay { relay, is_private, address, probe, failures: 0 };
+                    self.relays.asked.insert(listener, asked);
                 }
                 Err(error) => {
                     tracing::debug!(%relay, %error, "a peer cannot be a relay");
@@ -139,7 +197,56 @@ impl Driver {
         let config = &self.shared.config;
         config.listen.is_empty()
             || config.announce.is_empty() && self.links.router().is_some()
-            || lock(&self.shared.book).has_unreached()
+            || self.relays.suspects_firewall
+    }
+
+    /// Begins the next probe that is due.
+    pub(super) fn probe_relay(&mut self, now: Instant) {
+        let wanted = self.shared.config.relay.max_relays;
+        let Some(asked) = self.relays.next_to_probe(wanted, now) else { return };
+        let options = DialOpts::peer_id(*self.swarm.local_peer_id())
+            .condition(PeerCondition::Always)
+            .addresses(vec![asked.address.clone()])
+            .build();
+        let connection = options.connection_id();
+        match self.swarm.dial(options) {
+            Ok(()) => asked.probe = Probe::Running(connection),
+            Err(error) => tracing::debug!(%error, "a probe of a relay has to wait"),
+        }
+    }
+
+    /// Handles the end of a probe. Libp2p reports a complete handshake of this node with itself as
+    /// an error, so a probe never becomes a connection.
+    pub(super) fn on_probed(&mut self, connection: ConnectionId, end: &DialError) {
+        let (now, running) = (Instant::now(), Probe::Running(connection));
+        let wanted = self.shared.config.relay.max_relays;
+        let found = self.relays.asked.iter().find(|(_, asked)| asked.probe == running);
+        let Some((&id, asked)) = found else { return };
+        let has_place = !asked.is_failing() || self.relays.count(asked.is_private) < wanted;
+        let Some(asked) = self.relays.asked.get_mut(&id) else { return };
+        let (relay, address, was_failing) =
+            (asked.relay, asked.address.clone(), asked.is_failing());
+        asked.probe = Probe::Due(now + self.shared.config.dial_interval());
+        if !matches!(end, DialError::LocalPeerId { .. }) {
+            tracing::debug!(%relay, error = %end, "a relay failed a probe");
+            asked.failures = asked.failures.saturating_add(1);
+            if asked.is_failing() {
+                self.relays.refuse(relay, "it carries no new connections", now);
+                if !was_failing {
+                    self.withdraw_address(&address);
+                    self.on_external_address(&address, false);
+                }
+            }
+        } else if has_place {
+            asked.failures = 0;
+            asked.probe = Probe::Due(now + PROBE_AGAIN);
+            self.relays.refused.remove(&relay);
+            if was_failing {
+                self.swarm.add_external_address(address.clone());
+                self.on_external_address(&address, true);
+            }
+        }
+        self.report_reachability();
     }
 
     /// Handles the end of a listener. Returns false if it was none at a relay.
@@ -180,8 +287,10 @@ impl Driver {
 
     /// Handles a new or lost address that a relay or a router keeps for this node.
     pub(super) fn on_external_address(&mut self, address: &Multiaddr, is_there: bool) {
-        if let Some(relay) = relay_of(address).filter(|_| is_there) {
-            self.relays.refused.remove(&peer_id(&relay));
+        for asked in self.relays.asked.values_mut().filter(|asked| asked.address == *address) {
+            if is_there && asked.probe == Probe::AwaitsReservation {
+                asked.probe = Probe::Due(Instant::now());
+            }
         }
         self.channels.listening.send_modify(|listening| {
             listening.external.retain(|known| known != address);

@@ -6,5 +6,7 @@ mod gossip;
 mod lifecycle;
 mod membership;
 mod relays;
+mod settings;
 mod streams;
 mod support;
+mod windows;

@@ -1,8 +1,8 @@
 //! Nodes that nobody can dial are reached over relays.
 
 use crate::support::{Node, QUIC, TCP, config, key, node, within};
-use futures::{FutureExt, StreamExt};
-use network::{Config, Reach, contract};
+use futures::{AsyncReadExt, FutureExt, StreamExt, future::join, io};
+use network::{Config, DhtNetwork, Reach, RelayConfig, contract};
 use protocol::port::{PeerEvent, Protocol, StreamError, Streams};
 use std::sync::Arc;
 
@@ -26,6 +26,26 @@ fn hidden_with(n: u8, config: Config) -> Node {
     let (network, service) =
         network::start(config, &key(n), crate::support::HERE).expect("a start");
     Node { network, service }
+}
+
+fn limited(limit: impl FnOnce(&mut RelayConfig)) -> Config {
+    let mut settings = config(QUIC);
+    limit(&mut settings.relay);
+    settings
+}
+
+async fn until(what: &str, holds: impl Fn() -> bool) {
+    within(what, async {
+        while !holds() {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}
+
+/// The number of relays that refuse a node with these words.
+fn refusals(node: &Node, words: &str) -> usize {
+    node.network.reachability().refused.iter().filter(|(_, reason)| reason.contains(words)).count()
 }
 
 async fn meet(a: &Node, b: &Node) {
@@ -128,4 +148,77 @@ async fn only_members_can_use_a_relay() {
     stranger.network.know(peer, vec![at]);
     let error = within("an answer", stranger.network.open(peer, NOTHING)).await.err();
     assert_eq!(error, Some(StreamError::Unreachable(peer)));
+}
+
+#[tokio::test]
+async fn a_good_relay_replaces_those_that_carry_nothing() {
+    let first = relay(1, limited(|relay| relay.max_connections = 0), &[2, 3]).await;
+    let second = relay(4, limited(|relay| relay.max_connections_per_member = 0), &[2, 3]).await;
+    let (a, b) = (hidden(2, &[&first, &second]), hidden(3, &[&first, &second]));
+    for node in [&a, &b] {
+        until("both relays fail", || refusals(node, "carries no") == 2).await;
+        assert_eq!(node.network.addresses(), []);
+    }
+    let good = relay(5, config(QUIC), &[2, 3]).await;
+    good.learn_address(&first);
+    meet(&a, &b).await;
+    assert_eq!(a.network.reach(&b.network.me()), Some(Reach::Relay(Some(good.network.me()))));
+}
+
+#[tokio::test]
+async fn a_full_relay_keeps_its_connections_and_returns_when_it_has_room() {
+    let relay = relay(1, limited(|relay| relay.max_connections = 1), &[2, 3, 4]).await;
+    let [a, b] = [2, 3].map(|n| {
+        // Only `b` can be dialled, so the two do not compete for the one connection.
+        let settings = limited(|relay| relay.max_relays = usize::from(n == 3));
+        hidden_with(n, Config { listen: Vec::new(), bootstrap: vec![relay.address()], ..settings })
+    });
+    meet(&a, &b).await;
+    let late = hidden(4, &[&relay]);
+    until("the relay is full", || refusals(&late, "carries no") == 1).await;
+    within("the contract", contract::streams(&a.network, &b.network)).await;
+    assert_eq!(late.network.reach(&b.network.me()), None);
+
+    // `late` goes on dialling the dead `b`, which does not count against the relay.
+    drop((b, a));
+    until("the relay returns", || {
+        let reachability = late.network.reachability();
+        reachability.refused.is_empty() && reachability.relays == [relay.network.me()]
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_relay_accepts_a_limited_number_of_members() {
+    let relay = relay(1, limited(|relay| relay.max_members = 1), &[2, 3]).await;
+    let first = hidden(2, &[&relay]);
+    until("an address", || !first.network.addresses().is_empty()).await;
+    let second = hidden(3, &[&relay]);
+    until("a refusal", || refusals(&second, "no room") == 1).await;
+}
+
+#[tokio::test]
+async fn a_relay_ends_a_connection_at_its_limit_of_bytes() {
+    const LIMIT: usize = 256 << 10;
+    let settings = limited(|relay| relay.max_connection_bytes = LIMIT as u64);
+    let relay = relay(1, settings, &[2, 3]).await;
+    let (a, b) = (hidden(2, &[&relay]), hidden(3, &[&relay]));
+    meet(&a, &b).await;
+    let mut incoming = b.network.accept(NOTHING).unwrap();
+    let mut here = within("a stream", a.network.open(b.network.me(), NOTHING)).await.unwrap();
+    let mut there = within("a stream", incoming.next()).await.unwrap().stream;
+    let mut received = Vec::new();
+    let send = io::copy(io::repeat(0).take(16 * LIMIT as u64), &mut here);
+    let (sent, _) = within("the end", join(send, there.read_to_end(&mut received))).await;
+    assert!(sent.is_err());
+    // The relay counts after each buffer that it has forwarded.
+    assert!(received.len() < 2 * LIMIT, "{} bytes arrived", received.len());
+}
+
+#[tokio::test]
+async fn a_member_of_the_public_table_relays_at_a_private_address() {
+    let mut settings = config(QUIC);
+    settings.providers.table = DhtNetwork::Public;
+    let relay = relay(1, settings, &[2, 3]).await;
+    meet(&hidden(2, &[&relay]), &hidden(3, &[&relay])).await;
 }

@@ -1,0 +1,127 @@
+//! The transport for relayed connections, which guards this node against its relays.
+
+use futures::{FutureExt, ready};
+use libp2p::{
+    Multiaddr,
+    core::transport::{Boxed, DialOpts, ListenerId, Transport, TransportError, TransportEvent},
+};
+use std::{
+    io,
+    pin::Pin,
+    sync::{Arc, Weak},
+    task::{Context, Poll},
+};
+
+/// Limits the incoming handshakes of relays, so that stalled ones leave room for other peers.
+///
+/// It also drops the addresses that relays report for this node, because a relay could name
+/// anybody's. The node uses the address at which it reached the relay.
+pub(crate) struct RelayedTransport<O> {
+    inner: Boxed<O>,
+    /// The listener of each incoming handshake, and a token that lives as long as the handshake.
+    /// Each relay has one listener.
+    handshakes: Vec<(ListenerId, Weak<()>)>,
+    max_per_relay: usize,
+    max_in_all: usize,
+}
+
+impl<O> RelayedTransport<O> {
+    /// One relay gets an eighth of the node's `max_pending` handshakes, and all together get half.
+    pub(crate) fn new(inner: Boxed<O>, max_pending: u32) -> Self {
+        let [max_per_relay, max_in_all] = [8, 2].map(|parts| max_pending.div_ceil(parts) as usize);
+        Self { inner, handshakes: Vec::new(), max_per_relay, max_in_all }
+    }
+
+    /// The token for one more handshake, if there is room.
+    fn admit(&mut self, listener: ListenerId) -> Option<Arc<()>> {
+        self.handshakes.retain(|(_, token)| token.strong_count() > 0);
+        let of_relay = self.handshakes.iter().filter(|(id, _)| *id == listener).count();
+        if of_relay >= self.max_per_relay || self.handshakes.len() >= self.max_in_all {
+            return None;
+        }
+        let token = Arc::new(());
+        self.handshakes.push((listener, Arc::downgrade(&token)));
+        Some(token)
+    }
+}
+
+impl<O: 'static> Transport for RelayedTransport<O> {
+    type Output = O;
+    type Error = io::Error;
+    type ListenerUpgrade = <Boxed<O> as Transport>::ListenerUpgrade;
+    type Dial = <Boxed<O> as Transport>::Dial;
+
+    fn listen_on(
+        &mut self,
+        id: ListenerId,
+        at: Multiaddr,
+    ) -> Result<(), TransportError<Self::Error>> {
+        self.inner.listen_on(id, at)
+    }
+
+    fn remove_listener(&mut self, id: ListenerId) -> bool {
+        self.inner.remove_listener(id)
+    }
+
+    fn dial(
+        &mut self,
+        address: Multiaddr,
+        options: DialOpts,
+    ) -> Result<Self::Dial, TransportError<Self::Error>> {
+        self.inner.dial(address, options)
+    }
+
+    fn poll(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<TransportEvent<Self::ListenerUpgrade, Self::Error>> {
+        loop {
+            match ready!(Pin::new(&mut self.inner).poll(cx)) {
+                TransportEvent::NewAddress { .. } => {}
+                event @ TransportEvent::Incoming { listener_id, .. } => {
+                    let Some(token) = self.admit(listener_id) else {
+                        tracing::debug!("a relay brings too many connections at once");
+                        continue;
+                    };
+                    let release = move |_: &io::Result<O>| drop(token);
+                    return Poll::Ready(event.map_upgrade(|it| it.inspect(release).boxed()));
+                }
+                event => return Poll::Ready(event),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libp2p::{
+        core::{
+            Endpoint,
+            transport::{MemoryTransport, PortUse},
+        },
+        multiaddr::Protocol,
+    };
+    use std::future::poll_fn;
+
+    #[test]
+    fn stalled_handshakes_of_relays_leave_room_for_others() {
+        let mut transport = RelayedTransport::new(MemoryTransport::new().boxed(), 64);
+        let at = |relay| Multiaddr::from(Protocol::Memory(relay));
+        for relay in 1..=5 {
+            transport.listen_on(ListenerId::next(), at(relay)).unwrap();
+        }
+        let mut flood = |relay| -> Vec<_> {
+            let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
+            let connect = |_| {
+                transport.dial(at(relay), options).unwrap().now_or_never().unwrap().unwrap();
+                poll_fn(|cx| Pin::new(&mut transport).poll(cx)).now_or_never()
+            };
+            (0..64).filter_map(connect).collect()
+        };
+        let stalled = [1, 2, 3, 4, 5].map(&mut flood);
+        assert_eq!(stalled.each_ref().map(Vec::len), [8, 8, 8, 8, 0]);
+        drop(stalled);
+        assert_eq!(flood(1).len(), 8);
+    }
+}
