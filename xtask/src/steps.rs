@@ -14,25 +14,52 @@ pub(crate) struct Steps {
     root: PathBuf,
     /// Whether `setpriv` is installed, which makes child processes end when this program ends.
     setpriv: bool,
+    /// Whether programs get only processor time that nothing else wants.
+    is_background: bool,
     done: Vec<(String, Duration)>,
 }
 
 impl Steps {
     pub(crate) fn new(project: &Project) -> Self {
         let setpriv = succeeds(Command::new("setpriv").args(["--pdeathsig", "TERM", "true"]));
-        Self { root: project.root.clone(), setpriv, done: Vec::new() }
+        Self { root: project.root.clone(), setpriv, is_background: false, done: Vec::new() }
+    }
+
+    /// Runs two series of steps at the same time, the second one with the lowest priority.
+    ///
+    /// # Errors
+    /// The failures of both, once both have ended.
+    pub(crate) fn side_by_side(
+        &mut self,
+        foreground: impl FnOnce(&mut Self) -> anyhow::Result<()>,
+        background: impl FnOnce(&mut Self) -> anyhow::Result<()> + Send,
+    ) -> anyhow::Result<()> {
+        let mut other =
+            Self { root: self.root.clone(), is_background: true, done: Vec::new(), ..*self };
+        let results = std::thread::scope(|scope| {
+            let running = scope.spawn(|| background(&mut other));
+            (
+                foreground(self),
+                running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            )
+        });
+        self.done.extend(
+            other.done.into_iter().map(|(title, time)| (format!("meanwhile: {title}"), time)),
+        );
+        match results {
+            (Err(first), Err(second)) => bail!("{first:#}\n{second:#}"),
+            (first, second) => first.and(second),
+        }
     }
 
     /// A command that runs in the root of the checkout. The kernel ends it when this program ends
     /// for any reason, if `setpriv` is installed. Otherwise only Ctrl-C in a terminal ends both.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        let mut command = if self.setpriv {
-            let mut command = Command::new("setpriv");
-            command.args(["--pdeathsig", "TERM", "--"]).arg(program);
-            command
-        } else {
-            Command::new(program)
-        };
+        let setpriv = ["setpriv", "--pdeathsig", "TERM", "--"].iter().filter(|_| self.setpriv);
+        let nice = ["nice", "-n", "19"].iter().filter(|_| self.is_background);
+        let words: Vec<_> = setpriv.chain(nice).map(OsStr::new).chain([program.as_ref()]).collect();
+        let mut command = Command::new(words[0]);
+        command.args(&words[1..]);
         command.current_dir(&self.root);
         command
     }

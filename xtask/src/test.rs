@@ -20,7 +20,6 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     guest_tools::set_up(project, steps, &compiler)?;
     guests::test(project, steps)?;
     helia::set_up(project, steps)?;
-    check::sources(project, steps)?;
 
     python_package::find_or_install_python(steps)?;
     let mut environment =
@@ -28,7 +27,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     environment.extend(small_interpreters::set_up(project, steps)?);
     let has_nextest = succeeds(Command::new(cargo()).args(["nextest", "--version"]));
     let commands = if has_nextest {
-        // The lints have compiled the examples; linking them takes a minute.
+        // The lints compile the examples; linking them takes a minute.
         vec!["nextest run --locked --workspace --lib --bins --tests"]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
@@ -39,11 +38,17 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
             "test --locked --package polity --test processes -- --test-threads 1",
         ]
     };
-    for command in commands {
-        let mut tests = steps.cargo(command);
-        steps.run("tests", tests.envs(environment.clone()))?;
-    }
-    python_package::test(project, steps, &environment)?;
+    let mut build = steps.cargo("test --locked --workspace --lib --bins --tests --no-run");
+    steps.run("build of the tests", &mut build)?;
+    let tests = |steps: &mut Steps| {
+        for command in commands {
+            let mut tests = steps.cargo(command);
+            steps.run("tests", tests.envs(environment.clone()))?;
+        }
+        python_package::test(project, steps, &environment)
+    };
+    // Tests of whole nodes often wait for timeouts and disks, and the checks use that time.
+    steps.side_by_side(tests, |steps| check::sources(project, steps))?;
     let mut examples = steps.cargo("test --locked --workspace --doc --quiet");
     steps.run("examples in the documentation", &mut examples)
 }
