@@ -80,8 +80,14 @@ const BUGS: &[PlantedBug] = &[
     PlantedBug {
         effect: "a task becomes final twice",
         file: "ledger/src/handle/agree.rs",
-        original: "if ledger.is_final(id, task.task) {",
-        replacement: "if false {",
+        original: "find(|task| ledger.is_final(id, task.task))",
+        replacement: "find(|_| false)",
+    },
+    PlantedBug {
+        effect: "a thief keeps its recovery key",
+        file: "ledger/src/handle/change_key.rs",
+        original: "keys.recovery_keys.truncate(rank + 1);",
+        replacement: "keys.recovery_keys.truncate(rank + RECOVERY_KEYS);",
     },
     PlantedBug {
         effect: "a sanction never ends",

@@ -47,8 +47,11 @@ pub struct JobOrder {
     )]
     #[cfg_attr(
         feature = "schema",
-        schemars(with = "Option<String>", regex(pattern = r"^(single|[1-9][0-9]?of[1-9][0-9]?)$"),
- extend("format" = "k-of-n"))
+        schemars(
+            with = "Option<String>",
+            regex(pattern = r"^(single|[1-9][0-9]?of[1-9][0-9]?)$"),
+            extend("format" = "k-of-n")
+        )
     )]
     pub verify: Option<Verification>,
     /// How the executors are drawn. Default: `fast`.

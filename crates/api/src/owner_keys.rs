@@ -10,7 +10,7 @@ pub struct OwnerKeysInfo {
     /// The id of the owner, which is its first key.
     pub owner: PublicKey,
     /// The key with which the owner signs.
-    pub key: PublicKey,
+    pub present_key: PublicKey,
     /// The keys that can replace it. Each overrules those after it.
-    pub recovery: Vec<PublicKey>,
+    pub recovery_keys: Vec<PublicKey>,
 }

@@ -67,7 +67,7 @@ pub struct Status {
     /// The id of a recovery of the ledger that is under way, or that other nodes have gone through
     /// without this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recovery: Option<Digest>,
+    pub ledger_recovery: Option<Digest>,
 }
 
 /// How other nodes reach a node that may be behind a router.

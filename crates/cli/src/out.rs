@@ -1,6 +1,7 @@
 //! Prints data on stdout and everything else on stderr, as text or JSON, in tables that fit 80
 //! columns.
 
+use crate::secret_line;
 use client::{
     failure::Failure,
     job::follow::Observer,
@@ -110,16 +111,14 @@ impl Out {
         self.bytes(&bytes)
     }
 
-    /// As [`Self::data`], for data with a secret. A file that receives it is for its owner only.
-    pub(crate) fn secret_data<T: Serialize>(
-        &self,
-        value: &T,
-        text: impl FnOnce() -> String,
-    ) -> Result<(), Failure> {
-        if let Some(warning) = crate::secret_line::protect_stdout() {
+    /// As [`Self::data`], for a line with a secret that exists nowhere else. A file that receives it
+    /// is for its owner only.
+    pub(crate) fn secret_data(&self, value: &serde_json::Value, line: &str) -> Result<(), Failure> {
+        if let Some(warning) = secret_line::protect_stdout() {
             self.print_message(warning);
         }
-        self.data(value, text)
+        let text = if self.json { format!("{value}\n") } else { format!("{line}\n") };
+        secret_line::print(&text).map_err(|error| Failure::file("stdout".as_ref(), &error))
     }
 
     /// Prints the output of the user's program. On a terminal, control characters are escaped.

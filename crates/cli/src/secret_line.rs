@@ -4,7 +4,7 @@ use crate::pasted;
 use client::{failure::Failure, whole_file};
 use std::{
     fs::{File, Permissions},
-    io::{self, BufRead, IsTerminal},
+    io::{self, BufRead, IsTerminal, Write},
     os::{fd::AsFd, unix::fs::PermissionsExt},
 };
 use zeroize::Zeroizing;
@@ -26,15 +26,25 @@ pub(crate) fn read(source: &str, prefix: &str) -> Result<Zeroizing<String>, Fail
 /// If stdout is a file, takes away the rights of other users that the shell gave it. Returns a warning
 /// if that fails, as on some memory sticks.
 pub(crate) fn protect_stdout() -> Option<String> {
-    let protect = || {
-        let file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-        match file.metadata()?.is_file() {
-            true => file.set_permissions(Permissions::from_mode(0o600)),
-            false => Ok(()),
-        }
+    let protect = || match stdout_file()? {
+        Some(file) => file.set_permissions(Permissions::from_mode(0o600)),
+        None => Ok(()),
     };
     let error = whole_file::plain(&protect().err()?);
     Some(format!("Other users may be able to read the file with this line: {error}."))
+}
+
+/// Writes to stdout, durably if that is a file. Unlike other output, this fails if nobody reads it.
+pub(crate) fn print(text: &str) -> io::Result<()> {
+    io::stdout().write_all(text.as_bytes())?;
+    io::stdout().flush()?;
+    stdout_file()?.map_or(Ok(()), |file| file.sync_all())
+}
+
+/// Stdout, if it is a regular file.
+fn stdout_file() -> io::Result<Option<File>> {
+    let file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    Ok(file.metadata()?.is_file().then_some(file))
 }
 
 /// Reads stdin. A file is read to its end. Otherwise reading stops after the first row that a user

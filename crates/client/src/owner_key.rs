@@ -60,7 +60,7 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
                 "see whether this is the right network, and has all its blocks: polity status",
             )
         })?;
-        if is_recovery && !keys.recovery.contains(&authorizer.public()) {
+        if is_recovery && !keys.recovery_keys.contains(&authorizer.public()) {
             let message = "this recovery line was replaced, or an older one has overruled it";
             return Err(Failure::new(Exit::Refused, message).next("use another line of yours"));
         }
@@ -88,30 +88,43 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
     /// # Errors
     /// If the ledger refuses the change or takes too long, or the disk fails.
     pub async fn rotate(mut self, purpose: KeyPurpose) -> Result<OwnerKeysInfo, Failure> {
-        if self.data.has_next_owner_key() {
-            let begun = self.data.next_owner_key(machine::entropy()?)?;
-            if begun.public() == self.keys.key {
-                self.data.promote_next_owner_key()?;
-                if purpose == KeyPurpose::Rotation {
-                    return Ok(self.keys);
-                }
-                // The interrupted change may have revoked nothing, so another one follows.
-                if !self.is_recovering() {
-                    self.authorizer = begun;
-                }
-            } else if self.is_recovering() || keys_of(self.node, begun.public()).await?.is_some() {
-                // A thief of the directory would have this key too.
-                self.data.discard_next_owner_key()?;
-            }
+        // The ledger may still take the key of an interrupted call, so that key comes first. It is not
+        // enough for a revocation, because a thief of the directory has it too.
+        let is_resumed = self.data.has_next_owner_key() && self.install_next_key(purpose).await?;
+        if (is_resumed && purpose == KeyPurpose::Rotation) || self.install_next_key(purpose).await?
+        {
+            return Ok(self.keys);
         }
-        self.check_authorizer()?;
+        Err(replaced(self.data))
+    }
+
+    /// Makes the next key the owner's key. False if another key has replaced it already.
+    async fn install_next_key(&mut self, purpose: KeyPurpose) -> Result<bool, Failure> {
+        if !self.data.has_next_owner_key() {
+            self.check_authorizer()?;
+        }
         let next = self.data.next_owner_key(machine::entropy()?)?;
-        let keys = self.submit(purpose, &next).await.map_err(|error| match error.code {
-            Code::Refused => Failure::from(error),
-            _ => Failure::from(error).next("the key may still change; type the same command again"),
-        })?;
+        let is_recovering = self.is_recovering();
+        self.keys = match self.submit(purpose, &next).await {
+            Ok(keys) => keys,
+            Err(error) if error.code == Code::Refused => {
+                let next = self.check_authorizer().err().map(|_| REPLACED_ADVICE.into());
+                return Err(Failure { next, ..error.into() });
+            }
+            Err(error) => {
+                let next = "the key may still change; type the same command again";
+                return Err(Failure::from(error).next(next));
+            }
+        };
+        if self.keys.present_key != next.public() {
+            self.data.discard_next_owner_key()?;
+            return Ok(false);
+        }
         self.data.promote_next_owner_key()?;
-        Ok(keys)
+        if !is_recovering {
+            self.authorizer = next;
+        }
+        Ok(true)
     }
 
     /// Checks that the ledger would accept a change that this changer signs.
@@ -119,7 +132,7 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
     /// # Errors
     /// If `owner.key` was replaced.
     pub fn check_authorizer(&self) -> Result<(), Failure> {
-        let is_valid = self.is_recovering() || self.authorizer.public() == self.keys.key;
+        let is_valid = self.is_recovering() || self.authorizer.public() == self.keys.present_key;
         if is_valid { Ok(()) } else { Err(replaced(self.data)) }
     }
 
@@ -137,7 +150,7 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
     }
 
     fn is_recovering(&self) -> bool {
-        self.keys.recovery.contains(&self.authorizer.public())
+        self.keys.recovery_keys.contains(&self.authorizer.public())
     }
 }
 

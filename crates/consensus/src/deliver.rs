@@ -152,7 +152,10 @@ impl Delivery {
         let mut finalization = self.store.get_finalization(height).await;
         // The ledger needs the certificate of the last block of an epoch. After a crash the store may
         // have the block alone, until the engine has finalized it again.
-        while finalization.is_none() && block.header.next_validators.is_some() {
+        while finalization.is_none()
+            && block.header.next_validators.is_some()
+            && self.app.height().0 < height.get()
+        {
             clock.sleep(FINALIZATION_PAUSE).await;
             finalization = self.store.get_finalization(height).await;
         }

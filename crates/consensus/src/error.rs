@@ -27,6 +27,13 @@ pub enum Error {
     /// This validator started in a later epoch before.
     #[error("this validator voted in epoch {started}; it cannot vote in epoch {epoch} again")]
     LaterEpoch { started: u64, epoch: u64 },
+    /// This validator started the same epoch after another block, which a recovery has left out.
+    #[error(
+        "this validator has voted in epoch {0} of a ledger that the network has given up, and its new \
+         votes would contradict those. Start a node with a new key (polity up --owner-key FILE), and \
+         let it replace this validator"
+    )]
+    OtherBranch(u64),
     /// The journal cannot be read or written.
     #[error("the journal at {path} cannot be used: {source}")]
     Journal { path: PathBuf, source: std::io::Error },

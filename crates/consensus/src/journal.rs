@@ -6,6 +6,7 @@
 
 use crate::Error;
 use disk::{Disk, RealDisk};
+use identity::Digest;
 use std::{
     fs::{self, OpenOptions},
     io::{self, Write},
@@ -14,6 +15,8 @@ use std::{
 };
 
 const MARKER: &str = "journal";
+/// The file with the latest epoch in which this validator started, and the digest of its anchor.
+const ANCHOR: &str = "anchor";
 /// The partition in which the engine stores its votes of the first epoch.
 const VOTES: &str = "votes";
 /// The size of the header of each engine file. A file of this size has no content.
@@ -150,6 +153,18 @@ pub(crate) fn discard_blocks_until(dir: &Path, epoch: u64) -> Result<(), Error> 
     discard().map_err(|source| Error::Journal { path: dir.to_path_buf(), source })
 }
 
+/// Records after which block this validator starts an epoch, and refuses another one for that epoch.
+pub(crate) fn pin_anchor(dir: &Path, epoch: u64, anchor: Digest) -> Result<(), Error> {
+    let io = |source| Error::Journal { path: dir.join(ANCHOR), source };
+    let text = format!("{epoch} {anchor}\n");
+    match fs::read_to_string(dir.join(ANCHOR)) {
+        Ok(pinned) if pinned == text => Ok(()),
+        Ok(pinned) if pinned.starts_with(&format!("{epoch} ")) => Err(Error::OtherBranch(epoch)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io(error)),
+        _ => RealDisk.replace(dir, ANCHOR, text.as_bytes()).map_err(io),
+    }
+}
+
 fn remove_votes(dir: &Path, epoch: u64) -> io::Result<()> {
     match fs::remove_dir_all(engine_dir(dir).join(votes(epoch))) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -226,6 +241,15 @@ mod tests {
         let votes = engine_dir(dir).join(VOTES);
         fs::create_dir_all(&votes).unwrap();
         fs::write(votes.join("00"), vec![0; 4_096 + 1]).unwrap();
+    }
+
+    #[test]
+    fn an_epoch_starts_after_one_block_only() {
+        let dir = tempfile::tempdir().unwrap();
+        let pin = |epoch, block| pin_anchor(dir.path(), epoch, Digest([block; 32]));
+        assert!(pin(1, 1).is_ok() && pin(1, 1).is_ok());
+        assert!(matches!(pin(1, 2), Err(Error::OtherBranch(1))));
+        assert!(pin(2, 2).is_ok());
     }
 
     #[test]

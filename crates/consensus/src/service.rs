@@ -73,6 +73,9 @@ pub fn start(
         journal::discard_blocks_until(&journal.dir, recovered as u64)?;
     }
     journal::prepare(&journal.dir, epoch, journal.required)?;
+    if let Some(anchor) = &settings.anchor {
+        journal::pin_anchor(&journal.dir, epoch, anchor.digest())?;
+    }
     let ports = links::ValidatorStreams::take(streams)?;
 
     let (events, event_receiver) = mpsc::channel(EVENTS);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The first rules with checkpoints.
-const RULES: u32 = 4;
+pub const CHECKPOINT_RULES: u32 = 4;
 /// Most nodes in all kept rosters together. A checkpoint has every roster in full, and validators must
 /// make it while the others wait.
 const MAX_ROSTER_ENTRIES: usize = 50_000;
@@ -61,7 +61,7 @@ impl Ledger {
 
     /// Updates the tracking at the start of the block that follows the state `before`.
     pub(crate) fn track_for_checkpoints(&mut self, before: &Self, proposer: Option<PublicKey>) {
-        if self.rules.current < RULES {
+        if self.rules.current < CHECKPOINT_RULES {
             return;
         }
         let tracking = self.checkpoints.get_or_insert_with(|| {

@@ -89,7 +89,7 @@ impl DisputeRecord {
     /// Whether an honest validator found that the task cannot be run, in which case the dispute
     /// should not have been filed. Missing rulings do not count.
     pub(crate) fn is_not_runnable(&self, validators: usize) -> bool {
-        let tolerated = validators - Certificate::quorum(validators);
+        let tolerated = Certificate::tolerated_faults(validators);
         self.rulings.iter().filter(|(_, outcome)| outcome.is_none()).count() > tolerated
     }
 

@@ -135,7 +135,7 @@ pub enum Refusal {
     #[error("this owner has {0} recovery keys; replace one: polity key recovery --replace -")]
     TooManyRecoveryKeys(usize),
     #[error("validators that can make a block do not recover; see: polity validator propose")]
-    NoRecovery,
+    RecoveryInOrdinaryBlock,
     #[error("{by} does not own {node}")]
     NotTheOwner { by: PublicKey, node: PublicKey },
     /// A validator must be replaced before it can be removed.

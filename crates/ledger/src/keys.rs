@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The first rules under which keys change.
-pub(crate) const RULES: u32 = 4;
+pub(crate) const KEY_CHANGE_RULES: u32 = 4;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -21,15 +21,15 @@ pub(crate) struct OwnerKeys {
     pub(crate) present: PublicKey,
     /// Earlier keys that are not revoked, each with the block time at which it was replaced.
     pub(crate) retired: Vec<(PublicKey, Time)>,
-    /// The recovery keys. Each overrules those after it.
-    pub(crate) recovery: Vec<PublicKey>,
+    /// Each overrules those after it.
+    pub(crate) recovery_keys: Vec<PublicKey>,
     /// All changes, in order. Receipts need them when their blocks are long gone.
     pub(crate) changes: Vec<Signed<KeyChange>>,
 }
 
 impl OwnerKeys {
     pub(crate) fn new(owner: PublicKey) -> Self {
-        Self { present: owner, retired: Vec::new(), recovery: Vec::new(), changes: Vec::new() }
+        Self { present: owner, retired: Vec::new(), recovery_keys: Vec::new(), changes: Vec::new() }
     }
 
     fn has_added(&self, key: &PublicKey) -> bool {
@@ -52,7 +52,7 @@ impl Rooted for Keys {
 impl Ledger {
     /// Whether the network follows rules under which keys change.
     pub fn allows_key_changes(&self) -> bool {
-        self.rules.current >= RULES
+        self.rules.current >= KEY_CHANGE_RULES
     }
 
     /// The key with which an owner signs now.
@@ -62,7 +62,7 @@ impl Ledger {
 
     /// The recovery keys of an owner. Each overrules those after it.
     pub fn recovery_keys(&self, owner: &PublicKey) -> &[PublicKey] {
-        self.keys.0.get(owner).map_or(&[], |keys| &keys.recovery)
+        self.keys.0.get(owner).map_or(&[], |keys| &keys.recovery_keys)
     }
 
     /// The owner that has this key, or had it, for any purpose.
@@ -106,7 +106,7 @@ impl Ledger {
     ///
     /// # Errors
     /// If the order may not.
-    pub fn check_not_revoked(&self, order: &Signed<Job>) -> Result<(), Refusal> {
+    pub fn check_order_is_live(&self, order: &Signed<Job>) -> Result<(), Refusal> {
         if self.roster.removed_node(&order.payload.home).is_some() {
             return Err(Refusal::Removed(order.payload.home));
         }

@@ -28,7 +28,7 @@ mod trie;
 
 pub use audits::PendingAudit;
 pub use checked::CheckedTx;
-pub use checkpoint::Checkpoint;
+pub use checkpoint::{CHECKPOINT_RULES, Checkpoint};
 pub use disputes::{DisputeRecord, DisputeStatus};
 pub use effect::Effect;
 pub use election::PastEpoch;

@@ -29,7 +29,7 @@ impl Ledger {
     pub(crate) fn apply_recovery(&self, block: &Block) -> Result<(Self, Vec<Effect>), Error> {
         let height = block.header.height;
         let [tx @ Tx::Recover(validators)] = block.txs.as_slice() else {
-            return Err(Error::Proposer(height));
+            return Err(Error::Recovery(height));
         };
         let mut effects = Vec::new();
         let (expected, next) = self

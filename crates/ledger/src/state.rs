@@ -42,7 +42,8 @@ pub struct Ledger {
     /// Rosters with the first height of each, the oldest first.
     rosters: Arc<Vec<(Height, Arc<Roster>)>>,
     pub(crate) beacons: Beacons,
-    /// One-time keys of used invitations, until these expire.
+    /// One-time keys of used invitations, until these expire; and removed nodes, while their owners
+    /// answer for them.
     pub(crate) spent: Trie<Time>,
     pub(crate) jobs: Jobs,
     /// Sealed orders.
@@ -287,7 +288,7 @@ impl Ledger {
         self.roster.node(node).map(|record| record.owner).ok_or(Refusal::NotANode(*node))
     }
 
-    /// The owner of a node, also of one that was removed: its faults still count.
+    /// The owner of a node, also of one that was removed.
     pub(crate) fn owner_ever(&self, node: &PublicKey) -> Result<PublicKey, Refusal> {
         let removed = self.roster.removed_node(node).map(|record| record.owner);
         removed.map_or_else(|| self.owner_of(node), Ok)
@@ -301,7 +302,7 @@ impl Ledger {
         (tx, height, time): (Digest, Height, Time),
         effects: &mut Vec<Effect>,
     ) {
-        let Ok(owner) = self.owner_ever(&node) else { return };
+        let Ok(owner) = self.liable_owner(&node) else { return };
         if self.standing.has_finding(&node, cause) {
             return;
         }

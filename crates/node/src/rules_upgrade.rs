@@ -223,7 +223,7 @@ impl RulesUpgrade {
         let ledger = self.0.chain.ledger();
         let validators = ledger.validators();
         let ahead = self.lock().ahead.iter().filter(|node| validators.contains(node)).count();
-        ahead > validators.len() - Certificate::quorum(validators.len())
+        ahead > Certificate::tolerated_faults(validators.len())
     }
 
     /// Puts the votes of a quorum on the ledger.

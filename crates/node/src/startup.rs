@@ -156,7 +156,10 @@ pub fn is_permanent(error: &anyhow::Error) -> bool {
         let join = cause.downcast_ref::<JoinError>();
         let votes = cause.downcast_ref::<consensus::Error>();
         join.is_some_and(JoinError::is_final)
-            || matches!(votes, Some(consensus::Error::JournalMissing { .. }))
+            || matches!(
+                votes,
+                Some(consensus::Error::JournalMissing { .. } | consensus::Error::OtherBranch(_))
+            )
     })
 }
 

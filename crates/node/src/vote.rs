@@ -14,6 +14,8 @@ const MARK_FILE: &str = "validator";
 /// Pause before validators that did not answer are asked again: a node is connected before it
 /// answers, and a busy one may take too long.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How long a validator that has lost its journal asks whether it was replaced, and may follow.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Prepares the journal of votes. An existing one is used. A new one is created only if the chain,
 /// as enough other validators know it, has no trace of this key: otherwise the key has voted from
@@ -33,15 +35,19 @@ pub(crate) async fn may_vote(
     }
     let journal_missing = || consensus::Error::JournalMissing { dir: dir.to_path_buf() };
     let mark = root.join(MARK_FILE);
-    if mark.try_exists().with_context(|| format!("cannot look for {}", mark.display()))? {
-        bail!(journal_missing());
-    }
+    let is_marked =
+        mark.try_exists().with_context(|| format!("cannot look for {}", mark.display()))?;
     let epoch = chain.ledger().epoch();
-    ask_others(chain, streams, me).await?;
+    let asking = ask_others(chain, streams, me);
+    if !is_marked {
+        asking.await?;
+    } else if let Ok(asked) = tokio::time::timeout(REPLACEMENT_TIMEOUT, asking).await {
+        asked?;
+    }
     if chain.ledger().epoch() != epoch {
         return Ok(false);
     }
-    if has_trace(chain, me).await? {
+    if is_marked || has_trace(chain, me).await? {
         bail!(journal_missing());
     }
     consensus::create_journal(dir)?;

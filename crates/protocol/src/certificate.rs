@@ -32,7 +32,7 @@ pub struct Certificate {
     pub parent_view: u64,
     /// The digest of the header.
     pub payload: Digest,
-    /// Indexes of the signers in the genesis' list of validators, strictly increasing, each with
+    /// Indexes of the signers in the epoch's list of validators, strictly increasing, each with
     /// its signature.
     pub signatures: Vec<(u32, Signature)>,
 }
@@ -82,12 +82,17 @@ impl Certificate {
 
     /// How many of `validators` must sign: all but the tolerated faults, n - ⌊(n - 1) / 3⌋.
     pub fn quorum(validators: usize) -> usize {
-        validators - validators.saturating_sub(1) / 3
+        validators - Self::tolerated_faults(validators)
+    }
+
+    /// How many of `validators` may lie or be away: f in n ≥ 3f + 1.
+    pub fn tolerated_faults(validators: usize) -> usize {
+        validators.saturating_sub(1) / 3
     }
 
     /// Checks that a quorum of `validators` voted to finalize the payload in `network`.
     ///
-    /// The caller passes validators that it trusts, in the order of the genesis, never ones from
+    /// The caller passes validators that it trusts, in their order, never ones from
     /// the source of the certificate.
     ///
     /// # Errors

@@ -198,7 +198,7 @@ impl Genesis {
 
     /// The number of faulty validators that the network tolerates: f in n ≥ 3f + 1.
     pub fn tolerated_faults(&self) -> usize {
-        self.validators.len().saturating_sub(1) / 3
+        crate::Certificate::tolerated_faults(self.validators.len())
     }
 
     fn check(&self) -> Result<(), Error> {

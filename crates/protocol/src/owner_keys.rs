@@ -115,6 +115,9 @@ impl ProvenKeys {
         if key == owner || self.0.contains(&(owner, key)) {
             return Ok(());
         }
-        Err(Error::invalid("key", format!("nothing in the file shows that {key} is of {owner}")))
+        Err(Error::invalid(
+            "key",
+            format!("nothing in the file shows that {key} is a key of {owner}"),
+        ))
     }
 }

@@ -103,7 +103,7 @@ pub enum NotAgreed {
     Undecided,
     /// A verdict refuted every replica.
     Refuted,
-    /// The job expired first.
+    /// The job expired first, or the home no longer has the block with the task's agreement.
     Expired,
     /// Every candidate was asked and too few answered.
     NoCandidates,

@@ -42,7 +42,7 @@ impl Recovery {
     /// How many of the old validators must sign: one more than the tolerated faults. So one of them
     /// is honest, and the others are no quorum without them.
     pub fn threshold(validators: usize) -> usize {
-        validators - Certificate::quorum(validators) + 1
+        Certificate::tolerated_faults(validators) + 1
     }
 
     /// The id with which people agree to it.
@@ -56,7 +56,7 @@ impl Recovery {
     }
 
     /// Whether a key has signed the block of a recovery.
-    pub fn is_signed(header: &Header, by: PublicKey, signature: Signature) -> bool {
+    pub fn is_signed_by(header: &Header, by: PublicKey, signature: Signature) -> bool {
         let vote = Signed { payload: RecoveryVote { header: header.digest() }, by, signature };
         vote.check(header.network).is_ok()
     }
@@ -109,7 +109,7 @@ impl Header {
         }
         for &(signer, signature) in signatures {
             let key = validators.get(signer as usize);
-            if !key.is_some_and(|key| Recovery::is_signed(self, *key, signature)) {
+            if !key.is_some_and(|key| Recovery::is_signed_by(self, *key, signature)) {
                 return wrong(format!("the signature of validator {signer} does not hold"));
             }
         }

@@ -43,7 +43,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let line = node.invite(kind, text::as_ms(args.lifetime)).await?;
     let expires = line.invitation.payload.expires;
     let whole = serde_json::json!({ "line": line, "kind": kind, "expires": expires });
-    context.out.secret_data(&whole, || line.to_string())?;
+    context.out.secret_data(&whole, &line.to_string())?;
     let whom = if args.mine { "one more machine of yours" } else { "one new owner" };
     let until = text::format_time(expires);
     context.out.print_message(format!(

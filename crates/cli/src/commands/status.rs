@@ -127,7 +127,7 @@ fn ledger_text(status: &Status) -> String {
     let since = text::format_duration(Duration::from_millis(status.head_age_ms()));
     let mut text = format!("block {}, {since} ago", text::format_number(status.height.0));
     let behind = status.blocks_behind();
-    if status.recovery.is_some() {
+    if status.ledger_recovery.is_some() {
         text.push_str("\nwaits for a recovery; see: polity validator recover");
     } else if behind > 0 {
         let blocks = text::plural(behind as usize, "block");

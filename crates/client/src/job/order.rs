@@ -243,7 +243,7 @@ impl Home {
     pub fn of(data: &DataDir, status: Status) -> Result<Self, Failure> {
         let dir = text::path(data.root());
         let genesis = network_genesis(data, &status)?;
-        let present = status.owner_keys.as_ref().map_or(status.owner, |keys| keys.key);
+        let present = status.owner_keys.as_ref().map_or(status.owner, |keys| keys.present_key);
         let key = data.owner_key()?;
         if present != status.owner && key.as_ref().is_some_and(|key| key.public() != present) {
             return Err(crate::owner_key::replaced(data));

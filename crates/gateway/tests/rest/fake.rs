@@ -1,15 +1,15 @@
 //! A fake node with fixed answers, its REST server, and a client.
 
 use crate::{
+    ledger_samples::{dispute, owner_keys, proven, recovery, sanction, validators},
     storage::Recorded,
-    validators::{owner_keys, recovery, validators},
 };
 use api::{
-    AddedTasks, ApiError, AuditCount, ClaimInfo, Client, Code, DisputeInfo, DisputeState,
-    EvidenceInfo, FinalBlock, JobDetail, JobError, JobEvents, JobOrder, JobPaths, JobState,
-    JobSummary, JobTimes, JoinLine, KnownPeer, KnownTask, LostRight, NodeApi, NodeInfo, OrderedJob,
-    PeerStatusInfo, PlacedTx, ReplicaDetail, ReplicaState, Reply, SanctionInfo, Status, Step,
-    Submission, TaskDetail, TaskResult, TaskState,
+    AddedTasks, ApiError, AuditCount, Client, Code, DisputeInfo, EvidenceInfo, FinalBlock,
+    JobDetail, JobError, JobEvents, JobOrder, JobPaths, JobState, JobSummary, JobTimes, JoinLine,
+    KnownPeer, KnownTask, LostRight, NodeApi, NodeInfo, OrderedJob, PeerStatusInfo, PlacedTx,
+    ReplicaDetail, ReplicaState, Reply, SanctionInfo, Status, Step, Submission, TaskDetail,
+    TaskResult, TaskState,
     client::Connect,
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
@@ -30,9 +30,9 @@ use gateway::{Config, ServerHandle, serve};
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
-    Attempt, Block, Cause, Distinct, End, Endorsement, Finding, Founder, Genesis, Header, Height,
-    Invitation, InvitationKind, Job, JobEvent, JobId, Limits, NoResult, OutcomeDigest, Output,
-    Params, Placement, Right, Sanction, TaskIndex, TaskKey, Time, Tx, Verification, dispute_id,
+    Attempt, Block, Distinct, End, Endorsement, Founder, Genesis, Header, Height, Invitation,
+    InvitationKind, Job, JobEvent, JobId, Limits, NoResult, Output, Params, Placement, Right,
+    TaskIndex, TaskKey, Time, Tx, Verification,
     port::{Answer, Stream},
 };
 use std::{
@@ -247,7 +247,7 @@ pub(crate) fn status() -> Status {
         uptime_ms: Some(5),
         reachability: api::Reachability::default(),
         owner_keys: None,
-        recovery: None,
+        ledger_recovery: None,
     }
 }
 
@@ -290,47 +290,6 @@ pub(crate) fn known_task() -> KnownTask {
         height: Height(5),
         time: Time(6),
     }
-}
-
-fn claim(outcome: Option<OutcomeDigest>) -> ClaimInfo {
-    let (node, owner) = (PublicKey([1; 32]), PublicKey([2; 32]));
-    ClaimInfo { node, owner, owner_name: "lab".into(), outcome }
-}
-
-pub(crate) fn dispute() -> DisputeInfo {
-    let (task, outcome) = (TaskIndex(4), OutcomeDigest(Digest([5; 32])));
-    DisputeInfo {
-        id: dispute_id(&job(), task),
-        job: job(),
-        task,
-        filer: PublicKey([2; 32]),
-        opened: Height(3),
-        after_final: false,
-        claims: vec![claim(Some(outcome))],
-        rulings: vec![claim(None)],
-        state: DisputeState::Decided {
-            outcome,
-            height: Some(Height(5)),
-            refuted: vec![PublicKey([1; 32])],
-        },
-    }
-}
-
-fn finding() -> Finding {
-    let cause = Cause::Refuted { job: job(), task: TaskIndex(4) };
-    let (node, owner) = (PublicKey([1; 32]), PublicKey([2; 32]));
-    Finding { node, owner, cause, tx: tx().digest(), height: Height(5), time: Time(6) }
-}
-
-pub(crate) fn sanction() -> SanctionInfo {
-    let finding = finding();
-    let (owner, right, until) = (finding.owner, finding.cause.right(), Time(90));
-    let sanction = Sanction { owner, right, finding, strike: 1, until, released: None };
-    SanctionInfo::of(sanction, "lab".into())
-}
-
-pub(crate) fn proven() -> EvidenceInfo {
-    EvidenceInfo::of(finding(), "lab".into()).unwrap()
 }
 
 pub(crate) fn join_line(kind: InvitationKind, lifetime_ms: u64) -> JoinLine {

@@ -5,11 +5,11 @@
 mod cluster;
 mod fake;
 mod files;
+mod ledger_samples;
 mod openapi;
 mod orders;
 mod schema;
 mod storage;
-mod validators;
 
 use api::{ApiError, Code, NodeApi, Submission, blobs_of, frame::Frame, path};
 use bytes::Bytes;
@@ -91,10 +91,10 @@ async fn every_request_returns_the_answer_of_the_node() {
     assert_eq!(client.head().await, Ok(fake::header()));
     assert_eq!(client.block(Height(0)).await.unwrap().block.header, fake::header());
     assert_eq!(client.tx(fake::tx().digest()).await.unwrap().tx, fake::tx());
-    assert_eq!(client.disputes().await, Ok(vec![fake::dispute()]));
-    assert_eq!(client.sanctions().await, Ok(vec![fake::sanction()]));
-    assert_eq!(client.evidence().await, Ok(vec![fake::proven()]));
-    let file = client.evidence_file(fake::proven().id).await;
+    assert_eq!(client.disputes().await, Ok(vec![ledger_samples::dispute()]));
+    assert_eq!(client.sanctions().await, Ok(vec![ledger_samples::sanction()]));
+    assert_eq!(client.evidence().await, Ok(vec![ledger_samples::proven()]));
+    let file = client.evidence_file(ledger_samples::proven().id).await;
     assert_eq!(file, Ok(Bytes::from_static(b"evidence")));
     assert_eq!(client.endorse(PublicKey([3; 32])).await, Ok(fake::tx().digest()));
     client.cancel(job()).await.unwrap();

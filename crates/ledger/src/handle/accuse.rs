@@ -22,7 +22,7 @@ pub(crate) fn apply(
         return Err(Refusal::Expired { expires, time });
     }
     order::check_issued(ledger, *issued, time)?;
-    let accused = ledger.owner_ever(against)?;
+    let accused = ledger.liable_owner(against)?;
     let only_validators = |cause: &&Cause| {
         let of_validators = matches!(cause, Cause::Votes { .. } | Cause::Verdicts { .. });
         !of_validators || ledger.was_validator(against)

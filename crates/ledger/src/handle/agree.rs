@@ -28,7 +28,7 @@ pub(crate) fn apply(
     if let Some(task) = settled.iter().find(|task| ledger.is_final(id, task.task)) {
         return Err(Refusal::Final { job: *id, task: task.task });
     }
-    ledger.check_not_revoked(&agreements.order)?;
+    ledger.check_order_is_live(&agreements.order)?;
     let mut adders = agreements.additions.iter().filter_map(|addition| addition.home);
     if let Some(adder) = adders.find(|adder| ledger.roster.removed_node(&adder.by).is_some()) {
         return Err(Refusal::Removed(adder.by));

@@ -6,7 +6,7 @@
 
 use crate::{
     Ledger, Refusal,
-    keys::{OwnerKeys, RULES},
+    keys::{KEY_CHANGE_RULES, OwnerKeys},
 };
 use identity::Signed;
 use protocol::{KeyChange, KeyPurpose, Time, limits::RECOVERY_KEYS};
@@ -23,7 +23,7 @@ pub(crate) fn apply(
 ) -> Result<(), Refusal> {
     let (owner, key) = (change.payload.owner(), change.payload.key());
     if !ledger.allows_key_changes() {
-        return Err(Refusal::OlderRules(RULES));
+        return Err(Refusal::OlderRules(KEY_CHANGE_RULES));
     }
     // No key is used twice, so no change can be replayed.
     if ledger.owner_of_key(&key).is_some() {
@@ -39,7 +39,7 @@ pub(crate) fn apply(
         return Err(Refusal::TooManyKeyChanges(most));
     }
     if let Some(rank) = rank {
-        keys.recovery.truncate(rank + 1);
+        keys.recovery_keys.truncate(rank + 1);
     }
     match (change.payload.purpose(), rank) {
         (KeyPurpose::Rotation, _) => {
@@ -50,9 +50,9 @@ pub(crate) fn apply(
             keys.retired.clear();
             keys.present = key;
         }
-        (KeyPurpose::Recovery, Some(rank)) => keys.recovery[rank] = key,
-        (KeyPurpose::Recovery, None) if keys.recovery.len() < RECOVERY_KEYS => {
-            keys.recovery.push(key);
+        (KeyPurpose::Recovery, Some(rank)) => keys.recovery_keys[rank] = key,
+        (KeyPurpose::Recovery, None) if keys.recovery_keys.len() < RECOVERY_KEYS => {
+            keys.recovery_keys.push(key);
         }
         (KeyPurpose::Recovery, None) => return Err(Refusal::TooManyRecoveryKeys(RECOVERY_KEYS)),
     }

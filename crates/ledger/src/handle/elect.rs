@@ -7,7 +7,7 @@ use identity::Signed;
 use protocol::{Certificate, Distinct, HAND_OVER_BLOCKS, Height, Time, ValidatorsVote};
 
 /// The first rules under which validators change.
-const RULES: u32 = 4;
+const ELECTION_RULES: u32 = 4;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
@@ -16,8 +16,8 @@ pub(crate) fn apply(
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let (by, ValidatorsVote { epoch, change, issued }) = (vote.by, &vote.payload);
-    if ledger.rules.current < RULES {
-        return Err(Refusal::OlderRules(RULES));
+    if ledger.rules.current < ELECTION_RULES {
+        return Err(Refusal::OlderRules(ELECTION_RULES));
     }
     if ledger.params.distinct == Distinct::Nodes {
         return Err(Refusal::OneOwner);

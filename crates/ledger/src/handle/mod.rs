@@ -28,12 +28,12 @@ pub(crate) fn tx(
     match (checked.tx(), checked.result()) {
         (Tx::Admit(admission), _) => admit::apply(ledger, height, time, admission, effects),
         (Tx::Second(endorsement), _) => endorse::apply(ledger, height, endorsement, effects),
-        (Tx::Remove(removal), _) => remove::apply(ledger, height, removal, effects),
+        (Tx::Remove(removal), _) => remove::apply(ledger, at, removal, effects),
         (Tx::Order(order), CheckResult::Ordered(id)) => {
             order::apply(ledger, at, (id, order), effects)
         }
         (Tx::Key(change), _) => change_key::apply(ledger, time, change),
-        (Tx::Recover(_), _) => Err(Refusal::NoRecovery),
+        (Tx::Recover(_), _) => Err(Refusal::RecoveryInOrdinaryBlock),
         (Tx::Audit(audit), _) => audit::apply(ledger, audit, effects),
         (Tx::Rules(adoption), _) => adopt_rules::apply(ledger, at, adoption, effects),
         (Tx::Validators(vote), _) => elect::apply(ledger, at, vote, effects),

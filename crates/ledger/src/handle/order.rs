@@ -13,7 +13,7 @@ pub(crate) fn apply(
 ) -> Result<(), Refusal> {
     let job = &order.payload;
     check(ledger, order, time)?;
-    ledger.check_not_revoked(order)?;
+    ledger.check_order_is_live(order)?;
     if !job.is_ordered_first() {
         return Err(Refusal::NotSealed(*id));
     }

@@ -1,21 +1,21 @@
 //! An owner takes one of its nodes out of the network, for ever.
 
 use crate::{Effect, Ledger, Refusal};
-use identity::Signed;
-use protocol::{Height, Removal};
+use identity::{Digest, PublicKey, Signed};
+use protocol::{Height, Removal, Time};
 
 /// The first rules under which nodes are removed.
-const RULES: u32 = 4;
+const REMOVAL_RULES: u32 = 4;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    height: Height,
+    (height, time): (Height, Time),
     removal: &Signed<Removal>,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let (node, by) = (removal.payload.node, ledger.owner_signing_with(&removal.by)?);
-    if ledger.rules.current < RULES {
-        return Err(Refusal::OlderRules(RULES));
+    if ledger.rules.current < REMOVAL_RULES {
+        return Err(Refusal::OlderRules(REMOVAL_RULES));
     }
     if ledger.roster.removed_node(&node).is_some() {
         return Err(Refusal::NothingNew);
@@ -30,6 +30,25 @@ pub(crate) fn apply(
     ledger.change_roster(height, |roster| {
         roster.remove_node(&node);
     });
+    ledger.spent.insert(liability_key(&node), time.after_ms(ledger.params.job_lifetime_ms));
     effects.push(Effect::RosterChanged { height });
     Ok(())
+}
+
+fn liability_key(node: &PublicKey) -> Digest {
+    Digest::of("polity removed node", &[&node.0])
+}
+
+impl Ledger {
+    /// The owner that answers for a fault of a node. It does so for a removed node until the jobs of
+    /// that time have expired: no shorter, or a liar could escape; no longer, or a thief of the node's
+    /// key could have the owner sanctioned for ever.
+    pub(crate) fn liable_owner(&self, node: &PublicKey) -> Result<PublicKey, Refusal> {
+        if self.roster.removed_node(node).is_some()
+            && self.spent.get(&liability_key(node)).is_none()
+        {
+            return Err(Refusal::Removed(*node));
+        }
+        self.owner_ever(node)
+    }
 }

@@ -34,9 +34,10 @@ fn a_recovery_changes_nothing_but_the_validators() {
     let (mut later, mut longer) = (block.clone(), block);
     later.header.time = later.header.time.after_ms(86_400_000);
     longer.txs.push(agree(polity.agreed(&polity.order(2, 3), &[0])));
-    assert!(polity.ledger.apply_final(&later).is_err());
-    assert!(polity.ledger.apply_final(&longer).is_err());
-    assert_eq!(polity.refusal(Tx::Recover(remaining())), Some(Refusal::NoRecovery));
+    for wrong in [later, longer] {
+        assert_eq!(polity.ledger.apply_final(&wrong), Err(Error::Recovery(wrong.header.height)));
+    }
+    assert_eq!(polity.refusal(Tx::Recover(remaining())), Some(Refusal::RecoveryInOrdinaryBlock));
     for wrong in [vec![], vec![public(9)], vec![public(101); 2]] {
         assert!(polity.ledger.recovery_block(&wrong).is_err(), "{wrong:?}");
     }

@@ -33,7 +33,7 @@ fn an_owner_removes_its_node_for_ever_unless_it_votes() {
 }
 
 #[test]
-fn an_owner_pays_for_a_lie_of_a_removed_node() {
+fn an_owner_pays_for_a_lie_of_a_removed_node_for_as_long_as_a_job_lasts() {
     let mut polity = updated();
     let order = polity.order(2, 3);
     let removal = removal(&polity, 5, 105);
@@ -45,4 +45,7 @@ fn an_owner_pays_for_a_lie_of_a_removed_node() {
         _ => None,
     });
     assert_eq!(found, Some((public(5), Right::Execute)));
+    polity.block_at(polity.time().after_ms(polity.genesis.params.job_lifetime_ms), vec![]);
+    let late = polity.accuse(102, 105, polity.commits(105, &order, 1));
+    assert_eq!(polity.refusal(late), Some(Refusal::Removed(public(105))));
 }

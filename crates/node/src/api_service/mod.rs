@@ -157,7 +157,7 @@ impl ApiService {
             owner_keys: owner
                 .filter(|_| ledger.allows_key_changes())
                 .map(|owner| owner::keys_of(&ledger, owner)),
-            recovery: self.home.chain.open_recovery(),
+            ledger_recovery: self.home.chain.recovery_to_report(),
         }
     }
 

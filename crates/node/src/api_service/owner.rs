@@ -8,8 +8,8 @@ use ledger::Ledger;
 use protocol::{Endorsement, KeyChange, Removal, Tx};
 
 pub(super) fn keys_of(ledger: &Ledger, owner: PublicKey) -> OwnerKeysInfo {
-    let recovery = ledger.recovery_keys(&owner).to_vec();
-    OwnerKeysInfo { owner, key: ledger.present_key(&owner), recovery }
+    let recovery_keys = ledger.recovery_keys(&owner).to_vec();
+    OwnerKeysInfo { owner, present_key: ledger.present_key(&owner), recovery_keys }
 }
 
 impl ApiService {
@@ -49,8 +49,8 @@ impl ApiService {
         }
         KeyChange::check(&change, self.home.chain.network())
             .map_err(|error| ApiError::new(Code::BadSignature, error.to_string()))?;
-        let is_final = |ledger: &Ledger| ledger.key_proofs([key]).contains(&change);
-        self.submit_until_final(&Tx::Key(change.clone()), is_final).await?;
+        let is_final = |ledger: &Ledger| ledger.owner_of_key(&key) == Some(owner);
+        self.submit_until_final(&Tx::Key(change), is_final).await?;
         self.find_owner_keys(owner)
     }
 

@@ -61,7 +61,7 @@ impl ApiService {
     ) -> Result<(), ApiError> {
         let ledger = self.home.chain.ledger();
         let (id, after, tip) = (chosen.recovery.id(), chosen.recovery.after, ledger.tip().height);
-        if chosen.is_signed() && tip > after {
+        if chosen.has_enough_signatures() && tip > after {
             return Err(refused(format!(
                 "the recovery continues after block {after}, and this node has blocks up to {tip} \
                  that it leaves out"
@@ -71,7 +71,7 @@ impl ApiService {
                  aside, and type: polity up --accept-recovery {id}"
             )));
         }
-        if !chosen.is_signed() && ledger.validators().contains(&self.me()) {
+        if !chosen.has_enough_signatures() && ledger.validators().contains(&self.me()) {
             self.check_quorum_is_lost(&ledger, open)?;
             self.check_quorum_of(&chosen.recovery.validators)?;
             if let Some((_, None)) = self.home.chain.block(tip).await.map_err(internal)? {
@@ -85,7 +85,7 @@ impl ApiService {
     /// Checks that the validators which this node reaches are too few for a block, and enough for a
     /// recovery.
     fn check_quorum_is_lost(&self, ledger: &Ledger, open: &[OpenRecovery]) -> Result<(), ApiError> {
-        if let Some(signed) = open.iter().find(|open| open.is_signed()) {
+        if let Some(signed) = open.iter().find(|open| open.has_enough_signatures()) {
             return Err(refused("enough validators have signed another recovery already").next(
                 format!("look at it with: polity validator recover {}", signed.recovery.id()),
             ));

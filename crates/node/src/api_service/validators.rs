@@ -58,7 +58,6 @@ impl ApiService {
         }
         let after = change.apply(ledger.validators());
         let after = after.map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
-        self.check_quorum_of(&after)?;
         let (connected, all) = (self.connected_nodes(), ledger.validators());
         let there = all.iter().filter(|node| connected.contains(node)).count();
         let (all, needed) = (all.len(), Certificate::quorum(all.len()));
@@ -69,6 +68,7 @@ impl ApiService {
             return Err(ApiError::new(Code::Refused, message)
                 .next("start the others; if they are gone for good: polity validator recover"));
         }
+        self.check_quorum_of(&after)?;
         let (network, epoch) = (ledger.network(), ledger.epoch());
         let id = change.id(network, epoch);
         let issued = self.home.clock.now();

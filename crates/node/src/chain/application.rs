@@ -38,6 +38,8 @@ pub(crate) struct Proposer {
     clock: Arc<dyn Clock>,
     /// The epoch in which this validator votes.
     epoch: u64,
+    /// The runtime of the node. That of the engine ends with the epoch, and a write must not.
+    runtime: tokio::runtime::Handle,
 }
 
 impl Proposer {
@@ -47,7 +49,7 @@ impl Proposer {
         proposing: Arc<dyn Proposing>,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        Self { chain, key, proposing, clock, epoch }
+        Self { chain, key, proposing, clock, epoch, runtime: tokio::runtime::Handle::current() }
     }
 }
 
@@ -204,8 +206,9 @@ impl Application for Proposer {
         certificate: Option<Certificate>,
     ) -> Answer<'static, Result<(), String>> {
         let chain = self.chain.clone();
+        let write = self.runtime.spawn(async move { chain.extend(&block, certificate).await });
         Box::pin(async move {
-            chain.extend(&block, certificate).await.map_err(|error| error.to_string())
+            write.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
         })
     }
 }

@@ -25,7 +25,7 @@ enum Fetched {
     /// The peer has later blocks, but not the next one.
     Gap,
     /// The peer did not answer, or its answer was of no use.
-    Part,
+    Failed,
 }
 
 /// Fetches all blocks that `peer` has and this node lacks. True if the peer answered for its whole
@@ -57,7 +57,7 @@ async fn take_first_checkpoint(
         && let Some(offer) = Offer::ask(chain, streams, peer, CheckpointRequest::Latest).await
     {
         // Several peers answer at the same time, and one state is enough.
-        let _one_at_a_time = chain.0.last_gap.lock().await;
+        let _one_at_a_time = chain.0.fetching_checkpoint.lock().await;
         if is_new() {
             offer.take(chain, streams).await?;
         }
@@ -68,7 +68,7 @@ async fn take_first_checkpoint(
 /// Gets past blocks that a peer has deleted: with the blocks of another peer, or else with the oldest
 /// checkpoint of any peer. True if the ledger has grown.
 async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainError> {
-    let Ok(mut last_attempt) = chain.0.last_gap.try_lock() else { return Ok(false) };
+    let Ok(mut last_attempt) = chain.0.last_gap_attempt.try_lock() else { return Ok(false) };
     if last_attempt.is_some_and(|at| at.elapsed() < GAP_INTERVAL) {
         return Ok(false);
     }
@@ -83,15 +83,26 @@ async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainEr
             return Ok(true);
         }
     }
-    let ask = |peer: &PublicKey| Offer::ask(chain, streams, *peer, CheckpointRequest::Oldest);
-    let mut offers: Vec<_> =
-        join_all(lacking.iter().map(ask)).await.into_iter().flatten().collect();
+    let ask_all = |request| {
+        join_all(
+            lacking
+                .iter()
+                .map(|peer| Offer::ask(chain, streams, *peer, request))
+                .collect::<Vec<_>>(),
+        )
+    };
     // A checkpoint costs this node all its blocks, so an honest validator must lack the next one too.
-    offers.retain(|Offer { validators, .. }| {
-        let faults = validators.len() - Certificate::quorum(validators.len());
-        *validators == [streams.me()]
-            || validators.iter().filter(|node| lacking.contains(node)).count() > faults
-    });
+    // The validators of the oldest checkpoint may all be gone. A sole validator has no other to ask.
+    let is_confirmed = |Offer { validators, .. }: &Offer| {
+        let liars =
+            if tip == Height(0) { 0 } else { Certificate::tolerated_faults(validators.len()) };
+        validators.iter().filter(|node| lacking.contains(node)).count() > liars
+            || *validators == [streams.me()]
+    };
+    let mut offers = Vec::new();
+    if ask_all(CheckpointRequest::Latest).await.iter().flatten().any(is_confirmed) {
+        offers.extend(ask_all(CheckpointRequest::Oldest).await.into_iter().flatten());
+    }
     if !offers.is_empty() && tip > Height(0) && chain.0.retention_ms.is_none() {
         tracing::warn!(
             block = %tip.next(),
@@ -122,11 +133,11 @@ async fn fetch_blocks(
             Ok(ChainReply::Blocks { head, blocks }) => (head, blocks),
             Ok(_) => {
                 streams.penalise(peer, Offence::Malformed);
-                return Ok(Fetched::Part);
+                return Ok(Fetched::Failed);
             }
             Err(error) => {
                 tracing::debug!(%error, "the peer did not answer a request for blocks");
-                return Ok(Fetched::Part);
+                return Ok(Fetched::Failed);
             }
         };
         chain.peer_heights().report(peer, head);
@@ -135,10 +146,10 @@ async fn fetch_blocks(
         }
         let mut blocks = until_hand_over(blocks);
         blocks.pop_if(|(block, _)| !chain.may_follow(&block.header));
-        let Some((first, _)) = blocks.first() else { return Ok(Fetched::Part) };
+        let Some((first, _)) = blocks.first() else { return Ok(Fetched::Failed) };
         if first.header.height != from {
             streams.penalise(peer, Offence::Malformed);
-            return Ok(Fetched::Part);
+            return Ok(Fetched::Failed);
         }
         let ledger = chain.ledger();
         if ledger.tip().height.next() != from {
@@ -146,9 +157,17 @@ async fn fetch_blocks(
             late_replies += 1;
             continue;
         }
+        let epoch = blocks.last().and_then(|(_, certificate)| Some(certificate.as_ref()?.epoch));
+        if first.header.parent != ledger.tip().digest()
+            && epoch.is_some_and(|of| of != ledger.epoch())
+        {
+            // The peer may be honest, and on the other side of a recovery.
+            chain.0.recovery.send_modify(|state| state.needs_survey = true);
+            return Ok(Fetched::Failed);
+        }
         if let Err(offence) = check(&ledger, &blocks) {
             streams.penalise(peer, offence);
-            return Ok(Fetched::Part);
+            return Ok(Fetched::Failed);
         }
         late_replies = 0;
         write(chain, blocks).await?;
@@ -156,7 +175,7 @@ async fn fetch_blocks(
             return Ok(Fetched::All);
         }
     }
-    Ok(Fetched::Part)
+    Ok(Fetched::Failed)
 }
 
 /// Applies blocks in groups.
@@ -188,7 +207,13 @@ fn until_hand_over(
 /// certificate also covers the blocks before; certificates in between must be valid too.
 fn check(ledger: &Ledger, blocks: &[(Block, Option<Certificate>)]) -> Result<(), Offence> {
     let mut parent = ledger.tip().digest();
+    let mut is_parent_certified = true;
     for (block, certificate) in blocks {
+        // Receipts cannot prove a block with the certificate of a recovery that follows it.
+        if block.header.recovery_id().is_some() && !is_parent_certified {
+            return Err(Offence::Malformed);
+        }
+        is_parent_certified = certificate.is_some();
         if block.header.parent != parent || block.check_root().is_err() {
             return Err(Offence::BadContent);
         }

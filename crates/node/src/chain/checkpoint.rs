@@ -4,7 +4,7 @@
 //! middle. When the middle one is old enough, it becomes the oldest, the blocks before it go, and the
 //! latest becomes the middle one. So the node has the blocks of one to two retention periods.
 
-use super::{Chain, ChainError, HISTORY, History, SNAPSHOT};
+use super::{Chain, ChainError, HISTORY, History, SNAPSHOT, START};
 use bytes::Bytes;
 use identity::{Digest, PublicKey, canonical};
 use ledger::{Checkpoint, Ledger};
@@ -35,7 +35,13 @@ impl Chain {
         let header = after.tip().clone();
         let Some(Checkpoint { root, content }) = after.checkpoint() else { return Ok(()) };
         // Validators need the last block of an epoch itself to start the next one.
-        if header.next_validators.is_some() || content.len() > limits::CHECKPOINT_BYTES {
+        if header.next_validators.is_some() {
+            return Ok(());
+        }
+        if content.len() > limits::CHECKPOINT_BYTES {
+            tracing::warn!(
+                "the state is too large for a checkpoint, so this node deletes no blocks"
+            );
             return Ok(());
         }
         let now = header.time;
@@ -117,6 +123,7 @@ impl Chain {
         let (height, epoch) = (ledger.tip().height, ledger.epoch());
         self.0.log.set(HISTORY, canonical::encode(&history).into()).await?;
         self.state().history = Arc::new(history);
+        self.0.log.set(START, canonical::encode(&height).into()).await?;
         self.0.log.set(SNAPSHOT, canonical::encode(&ledger).into()).await?;
         self.0.log.purge(height.next().0).await?;
         let checkpoint = Bytes::from(canonical::encode(&checkpoint));

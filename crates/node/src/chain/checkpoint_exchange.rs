@@ -52,7 +52,7 @@ async fn send(chain: &Chain, mut stream: Stream) -> io::Result<()> {
     let request = timeout(FRAME_TIMEOUT, read_frame(&mut stream, REQUEST_BYTES)).await??;
     let request = request.ok_or(io::ErrorKind::UnexpectedEof)?;
     let request = canonical::decode(&request, REQUEST_BYTES).map_err(io::Error::other)?;
-    let found = chain.checkpoint(request).await.map_err(io::Error::other)?;
+    let found = chain.checkpoint(request).await.map_err(ChainError::for_peer)?;
     if let Some((head, state)) = found {
         let head = canonical::encode(&head);
         for frame in [head.as_slice()].into_iter().chain(state.chunks(FRAME_BYTES)) {

@@ -3,18 +3,15 @@
 use protocol::Genesis;
 use serde::{Deserialize, Serialize};
 
-/// The first rules under which blocks can be deleted.
-const PRUNING_RULES: u32 = 4;
-
 /// The section `[chain]` of the settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Whether the node keeps all blocks. If this is not set, it does so in a network that was founded
-    /// when all nodes did, so that an update deletes nothing.
+    /// Whether the node keeps all blocks. Default: true if the genesis has rules before 4, so that an
+    /// update deletes nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<bool>,
-    /// The least time for which other nodes keep a block.
+    /// The least time for which this node keeps a block, unless it is an archive.
     pub keep_ms: u64,
 }
 
@@ -28,7 +25,7 @@ impl Config {
     /// The block time after which blocks may be deleted; `None` on an archive node. Receipts, disputes
     /// and audits need the blocks of a job until some time after it has expired.
     pub(super) fn retention_ms(&self, genesis: &Genesis) -> Option<u64> {
-        let is_archive = self.archive.unwrap_or(genesis.params.rules < PRUNING_RULES);
+        let is_archive = self.archive.unwrap_or(genesis.params.rules < ledger::CHECKPOINT_RULES);
         (!is_archive).then(|| self.keep_ms.max(genesis.params.job_lifetime_ms.saturating_mul(2)))
     }
 }

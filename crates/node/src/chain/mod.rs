@@ -61,6 +61,8 @@ use tokio::sync::watch;
 const SNAPSHOT_BLOCKS: u64 = 512;
 /// Key of the snapshot in the journal.
 const SNAPSHOT: &str = "state";
+/// Key of the height of the last checkpoint that this node took from a peer.
+const START: &str = "start";
 /// Key of the [`History`] in the journal.
 const HISTORY: &str = "history";
 /// The most peers that are asked when the answer of every node matters.
@@ -87,6 +89,14 @@ pub(crate) enum ChainError {
     Gap { tip: Height, got: Height },
 }
 
+impl ChainError {
+    /// Logs a failure that a request of a peer has met, and ends that request with it.
+    fn for_peer(self) -> std::io::Error {
+        tracing::error!(error = %self, "the stored ledger cannot be read");
+        std::io::Error::other(self)
+    }
+}
+
 /// The chain. A cheap handle; clones share everything.
 #[derive(Clone)]
 pub(crate) struct Chain(Arc<Inner>);
@@ -103,9 +113,10 @@ struct Inner {
     takes_checkpoints: AtomicBool,
     /// See [`Config::retention_ms`].
     retention_ms: Option<u64>,
-    /// When this node last tried to get past blocks that peers have deleted. Held while it fetches a
-    /// checkpoint.
-    last_gap: tokio::sync::Mutex<Option<Instant>>,
+    /// When this node last tried to get past blocks that peers have deleted. Held during an attempt.
+    last_gap_attempt: tokio::sync::Mutex<Option<Instant>>,
+    /// Held while a new node receives its first state.
+    fetching_checkpoint: tokio::sync::Mutex<()>,
     recovery: watch::Sender<RecoveryState>,
 }
 
@@ -144,6 +155,11 @@ impl Chain {
             return Err(ChainError::Damaged { height, reason });
         }
         if log.range().end <= height.0 {
+            let start: Option<Height> = read_value(log.as_ref(), START).await?;
+            if height > Height(0) && start != Some(height) {
+                let reason = format!("its blocks end before its state of block {height}");
+                return Err(ChainError::Damaged { height: Height(log.range().end), reason });
+            }
             // The node took over a checkpoint, and ended before it emptied the journal.
             log.purge(height.next().0).await?;
         }
@@ -167,7 +183,8 @@ impl Chain {
             writing: tokio::sync::Mutex::new(()),
             head: watch::Sender::new(height),
             takes_checkpoints: AtomicBool::new(false),
-            last_gap: tokio::sync::Mutex::new(None),
+            last_gap_attempt: tokio::sync::Mutex::new(None),
+            fetching_checkpoint: tokio::sync::Mutex::new(()),
             recovery: watch::Sender::new(RecoveryState::new(agreed)),
         }));
         chain.replay().await?;

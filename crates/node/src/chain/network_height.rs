@@ -24,7 +24,7 @@ pub(crate) async fn network_height(chain: &Chain, streams: &dyn Streams) -> Opti
         .collect();
     heads.sort_unstable_by(|one, other| other.cmp(one));
     // At most `faults` reports are too high, and as many too low.
-    let faults = validators.len() - Certificate::quorum(validators.len());
+    let faults = Certificate::tolerated_faults(validators.len());
     heads.get(faults).copied().filter(|_| heads.len() > 2 * faults)
 }
 

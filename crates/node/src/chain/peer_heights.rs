@@ -93,7 +93,7 @@ impl PeerHeights {
         let mut heights: Vec<_> = state.reports.values().map(|report| report.height).collect();
         heights.sort_unstable_by(|a, b| b.cmp(a));
         let validators = state.validators.len();
-        let faults = validators - Certificate::quorum(validators);
+        let faults = Certificate::tolerated_faults(validators);
         let reported = heights.get(faults).copied().unwrap_or_default();
         reported.max(state.certified).max(state.head)
     }

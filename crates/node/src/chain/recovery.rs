@@ -18,11 +18,11 @@ pub(crate) struct RecoveryState {
     /// The last one that the owner has agreed to with a command.
     pub(super) agreed: Option<Recovery>,
     /// The ids that the invitation or the options of this start name.
-    accepted: BTreeSet<Digest>,
+    agreed_at_start: BTreeSet<Digest>,
     /// Whether a consensus engine runs, or is about to.
     pub(super) is_voting: bool,
     /// Whether a peer has sent a recovery that this node does not follow.
-    pub(super) has_declined: bool,
+    pub(super) needs_survey: bool,
     /// The first one that peers reported when they were last asked.
     pub(super) reported: Option<Digest>,
 }
@@ -36,13 +36,17 @@ impl RecoveryState {
 impl Chain {
     /// Lets this node follow recoveries that other nodes have gone through.
     pub(crate) fn accept_recoveries(&self, ids: impl IntoIterator<Item = Digest>) {
-        self.0.recovery.send_modify(|state| state.accepted.extend(ids));
+        self.0.recovery.send_modify(|state| state.agreed_at_start.extend(ids));
     }
 
     /// Stores that the owner agrees to a recovery, and waits until this node no longer votes.
     pub(super) async fn store_agreement(&self, recovery: Recovery) -> Result<(), ChainError> {
         self.0.log.set(AGREED, canonical::encode(&recovery).into()).await?;
-        self.0.recovery.send_modify(|state| state.agreed = Some(recovery));
+        self.0.recovery.send_modify(|state| {
+            // Those may be rivals of this one, for which a validator would wait for ever.
+            state.agreed_at_start.clear();
+            state.agreed = Some(recovery);
+        });
         let (mut changes, mut head) = (self.recovery_changes(), self.head());
         while self.agreed_recovery().is_some() && self.0.recovery.borrow().is_voting {
             tokio::select! {
@@ -63,22 +67,23 @@ impl Chain {
     pub(crate) fn awaited_recovery(&self) -> Option<Digest> {
         self.agreed_recovery().map(|recovery| recovery.id()).or_else(|| {
             let done: BTreeSet<_> = self.ledger().recoveries().collect();
-            self.0.recovery.borrow().accepted.difference(&done).next().copied()
+            self.0.recovery.borrow().agreed_at_start.difference(&done).next().copied()
         })
     }
 
     /// A recovery that the owner of this node should know about.
-    pub(crate) fn open_recovery(&self) -> Option<Digest> {
+    pub(crate) fn recovery_to_report(&self) -> Option<Digest> {
         let (ledger, reported) = (self.ledger(), self.0.recovery.borrow().reported);
         let is_open = |id: &Digest| ledger.recoveries().all(|done| done != *id);
         reported.filter(is_open).or_else(|| self.awaited_recovery())
     }
 
-    /// Whether the ledger may take a block: any block but that of a recovery without agreement.
+    /// Whether the ledger may take a block: any block but that of a recovery without agreement. If it
+    /// may not, the next survey asks peers for that recovery.
     pub(super) fn may_follow(&self, header: &Header) -> bool {
         let is_declined = header.recovery_id().is_some_and(|id| !self.has_agreed_to(id));
         if is_declined {
-            self.0.recovery.send_modify(|state| state.has_declined = true);
+            self.0.recovery.send_modify(|state| state.needs_survey = true);
         }
         !is_declined
     }
@@ -87,7 +92,7 @@ impl Chain {
         let is_done = self.ledger().recoveries().any(|done| done == id);
         let state = self.0.recovery.borrow();
         is_done
-            || state.accepted.contains(&id)
+            || state.agreed_at_start.contains(&id)
             || state.agreed.as_ref().map(Recovery::id) == Some(id)
     }
 
@@ -107,7 +112,7 @@ impl Chain {
         self.0.recovery.send_modify(|state| state.is_voting = false);
     }
 
-    /// Changes whenever the owner agrees to a recovery.
+    /// Changes with every update of [`RecoveryState`].
     pub(crate) fn recovery_changes(&self) -> watch::Receiver<RecoveryState> {
         self.0.recovery.subscribe()
     }

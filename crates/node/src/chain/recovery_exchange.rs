@@ -11,7 +11,7 @@ use protocol::{
     Block, HandOver, HashedBlock, ProvenValidators, Recovery, RecoveryReport, limits,
     port::{Clock, Incoming, Offence, Protocol, StreamError, Streams, read_frame, write_frame},
 };
-use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::Mutex, time::timeout};
 
 const RECOVERIES: Protocol = Protocol("/polity/recovery/1");
@@ -37,7 +37,7 @@ impl OpenRecovery {
         Self { recovery, signatures: BTreeMap::new(), needed }
     }
 
-    pub(crate) fn is_signed(&self) -> bool {
+    pub(crate) fn has_enough_signatures(&self) -> bool {
         self.signatures.len() >= self.needed
     }
 }
@@ -49,12 +49,12 @@ pub(crate) struct RecoveryExchange {
     streams: Arc<dyn Streams>,
     key: SecretKey,
     /// Held from asking peers to using their answers, so that the agreement does not change between.
-    turn: Arc<Mutex<()>>,
+    survey_lock: Arc<Mutex<()>>,
 }
 
 impl RecoveryExchange {
     pub(crate) fn new(chain: Chain, streams: Arc<dyn Streams>, key: SecretKey) -> Self {
-        Self { chain, streams, key, turn: Arc::default() }
+        Self { chain, streams, key, survey_lock: Arc::default() }
     }
 
     /// Answers peers, and asks them while the ledger stands.
@@ -74,7 +74,7 @@ impl RecoveryExchange {
     /// # Errors
     /// If the journal fails.
     pub(crate) async fn list(&self) -> Result<Vec<OpenRecovery>, ChainError> {
-        let _turn = self.turn.lock().await;
+        let _surveying = self.survey_lock.lock().await;
         self.fetch_blocks().await?;
         Ok(self.survey().await)
     }
@@ -85,7 +85,7 @@ impl RecoveryExchange {
     /// # Errors
     /// If the journal fails.
     pub(crate) async fn agree(&self, open: OpenRecovery) -> Result<OpenRecovery, ChainError> {
-        let _turn = self.turn.lock().await;
+        let _surveying = self.survey_lock.lock().await;
         self.chain.store_agreement(open.recovery.clone()).await?;
         let now_open = self.survey().await;
         self.complete(&now_open).await?;
@@ -101,7 +101,11 @@ impl RecoveryExchange {
             validators: open.recovery.validators.clone(),
             signed_by: open.signatures.keys().copied().collect(),
             needed: u32::try_from(open.needed).unwrap_or(u32::MAX),
-            agreed: self.chain.has_agreed_to(id),
+            // An id from the start of the node lets it follow a recovery, but not sign one.
+            agreed: match open.has_enough_signatures() {
+                true => self.chain.has_agreed_to(id),
+                false => self.chain.agreed_recovery().as_ref() == Some(&open.recovery),
+            },
         }
     }
 
@@ -117,12 +121,12 @@ impl RecoveryExchange {
         let mut logged = None;
         loop {
             tokio::time::sleep(SURVEY_INTERVAL).await;
-            let _turn = self.turn.lock().await;
+            let _surveying = self.survey_lock.lock().await;
             let ledger = self.chain.ledger();
             let is_stalled =
                 clock.now().since_ms(ledger.tip().time) / 2 > ledger.params().heartbeat_ms;
-            let has_declined = self.chain.0.recovery.borrow().has_declined;
-            if !is_stalled && !has_declined && self.chain.open_recovery().is_none() {
+            let needs_survey = self.chain.0.recovery.borrow().needs_survey;
+            if !is_stalled && !needs_survey && self.chain.recovery_to_report().is_none() {
                 continue;
             }
             let open = self.survey().await;
@@ -147,7 +151,8 @@ impl RecoveryExchange {
     async fn complete(&self, open: &[OpenRecovery]) -> Result<(), ChainError> {
         let ledger = self.chain.ledger();
         let Some((recovery, block)) = self.own_proposal(&ledger) else { return Ok(()) };
-        let signed = open.iter().find(|open| open.recovery == recovery && open.is_signed());
+        let signed =
+            open.iter().find(|open| open.recovery == recovery && open.has_enough_signatures());
         let Some(OpenRecovery { signatures, .. }) = signed else { return Ok(()) };
         let validators = ledger.validators();
         let certificate =
@@ -189,8 +194,10 @@ impl RecoveryExchange {
         let mut found = BTreeMap::<Digest, OpenRecovery>::new();
         for (node, report) in peers.into_iter().zip(reports).chain([(self.key.public(), own)]) {
             let proposed = report.signed.and_then(|signed| proposed_by(node, signed, &ledger));
-            for open in
-                self.completed_by(node, &report.hand_overs, &ledger).into_iter().chain(proposed)
+            for open in self
+                .recovery_in_hand_overs(node, &report.hand_overs, &ledger)
+                .into_iter()
+                .chain(proposed)
             {
                 let known = found.entry(open.recovery.id()).or_insert_with(|| open.clone());
                 known.signatures.extend(open.signatures);
@@ -200,14 +207,14 @@ impl RecoveryExchange {
         open.sort_by_key(|open| std::cmp::Reverse(open.signatures.len()));
         let reported = open.first().map(|open| open.recovery.id());
         self.chain.0.recovery.send_modify(|state| {
-            (state.reported, state.has_declined) = (reported, false);
+            (state.reported, state.needs_survey) = (reported, false);
         });
         open
     }
 
     /// The first recovery in the hand-overs of a peer that the owner of this node has not agreed to,
     /// or else the first that the ledger lacks.
-    fn completed_by(
+    fn recovery_in_hand_overs(
         &self,
         peer: PublicKey,
         hand_overs: &[HandOver],
@@ -255,7 +262,7 @@ impl RecoveryExchange {
             let exchange = self.clone();
             async move {
                 let send = async {
-                    let report = exchange.report().await.map_err(io::Error::other)?;
+                    let report = exchange.report().await.map_err(ChainError::for_peer)?;
                     write_frame(&mut stream, &canonical::encode(&report)).await?;
                     stream.close().await
                 };
@@ -293,7 +300,7 @@ fn proposed_by(
     ledger: &Ledger,
 ) -> Option<OpenRecovery> {
     let is_valid = ledger.validators().contains(&node)
-        && Recovery::is_signed(&block_of(&recovery, ledger)?.header, node, signature);
+        && Recovery::is_signed_by(&block_of(&recovery, ledger)?.header, node, signature);
     let signatures = BTreeMap::from([(node, signature)]);
     is_valid.then(|| OpenRecovery { signatures, ..OpenRecovery::unsigned(recovery, ledger) })
 }

@@ -68,7 +68,7 @@ impl Home {
     async fn cancel_revoked_jobs(&self) -> Result<(), HomeError> {
         let ledger = self.chain.ledger();
         let revoked = move |work: &Work| -> Vec<_> {
-            let refusal = |record: &JobRecord| ledger.check_not_revoked(record.order()).err();
+            let refusal = |record: &JobRecord| ledger.check_order_is_live(record.order()).err();
             work.jobs().filter_map(|(job, record)| Some((*job, refusal(record)?))).collect()
         };
         for (job, refusal) in self.cluster.read(revoked).await? {

@@ -128,15 +128,20 @@ impl Home {
     async fn parts_of(&self, all: Vec<Included>) -> Result<Option<Vec<Part>>, ChainError> {
         let mut parts = Vec::new();
         for included in all {
-            if included.height < self.chain.first_block() {
+            if included.height > self.chain.ledger().tip().height {
+                return Ok(None);
+            }
+            let found = self.chain.block(included.height).await?.and_then(|(block, _)| {
+                let index = block.txs.iter().position(|tx| tx.digest() == included.tx)?;
+                Some((block, index))
+            });
+            // The block is too old, or a recovery has left it out.
+            let Some((block, index)) = found else {
                 tracing::warn!(
                     block = %included.height,
                     "a receipt leaves out results, because this node no longer has their block"
                 );
                 continue;
-            }
-            let Some((block, index)) = self.chain.find(&included.tx).await? else {
-                return Ok(None);
             };
             let Some((inclusion, finality)) = self.chain.prove(&block, index).await? else {
                 return Ok(None);

@@ -299,8 +299,11 @@ impl Worker {
         if !acts_for(roster, &from, &order.payload.home) {
             return Err("it was sent by a node of another owner than its home's");
         }
-        if roster.node(&from).is_none() || ledger.check_not_revoked(order).is_err() {
-            return Err("its home or its submitter is not admitted");
+        if roster.node(&from).is_none() {
+            return Err("its home is not admitted");
+        }
+        if ledger.check_order_is_live(order).is_err() {
+            return Err("its submitter's key is unknown or replaced, or its home was removed");
         }
         if order.payload.expires <= self.parts.clock.now() {
             return Err("it has expired");

@@ -1,8 +1,12 @@
 //! Keys of owners that are replaced, stolen and lost.
 
-use super::{assert_refused, catch_up, describe, join, key, run, start, start_new, verify};
-use crate::test_network::{Node, POLITY, until};
-use protocol::Params;
+use super::{
+    assert_refused, catch_up, describe, join, key, open_order, report_of, run, settle_task, start,
+    start_new, verify,
+};
+use crate::test_network::{Node, POLITY, api_client::ApiClient, until};
+use api::request::list::GetReceipt;
+use protocol::{Params, Receipt};
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 /// Makes a recovery line as `polity key recovery > FILE` does.
@@ -96,4 +100,44 @@ fn an_owner_who_lost_machine_and_key_returns_with_the_line_alone() {
 
     run(&join(&new, &["invite"], "guest"), "invited").ok();
     verify(dir, "invited");
+}
+
+#[test]
+fn a_running_job_survives_a_rotation_and_ends_with_a_revocation() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), (1, 1), Params::default(), "")[0];
+    let owner = describe(node)["owner"].clone();
+    node.polity(&["key", "rotate"]).ok();
+    let job = open_order(node);
+    node.polity(&["key", "rotate"]).ok();
+    settle_task(node, job);
+
+    // A thief of the directory also has the key that an interrupted command left there.
+    let other = client::data::DataDir::at(dir.path().join("other"));
+    let left = other.owner_key_or_new([77; 32]).unwrap().public().to_string();
+    fs::rename(other.root().join("owner.key"), node.data.join("owner-next.key")).unwrap();
+    assert_ne!(node.polity(&["key", "rotate", "--revoke"]).ok().out.trim(), left);
+    let report = report_of(node, job);
+    assert_eq!((report.settled.len(), report.submitter.to_string().into()), (1, owner));
+
+    let mut receipt =
+        Receipt::decode(&ApiClient::of(&node.data).call(GetReceipt { job }).unwrap()).unwrap();
+    receipt.body.key_changes.clear();
+    assert!(receipt.verify(None).unwrap_err().to_string().contains("nothing in the file shows"));
+}
+
+#[test]
+fn a_line_is_replaced_only_if_somebody_gets_the_new_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), (1, 1), Params::default(), "")[0];
+    save_recovery_line(node, "old.txt");
+    let replace = ["key", "recovery", "--replace", "old.txt"];
+    let (_, closed_pipe) = std::io::pipe().unwrap();
+    let mut unread = Command::new(POLITY);
+    unread.args(replace).arg("--data").arg(&node.data).current_dir(dir.path());
+    assert_refused(unread.stdout(closed_pipe).output().unwrap().into(), "stdout");
+
+    fs::write(dir.path().join("new.txt"), node.polity(&replace).ok().out).unwrap();
+    assert_refused(node.polity(&["key", "rotate", "--recovery", "old.txt"]), "was replaced");
+    node.polity(&["key", "rotate", "--recovery", "new.txt"]).ok();
 }

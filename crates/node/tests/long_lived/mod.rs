@@ -5,9 +5,14 @@ mod pruning;
 mod validators;
 
 use crate::test_network::{
-    CommandOutput, Node, found, free_port, inputs, polity, program, until, up_all,
+    CommandOutput, Node, api_client::ApiClient, found, free_port, inputs, polity, program, until,
+    up_all,
 };
-use protocol::{Params, RULES};
+use api::{
+    JobOrder, TaskOrder,
+    request::list::{AddTasks, GetReceipt, OrderJob},
+};
+use protocol::{JobEvent, JobId, Kind, Params, RULES, Receipt, Report, Verification};
 use serde_json::Value;
 use std::{fs, path::Path};
 
@@ -45,6 +50,33 @@ fn join(inviter: &Node, invite: &[&str], name: &str) -> Node {
 pub(crate) fn run(node: &Node, out: &str) -> CommandOutput {
     let run = ["run", "copy.wasm", "--fresh", "--each", "in/*.txt", "--arg", "{}", "-o", out];
     node.polity(&[&run[..], &["--verify", "2of2"]].concat())
+}
+
+/// Opens a standing order, which lasts until something ends it.
+fn open_order(node: &Node) -> JobId {
+    let client = ApiClient::of(&node.data);
+    let program = client.put(fs::read(node.data.with_file_name("copy.wasm")).unwrap().into());
+    let verify = Some(Verification::SINGLE);
+    let order = JobOrder { kind: Kind::Standing, verify, ..JobOrder::of(program) };
+    client.call(OrderJob { order }).unwrap().job
+}
+
+/// Adds a task to a standing order that has none, and waits until it is final.
+fn settle_task(node: &Node, job: JobId) {
+    let client = ApiClient::of(&node.data);
+    let inputs = vec![("a.txt".into(), client.put("a".into()))];
+    let (arguments, tasks) = (vec!["a.txt".into()], vec![TaskOrder::default()]);
+    client
+        .call(AddTasks { job, arguments, inputs, environment: vec![], tasks, first: None })
+        .unwrap();
+    client.events_until(job, |event| matches!(event, JobEvent::Final { .. }));
+}
+
+/// Waits for the receipt of a job, and verifies it.
+fn report_of(node: &Node, job: JobId) -> Report {
+    let client = ApiClient::of(&node.data);
+    let receipt = until("the receipt", || client.call(GetReceipt { job }).ok());
+    Receipt::decode(&receipt).unwrap().verify(None).unwrap()
 }
 
 /// Verifies results as a reader who has only the genesis, and returns the report.

@@ -1,12 +1,12 @@
 //! Validators whose machines are gone for good, and the nodes of other owners that replace them.
 
 use super::{
-    assert_refused, catch_up, change_validators, is_validator, join, key, propose_recovery, run,
-    start, verify, wait_for_validators,
+    assert_refused, catch_up, change_validators, is_validator, join, key, open_order,
+    propose_recovery, report_of, run, settle_task, start, verify, wait_for_validators,
 };
 use crate::test_network::{Node, until};
 use protocol::Params;
-use std::thread;
+use std::{process::Command, thread};
 
 #[test]
 fn other_labs_replace_three_of_four_founders_one_by_one_under_load() {
@@ -40,7 +40,8 @@ fn other_labs_replace_three_of_four_founders_one_by_one_under_load() {
     let list = home.polity(&["validator", "list", "--json"]).ok().json();
     assert_eq!((&list["epoch"], &list["quorum"]), (&3.into(), &3.into()), "{list}");
 
-    // A former validator returns. It follows the others, and has no say.
+    // A former validator returns without its votes. It follows the others, and has no say.
+    std::fs::remove_dir_all(gone[0].join("consensus")).unwrap();
     let mut returned = Node::up(&gone[0], &[], None);
     returned.ready(2);
     catch_up(&returned, &home);
@@ -55,6 +56,7 @@ fn two_of_four_validators_recover_the_ledger_and_every_member_agrees_by_hand() {
     run(&nodes[0], "before").ok();
     assert_refused(nodes[0].polity(&["validator", "recover", "--yes"]), "needs no recovery");
 
+    assert_refused(nodes[4].polity(&["validator", "recover", "--yes"]), "only a remaining");
     let burnt: Vec<_> = nodes.drain(2..4).map(Node::kill).collect();
     let add = key(&nodes[2]);
     let id = propose_recovery(&nodes[0], 2, &["--add", &add]);
@@ -79,11 +81,55 @@ fn two_of_four_validators_recover_the_ledger_and_every_member_agrees_by_hand() {
 
     // The lost machines turn up again. One is told what happened, the other one is started to follow.
     let mut told = Node::up(&burnt[0], &[], None);
-    until("the news", || (told.status()?["recovery"] == id.as_str()).then_some(()));
+    until("the news", || (told.status()?["ledger_recovery"] == id.as_str()).then_some(()));
     assert!(is_validator(&told) && told.polity(&["doctor"]).out.contains(&id));
+    assert_refused(
+        told.polity(&["validator", "recover", "--add", &add]),
+        "another recovery already",
+    );
     std::fs::remove_dir_all(burnt[1].join("chain")).unwrap();
     let mut following = Node::up(&burnt[1], &["--accept-recovery", &id], None);
     following.ready(3);
     catch_up(&following, &nodes[0]);
     assert!(!is_validator(&following));
+}
+
+#[test]
+fn one_validator_recovers_nothing_and_a_node_with_later_blocks_does_not_follow() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = start(dir.path(), (5, 4), Params::default(), "");
+    let job = open_order(&nodes[4]);
+    // The two remaining validators lose their last blocks, which only the fifth node still has.
+    for at in [0, 1] {
+        let data = nodes.remove(at).stop();
+        let copied =
+            Command::new("cp").arg("-a").arg(&data).arg(data.with_extension("early")).status();
+        assert!(copied.unwrap().success());
+        nodes.insert(at, Node::up(&data, &[], None));
+        nodes[at].ready(5);
+    }
+    settle_task(&nodes[4], job);
+    let homes: Vec<_> = nodes.into_iter().map(Node::stop).collect();
+    let mut first = Node::up(&homes[0].with_extension("early"), &[], None);
+    first.ready(1);
+    assert_refused(first.polity(&["validator", "recover"]), "2 of the 4 validators must sign");
+    let mut second = Node::up(&homes[1].with_extension("early"), &[], None);
+    second.ready(2);
+    let id = propose_recovery(&first, 2, &[]);
+    second.polity(&["validator", "recover", &id, "--yes"]).ok();
+
+    let mut ahead = Node::up(&homes[4], &[], None);
+    ahead.ready(3);
+    assert_refused(ahead.polity(&["validator", "recover", &id, "--yes"]), "that it leaves out");
+    let height = ahead.height();
+    std::fs::remove_dir_all(ahead.stop().join("chain")).unwrap();
+    let mut following = Node::up(&homes[4], &["--accept-recovery", &id], None);
+    following.ready(3);
+    until("as many blocks as were left out", || {
+        run(&first, "after").ok();
+        (following.height() >= height).then_some(())
+    });
+    following.polity(&["job", "close", &job.to_string()]).ok();
+    let report = report_of(&following, job);
+    assert_eq!((report.settled.len(), report.unsettled.len()), (0, 1));
 }

@@ -9,10 +9,11 @@ use identity::{Digest, NetworkId, SecretKey, Signed, canonical};
 use objects::{Block as Content, Cid, Codec, Entry, FileBuilder, car, directory};
 use protocol::{
     Admission, Agreed, Agreements, Attempt, Block, Body, Certificate, ChainReply, ChainRequest,
-    CommitBatch, Commitment, Consent, End, Finality, Founder, Genesis, Header, Height, Input,
-    Invitation, InvitationKind, Job, JobEvent, JobId, Limits, Member, NoResult, NotAgreed, Outcome,
-    Output, Params, Part, PeerInfo, PeerReport, PeerStatus, Placement, Profile, ProgressReply,
-    ProgressRequest, Receipt, ReplicaProgress, Reveal, RevealBatch, Salt, Speed, TaskIndex,
+    CheckpointHead, CheckpointRequest, CommitBatch, Commitment, Consent, End, Finality, Founder,
+    Genesis, HandOver, Header, Height, Input, Invitation, InvitationKind, Job, JobEvent, JobId,
+    KeyChange, KeyPurpose, Limits, Member, NoResult, NotAgreed, Outcome, Output, Params, Part,
+    PeerInfo, PeerReport, PeerStatus, Placement, Profile, ProgressReply, ProgressRequest, Receipt,
+    Recovery, RecoveryReport, ReplicaProgress, Reveal, RevealBatch, Salt, Speed, TaskIndex,
     TaskSpec, TaskTable, Time, ToHome, ToWorker, Tx, Verification, Voucher, commitment_of,
     draw::{Skip, SkipReason},
     merkle::Inclusion,
@@ -59,6 +60,22 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
             canonical::encode(&Inclusion::of(&[b"a", b"b", b"c"], 1).expect("it is in the tree"))
         }
         "introduction" => canonical::encode(&sample.introduction()),
+        "checkpoint_head" => canonical::encode(&sample.checkpoint_head()),
+        "checkpoint_request" => canonical::encode(&CheckpointRequest::Oldest),
+        "key_change" => canonical::encode(&KeyChange::sign(
+            key(1).public(),
+            KeyPurpose::Recovery,
+            &key(21),
+            sample.network,
+            &key(1),
+        )),
+        "recovery_report" => {
+            let CheckpointHead { header, hand_overs, .. } = sample.checkpoint_head();
+            let validators = sample.genesis.validators.clone();
+            let recovery = Recovery { after: header.height, parent: header.digest(), validators };
+            let signed = Some((recovery, Recovery::sign(&header, &key(101))));
+            canonical::encode(&RecoveryReport { hand_overs, signed })
+        }
         "peer_report" => canonical::encode(&PeerReport {
             info: sample.introduction(),
             rules: 2,
@@ -327,6 +344,15 @@ impl Sample {
     fn about(&self) -> PeerStatus {
         let (engine, clock) = (Digest([4; 32]), Time(1_000));
         PeerStatus { version: "0.1.0".into(), engine, height: Height(9), clock }
+    }
+
+    fn checkpoint_head(&self) -> CheckpointHead {
+        let Part { header, finality, .. } = self.receipt().body.parts.remove(0);
+        let (certificate, validators) =
+            (finality.certificate.clone(), self.genesis.validators.clone());
+        let hand_overs = vec![HandOver { header: header.clone(), certificate, validators }];
+        let (admissions, root) = (vec![self.admission()], header.state_root);
+        CheckpointHead { header, finality, hand_overs, admissions, root, state_bytes: 7 }
     }
 
     fn introduction(&self) -> PeerInfo {

@@ -92,7 +92,7 @@ impl World {
         let node = &self.nodes[home];
         let jobs = node.home.iter().flat_map(|home| home.work.jobs());
         let revoked =
-            jobs.filter(|(_, record)| node.ledger.check_not_revoked(record.order()).is_err());
+            jobs.filter(|(_, record)| node.ledger.check_order_is_live(record.order()).is_err());
         for job in revoked.map(|(job, _)| *job).collect::<Vec<_>>() {
             self.statistics.count("revoked jobs");
             self.submit_input(home, Input::Cancel { job });

@@ -58,7 +58,7 @@ impl ActingWorker<'_> {
         match message {
             ToWorker::Assign { order, drawn, replicas, .. } => {
                 let job = order.payload.id();
-                let known = self.context.ledger.check_not_revoked(order).is_ok();
+                let known = self.context.ledger.check_order_is_live(order).is_ok();
                 let holds = Job::check(order, self.context.network).is_ok();
                 if !known || !holds || order.payload.expires < now {
                     let refuse = |(t, a): &(_, _)| (*t, *a, NoResult::Refused);

@@ -57,11 +57,11 @@ fn admission(node: &NodeAnswers) -> Check {
 fn owner_key(data: &DataDir, node: &NodeAnswers) -> Option<Check> {
     let keys = node.status.owner_keys.as_ref()?;
     // Another check reports a key that cannot be read.
-    if data.owner_key().ok()??.public() != keys.key {
+    if data.owner_key().ok()??.public() != keys.present_key {
         return Some(Check::failed("owner key", &client::owner_key::replaced(data)));
     }
     // Nobody else knows the owner of a node in the background.
-    (node.status.distinct == Distinct::Owners).then(|| match keys.recovery.len() {
+    (node.status.distinct == Distinct::Owners).then(|| match keys.recovery_keys.len() {
         0 => Check::warn("owner key", "Nothing can replace owner.key if it is lost or stolen.")
             .next("make a line for your drawer: polity key recovery"),
         lines => {
@@ -179,7 +179,7 @@ fn router(node: &NodeAnswers) -> Option<Check> {
 
 /// Checks whether enough validators are connected to make blocks.
 fn validators(node: &NodeAnswers) -> Check {
-    if let Some(id) = node.status.recovery {
+    if let Some(id) = node.status.ledger_recovery {
         let message = format!("The ledger on this node waits for the recovery {id}.");
         return Check::bad("validators", message).next("see who agrees: polity validator recover");
     }

@@ -40,7 +40,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     // The line comes first: the ledger must not get a key whose secret nobody has.
     let (owner, key) = (changer.keys().owner, line.0.public());
     let report = serde_json::json!({ "line": line.to_string(), "owner": owner, "key": key });
-    context.out.secret_data(&report, || line.to_string())?;
+    context.out.secret_data(&report, &line.to_string())?;
     let keys = changer.submit(KeyPurpose::Recovery, &line.0).await.map_err(|error| {
         let next = match error.code {
             Code::Refused => "throw the printed line away: it is not valid",
@@ -48,7 +48,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         };
         Failure::from(error).next(next)
     })?;
-    let older = match keys.recovery.len().saturating_sub(1) {
+    let older = match keys.recovery_keys.len().saturating_sub(1) {
         0 => String::new(),
         older => {
             format!("\nYou have {} too, which can overrule it.", text::plural(older, "older line"))

@@ -37,34 +37,34 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let revokes = args.revoke || line.is_some();
     let purpose = if revokes { KeyPurpose::Revocation } else { KeyPurpose::Rotation };
     let keys = KeyChanger::new(&node, &data, line).await?.rotate(purpose).await?;
-    context.out.data(&keys, || keys.key.to_string())?;
+    context.out.data(&keys, || keys.present_key.to_string())?;
     let file = text::path(&data.root().join("owner.key"));
-    let mut message = format!(
+    context.out.print_message(format!(
         "Your new key is in {file}. Copy it to your backup, and to other machines that had the old \
          one."
-    );
+    ));
     if revokes {
         let mut machines = node.nodes().await?;
         machines.retain(|info| info.owner == keys.owner);
-        message.push_str(&context.advice(&describe_machines(&machines, keys.recovery.len())));
+        context
+            .out
+            .print_message(context.advice(&describe_machines(&machines, keys.recovery_keys.len())));
     }
     if !node.status().await?.admitted {
-        message.push_str(&format!(
-            "\nThis machine is not yet a member. Stop its node, and type:\n  polity up --data {} \
+        context.out.print_message(format!(
+            "This machine is not yet a member. Stop its node, and type:\n  polity up --data {} \
              --owner-key {}",
             text::shell_quote(&data.root().to_string_lossy()),
             text::shell_quote(&data.root().join("owner.key").to_string_lossy()),
         ));
     }
-    context.out.print_message(message);
     Ok(Exit::Success)
 }
 
 /// What a thief may have left behind.
 fn describe_machines(machines: &[NodeInfo], recovery_keys: usize) -> String {
     let lines = text::plural(recovery_keys, "recovery line");
-    let mut message =
-        format!("\nEarlier keys can do nothing more. {lines} can replace the new one.");
+    let mut message = format!("Earlier keys can do nothing more. {lines} can replace the new one.");
     if !machines.is_empty() {
         let names: Vec<_> = machines.iter().map(|info| text::short_id(info.node)).collect();
         message.push_str(&format!(

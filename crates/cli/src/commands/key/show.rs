@@ -11,7 +11,7 @@ use api::{
 };
 use client::{data::DataDir, exit::Exit, failure::Failure, machine, text};
 use identity::{NetworkId, PublicKey, Signed};
-use protocol::Founder;
+use protocol::{Founder, Genesis};
 use std::time::Duration;
 
 /// How long a running node may take to name the owner of a key.
@@ -28,9 +28,12 @@ Examples:
 
 /// Texts that are printed beside the founding line. Users who copy the whole output pass them to
 /// `polity found`, which must ignore them.
-pub(in crate::commands) const ADVICE: [&str; 3] = [FOUNDING_LINE, NOT_REACHABLE, LOCAL_ONLY];
+pub(in crate::commands) const ADVICE: [&str; 4] =
+    [FOUNDING_LINE, NO_LEDGER, NOT_REACHABLE, LOCAL_ONLY];
 const FOUNDING_LINE: &str = "The last line is your founding line. It contains no secret: send it \
                              to the person who types 'polity found'.";
+const NO_LEDGER: &str = "No running node knows this key. If you have ever replaced owner.key, start the \
+                         node to see your id as an owner.";
 const NOT_REACHABLE: &str = "This machine has no address that other machines can reach. Connect it \
                              to a network, or name the IP address at which others reach it, and \
                              send the new line: polity key show --listen 4870 --address IP";
@@ -84,7 +87,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let addresses = founder.addresses.clone();
     let line = FoundingLine(Signed::new(founder, NetworkId::FOUNDING, &owner)).to_string();
     let (key, node) = (owner.public(), node.public());
-    let owner = owner_of(key, &data).await.unwrap_or(key);
+    let known = owner_of(key, &data).await;
+    let is_founder = |genesis: &Genesis| genesis.founders.iter().any(|founder| founder.by == key);
+    if known.is_none() && data.genesis()?.is_some_and(|genesis| !is_founder(&genesis)) {
+        context.out.print_message(text::wrap_sentences(NO_LEDGER).trim_end());
+    }
+    let owner = known.unwrap_or(key);
     let report = serde_json::json!({
         "owner": owner, "node": node, "name": name, "addresses": addresses, "founding_line": line,
         "owner_key": key,

@@ -477,7 +477,7 @@ impl FakePolity {
             uptime_ms: None,
             reachability: api::Reachability::default(),
             owner_keys: None,
-            recovery: None,
+            ledger_recovery: None,
         })
     }
 

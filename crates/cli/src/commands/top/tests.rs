@@ -91,7 +91,7 @@ fn answer(at: u64, settled: u32) -> Answer {
         uptime_ms: None,
         reachability: api::Reachability::default(),
         owner_keys: None,
-        recovery: None,
+        ledger_recovery: None,
     };
     let jobs = vec![
         job(1, Priority::Normal, settled),

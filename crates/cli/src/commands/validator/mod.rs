@@ -45,7 +45,7 @@ pub(super) enum Command {
     Propose(ProposeArgs),
     /// Vote for a proposal with this node
     Approve(ApproveArgs),
-    /// Continue the ledger with other validators when too many are gone for good
+    /// Continue the ledger when too many validators are gone for good
     Recover(recover::Args),
 }
 
@@ -169,7 +169,7 @@ pub(super) fn describe(info: &ValidatorsInfo) -> String {
     let rows: Vec<_> = info.validators.iter().map(row).collect();
     let mut shown = out::table(&["NODE", "OWNER", "CONNECTED"], &rows).trim_end().to_string();
     let validators = info.validators.len();
-    let faults = validators - Certificate::quorum(validators);
+    let faults = Certificate::tolerated_faults(validators);
     shown.push_str(&format!(
         "\n\n{} of {validators} make a block, so {faults} may be away.",
         info.quorum

@@ -121,7 +121,7 @@ fn names<'a>(keys: impl IntoIterator<Item = &'a PublicKey>, nodes: &[NodeInfo]) 
 
 fn describe_change(new: &[PublicKey], present: &ValidatorsInfo, nodes: &[NodeInfo]) -> String {
     let lost = present.validators.iter().map(|info| &info.node).filter(|node| !new.contains(node));
-    let spare = new.len() - Certificate::quorum(new.len());
+    let spare = Certificate::tolerated_faults(new.len());
     format!(
         "These validators count as lost:{}\nThese continue the ledger, and {spare} of them may be \
          away:{}",

@@ -70,7 +70,7 @@ fn status() -> Status {
         uptime_ms: None,
         reachability: api::Reachability::default(),
         owner_keys: None,
-        recovery: None,
+        ledger_recovery: None,
     }
 }
 

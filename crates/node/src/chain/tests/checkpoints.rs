@@ -156,7 +156,9 @@ async fn a_power_failure_while_blocks_are_deleted_loses_no_state() {
         disk.kill_after(steps);
         let (block, certificate) = certified_block(&chain);
         if chain.extend(&HashedBlock::new(block), certificate).await.is_ok() {
-            return assert_eq!((steps > 10, chain.first_block()), (true, Height(10)));
+            assert!(steps > 10, "too few points of failure were tried");
+            assert_eq!(chain.first_block(), Height(10));
+            return;
         }
         disk.restart(ProcessEnd::PowerLost);
         let chain = open(journal(&disk), &PRUNING).await;
@@ -167,4 +169,17 @@ async fn a_power_failure_while_blocks_are_deleted_loses_no_state() {
         assert!(chain.checkpoint(Oldest).await.unwrap().is_some(), "{steps}");
     }
     panic!("the block was never written");
+}
+
+#[tokio::test]
+async fn a_journal_that_ends_before_its_state_is_refused_and_kept() {
+    let log = Arc::new(MemoryLog::new());
+    let chain = open(log.clone(), &ARCHIVE).await;
+    for _ in 0..10 {
+        grow(&chain).await;
+    }
+    log.truncate(8).await.unwrap();
+    let refusal = Chain::open(genesis("ours"), log.clone(), &ARCHIVE).await.err().unwrap();
+    assert!(refusal.to_string().contains("end before its state"), "{refusal}");
+    assert_eq!(log.range(), 1..8);
 }

@@ -59,17 +59,17 @@ async fn of_two_proposals_only_the_one_with_both_signatures_is_followed_and_only
     let mesh = Mesh::new();
     let (one, two) = (Member::start(&mesh, 101).await, Member::start(&mesh, 102).await);
     let follower = Member::start(&mesh, 105).await;
-    assert!(!one.agree(101).await.is_signed());
-    assert!(!two.agree(102).await.is_signed());
-    assert!(!follower.agree(102).await.is_signed(), "only validators sign");
+    assert!(!one.agree(101).await.has_enough_signatures());
+    assert!(!two.agree(102).await.has_enough_signatures());
+    assert!(!follower.agree(102).await.has_enough_signatures(), "only validators sign");
     assert_eq!(follower.exchange.list().await.unwrap().len(), 2);
 
     let agreed = two.agree(101).await;
     assert_eq!([one.epoch().await, two.epoch().await, follower.epoch().await], [1, 1, 0]);
-    assert_eq!(follower.chain.open_recovery(), Some(agreed.recovery.id()));
+    assert_eq!(follower.chain.recovery_to_report(), Some(agreed.recovery.id()));
     follower.agree(101).await;
     assert_eq!(
-        (follower.chain.ledger(), follower.chain.open_recovery()),
+        (follower.chain.ledger(), follower.chain.recovery_to_report()),
         (one.chain.ledger(), None)
     );
     assert_eq!(mesh.offences(), []);
