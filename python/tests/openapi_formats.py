@@ -6,14 +6,15 @@ from hypothesis import strategies
 BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
 
 
-def multikey(key):
-    number = int.from_bytes(b"\xed\x01" + key, "big")
-    return "z" + "".join(BASE58[number // 58**place % 58] for place in reversed(range(47)))
+def base58(data):
+    number, zeros = int.from_bytes(data, "big"), len(data) - len(data.lstrip(b"\0"))
+    digits = "".join(BASE58[number // 58**place % 58] for place in reversed(range(2 * len(data))))
+    return "1" * zeros + digits.lstrip("1")
 
 
 COUNTS = range(1, 65)
 FORMATS = {
-    "ed25519-multikey": strategies.binary(min_size=32, max_size=32).map(multikey),
+    "base58-signature": strategies.binary(min_size=64, max_size=64).map(base58),
     "durability": strategies.sampled_from(
         [f"x{copies}" for copies in range(2, 129)]
         + [f"{data}+{parity}" for data in COUNTS for parity in range(1, 129 - data)]

@@ -85,6 +85,7 @@ pub struct JobOrder {
     /// it answers with that one and starts none. So a client that got no answer can repeat its
     /// request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(length(min = 1, max = crate::path::IDEMPOTENCY_KEY_CHARS)))]
     pub idempotency_key: Option<String>,
 }
 

@@ -121,8 +121,8 @@ pub const DAMAGED: usize = 1_000;
 pub const KEYS: usize = 10_000;
 /// Maximum size in bytes of a request body that is not a stream.
 pub const REQUEST_BYTES: usize = 1 << 20;
-/// Maximum length of an idempotency key in bytes.
-pub const IDEMPOTENCY_KEY_BYTES: usize = 255;
+/// The most characters of an idempotency key.
+pub const IDEMPOTENCY_KEY_CHARS: usize = 255;
 /// Maximum size in bytes of an order as JSON. Its task table has at most [`limits::TABLE_BYTES`].
 pub const ORDER_BYTES: usize = 16 << 20;
 /// Maximum size in bytes of an answer that is not a stream; receipts are the largest.

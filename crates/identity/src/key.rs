@@ -15,7 +15,6 @@ const MULTICODEC: [u8; 2] = [0xed, 0x01];
 /// A public key. Its text is the multibase of a `did:key`: `z6Mk…`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(extend("format" = "ed25519-multikey")))]
 pub struct PublicKey(
     #[cfg_attr(
         feature = "schema",
@@ -89,6 +88,7 @@ impl<'de> Deserialize<'de> for PublicKey {
 /// An Ed25519 signature, 64 bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(extend("format" = "base58-signature")))]
 pub struct Signature(
     #[cfg_attr(
         feature = "schema",

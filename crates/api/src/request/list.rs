@@ -339,11 +339,11 @@ fn at_most(count: usize, most: usize, what: &str) -> Result<(), ApiError> {
 
 fn short_key(request: &OrderJob) -> Result<(), ApiError> {
     let key = request.order.idempotency_key.as_ref();
-    if key.is_none_or(|key| (1..=path::IDEMPOTENCY_KEY_BYTES).contains(&key.len())) {
+    if key.is_none_or(|key| (1..=path::IDEMPOTENCY_KEY_CHARS).contains(&key.chars().count())) {
         return Ok(());
     }
-    let most = path::IDEMPOTENCY_KEY_BYTES;
-    Err(ApiError::new(Code::Malformed, format!("an idempotency key has 1 to {most} bytes")))
+    let most = path::IDEMPOTENCY_KEY_CHARS;
+    Err(ApiError::new(Code::Malformed, format!("an idempotency key has 1 to {most} characters")))
 }
 
 fn some_tasks(request: &AddTasks) -> Result<(), ApiError> {

@@ -3,6 +3,7 @@
 //! The document follows from the list of requests and the types of their answers. Only the routes
 //! with streams are described by hand, in [`streams`].
 
+mod key_pattern;
 mod page;
 mod streams;
 mod text;
@@ -68,6 +69,7 @@ pub(crate) fn document() -> Value {
     });
     text::make_plain(&mut document);
     add_bounds(&mut document);
+    document["components"]["schemas"]["PublicKey"]["pattern"] = key_pattern::exact().into();
     document
 }
 
@@ -82,11 +84,7 @@ fn add_bounds(value: &mut Value) {
                 Some("uint8") => u8::MAX.into(),
                 Some("uint16") => u16::MAX.into(),
                 Some("uint32") => u32::MAX.into(),
-                // Some tools read no whole number of that size, and 2^64 is exact in floating point.
-                Some("uint64") if !fields.contains_key("maximum") => {
-                    fields.insert("exclusiveMaximum".into(), 2_f64.powi(64).into());
-                    return;
-                }
+                Some("uint64") => u64::MAX,
                 _ => return,
             };
             fields.entry("maximum").or_insert(most.into());

@@ -99,7 +99,6 @@ impl<'a> Checker<'a> {
                 let mut pairs = rule.as_array().unwrap().iter().zip(items);
                 return pairs.try_for_each(|(schema, item)| self.check(schema, item));
             }
-            "exclusiveMaximum" => value.as_f64().is_none_or(|n| n < rule.as_f64().unwrap()),
             "minItems" => {
                 value.as_array().is_none_or(|items| items.len() as f64 >= rule.as_f64().unwrap())
             }
