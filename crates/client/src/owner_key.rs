@@ -3,18 +3,28 @@
 
 use crate::{data::DataDir, exit::Exit, failure::Failure, job::order, machine, text};
 use api::{
-    ApiError, Code, OwnerKeysInfo, RecoveryLine,
+    ApiError, Code, OwnerKeysInfo, RecoveryLine, Status,
     request::{
         RequestHandler, call,
-        list::{ChangeKey, GetOwnerKeys, GetStatus},
+        list::{ChangeKey, GetOwnerKeys, GetStatus, GetValidators},
     },
 };
-use identity::{NetworkId, PublicKey, SecretKey};
+use identity::{PublicKey, SecretKey};
 use protocol::{KeyChange, KeyPurpose};
+use std::{fs::File, os::unix::fs::OpenOptionsExt};
 
 /// What to do on a machine whose `owner.key` the ledger no longer accepts.
 pub const REPLACED_ADVICE: &str = "copy owner.key from the machine on which you replaced it; if that \
                                    was not you, use your recovery line: polity key rotate --recovery -";
+
+/// What to do on a machine without `owner.key`.
+pub const MISSING_ADVICE: &str = "use the machine that has it, or a copy; if it is lost, use your \
+                                  recovery line: polity key rotate --recovery -";
+
+/// The failure for a directory without `owner.key`.
+pub fn missing(data: &DataDir) -> Failure {
+    Failure::usage(format!("{} has no owner.key", text::path(data.root()))).next(MISSING_ADVICE)
+}
 
 /// The failure for a directory whose `owner.key` the ledger no longer accepts.
 pub fn replaced(data: &DataDir) -> Failure {
@@ -29,10 +39,12 @@ pub fn replaced(data: &DataDir) -> Failure {
 pub struct KeyChanger<'a, N> {
     node: &'a N,
     data: &'a DataDir,
-    network: NetworkId,
     /// The key that signs the changes: `owner.key`, or a recovery key.
     authorizer: SecretKey,
     keys: OwnerKeysInfo,
+    status: Status,
+    /// Keeps other commands from changing keys at the same time.
+    _lock: File,
 }
 
 impl<'a, N: RequestHandler> KeyChanger<'a, N> {
@@ -46,13 +58,26 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
         line: Option<RecoveryLine>,
     ) -> Result<Self, Failure> {
         let status = call(node, GetStatus {}).await?;
-        let network = order::network_genesis(data, &status)?.network();
+        order::network_genesis(data, &status)?;
+        if status.ledger_recovery.is_some() {
+            return Err(Failure::new(
+                Exit::Refused,
+                "the ledger on this node waits for a recovery",
+            )
+            .next("settle that first: polity validator recover"));
+        }
+        let path = data.root().join("keys.lock");
+        let file = File::options().create(true).append(true).mode(0o600).open(&path);
+        let _lock = file
+            .and_then(|file| file.lock().map(|()| file))
+            .map_err(|error| Failure::file(&path, &error))?;
         let dir = text::path(data.root());
-        let (stored, is_recovery) = (data.owner_key()?, line.is_some());
-        let authorizer = line.map(|line| line.0).or(stored.clone()).ok_or_else(|| {
-            Failure::usage(format!("{dir} has no owner.key"))
-                .next("use the machine that has it; if it is lost: polity key rotate --recovery -")
+        let is_recovery = line.is_some();
+        let stored = data.owner_key().map_err(|error| match is_recovery {
+            true => Failure::from(error).next("move that file elsewhere, and try again"),
+            false => error.into(),
         })?;
+        let authorizer = line.map(|line| line.0).or(stored.clone()).ok_or_else(|| missing(data))?;
         let keys = keys_of(node, authorizer.public()).await?.ok_or_else(|| {
             let what = if is_recovery { "this recovery line" } else { "this owner.key" };
             let message = format!("no owner in the network {} has {what}", status.network_name);
@@ -74,7 +99,7 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
             let message = format!("{dir}/owner.key was never a key of the owner of this line");
             return Err(Failure::usage(message).next("move that file elsewhere, and try again"));
         }
-        Ok(Self { node, data, network, authorizer, keys })
+        Ok(Self { node, data, authorizer, keys, status, _lock })
     }
 
     /// The keys of the owner before any change.
@@ -101,14 +126,14 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
     /// Makes the next key the owner's key. False if another key has replaced it already.
     async fn install_next_key(&mut self, purpose: KeyPurpose) -> Result<bool, Failure> {
         if !self.data.has_next_owner_key() {
-            self.check_authorizer()?;
+            self.check_can_submit().await?;
         }
         let next = self.data.next_owner_key(machine::entropy()?)?;
         let is_recovering = self.is_recovering();
         self.keys = match self.submit(purpose, &next).await {
             Ok(keys) => keys,
             Err(error) if error.code == Code::Refused => {
-                let next = self.check_authorizer().err().map(|_| REPLACED_ADVICE.into());
+                let next = (!self.is_authorized()).then(|| REPLACED_ADVICE.into());
                 return Err(Failure { next, ..error.into() });
             }
             Err(error) => {
@@ -130,10 +155,27 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
     /// Checks that the ledger would accept a change that this changer signs.
     ///
     /// # Errors
-    /// If `owner.key` was replaced.
-    pub fn check_authorizer(&self) -> Result<(), Failure> {
-        let is_valid = self.is_recovering() || self.authorizer.public() == self.keys.present_key;
-        if is_valid { Ok(()) } else { Err(replaced(self.data)) }
+    /// If `owner.key` was replaced, or the ledger stands or follows rules without changes of keys.
+    pub async fn check_can_submit(&self) -> Result<(), Failure> {
+        let refused = |reason: &str| {
+            let message = format!("nothing was changed, because {reason}");
+            Err(Failure::new(Exit::Refused, message).next("see what to do with: polity doctor"))
+        };
+        if !self.is_authorized() {
+            return Err(replaced(self.data));
+        }
+        if self.status.admitted && self.status.owner_keys.is_none() {
+            return refused("keys can change only a minute or two after every node is updated");
+        }
+        let info = call(self.node, GetValidators {}).await?;
+        let connected = info.validators.iter().filter(|validator| validator.connected).count();
+        // Other nodes than validators need not reach a quorum themselves.
+        if connected < info.quorum as usize
+            && (self.status.validator || self.status.ledger_is_stalled())
+        {
+            return refused("too few validators are there to make a block");
+        }
+        Ok(())
     }
 
     /// Puts a new key on the ledger, and gives the keys of the owner after that.
@@ -145,8 +187,13 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
         purpose: KeyPurpose,
         new: &SecretKey,
     ) -> Result<OwnerKeysInfo, ApiError> {
-        let change = KeyChange::sign(self.keys.owner, purpose, new, self.network, &self.authorizer);
+        let change =
+            KeyChange::sign(self.keys.owner, purpose, new, self.status.network, &self.authorizer);
         call(self.node, ChangeKey { change: Box::new(change) }).await
+    }
+
+    fn is_authorized(&self) -> bool {
+        self.is_recovering() || self.authorizer.public() == self.keys.present_key
     }
 
     fn is_recovering(&self) -> bool {

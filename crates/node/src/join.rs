@@ -116,6 +116,11 @@ pub(crate) enum JoinError {
          have none left: polity up --owner-key FILE --join -"
     )]
     Member(PublicKey),
+    #[error(
+        "the key that invites this node was replaced; ask for a new invitation, or give --owner-key \
+         your newest key"
+    )]
+    ReplacedKey,
     #[error(transparent)]
     Invalid(#[from] protocol::Error),
     #[error("the invitation expired at {0} and nobody took it before; ask for another one")]
@@ -158,6 +163,7 @@ pub(crate) async fn join(
         }
         match ledger.check_tx(&checked, clock.now()) {
             Err(Refusal::Admitted(key)) if key == owner => return Err(JoinError::Member(owner)),
+            Err(Refusal::ReplacedKey(_)) => return Err(JoinError::ReplacedKey),
             Err(refusal) if is_final(&refusal, &ledger, clock.now()) => {
                 return Err(JoinError::Refused(refusal));
             }

@@ -56,7 +56,7 @@ pub(super) struct Args {
     /// A copy of your owner.key, to return after you lost your last machine
     #[arg(long, value_name = "FILE")]
     owner_key: Option<PathBuf>,
-    /// Follow this recovery of the ledger, which the network went through without this node
+    /// The whole id of a recovery of the ledger that this node has missed, and follows
     #[arg(long, value_name = "ID")]
     accept_recovery: Vec<Digest>,
     /// Your name in the network, for --join

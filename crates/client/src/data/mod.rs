@@ -12,6 +12,7 @@
 //! reruns/                which jobs run failed tasks of which others
 //! collected/             which files `--collect` wrote, so that it replaces no others
 //! api.token        0600  the token of the API, created at the first start
+//! keys.lock        0600  locked while a command changes the owner's keys
 //! start.lock       0600  locked while a command starts a node in the background
 //! node.lock        0600  locked by that node until its process ends
 //! node.log         0600  the log of a node in the background; node.log.1 is the older part

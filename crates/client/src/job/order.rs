@@ -244,15 +244,16 @@ impl Home {
         let dir = text::path(data.root());
         let genesis = network_genesis(data, &status)?;
         let present = status.owner_keys.as_ref().map_or(status.owner, |keys| keys.present_key);
-        let key = data.owner_key()?;
-        if present != status.owner && key.as_ref().is_some_and(|key| key.public() != present) {
+        let key = data.owner_key()?.ok_or_else(|| crate::owner_key::missing(data))?;
+        if key.public() != present && present != status.owner {
             return Err(crate::owner_key::replaced(data));
         }
-        let key = key.filter(|key| key.public() == present).ok_or_else(|| {
-            let owner = status.owner;
-            Failure::usage(format!("{dir}/owner.key is not the key of this node's owner, {owner}"))
-                .next("submit jobs on the machine that has this key, or copy owner.key from there")
-        })?;
+        if key.public() != present {
+            let message = format!("{dir}/owner.key is not the key of this node's owner, {present}");
+            return Err(Failure::usage(message).next(
+                "submit jobs on the machine that has this key, or copy owner.key from there",
+            ));
+        }
         if !status.admitted {
             return Err(Failure::new(
                 Exit::Refused,

@@ -12,7 +12,12 @@ const INTERVAL: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stall {
     NoNode,
-    NoQuorum { connected: usize, validators: usize },
+    /// This node or new validators have yet to agree to a recovery of the ledger.
+    Recovery,
+    NoQuorum {
+        connected: usize,
+        validators: usize,
+    },
 }
 
 impl Stall {
@@ -40,6 +45,9 @@ impl Stall {
         if Duration::from_millis(status.clock.0.saturating_sub(status.head_time.0)) < INTERVAL {
             return Ok(None);
         }
+        if status.ledger_recovery.is_some() || node.head().await?.recovery_id().is_some() {
+            return Ok(Some(Self::Recovery));
+        }
         let nodes = node.nodes().await?;
         let connected = nodes.iter().filter(|node| node.validator && node.connected).count();
         Ok(Self::of_validators(connected, status.validators as usize))
@@ -57,6 +65,9 @@ impl fmt::Display for Stall {
             Self::NoNode => {
                 f.write_str("your node does not answer; if it has stopped, type: polity up")
             }
+            Self::Recovery => f.write_str(
+                "the ledger waits for owners to agree to its recovery; see: polity doctor",
+            ),
             Self::NoQuorum { connected, validators } => write!(
                 f,
                 "the ledger needs {} of {validators} validators, and your node reaches only \

@@ -130,6 +130,8 @@ impl ApiService {
             let key = self.data.owner_key().ok()??.public();
             Some(ledger.owner_of_key(&key).unwrap_or(key))
         };
+        let mut sync = self.home.chain.peer_heights().sync(&connected);
+        sync.lagging.extend(self.validators_yet_to_agree());
         Status {
             node: me,
             owner: owner.or_else(configured_owner).unwrap_or(me),
@@ -151,7 +153,7 @@ impl ApiService {
             heartbeat_ms: ledger.params().heartbeat_ms,
             reserve_bytes: self.reserve_bytes,
             totals,
-            sync: self.home.chain.peer_heights().sync(&connected),
+            sync,
             uptime_ms: u64::try_from(self.started.elapsed().as_millis()).ok(),
             reachability: reach::of_this_node(&self.network),
             owner_keys: owner

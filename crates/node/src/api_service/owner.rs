@@ -3,8 +3,9 @@
 use super::ApiService;
 use crate::home::refused_key;
 use api::{ApiError, Code, OwnerKeysInfo};
+use client::failure::Failure;
 use identity::{Digest, PublicKey, SecretKey, Signed};
-use ledger::Ledger;
+use ledger::{Ledger, Refusal};
 use protocol::{Endorsement, KeyChange, Removal, Tx};
 
 pub(super) fn keys_of(ledger: &Ledger, owner: PublicKey) -> OwnerKeysInfo {
@@ -20,10 +21,17 @@ impl ApiService {
         })?;
         let key = key.ok_or_else(|| {
             ApiError::new(Code::NotAdmitted, "this machine does not have the owner's key")
-                .next("do this on the machine that has owner.key")
+                .next(client::owner_key::MISSING_ADVICE)
         })?;
         let owner = self.home.chain.ledger().owner_signing_with(&key.public());
-        Ok((owner.map_err(refused_key)?, key))
+        let owner = owner.map_err(|refusal| match refusal {
+            Refusal::ReplacedKey(_) => {
+                let Failure { message, next, .. } = client::owner_key::replaced(&self.data);
+                ApiError::new(Code::NotAdmitted, message).next(next.unwrap_or_default())
+            }
+            other => refused_key(other),
+        })?;
+        Ok((owner, key))
     }
 
     pub(super) fn find_owner_keys(&self, key: PublicKey) -> Result<OwnerKeysInfo, ApiError> {

@@ -6,12 +6,25 @@ use api::{ApiError, Code, RecoveryInfo};
 use identity::{Digest, PublicKey};
 use ledger::Ledger;
 use protocol::{Certificate, Recovery};
+use std::collections::BTreeMap;
 
 fn refused(reason: impl Into<String>) -> ApiError {
     ApiError::new(Code::Refused, reason)
 }
 
 impl ApiService {
+    /// The connected validators that lack the last block although it is that of a recovery, with the
+    /// number of blocks that each lacks. That block is not in transit: it waits for their owners.
+    pub(super) fn validators_yet_to_agree(&self) -> BTreeMap<PublicKey, u64> {
+        if self.home.chain.ledger().tip().recovery_id().is_none() {
+            return BTreeMap::new();
+        }
+        let (mut behind, connected) =
+            (self.home.chain.peer_heights().all_behind(), self.connected_nodes());
+        behind.retain(|node, _| connected.contains(node));
+        behind
+    }
+
     pub(super) async fn list_recoveries(&self) -> Result<Vec<RecoveryInfo>, ApiError> {
         let open = self.recovery.list().await.map_err(internal)?;
         Ok(open.iter().map(|open| self.recovery.describe(open)).collect())
@@ -96,6 +109,13 @@ impl ApiService {
         let votes = |node: &&PublicKey| open.iter().all(|open| !open.signatures.contains_key(node));
         let (voting, quorum) = (reached().filter(votes).count(), Certificate::quorum(all));
         if voting >= quorum {
+            let waiting = self.validators_yet_to_agree().into_keys().next();
+            if let Some((node, id)) = waiting.zip(ledger.tip().recovery_id()) {
+                let message = format!("the new validator …{} has not agreed yet", node.short());
+                return Err(
+                    refused(message).next(format!("ask its owner to agree to the recovery {id}"))
+                );
+            }
             return Err(refused(format!(
                 "the ledger needs no recovery: {quorum} of its {all} validators make a block, and \
                  this node reaches {voting}"

@@ -103,6 +103,13 @@ impl PeerHeights {
         self.tip_in(&self.lock())
     }
 
+    /// The validators that last reported fewer blocks than this node has, and how many they lack.
+    pub(crate) fn all_behind(&self) -> BTreeMap<PublicKey, u64> {
+        let state = self.lock();
+        let behind = state.reports.iter().filter(|(_, report)| report.height < state.head);
+        behind.map(|(peer, report)| (*peer, state.head.0 - report.height.0)).collect()
+    }
+
     /// The synchronisation status for users.
     pub(crate) fn sync(&self, connected: &BTreeSet<PublicKey>) -> LedgerSync {
         let state = self.lock();

@@ -96,6 +96,7 @@ fn an_owner_who_lost_machine_and_key_returns_with_the_line_alone() {
     fs::rename(&file, data.join("owner-next.key")).unwrap();
     fs::rename(dir.join("old.key"), &file).unwrap();
     assert_refused(run(&new, "interrupted"), "finish the replacement");
+    assert_refused(new.polity(&["invite"]), "finish the replacement");
     assert_eq!(new.polity(&["key", "rotate"]).ok().out, next);
 
     run(&join(&new, &["invite"], "guest"), "invited").ok();
@@ -139,5 +140,14 @@ fn a_line_is_replaced_only_if_somebody_gets_the_new_one() {
 
     fs::write(dir.path().join("new.txt"), node.polity(&replace).ok().out).unwrap();
     assert_refused(node.polity(&["key", "rotate", "--recovery", "old.txt"]), "was replaced");
+    node.polity(&["key", "recovery", "--check", "new.txt"]).ok();
+
+    fs::remove_file(node.data.join("owner.key")).unwrap();
+    assert_eq!(
+        node.polity(&["key", "show", "--json"]).ok().json()["owner"],
+        describe(node)["owner"]
+    );
+    assert!(node.polity(&["doctor"]).out.contains("has no owner.key"));
+    assert_refused(run(node, "out"), "--recovery");
     node.polity(&["key", "rotate", "--recovery", "new.txt"]).ok();
 }

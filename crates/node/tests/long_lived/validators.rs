@@ -67,6 +67,9 @@ fn two_of_four_validators_recover_the_ledger_and_every_member_agrees_by_hand() {
     agree(&nodes[1]);
     assert!(nodes[2].polity(&["validator", "recover"]).ok().out.contains(&id));
     assert!(!is_validator(&nodes[2]), "its owner has not agreed yet");
+    let is_named = || nodes[1].polity(&["doctor", "--json"]).out.contains("not voting: owner 5");
+    until("the others to name it", || is_named().then_some(()));
+    assert_refused(nodes[2].polity(&["key", "rotate"]), "waits for a recovery");
     agree(&nodes[2]);
     run(&nodes[0], "after").ok();
     assert!(!verify(dir.path(), "before").contains("BREAK"));
@@ -113,6 +116,9 @@ fn one_validator_recovers_nothing_and_a_node_with_later_blocks_does_not_follow()
     let mut first = Node::up(&homes[0].with_extension("early"), &[], None);
     first.ready(1);
     assert_refused(first.polity(&["validator", "recover"]), "2 of the 4 validators must sign");
+    let unrecorded = first.polity(&["key", "recovery"]);
+    assert_eq!(unrecorded.out, "", "no line that would not work");
+    assert_refused(unrecorded, "too few validators");
     let mut second = Node::up(&homes[1].with_extension("early"), &[], None);
     second.ready(2);
     let id = propose_recovery(&first, 2, &[]);

@@ -57,7 +57,12 @@ fn admission(node: &NodeAnswers) -> Check {
 fn owner_key(data: &DataDir, node: &NodeAnswers) -> Option<Check> {
     let keys = node.status.owner_keys.as_ref()?;
     // Another check reports a key that cannot be read.
-    if data.owner_key().ok()??.public() != keys.present_key {
+    let Some(key) = data.owner_key().ok()? else {
+        let machines = node.nodes.iter().filter(|info| info.owner == keys.owner).count();
+        let missing = Check::warn("owner key", "Your only machine has no owner.key.");
+        return (machines == 1).then(|| missing.next(client::owner_key::MISSING_ADVICE));
+    };
+    if key.public() != keys.present_key {
         return Some(Check::failed("owner key", &client::owner_key::replaced(data)));
     }
     // Nobody else knows the owner of a node in the background.

@@ -7,6 +7,7 @@ use client::{exit::Exit, failure::Failure, machine, owner_key::KeyChanger, text}
 use identity::SecretKey;
 use protocol::KeyPurpose;
 use std::io::{self, IsTerminal};
+use zeroize::Zeroizing;
 
 const AFTER: &str = "\
 Print the line or write it down, and keep it apart from this machine. Nothing
@@ -19,6 +20,7 @@ can make it invalid: use --replace if somebody else may have seen it.
 Examples:
   polity key recovery
   polity key recovery > /media/stick/recovery.txt
+  polity key recovery --check -
   polity key recovery --replace -";
 
 /// `polity key recovery`
@@ -28,23 +30,40 @@ pub(in crate::commands) struct Args {
     /// Make this line and all later ones invalid; - reads it from stdin
     #[arg(long, value_name = "-|FILE")]
     replace: Option<String>,
+    /// Only say whether this line is valid; - reads it from stdin
+    #[arg(long, value_name = "-|FILE", conflicts_with = "replace")]
+    check: Option<String>,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.data()?;
     let node = connect::node(&data)?;
-    let old = args.replace.map(|source| read_line(&source, context)).transpose()?;
+    let old = args
+        .replace
+        .as_ref()
+        .or(args.check.as_ref())
+        .map(|source| read_line(source, context))
+        .transpose()?;
     let changer = KeyChanger::new(&node, &data, old).await?;
-    changer.check_authorizer()?;
+    if args.check.is_some() {
+        let keys = changer.keys();
+        context.out.data(keys, || format!("This line can replace the key of {}.", keys.owner))?;
+        return Ok(Exit::Success);
+    }
+    changer.check_can_submit().await?;
     let line = RecoveryLine(SecretKey::from_seed(machine::entropy()?));
     // The line comes first: the ledger must not get a key whose secret nobody has.
     let (owner, key) = (changer.keys().owner, line.0.public());
     let report = serde_json::json!({ "line": line.to_string(), "owner": owner, "key": key });
     context.out.secret_data(&report, &line.to_string())?;
+    context.out.print_message("This line is not valid yet; waiting for the ledger.");
     let keys = changer.submit(KeyPurpose::Recovery, &line.0).await.map_err(|error| {
         let next = match error.code {
             Code::Refused => "throw the printed line away: it is not valid",
-            _ => "the printed line may still become valid: keep it, and make another one later",
+            _ => {
+                "nothing has changed so far, but it still may: keep all lines, and later test them \
+                  with: polity key recovery --check -"
+            }
         };
         Failure::from(error).next(next)
     })?;
@@ -76,6 +95,10 @@ pub(super) fn read_line(source: &str, context: &Context<'_>) -> Result<RecoveryL
 }
 
 fn find_line(text: &str) -> Result<RecoveryLine, Failure> {
+    // People type a line from paper in groups, which may also divide its prefix.
+    if let Ok(line) = Zeroizing::new(text.replace([' ', '-', '\r', '\n'], "")).parse() {
+        return Ok(line);
+    }
     let rows = pasted::rows::<RecoveryLine>(text, pasted::RECOVERY);
     let lines: Result<Vec<_>, _> = rows.into_iter().flat_map(|row| row.lines).collect();
     let mut lines = lines.map_err(|_| {
@@ -108,8 +131,12 @@ mod tests {
     fn a_line_is_read_as_people_copy_it_from_paper() {
         let whole = line(1);
         let (begin, end) = whole.split_at(40);
-        let copies =
-            [whole.to_uppercase(), format!("{begin}\r\n{end}"), format!("Lab A: '{whole}'")];
+        let copies = [
+            whole.to_uppercase(),
+            whole.replace("poli", "poli "),
+            format!("{begin}\r\n{end}"),
+            format!("Lab A: '{whole}'"),
+        ];
         for copy in copies {
             assert_eq!(find_line(&copy).unwrap().to_string(), whole, "{copy}");
         }

@@ -36,7 +36,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let line = args.recovery.map(|source| read_line(&source, context)).transpose()?;
     let revokes = args.revoke || line.is_some();
     let purpose = if revokes { KeyPurpose::Revocation } else { KeyPurpose::Rotation };
-    let keys = KeyChanger::new(&node, &data, line).await?.rotate(purpose).await?;
+    let (changer, status) = (KeyChanger::new(&node, &data, line).await?, node.status().await?);
+    context.out.print_message("Waiting for the ledger. If this is interrupted, type it again.");
+    let keys = changer.rotate(purpose).await?;
     context.out.data(&keys, || keys.present_key.to_string())?;
     let file = text::path(&data.root().join("owner.key"));
     context.out.print_message(format!(
@@ -45,12 +47,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     ));
     if revokes {
         let mut machines = node.nodes().await?;
-        machines.retain(|info| info.owner == keys.owner);
+        machines.retain(|info| info.owner == keys.owner && info.node != status.node);
         context
             .out
             .print_message(context.advice(&describe_machines(&machines, keys.recovery_keys.len())));
     }
-    if !node.status().await?.admitted {
+    if !status.admitted {
         context.out.print_message(format!(
             "This machine is not yet a member. Stop its node, and type:\n  polity up --data {} \
              --owner-key {}",
@@ -64,12 +66,15 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 /// What a thief may have left behind.
 fn describe_machines(machines: &[NodeInfo], recovery_keys: usize) -> String {
     let lines = text::plural(recovery_keys, "recovery line");
-    let mut message = format!("Earlier keys can do nothing more. {lines} can replace the new one.");
+    let mut message = format!(
+        "Earlier keys can do nothing more, and their running jobs are cancelled. {lines} can \
+         replace the new key."
+    );
     if !machines.is_empty() {
         let names: Vec<_> = machines.iter().map(|info| text::short_id(info.node)).collect();
         message.push_str(&format!(
-            "\nThese nodes run in your name: {}. If one is not yours, or is lost, type:\n  polity \
-             node remove NODE",
+            "\nBesides this one, these nodes run in your name: {}. If one is not yours, or is \
+             lost, type:\n  polity node remove NODE",
             names.join(", ")
         ));
     }

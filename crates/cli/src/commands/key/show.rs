@@ -6,10 +6,12 @@ use super::{
 };
 use crate::out;
 use api::{
-    FoundingLine,
+    FoundingLine, NodeApi,
     request::{call, list::GetOwnerKeys},
 };
-use client::{data::DataDir, exit::Exit, failure::Failure, machine, text};
+use client::{
+    data::DataDir, exit::Exit, failure::Failure, machine, owner_key::MISSING_ADVICE, text,
+};
 use identity::{NetworkId, PublicKey, Signed};
 use protocol::{Founder, Genesis};
 use std::time::Duration;
@@ -77,12 +79,29 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if !args.address.is_empty() {
         settings.announce.clone_from(&addresses);
     }
-    let owner = data.owner_key_or_new(machine::entropy()?)?;
+    // In a network, a new key would only look like the missing one.
+    let owner = match data.genesis()? {
+        Some(_) => data.owner_key()?,
+        None => Some(data.owner_key_or_new(machine::entropy()?)?),
+    };
     let node = data.node_key_or_new(machine::entropy()?)?;
     if settings != before {
         data.set_settings(&settings)?;
     }
     let name = settings.owner_name();
+    let Some(owner) = owner else {
+        let (node, owner) = (node.public(), owner_of_node(&data).await);
+        let report = serde_json::json!({
+            "owner": owner, "node": node, "name": name, "addresses": addresses,
+            "founding_line": null, "owner_key": null,
+        });
+        let owner = owner.map_or("unknown".into(), |owner| owner.to_string());
+        context
+            .out
+            .data(&report, || out::fields(&[("owner", owner), ("node", node.to_string())]))?;
+        context.out.print_message(format!("This machine has no owner.key: {MISSING_ADVICE}"));
+        return Ok(Exit::Success);
+    };
     let founder = Founder { node: node.public(), name: name.clone(), addresses };
     let addresses = founder.addresses.clone();
     let line = FoundingLine(Signed::new(founder, NetworkId::FOUNDING, &owner)).to_string();
@@ -131,4 +150,11 @@ async fn owner_of(key: PublicKey, data: &DataDir) -> Option<PublicKey> {
     let node = client::connect::running(data).ok()?;
     let keys = tokio::time::timeout(ANSWER_TIMEOUT, call(&node, GetOwnerKeys { key })).await;
     Some(keys.ok()?.ok()?.owner)
+}
+
+/// The owner of the node, if that runs and is a member.
+async fn owner_of_node(data: &DataDir) -> Option<PublicKey> {
+    let node = client::connect::running(data).ok()?;
+    let status = tokio::time::timeout(ANSWER_TIMEOUT, node.status()).await.ok()?.ok()?;
+    status.admitted.then_some(status.owner)
 }

@@ -37,8 +37,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let nodes = api.nodes().await?;
     let node = find_id(&args.node, &NODES, nodes.iter().map(|node| node.node))?;
     let shown = text::short_id(node);
-    let question = format!("{shown} can never be in this network again. Remove it?");
-    if !confirmed(args.yes, &question, context)? {
+    context.out.print_message(format!("{shown} can then never be in this network again."));
+    if !confirmed(args.yes, "Remove it?", context)? {
         return Ok(Exit::Success);
     }
     call(&api, RemoveNode { node }).await?;

@@ -9,7 +9,7 @@ use crate::{
     out,
 };
 use api::{
-    NodeApi, ValidatorInfo, ValidatorsInfo,
+    NodeApi, NodeInfo, ValidatorInfo, ValidatorsInfo,
     request::{
         RequestHandler, call,
         list::{ElectValidators, GetValidators},
@@ -78,12 +78,11 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         }
         Command::Propose(args) => {
             let nodes: Vec<_> = node.nodes().await?.iter().map(|node| node.node).collect();
-            let present: Vec<_> = info.validators.iter().map(|info| info.node).collect();
             let change = ValidatorChange {
                 add: find_nodes(&args.add, &nodes)?,
-                remove: find_nodes(&args.remove, &present)?,
+                remove: find_nodes(&args.remove, &nodes)?,
             };
-            vote(&node, change, context).await
+            vote(&node, change, &info, context).await
         }
         Command::Recover(args) => recover::run(args, &node, &info, context).await,
         Command::Approve(args) => {
@@ -97,9 +96,9 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
                 Err(_) => info,
             };
             let id = find_id(&args.id, &PROPOSALS, info.proposals.iter().map(|known| known.id))?;
-            let found = info.proposals.into_iter().find(|proposal| proposal.id == id);
-            let change = found.map(|proposal| proposal.change).unwrap_or_default();
-            vote(&node, change, context).await
+            let found = info.proposals.iter().find(|proposal| proposal.id == id);
+            let change = found.map(|proposal| proposal.change.clone()).unwrap_or_default();
+            vote(&node, change, &info, context).await
         }
     }
 }
@@ -108,6 +107,34 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
 fn find_nodes(texts: &[String], among: &[PublicKey]) -> Result<Vec<PublicKey>, Failure> {
     let keys = texts.iter().map(|text| find_id(text, &NODES, among.iter().copied()));
     Ok(keys.collect::<Result<BTreeSet<_>, _>>()?.into_iter().collect())
+}
+
+/// The nodes with their owners, each on a new line.
+fn names<'a>(keys: impl IntoIterator<Item = &'a PublicKey>, nodes: &[NodeInfo]) -> String {
+    let name = |key: &PublicKey| match nodes.iter().find(|info| info.node == *key) {
+        Some(info) => format!("\n  {} of {}", text::short_id(key), text::escape(&info.owner_name)),
+        None => format!("\n  {}", text::short_id(key)),
+    };
+    keys.into_iter().map(name).collect()
+}
+
+/// How many of these validators may fail, with a warning if one party has more than that.
+fn describe_tolerance(validators: &[PublicKey], nodes: &[NodeInfo]) -> String {
+    let (all, faults) = (validators.len(), Certificate::tolerated_faults(validators.len()));
+    if faults == 0 {
+        return "With fewer than four validators, none may be away or lie.".into();
+    }
+    let voting = || nodes.iter().filter(|info| validators.contains(&info.node));
+    let of_party = |info: &NodeInfo| voting().filter(|other| other.party == info.party).count();
+    let mut text = format!("{faults} of the {all} validators may then be away or lie.");
+    if let Some(info) = voting().find(|info| of_party(info) > faults) {
+        let (name, count) = (text::escape(&info.owner_name), of_party(info));
+        text.push_str(&format!(
+            " But {count} belong to {name}, or to owners linked to it by an invitation; see: polity \
+             vouch --help"
+        ));
+    }
+    text
 }
 
 /// Asks again for a moment if there is no such proposal: it may have just been made on another machine.
@@ -127,10 +154,18 @@ async fn wait_for_proposal(
 }
 
 async fn vote(
-    node: &impl RequestHandler,
+    node: &impl NodeApi,
     change: ValidatorChange,
+    present: &ValidatorsInfo,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
+    let present: Vec<_> = present.validators.iter().map(|info| info.node).collect();
+    // The node says why it refuses any other change.
+    if let Ok(after) = change.apply(&present) {
+        let nodes = node.nodes().await?;
+        let (after, tolerance) = (names(&after, &nodes), describe_tolerance(&after, &nodes));
+        context.out.print_message(format!("You vote for these validators:{after}\n{tolerance}"));
+    }
     let ValidatorChange { add, remove } = change;
     let id = call(node, ElectValidators { add, remove }).await?;
     let info = call(node, GetValidators {}).await?;
@@ -146,7 +181,7 @@ fn progress(info: &ValidatorsInfo, id: Digest) -> String {
     };
     if let Some(next) = &info.next {
         return format!(
-            "Enough validators agree. The others take over after block {}, {HAND_OVER_BLOCKS} \
+            "Enough validators agree. The new ones take over after block {}, {HAND_OVER_BLOCKS} \
              blocks from now.",
             next.last
         );
@@ -174,6 +209,10 @@ pub(super) fn describe(info: &ValidatorsInfo) -> String {
         "\n\n{} of {validators} make a block, so {faults} may be away.",
         info.quorum
     ));
+    let connected = info.validators.iter().filter(|validator| validator.connected).count();
+    if connected < info.quorum as usize {
+        shown.push_str(&format!("\nThis node reaches only {connected}; see: polity doctor"));
+    }
     for id in &info.recoveries {
         shown.push_str(&format!("\nThe ledger went through the recovery {id}."));
     }

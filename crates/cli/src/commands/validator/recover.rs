@@ -2,7 +2,7 @@
 
 use super::{
     super::{Context, confirm::confirmed},
-    find_nodes,
+    describe_tolerance, find_nodes, names,
 };
 use crate::id_lookup::{ItemNames, find_id};
 use api::{
@@ -12,9 +12,8 @@ use api::{
         list::{AgreeToRecovery, ListRecoveries, ProposeRecovery},
     },
 };
-use client::{exit::Exit, failure::Failure, text};
+use client::{exit::Exit, failure::Failure};
 use identity::PublicKey;
-use protocol::Certificate;
 use std::collections::BTreeSet;
 
 const AFTER: &str = "\
@@ -73,7 +72,8 @@ pub(super) async fn run(
     };
     let agreed = if let Some(text) = &args.id {
         let known = open.iter().map(|info| info.id).chain(present.recoveries.iter().copied());
-        let id = find_id(text, &RECOVERIES, known)?;
+        let id = find_id(text, &RECOVERIES, known).map_err(|failure| {
+failure.next("a node goes through recoveries in order; see its next one: polity validator recover")})?;
         let Some(chosen) = open.iter().find(|info| info.id == id) else {
             context.out.data(&serde_json::json!({ "id": id }), || id.to_string())?;
             context.out.print_message("This node has gone through that recovery already.");
@@ -111,23 +111,11 @@ fn new_validators(
     Ok(wanted.into_iter().filter(|node| !removed.contains(node)).collect())
 }
 
-fn names<'a>(keys: impl IntoIterator<Item = &'a PublicKey>, nodes: &[NodeInfo]) -> String {
-    let name = |key: &PublicKey| match nodes.iter().find(|info| info.node == *key) {
-        Some(info) => format!("\n  {} of {}", text::short_id(key), text::escape(&info.owner_name)),
-        None => format!("\n  {}", text::short_id(key)),
-    };
-    keys.into_iter().map(name).collect()
-}
-
 fn describe_change(new: &[PublicKey], present: &ValidatorsInfo, nodes: &[NodeInfo]) -> String {
     let lost = present.validators.iter().map(|info| &info.node).filter(|node| !new.contains(node));
-    let spare = Certificate::tolerated_faults(new.len());
-    format!(
-        "These validators count as lost:{}\nThese continue the ledger, and {spare} of them may be \
-         away:{}",
-        names(lost, nodes),
-        names(new, nodes),
-    )
+    let (lost, tolerance, new) =
+        (names(lost, nodes), describe_tolerance(new, nodes), names(new, nodes));
+    format!("These validators count as lost:{lost}\nThese continue the ledger:{new}\n{tolerance}")
 }
 
 fn describe_open(open: &[RecoveryInfo], nodes: &[NodeInfo]) -> String {
@@ -150,7 +138,11 @@ fn describe_open(open: &[RecoveryInfo], nodes: &[NodeInfo]) -> String {
 fn describe_progress(info: &RecoveryInfo) -> String {
     let (signed, needed) = (info.signed_by.len(), info.needed as usize);
     let state = match signed >= needed {
-        true => "Enough validators have signed, and this node follows the new ones.".into(),
+        true => {
+            "Enough validators have signed, and this node follows the new ones. They make blocks \
+                 once enough of them have agreed."
+                .into()
+        }
         false => format!("{needed} of the old validators must sign, and {signed} did so far."),
     };
     format!(
