@@ -216,6 +216,7 @@ impl LedgerRoles {
     }
 
     async fn change(&self, mut role: LedgerRole) -> anyhow::Result<LedgerRole> {
+        self.routes.suspend();
         role.tasks.shutdown().await;
         self.engine.shutdown().await?;
         self.chain.end_voting();

@@ -1,7 +1,11 @@
 //! Where transactions go: to the consensus engine of this node while it votes, else to validators.
 
 use crate::chain::Submit;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::watch, time::timeout};
+
+/// How long a transaction waits for the next route.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 struct Routes {
@@ -13,20 +17,24 @@ struct Routes {
 
 /// The present routes, which change when this node begins to vote or to follow.
 #[derive(Clone, Default)]
-pub(super) struct TxRoutes(Arc<RwLock<Option<Routes>>>);
+pub(super) struct TxRoutes(watch::Sender<Option<Routes>>);
 
 impl TxRoutes {
     pub(super) fn set(&self, own: Submit, of_peers: Submit) {
-        let mut routes = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        *routes = Some(Routes { own, of_peers });
+        self.0.send_replace(Some(Routes { own, of_peers }));
     }
 
-    /// Submits transactions of this node. Fails until there is a route.
+    /// Lets transactions wait for the next routes, also those that the present ones fail from now on.
+    pub(super) fn suspend(&self) {
+        self.0.send_replace(None);
+    }
+
+    /// Submits transactions of this node.
     pub(super) fn own(&self) -> Submit {
         self.by(|routes| routes.own)
     }
 
-    /// Submits transactions of peers. Fails until there is a route.
+    /// Submits transactions of peers.
     pub(super) fn of_peers(&self) -> Submit {
         self.by(|routes| routes.of_peers)
     }
@@ -34,11 +42,43 @@ impl TxRoutes {
     fn by(&self, choose: fn(Routes) -> Submit) -> Submit {
         let routes = self.clone();
         Arc::new(move |tx| {
-            let present = routes.0.read().unwrap_or_else(PoisonError::into_inner).clone();
-            match present {
-                Some(routes) => choose(routes)(tx),
-                None => Box::pin(async { Err("the node is still starting".to_string()) }),
-            }
+            let mut routes = routes.0.subscribe();
+            Box::pin(async move {
+                let submitted = choose(next_routes(&mut routes).await?)(tx.clone()).await;
+                if submitted.is_ok() || !routes.has_changed().is_ok_and(|changed| changed) {
+                    return submitted;
+                }
+                choose(next_routes(&mut routes).await?)(tx).await
+            })
         })
+    }
+}
+
+async fn next_routes(routes: &mut watch::Receiver<Option<Routes>>) -> Result<Routes, String> {
+    let found = timeout(CHANGE_TIMEOUT, routes.wait_for(Option::is_some)).await;
+    let found = found.ok().and_then(|routes| routes.ok()?.clone());
+    found.ok_or_else(|| "the node is still starting".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use protocol::Tx;
+
+    #[tokio::test]
+    async fn a_transaction_that_meets_the_end_of_an_engine_goes_to_the_next() {
+        let routes = TxRoutes::default();
+        let suspended = routes.clone();
+        let ending: Submit = Arc::new(move |_| {
+            suspended.suspend();
+            Box::pin(async { Err("consensus has stopped".into()) })
+        });
+        routes.set(ending.clone(), ending);
+        let mut submitted = routes.own()(Tx::Recover(Vec::new()));
+        assert_eq!((&mut submitted).now_or_never(), None);
+        let next: Submit = Arc::new(|_| Box::pin(async { Ok(()) }));
+        routes.set(next.clone(), next);
+        assert_eq!(submitted.await, Ok(()));
     }
 }
