@@ -50,7 +50,8 @@ pub(super) async fn keep_connected(clock: impl Clock, table: Arc<PeerTable>, pee
 
 async fn reconnect(clock: &impl Clock, table: &PeerTable, peer: &Peer) {
     let mut connects = peer.connects.subscribe();
-    let (mut wait, mut epoch_wait) = (RETRY_PAUSES.0, EPOCH_PAUSE);
+    // All engines of an epoch start within a moment, so the first attempts follow each other quickly.
+    let (mut wait, mut epoch_wait) = (EPOCH_PAUSE / 2, EPOCH_PAUSE);
     loop {
         connects.mark_unchanged();
         let mut disconnects = peer.disconnects.subscribe();
