@@ -134,5 +134,5 @@ fn a_node_without_the_owners_key_signs_nothing() {
     let (_node, client) = lab.up();
     let error = client.call(OrderJob { order }).unwrap_err();
     assert_eq!(error.code, Code::NotAdmitted);
-    assert!(error.next.unwrap().contains("polity key show"));
+    assert!(error.next.unwrap().contains("polity key rotate --recovery"));
 }
