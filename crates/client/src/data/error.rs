@@ -25,6 +25,8 @@ pub enum Error {
     #[error("{path} is the key of owner …{kept}, not of …{given}", path = path.display(),
         kept = kept.short(), given = given.short())]
     OtherOwner { path: PathBuf, kept: PublicKey, given: PublicKey },
+    #[error(transparent)]
+    SecretName(protocol::flow::FlowError),
 }
 
 impl Error {
@@ -55,7 +57,7 @@ impl Error {
             Self::Io { error, .. } if error.kind() == io::ErrorKind::NotADirectory => {
                 Some("this is a file; name a directory with --data DIR".into())
             }
-            Self::Io { .. } => None,
+            Self::Io { .. } | Self::SecretName(_) => None,
         }
     }
 }

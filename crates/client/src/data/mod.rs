@@ -11,6 +11,7 @@
 //! orders/                jobs ordered from here, to find them again while they run
 //! reruns/                which jobs run failed tasks of which others
 //! collected/             which files `--collect` wrote, so that it replaces no others
+//! secrets/         0700  passwords that flows name, one file each (`polity secret set`)
 //! api.token        0600  the token of the API, created at the first start
 //! keys.lock        0600  locked while a command changes the owner's keys
 //! start.lock       0600  locked while a command starts a node in the background
@@ -23,10 +24,12 @@
 mod error;
 mod key_file;
 mod process;
+mod secrets;
 mod settings;
 
 pub use error::Error;
 pub use process::Process;
+pub use secrets::SECRET_BYTES;
 pub use settings::Settings;
 
 use crate::{
