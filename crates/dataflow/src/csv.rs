@@ -1,0 +1,266 @@
+//! Turns the rows of a table (RFC 4180) into JSON objects.
+//!
+//! The parser is strict about quotes, so that a stray one costs its own line and not the rows after it.
+
+use crate::decode::{Output, Undecodable, defect_of, too_long};
+use memchr::{memchr, memchr2, memchr3};
+use protocol::flow::{LINE_BYTES, POSITION_BYTES};
+use std::{collections::HashSet, ops::Range};
+
+/// In a tie the last one wins.
+const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
+/// Bytes of a header as a JSON text. A position contains it.
+const HEADER_BYTES: usize = POSITION_BYTES / 2;
+
+/// The columns of a table.
+pub(crate) struct Table {
+    delimiter: u8,
+    /// What stands before the value of each column, such as `,"price":`.
+    keys: Vec<Vec<u8>>,
+}
+
+/// The place of a cell in its row, without the quotes around it.
+struct Cell {
+    range: Range<usize>,
+    quoted: bool,
+}
+
+enum Row {
+    /// The row has so many bytes before its line break.
+    Whole(usize),
+    Unfinished,
+    StrayQuote,
+}
+
+impl Table {
+    pub(crate) fn new(header: &str) -> Self {
+        let header = header.as_bytes();
+        let delimiter = delimiter_of(header, true);
+        let mut cells = Vec::new();
+        split_row(header, delimiter, true, &mut cells);
+        let mut names = HashSet::new();
+        let mut keys = Vec::new();
+        for (number, cell) in (1..).zip(&cells) {
+            let mut name = Vec::new();
+            escape(header[cell.range.clone()].trim_ascii(), cell.quoted, &mut name);
+            if name.is_empty() {
+                name = format!("column_{number}").into_bytes();
+            }
+            // Of two equal keys, a reader of JSON would lose one.
+            while !names.insert(name.clone()) {
+                name.extend_from_slice(format!("_{number}").as_bytes());
+            }
+            keys.push([if number == 1 { b"{\"" } else { b",\"" }, &name[..], b"\":"].concat());
+        }
+        Self { delimiter, keys }
+    }
+
+    /// Decodes whole rows until `output` is full. Returns the bytes that it has not used.
+    pub(crate) fn decode<'a>(
+        &self,
+        mut rest: &'a [u8],
+        complete: bool,
+        output: &mut Output,
+    ) -> &'a [u8] {
+        let mut cells = Vec::new();
+        while !rest.is_empty() && !output.is_full() {
+            let length = match split_row(rest, self.delimiter, complete, &mut cells) {
+                Row::Whole(length) => {
+                    self.add_row(&rest[..length], &cells, output);
+                    length
+                }
+                Row::Unfinished if rest.len() <= LINE_BYTES => break,
+                Row::Unfinished | Row::StrayQuote => {
+                    let end = memchr2(b'\n', b'\r', rest).or(complete.then_some(rest.len()));
+                    let Some(length) = end else { break };
+                    let reason = "A quoted cell does not end before a delimiter or the end of the \
+                                  row. Write a quote inside of a cell twice.";
+                    output.reject(&rest[..length], reason);
+                    length
+                }
+            };
+            rest = after_line_break(&rest[length..]);
+        }
+        rest
+    }
+
+    fn add_row(&self, row: &[u8], cells: &[Cell], output: &mut Output) {
+        if is_blank(row, self.delimiter) {
+            return;
+        }
+        if let Some(reason) = defect_of(row) {
+            return output.reject(row, reason);
+        }
+        if cells.len() != self.keys.len() {
+            let (cells, columns) = (cells.len(), self.keys.len());
+            let reason = format!(
+                "The row has {cells} cells, and the header, which is the first row, has {columns}."
+            );
+            return output.reject(row, reason);
+        }
+        let lines = &mut output.content.lines;
+        let start = lines.len();
+        for (key, cell) in self.keys.iter().zip(cells) {
+            lines.extend_from_slice(key);
+            let text = &row[cell.range.clone()];
+            if is_number(text) {
+                lines.extend_from_slice(text);
+            } else {
+                lines.push(b'"');
+                escape(text, cell.quoted, lines);
+                lines.push(b'"');
+            }
+        }
+        lines.extend_from_slice(b"}\n");
+        if lines.len() - start > LINE_BYTES {
+            lines.truncate(start);
+            output.reject(row, too_long());
+        }
+    }
+}
+
+/// Returns the first row that is not blank, if it is whole, and the bytes that it has not used.
+pub(crate) fn find_header<'a>(
+    mut rest: &'a [u8],
+    complete: bool,
+    output: &mut Output,
+) -> Result<(Option<String>, &'a [u8]), Undecodable> {
+    let too_wide = Undecodable("has a header row of more than 32 KiB. Shorten the names in it.");
+    while !rest.is_empty() {
+        let delimiter = delimiter_of(rest, complete);
+        let row = match split_row(rest, delimiter, complete, &mut Vec::new()) {
+            Row::Whole(length) => &rest[..length],
+            Row::Unfinished if rest.len() > HEADER_BYTES => return Err(too_wide),
+            Row::Unfinished => break,
+            Row::StrayQuote => {
+                return Err(Undecodable("has a stray quote in its header row. Remove the quote."));
+            }
+        };
+        rest = after_line_break(&rest[row.len()..]);
+        // Excel announces the delimiter in a line such as `sep=;`.
+        if is_blank(row, delimiter) || matches!(row, [b's', b'e', b'p', b'=', _]) {
+            continue;
+        }
+        if row.contains(&0) {
+            return Err(Undecodable("has NUL bytes, as UTF-16 has. Save it as UTF-8."));
+        }
+        let header = String::from_utf8_lossy(row).into_owned();
+        let mut escaped = Vec::new();
+        escape(header.as_bytes(), false, &mut escaped);
+        if escaped.len() > HEADER_BYTES {
+            return Err(too_wide);
+        }
+        if header.as_bytes() != row {
+            output.reject(row, "The header is not UTF-8, so names have U+FFFD in place of bytes.");
+        }
+        return Ok((Some(header), rest));
+    }
+    Ok((None, rest))
+}
+
+/// The bytes after the header, if they begin with it.
+pub(crate) fn without_header<'a>(bytes: &'a [u8], header: &str) -> &'a [u8] {
+    let rest = bytes.strip_prefix(header.as_bytes());
+    rest.filter(|rest| matches!(rest, [] | [b'\r' | b'\n', ..])).unwrap_or(bytes)
+}
+
+fn after_line_break(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix(b"\r\n").or(bytes.get(1..)).unwrap_or_default()
+}
+
+fn is_blank(row: &[u8], delimiter: u8) -> bool {
+    row.iter().all(|byte| *byte == delimiter || *byte == b' ')
+}
+
+/// The delimiter that splits the first row into most cells.
+fn delimiter_of(bytes: &[u8], complete: bool) -> u8 {
+    let mut cells = Vec::new();
+    let count = |delimiter: &u8| match split_row(bytes, *delimiter, complete, &mut cells) {
+        Row::Whole(_) => cells.len(),
+        Row::Unfinished => usize::MAX,
+        Row::StrayQuote => 0,
+    };
+    DELIMITERS.into_iter().max_by_key(count).unwrap_or(b',')
+}
+
+/// Finds the cells of the first row.
+fn split_row(bytes: &[u8], delimiter: u8, complete: bool, cells: &mut Vec<Cell>) -> Row {
+    cells.clear();
+    let mut start = 0;
+    loop {
+        let quoted = bytes.get(start) == Some(&b'"');
+        let end = if quoted {
+            match after_closing_quote(bytes, start + 1) {
+                Some(end) => end,
+                None if complete => return Row::StrayQuote,
+                None => return Row::Unfinished,
+            }
+        } else {
+            memchr3(delimiter, b'\n', b'\r', &bytes[start..]).map_or(bytes.len(), |at| start + at)
+        };
+        let range = if quoted { start + 1..end - 1 } else { start..end };
+        cells.push(Cell { range, quoted });
+        match bytes.get(end) {
+            Some(byte) if *byte == delimiter => start = end + 1,
+            Some(b'\n' | b'\r') => return Row::Whole(end),
+            Some(_) => return Row::StrayQuote,
+            None if complete => return Row::Whole(end),
+            None => return Row::Unfinished,
+        }
+    }
+}
+
+fn after_closing_quote(bytes: &[u8], mut at: usize) -> Option<usize> {
+    loop {
+        at += memchr(b'"', &bytes[at..])? + 1;
+        if bytes.get(at) != Some(&b'"') {
+            return Some(at);
+        }
+        at += 1;
+    }
+}
+
+/// Writes the text of a cell as the inside of a JSON string.
+fn escape(mut text: &[u8], quoted: bool, out: &mut Vec<u8>) {
+    while let Some(at) = text.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..b' ')) {
+        out.extend_from_slice(&text[..at]);
+        match text[at] {
+            b'\r' if text.get(at + 1) == Some(&b'\n') => {}
+            b'\n' => out.extend_from_slice(b"\\n"),
+            b'\t' => out.extend_from_slice(b"\\t"),
+            byte @ (b'"' | b'\\') => out.extend_from_slice(&[b'\\', byte]),
+            byte => out.extend_from_slice(format!("\\u{byte:04x}").as_bytes()),
+        }
+        let doubled = quoted && text[at..].starts_with(b"\"\"");
+        text = &text[at + 1 + usize::from(doubled)..];
+    }
+    out.extend_from_slice(text);
+}
+
+/// Whether the text is a JSON number that a reader with 64 bits does not turn into another one.
+fn is_number(text: &[u8]) -> bool {
+    fn after_digits(text: &[u8]) -> Option<&[u8]> {
+        let count = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
+        (count > 0).then(|| &text[count..])
+    }
+    let unsigned = text.strip_prefix(b"-").unwrap_or(text);
+    let Some(mut rest) = after_digits(unsigned) else { return false };
+    let digits = unsigned.len() - rest.len();
+    if digits > 1 && unsigned[0] == b'0' {
+        return false;
+    }
+    let as_str = || std::str::from_utf8(text).unwrap_or_default();
+    if rest.is_empty() {
+        return digits < 19 || as_str().parse::<i64>().is_ok() || as_str().parse::<u64>().is_ok();
+    }
+    if let Some(fraction) = rest.strip_prefix(b".") {
+        let Some(after) = after_digits(fraction) else { return false };
+        rest = after;
+    }
+    if rest.is_empty() && text.len() < 300 {
+        return true;
+    }
+    // Rust and JSON agree on the form of an exponent.
+    let is_zero = text[..text.len() - rest.len()].iter().all(|byte| b"-0.".contains(byte));
+    as_str().parse::<f64>().is_ok_and(|number| number.is_normal() || is_zero)
+}

@@ -1,0 +1,45 @@
+//! Why a source or a sink cannot work.
+
+/// The message is a sentence for the owner of the flow. It never contains a secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// It may work later, as when a server is away.
+    #[error("{0}")]
+    Unavailable(String),
+    /// It cannot work until somebody changes something, which the message names.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Characters of another program's message that an error repeats.
+const EXCERPT_CHARS: usize = 500;
+
+impl Error {
+    /// A failure of a connection. `what` is the start of the sentence.
+    pub(crate) fn of_connection(what: &str, error: &dyn std::error::Error) -> Self {
+        let mut text = error.to_string();
+        let mut cause = error.source();
+        while let Some(error) = cause {
+            let more = error.to_string();
+            if !text.contains(&more) {
+                text = format!("{text}: {more}");
+            }
+            cause = error.source();
+        }
+        let text = format!("{what}: {}.", excerpt(&text));
+        // The libraries wrap this error of rustls in types that hide it.
+        if text.contains("invalid peer certificate") {
+            return Self::Failed(format!(
+                "{text} Use the name that the certificate has, and make the node's machine trust its \
+                 issuer, for example with SSL_CERT_FILE."
+            ));
+        }
+        Self::Unavailable(text)
+    }
+}
+
+/// The start of another program's message, on one line and without control characters.
+pub(crate) fn excerpt(text: &str) -> String {
+    let characters = text.trim().trim_end_matches('.').chars().take(EXCERPT_CHARS);
+    characters.map(|character| if character.is_control() { ' ' } else { character }).collect()
+}

@@ -1,0 +1,129 @@
+//! Sinks: they write the lines of a stream to a place outside.
+
+mod files;
+mod postgres;
+
+use crate::{Error, Part};
+use bytes::Bytes;
+use chrono::{DateTime, SecondsFormat};
+use files::FileSink;
+use postgres::PostgresSink;
+use protocol::{Time, flow::SinkAddress, port::Answer};
+
+/// The lines of one batch, or the rest of them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Delivery {
+    /// Lines of the stream before these.
+    pub after: u64,
+    /// At least one line. Each is UTF-8 without NUL, and ends with `\n`.
+    pub text: Bytes,
+    /// When the cluster accepted the batch. It is the same in a repeated delivery.
+    pub time: Time,
+    /// Whether the lines depend on an early result that the replicas have not confirmed.
+    pub unverified: bool,
+}
+
+impl Delivery {
+    /// The lines without their newlines.
+    fn lines(&self) -> impl Iterator<Item = &[u8]> {
+        let mut start = 0;
+        memchr::memchr_iter(b'\n', &self.text)
+            .map(move |end| &self.text[std::mem::replace(&mut start, end + 1)..end])
+    }
+}
+
+/// A correction is the number of a call of [`Sink::take_back`]; it grows, and is 0 before the first.
+/// Flow, sink, correction and the number of a line name that line for ever.
+pub trait Sink: Send {
+    /// For a sink that holds each line exactly once: how many it had when it was opened. The node goes
+    /// on from there, whatever the cluster's log says.
+    fn lines_held(&self) -> Option<u64>;
+
+    /// Writes batches that follow each other, and returns when they are durable. After a failure the
+    /// node may deliver them again, in other groups. A former leader of the cluster may still write
+    /// at the same time, also with an earlier correction.
+    fn write<'a>(
+        &'a mut self,
+        batches: &'a [Delivery],
+        correction: u64,
+    ) -> Answer<'a, Result<(), Error>>;
+
+    /// Takes back all lines after the first `kept_lines`, which may be more than the sink has. After a
+    /// failure the node may repeat the call.
+    fn take_back(&mut self, kept_lines: u64, correction: u64) -> Answer<'_, Result<(), Error>>;
+
+    /// The stream has ended, and the sink has all of it.
+    fn close(&mut self) -> Answer<'_, Result<(), Error>>;
+}
+
+/// Checks an address without connecting to it.
+///
+/// # Errors
+/// What is wrong with it, and what is expected.
+pub fn check_sink(address: &SinkAddress) -> Result<(), Error> {
+    match address {
+        SinkAddress::Files { path } => FileSink::check(path),
+        SinkAddress::Postgres { url, table, .. } => PostgresSink::check(url, table),
+        _ => Ok(()),
+    }
+}
+
+/// Connects to a sink.
+///
+/// # Errors
+/// Why the sink cannot be written. A sink of the kind `api` has no connector.
+pub async fn open_sink(address: &SinkAddress, part: &Part) -> Result<Box<dyn Sink>, Error> {
+    check_sink(address)?;
+    Ok(match address {
+        SinkAddress::Files { path } => Box::new(FileSink::open(path, part).await?),
+        SinkAddress::Postgres { url, table, .. } => {
+            Box::new(PostgresSink::open(url, table, part).await?)
+        }
+        _ => return Err(Error::Failed("A client reads this sink through the API.".into())),
+    })
+}
+
+fn lines_in(text: &[u8]) -> u64 {
+    memchr::memchr_iter(b'\n', text).count() as u64
+}
+
+/// The batches without the lines that a sink holds already.
+fn not_held(batches: &[Delivery], mut held: u64) -> Result<Vec<Delivery>, Error> {
+    let mut rest = Vec::new();
+    for batch in batches {
+        let Some(known) = held.checked_sub(batch.after) else {
+            return Err(Error::Failed(format!(
+                "The sink has {held} lines and gets line {}, so lines would be missing. If it was \
+                 restored from a backup, pause and resume the flow.",
+                batch.after + 1
+            )));
+        };
+        let start: usize = batch.lines().take(known as usize).map(|line| line.len() + 1).sum();
+        let text = batch.text.slice(start..);
+        if !text.is_empty() {
+            let after = held;
+            held += lines_in(&text);
+            rest.push(Delivery { after, text, ..*batch });
+        }
+    }
+    Ok(rest)
+}
+
+/// Refuses a former leader, which does not know of the latest correction.
+fn check_correction(correction: u64, stored: u64) -> Result<(), Error> {
+    if correction >= stored {
+        return Ok(());
+    }
+    Err(Error::Failed(format!(
+        "The sink has had correction {stored}, and this machine knows only of {correction}. Another \
+         machine leads the cluster and writes to the sink."
+    )))
+}
+
+/// Such as `2026-01-31T23:59:59.000Z`.
+fn utc(time: Time) -> String {
+    /// The end of the year 9999.
+    const LAST_MS: u64 = 253_402_300_799_999;
+    let time = DateTime::from_timestamp_millis(time.0.min(LAST_MS) as i64).unwrap_or_default();
+    time.to_rfc3339_opts(SecondsFormat::Millis, true)
+}

@@ -1,0 +1,345 @@
+//! The sink that stores each line exactly once as a row of a PostgreSQL table.
+//!
+//! The table `polity_sinks` has the number of lines of each sink. Every transaction locks that row
+//! first, and changes it together with the lines.
+
+use super::{Delivery, Sink, check_correction, lines_in, not_held, utc};
+use crate::{Error, Part, error::excerpt, tls};
+use bytes::Bytes;
+use futures::SinkExt;
+use protocol::port::Answer;
+use std::{io::Write, pin::pin, time::Duration};
+use tokio::task::JoinSet;
+use tokio_postgres::{Client, Config, SimpleQueryMessage, SimpleQueryRow, error::SqlState};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+const POSITIONS: &str = "polity_sinks";
+const COLUMNS: &str = "flow text NOT NULL, flow_id text NOT NULL, sink text NOT NULL, line bigint \
+                       NOT NULL, time timestamptz NOT NULL, data text NOT NULL";
+/// PostgreSQL shortens longer names without an error.
+const NAME_BYTES: usize = 63;
+/// How long the server may take for one statement or one piece of a `COPY`.
+const ANSWER_TIME: Duration = Duration::from_secs(30);
+/// How long a connection may be without a sign of life from the other machine.
+const SILENCE: Duration = Duration::from_secs(10);
+const PIECE_BYTES: usize = 256 << 10;
+/// The settings are local to the transaction, so that they hold behind a connection pooler, too.
+const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '3s'; \
+                     SET LOCAL idle_in_transaction_session_timeout = '30s'; \
+                     SELECT set_config('synchronous_commit', 'local', true) \
+                     WHERE current_setting('synchronous_commit') = 'off'";
+/// Ends the sessions of this very sink that have kept it waiting. No timeout of the server ends a
+/// writer that has vanished in the middle of a `COPY`.
+const END_OTHER_WRITERS: &str = "ROLLBACK; SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
+     WHERE application_name = current_setting('application_name') AND usename = session_user \
+     AND datname = current_database() AND pid <> pg_backend_pid() \
+     AND xact_start < now() - interval '3s'";
+
+pub(super) struct PostgresSink {
+    client: Client,
+    _connection: JoinSet<()>,
+    /// Quoted for SQL.
+    table: String,
+    positions: String,
+    /// The condition for the rows of this sink, in both tables.
+    own_rows: String,
+    /// The first three columns in the text format of `COPY`.
+    row_start: Vec<u8>,
+    lines_held: u64,
+}
+
+/// What `polity_sinks` says about a sink.
+struct Position {
+    lines: u64,
+    correction: u64,
+}
+
+impl PostgresSink {
+    pub(super) fn check(url: &str, table: &str) -> Result<(), Error> {
+        parse_url(url).and(quote_tables(table)).map(drop)
+    }
+
+    pub(super) async fn open(url: &str, table: &str, part: &Part) -> Result<Self, Error> {
+        let (table, positions) = quote_tables(table)?;
+        let (mut config, verifies) = parse_url(url)?;
+        if let Some(password) = &part.secret {
+            config.password(password.as_bytes());
+        }
+        config.application_name(format!("polity {} {:08x}", part.flow_id, checksum(&part.name)));
+        config.connect_timeout(SILENCE).tcp_user_timeout(SILENCE);
+        config.keepalives_idle(SILENCE / 2).keepalives_interval(SILENCE / 10);
+        let tls = if verifies { tls::verifying().await? } else { tls::encrypting() };
+        let (client, connection) = answer(config.connect(MakeRustlsConnect::new(tls))).await?;
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            // The next call of the client fails, too, and reports it.
+            if let Err(error) = connection.await {
+                tracing::debug!(%error, "the connection to PostgreSQL has ended");
+            }
+        });
+        let mut row_start = Vec::new();
+        for column in [&part.flow, &part.flow_id, &part.name] {
+            escape(column.as_bytes(), &mut row_start);
+            row_start.push(b'\t');
+        }
+        let own_rows =
+            format!("flow_id = {} AND sink = {}", literal(&part.flow_id), literal(&part.name));
+        let mut sink = Self {
+            client,
+            _connection: task,
+            table,
+            positions,
+            own_rows,
+            row_start,
+            lines_held: 0,
+        };
+        sink.create_tables(part).await?;
+        sink.lines_held = sink.begin().await?.lines;
+        // A `COPY` without rows checks the columns and the right to insert.
+        sink.copy(&[]).await?;
+        sink.run("COMMIT").await?;
+        Ok(sink)
+    }
+
+    async fn create_tables(&self, part: &Part) -> Result<(), Error> {
+        let position_columns = "flow text NOT NULL, flow_id text, sink text, lines bigint NOT NULL, \
+                                correction bigint NOT NULL, PRIMARY KEY (flow_id, sink)";
+        let line_columns = format!("{COLUMNS}, PRIMARY KEY (flow_id, sink, line)");
+        for (table, columns) in [(&self.positions, position_columns), (&self.table, &line_columns)]
+        {
+            // `IF NOT EXISTS` alone needs the right to create, and fails in a race.
+            let missing = format!("SELECT 1 WHERE to_regclass({}) IS NULL", literal(table));
+            if self.run(&missing).await?.is_some() {
+                let lock = checksum(POSITIONS);
+                self.run(&format!(
+                    "{BEGIN}; SELECT pg_advisory_xact_lock({lock}); \
+                     CREATE TABLE IF NOT EXISTS {table} ({columns}); COMMIT"
+                ))
+                .await?;
+            }
+        }
+        let values = [&part.flow, &part.flow_id, &part.name].map(|text| literal(text)).join(", ");
+        let (positions, own_rows) = (&self.positions, &self.own_rows);
+        let insert = format!(
+            "INSERT INTO {positions} (flow, flow_id, sink, lines, correction) SELECT {values}, 0, 0 \
+             WHERE NOT EXISTS (SELECT FROM {positions} WHERE {own_rows}) ON CONFLICT DO NOTHING"
+        );
+        self.run(&insert).await.map(drop)
+    }
+
+    /// Begins a transaction, and locks the position.
+    async fn begin(&self) -> Result<Position, Error> {
+        let (positions, own_rows) = (&self.positions, &self.own_rows);
+        let lock = format!(
+            "{BEGIN}; SELECT lines, correction FROM {positions} WHERE {own_rows} FOR UPDATE"
+        );
+        let first_try = async {
+            match self.client.simple_query(&lock).await {
+                Err(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => Ok(None),
+                result => result.map(Some),
+            }
+        };
+        let row = match answer(first_try).await? {
+            Some(messages) => last_row(messages),
+            None => {
+                self.run(END_OTHER_WRITERS).await?;
+                self.run(&lock).await?
+            }
+        };
+        let number = |column: &str| row.as_ref()?.try_get(column).ok()??.parse().ok();
+        match (number("lines"), number("correction")) {
+            (Some(lines), Some(correction)) => Ok(Position { lines, correction }),
+            _ => Err(Error::Failed(format!(
+                "The row of this sink in {positions} was deleted or changed. Restore it, or start the \
+                 flow anew."
+            ))),
+        }
+    }
+
+    async fn commit(&self, Position { lines, correction }: Position) -> Result<(), Error> {
+        let (positions, own_rows) = (&self.positions, &self.own_rows);
+        let update = format!(
+            "UPDATE {positions} SET lines = {lines}, correction = {correction} WHERE {own_rows}; COMMIT"
+        );
+        self.run(&update).await.map(drop)
+    }
+
+    async fn copy(&self, batches: &[Delivery]) -> Result<(), Error> {
+        let copy =
+            format!("COPY {} (flow, flow_id, sink, line, time, data) FROM STDIN", self.table);
+        let mut rows = pin!(answer(self.client.copy_in::<_, Bytes>(&copy)).await?);
+        let mut piece = Vec::new();
+        for batch in batches {
+            let time = utc(batch.time);
+            for (number, line) in (batch.after + 1..).zip(batch.lines()) {
+                piece.extend_from_slice(&self.row_start);
+                write!(piece, "{number}\t{time}\t").expect("a vector takes all bytes");
+                escape(line, &mut piece);
+                piece.push(b'\n');
+                if piece.len() >= PIECE_BYTES {
+                    answer(rows.send(std::mem::take(&mut piece).into())).await?;
+                }
+            }
+        }
+        answer(rows.send(piece.into())).await?;
+        answer(rows.finish()).await.map(drop)
+    }
+
+    /// Runs statements, and returns the last row of their results.
+    async fn run(&self, statements: &str) -> Result<Option<SimpleQueryRow>, Error> {
+        answer(self.client.simple_query(statements)).await.map(last_row)
+    }
+}
+
+impl Sink for PostgresSink {
+    fn lines_held(&self) -> Option<u64> {
+        Some(self.lines_held)
+    }
+
+    fn write<'a>(
+        &'a mut self,
+        batches: &'a [Delivery],
+        correction: u64,
+    ) -> Answer<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let stored = self.begin().await?;
+            check_correction(correction, stored.correction)?;
+            let batches = not_held(batches, stored.lines)?;
+            self.copy(&batches).await?;
+            let lines =
+                batches.last().map_or(stored.lines, |last| last.after + lines_in(&last.text));
+            self.commit(Position { lines, correction }).await
+        })
+    }
+
+    fn take_back(&mut self, kept_lines: u64, correction: u64) -> Answer<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let stored = self.begin().await?;
+            check_correction(correction, stored.correction)?;
+            // A late repetition must not delete the lines that have followed the correction.
+            if correction == stored.correction {
+                return self.commit(stored).await;
+            }
+            let (table, own_rows, lines) =
+                (&self.table, &self.own_rows, kept_lines.min(stored.lines));
+            self.run(&format!("DELETE FROM {table} WHERE {own_rows} AND line > {lines}")).await?;
+            self.commit(Position { lines, correction }).await
+        })
+    }
+
+    fn close(&mut self) -> Answer<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+fn last_row(messages: Vec<SimpleQueryMessage>) -> Option<SimpleQueryRow> {
+    messages.into_iter().rev().find_map(|message| match message {
+        SimpleQueryMessage::Row(row) => Some(row),
+        _ => None,
+    })
+}
+
+async fn answer<T>(
+    call: impl Future<Output = Result<T, tokio_postgres::Error>>,
+) -> Result<T, Error> {
+    let late = |_| Error::Unavailable(format!("PostgreSQL has not answered in {ANSWER_TIME:?}."));
+    tokio::time::timeout(ANSWER_TIME, call).await.map_err(late)?.map_err(|error| explain(&error))
+}
+
+fn explain(error: &tokio_postgres::Error) -> Error {
+    let password = "Check the user in the URL, and set the password with `polity secret set`.";
+    let Some(refusal) = error.as_db_error() else {
+        return match Error::of_connection("The connection to PostgreSQL has failed", error) {
+            Error::Unavailable(text) if text.contains("password missing") => {
+                Error::Failed(format!("PostgreSQL wants a password. {password}"))
+            }
+            Error::Unavailable(text) if text.contains("server does not support TLS") => {
+                Error::Failed(format!("{text} Turn on `ssl` in the server, or change `sslmode`."))
+            }
+            error => error,
+        };
+    };
+    let text = format!("PostgreSQL says: {}.", excerpt(refusal.message()));
+    let code = refusal.code().code();
+    // The first two characters are the class of the error (appendix A of PostgreSQL's manual).
+    let advice = match code.get(..2).unwrap_or_default() {
+        "28" => password.into(),
+        "3D" | "3F" => "Create it, or correct the address of the sink.".into(),
+        "42" if code == "42501" => format!(
+            "Grant the user SELECT, INSERT and DELETE on the table and SELECT, INSERT and UPDATE on \
+             {POSITIONS}, or CREATE on the schema if they are missing."
+        ),
+        "22" | "23" | "42" | "0A" => format!(
+            "Name a table that does not exist yet, or one that takes every line in these columns: \
+             {COLUMNS}."
+        ),
+        _ => return Error::Unavailable(text),
+    };
+    Error::Failed(format!("{text} {advice}"))
+}
+
+/// Returns the settings, and whether the certificate of the server must be valid.
+fn parse_url(url: &str) -> Result<(Config, bool), Error> {
+    let wrong = |what: &str| {
+        Error::Failed(format!("{what} Write postgres://USER@HOST:PORT/DATABASE for PostgreSQL."))
+    };
+    if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
+        return Err(wrong("The URL has another scheme."));
+    }
+    // The library leaves the certificate to its caller, and knows only three of the modes.
+    let known = url
+        .replace("sslmode=verify-full", "sslmode=require")
+        .replace("sslmode=verify-ca", "sslmode=require");
+    let verifies = known != url;
+    let config = known.replace("sslmode=allow", "sslmode=prefer").parse::<Config>();
+    let config =
+        config.map_err(|error| wrong(&Error::of_connection("Wrong URL", &error).to_string()))?;
+    if config.get_password().is_some() {
+        return Err(wrong("The URL has a password, which belongs into a secret."));
+    }
+    if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
+        return Err(wrong("The URL has neither a host nor `?host=DIRECTORY` for a Unix socket."));
+    }
+    Ok((config, verifies))
+}
+
+/// The table, and the table of positions in the same schema.
+fn quote_tables(table: &str) -> Result<(String, String), Error> {
+    let names: Vec<&str> = table.split('.').collect();
+    let is_name = |name: &&str| (1..=NAME_BYTES).contains(&name.len()) && !name.contains('\0');
+    let quote = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
+    let (schema, name) = match names[..] {
+        [name] => (String::new(), name),
+        [schema, name] => (quote(schema) + ".", name),
+        _ => (String::new(), POSITIONS),
+    };
+    if name == POSITIONS || !names.iter().all(is_name) {
+        return Err(Error::Failed(format!(
+            "{table:?} cannot be the table of a sink. Write TABLE or SCHEMA.TABLE, with names of at \
+             most {NAME_BYTES} bytes other than {POSITIONS}."
+        )));
+    }
+    Ok((schema.clone() + &quote(name), schema + POSITIONS))
+}
+
+fn literal(text: &str) -> String {
+    format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+fn checksum(text: &str) -> u32 {
+    crc32fast::hash(text.as_bytes())
+}
+
+/// Writes a text without newlines as a column in the text format of `COPY`.
+fn escape(mut text: &[u8], out: &mut Vec<u8>) {
+    while let Some(at) = memchr::memchr3(b'\\', b'\t', b'\r', text) {
+        out.extend_from_slice(&text[..at]);
+        out.extend_from_slice(match text[at] {
+            b'\t' => b"\\t",
+            b'\r' => b"\\r",
+            _ => b"\\\\",
+        });
+        text = &text[at + 1..];
+    }
+    out.extend_from_slice(text);
+}

@@ -1,0 +1,76 @@
+//! Sources: they read lines from outside, and say how far they are.
+
+mod files;
+
+use crate::{Decoded, Error, Part};
+use files::{FileSource, Selection};
+use protocol::{
+    flow::{SourceAddress, SourceSpec},
+    port::Answer,
+};
+use serde::{Serialize, de::DeserializeOwned};
+
+/// What a source has read since its previous chunk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Chunk {
+    pub content: Decoded,
+    /// With this text a source that is opened again goes on after this chunk. At most
+    /// [`protocol::flow::POSITION_BYTES`]; the cluster's log gets it with every chunk.
+    pub position: String,
+    /// Where the chunk was read, for people, such as `trades.csv, from byte 4096`.
+    pub origin: String,
+    /// Whether nothing will follow.
+    pub ended: bool,
+}
+
+pub trait Source: Send {
+    /// Waits until there is something, and returns what is there then: about `most_bytes` at most, or
+    /// one longer line. The node drops the source if it stops waiting.
+    fn next(&mut self, most_bytes: usize) -> Answer<'_, Result<Chunk, Error>>;
+
+    /// The cluster has accepted the previous chunk with its position, so the sender may forget it. The
+    /// node calls this between any two calls of [`Self::next`].
+    fn accepted(&mut self) -> Answer<'_, Result<(), Error>>;
+}
+
+/// Checks an address without connecting to it.
+///
+/// # Errors
+/// What is wrong with it, and what is expected.
+pub fn check_source(spec: &SourceSpec) -> Result<(), Error> {
+    match &spec.from {
+        SourceAddress::Files { path, .. } => Selection::new(path).map(drop),
+        _ => Ok(()),
+    }
+}
+
+/// Connects to a source, which goes on after the chunk with this position.
+///
+/// # Errors
+/// Why the source cannot be read. A source of the kind `api` has no connector.
+pub async fn open_source(
+    spec: &SourceSpec,
+    part: &Part,
+    position: Option<&str>,
+) -> Result<Box<dyn Source>, Error> {
+    check_source(spec)?;
+    let format = spec.format;
+    Ok(match &spec.from {
+        SourceAddress::Files { path, follow } => {
+            Box::new(FileSource::open(path, *follow, format, part, position).await?)
+        }
+        _ => return Err(Error::Failed("Clients write to this source through the API.".into())),
+    })
+}
+
+fn encode_position(position: &impl Serialize) -> String {
+    serde_json::to_string(position).expect("a position has only texts, numbers and lists")
+}
+
+fn decode_position<P: DeserializeOwned + Default>(position: Option<&str>) -> Result<P, Error> {
+    position.map_or_else(|| Ok(P::default()), serde_json::from_str).map_err(|error| {
+        Error::Failed(format!(
+            "The source cannot read its position ({error}). Upgrade this node, or start the flow anew."
+        ))
+    })
+}
