@@ -1,6 +1,7 @@
 //! Reads and formats durations, sizes, counts and names for people.
 
 pub use crate::quantity::{count_arg, parse_count, parse_duration, parse_ms, parse_size, size_arg};
+pub use crate::typos::closest;
 
 use protocol::Time;
 use std::{borrow::Cow, os::unix::ffi::OsStrExt, path::Path, time::Duration};

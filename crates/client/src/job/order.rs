@@ -30,6 +30,21 @@ pub struct NamedContent {
     pub cids: ContentCids,
 }
 
+impl NamedContent {
+    /// Computes the CIDs of content.
+    pub(crate) fn of(content: Content) -> Result<Self, Failure> {
+        let cids = content.compute_cids().map_err(|error| unreadable(&content, error))?;
+        Ok(Self { content, cids })
+    }
+}
+
+fn unreadable(content: &Content, error: std::io::Error) -> Failure {
+    match content {
+        Content::File(path) => Failure::file(path, &error),
+        Content::Bytes(_) => Failure::internal(error),
+    }
+}
+
 /// All parts of a job that do not depend on the node.
 #[derive(Debug)]
 pub struct Plan {
@@ -88,17 +103,10 @@ impl Plan {
         seed: Digest,
     ) -> Result<Self, Failure> {
         let Inputs { mut contents, tasks, axes, common, env, each: _ } = inputs;
-        let failed = |content: &Content, error| match content {
-            Content::File(path) => Failure::file(path, &error),
-            Content::Bytes(_) => Failure::internal(error),
-        };
         let mut named =
-            compute_all_cids(&contents).map_err(|(at, error)| failed(&contents[at], error))?;
-        let Program { content, cids } = program.into();
-        named.push(match cids {
-            Some(cids) => cids,
-            None => content.compute_cids().map_err(|error| failed(&content, error))?,
-        });
+            compute_all_cids(&contents).map_err(|(at, error)| unreadable(&contents[at], error))?;
+        let NamedContent { content, cids } = program.into().into_named()?;
+        named.push(cids);
         contents.push(content);
         let cid = |at: usize| named[at].root.cid;
         let input = |(name, at): (String, usize)| {

@@ -3,7 +3,7 @@
 
 use super::{
     content::{Content, ContentCids, FileStamp, open_file},
-    order::read_program,
+    order::{NamedContent, read_program},
 };
 use crate::{failure::Failure, machine, whole_file};
 use bytes::Bytes;
@@ -69,6 +69,14 @@ impl Program {
             let _ = records.remember(path, &stamp, &cids, SystemTime::now());
         }
         Ok(Self { content, cids: Some(cids) })
+    }
+
+    /// The program with its CIDs, which are computed if they are not known.
+    pub(crate) fn into_named(self) -> Result<NamedContent, Failure> {
+        match self.cids {
+            Some(cids) => Ok(NamedContent { content: self.content, cids }),
+            None => NamedContent::of(self.content),
+        }
     }
 }
 

@@ -18,9 +18,9 @@ use std::{
 };
 
 /// Where a script finds the packages that travel with it.
-const PACKAGES: &str = "packages";
+pub(crate) const PACKAGES: &str = "packages";
 /// The variable that tells Python where to look for modules.
-const PYTHONPATH: &str = "PYTHONPATH";
+pub(crate) const PYTHONPATH: &str = "PYTHONPATH";
 
 /// A script with everything that it needs to run.
 #[derive(Debug, PartialEq, Eq)]

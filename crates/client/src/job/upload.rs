@@ -17,9 +17,24 @@ const STEP_BYTES: usize = 1 << 20;
 
 /// The blocks of a plan that the node lacks.
 pub async fn missing(plan: &Plan, node: &impl NodeApi) -> Result<BTreeSet<Cid>, Failure> {
-    let mut all: BTreeSet<_> =
-        plan.contents.iter().flat_map(|item| item.cids.blocks.iter().copied()).collect();
-    all.insert(plan.table_block.cid);
+    missing_of(blocks_of(&plan.contents).chain([plan.table_block.cid]).collect(), node).await
+}
+
+/// Stores content on a node without pinning it. Sends only the blocks that the node lacks.
+pub async fn store(contents: Vec<NamedContent>, node: &impl NodeApi) -> Result<(), Failure> {
+    let missing = missing_of(blocks_of(&contents).collect(), node).await?;
+    if !missing.is_empty() {
+        let ready = VecDeque::new();
+        node.put(blocks(Upload { contents: contents.into(), open: None, ready, missing })).await?;
+    }
+    Ok(())
+}
+
+fn blocks_of(contents: &[NamedContent]) -> impl Iterator<Item = Cid> {
+    contents.iter().flat_map(|item| item.cids.blocks.iter().copied())
+}
+
+async fn missing_of(all: BTreeSet<Cid>, node: &impl NodeApi) -> Result<BTreeSet<Cid>, Failure> {
     let all: Vec<_> = all.into_iter().collect();
     let mut missing = BTreeSet::new();
     for cids in all.chunks(path::CIDS) {
@@ -34,12 +49,15 @@ pub(crate) fn missing_blocks(
     plan: Plan,
     missing: BTreeSet<Cid>,
 ) -> Events<Result<(Cid, Bytes), ApiError>> {
-    let upload = Upload {
+    blocks(Upload {
         contents: plan.contents.into(),
         open: None,
         ready: VecDeque::from([plan.table_block]),
         missing,
-    };
+    })
+}
+
+fn blocks(upload: Upload) -> Events<Result<(Cid, Bytes), ApiError>> {
     let steps = stream::unfold(Some(upload), |upload| async move {
         let upload = upload?;
         // Reading and hashing would block all other work of this thread.
@@ -131,7 +149,7 @@ fn upload_failure(item: &NamedContent, reason: &str) -> ApiError {
         Content::File(path) => text::path(path),
         Content::Bytes(_) => "the program".into(),
     };
-    ApiError::new(Code::Refused, format!("{name}: {reason}; no job was submitted"))
+    ApiError::new(Code::Refused, format!("{name}: {reason}; nothing was submitted"))
 }
 
 #[cfg(test)]
