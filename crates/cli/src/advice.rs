@@ -7,7 +7,7 @@ use client::{
 use std::path::Path;
 
 /// Verbs that talk to the node of a data directory. The other verbs start a node or need none.
-const ABOUT_NODE: [&str; 22] = [
+const ABOUT_NODE: [&str; 24] = [
     "cluster",
     "doctor",
     "down",
@@ -23,9 +23,11 @@ const ABOUT_NODE: [&str; 22] = [
     "put",
     "rerun",
     "run",
+    "secret",
     "stat",
     "status",
     "storage",
+    "stream",
     "top",
     "unpin",
     "validator",

@@ -129,6 +129,11 @@ impl Out {
         }
     }
 
+    /// The output of the user's program as [`Self::program_output`] prints it.
+    pub(crate) fn for_stdout(&self, text: String) -> String {
+        if self.terminal_data { text::escape_controls(&text).into_owned() } else { text }
+    }
+
     /// Prints bytes unchanged. A reader that closed the pipe is no failure.
     pub(crate) fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
         let mut stdout = std::io::stdout().lock();

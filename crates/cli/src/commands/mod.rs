@@ -27,9 +27,11 @@ mod run;
 mod run_options;
 mod saved_job;
 mod scheduling_options;
+mod secret;
 mod stat;
 mod status;
 mod storage;
+mod stream;
 mod top;
 mod up;
 mod validator;
@@ -53,6 +55,7 @@ use std::{
 const EXAMPLES: &str = "\
 Examples:
   polity run sweep.wasm --each 'data/*.csv'     works at once, without a setup
+  polity stream pipe minute.py < trades.csv     for data that keeps coming
   polity demo                                   five nodes on this machine
   polity key show --listen 4870                 prints the line of a founder
   polity found LINE1 LINE2 LINE3 LINE4          writes genesis.polity
@@ -105,6 +108,12 @@ enum Command {
     Install(install::Args),
     /// Run a job again, or only its failed tasks
     Rerun(Box<rerun::Args>),
+    /// Run programs over data that keeps coming
+    #[command(subcommand)]
+    Stream(stream::Command),
+    /// Keep passwords for the sources and sinks of flows
+    #[command(subcommand)]
+    Secret(secret::Command),
     /// Check results against their receipt, or check evidence of a lie
     Verify(verify::Args),
     /// Store a file or directory on your node, and print its CID
@@ -255,7 +264,8 @@ fn word_after_program(args: &[OsString], error: &clap::Error) -> Option<String> 
     use clap::error::{ContextKind, ContextValue};
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg) else { return None };
     let is_word = error.kind() == ErrorKind::UnknownArgument && !word.starts_with('-');
-    (is_word && args.iter().any(|arg| arg == "run")).then(|| {
+    let command = args.iter().find(|arg| *arg == "run" || *arg == "stream");
+    (is_word && command.is_some_and(|command| command == "run")).then(|| {
         let word = text::shell_quote(word);
         let word = text::escape(&word);
         format!("To run a task for this file, write --each {word}. To pass an argument, write --arg {word}")
@@ -320,6 +330,8 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Vouch(args) => block_on(vouch::run(args, context)),
         Command::Run(args) => run::run(*args, context),
         Command::Rerun(args) => block_on(rerun::run(*args, context)),
+        Command::Stream(command) => block_on(stream::run(command, context)),
+        Command::Secret(command) => secret::run(command, context),
         Command::Verify(args) => verify::run(args, context),
         Command::Put(args) => block_on(put::run(args, context)),
         Command::Get(args) => block_on_several(get::run(args, context)),

@@ -183,20 +183,7 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
 /// Checks everything that needs no node, and builds the plan.
 pub(super) fn check(args: &Args, launch: &dyn Launch, out: Out) -> Result<Plan, Failure> {
     let RunOptions { program: path, tasks, execution, result_options, .. } = &args.options;
-    let script = Script::find(path)?;
-    if let Some(interpreter) = Interpreter::of(path).filter(|_| script.is_none() && path.is_file())
-    {
-        return Err(interpreter.missing());
-    }
-    let program = match &script {
-        Some(script) => Cow::Borrowed(script.interpreter.as_path()),
-        None => program_file(path)?,
-    };
-    let program = Program::open(&program, launch.program_records().as_ref(), |program| {
-        launch.inspect(program).map_err(|reason| {
-            Failure::usage(format!("{}: {reason}", text::path(path))).next(advice_for(path))
-        })
-    })?;
+    let (program, script) = open_program(path, launch)?;
     result_options.check()?;
     let mut tasks = tasks.clone();
     if let Some(script) = &script {
@@ -234,6 +221,28 @@ pub(super) fn check(args: &Args, launch: &dyn Launch, out: Out) -> Result<Plan, 
         results::check_output_dir(dir, &plan.run())?;
     }
     Ok(plan)
+}
+
+/// Reads and checks a program. That of a script is its interpreter.
+pub(super) fn open_program(
+    path: &Path,
+    launch: &dyn Launch,
+) -> Result<(Program, Option<Script>), Failure> {
+    let script = Script::find(path)?;
+    if let Some(interpreter) = Interpreter::of(path).filter(|_| script.is_none() && path.is_file())
+    {
+        return Err(interpreter.missing());
+    }
+    let program = match &script {
+        Some(script) => Cow::Borrowed(script.interpreter.as_path()),
+        None => program_file(path)?,
+    };
+    let program = Program::open(&program, launch.program_records().as_ref(), |program| {
+        launch.inspect(program).map_err(|reason| {
+            Failure::usage(format!("{}: {reason}", text::path(path))).next(advice_for(path))
+        })
+    })?;
+    Ok((program, script))
 }
 
 /// Says which files have other names in the job than on this machine. `None` if there are none.

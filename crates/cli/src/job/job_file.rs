@@ -10,8 +10,6 @@ use toml::{Table, Value};
 
 /// The largest job file.
 const FILE_BYTES: u64 = 4 << 20;
-/// The most letters in which a mistyped key may differ from the suggested one.
-const MAX_DISTANCE: usize = 3;
 
 /// The key of the program, which is not an option.
 const PROGRAM: &str = "program";
@@ -122,27 +120,10 @@ fn to_option(key: &str, value: &Value) -> Result<Option<String>, String> {
 
 /// The key that a mistyped word probably means.
 fn closest_key<'a>(word: &str, keys: &'a [String]) -> Option<&'a str> {
-    let plain = word.replace('_', "-");
-    let distance = |key: &&str| (edit_distance(&plain, key), key.len());
-    let best = keys.iter().map(String::as_str).chain([PROGRAM, DIRECTORY]).min_by_key(distance)?;
-    let enough = edit_distance(&plain, best) <= MAX_DISTANCE.min(plain.len() / 2);
-    enough.then_some(best)
-}
-
-/// The number of letters to add, remove or change to get from one word to the other (Levenshtein
-/// distance).
-fn edit_distance(one: &str, other: &str) -> usize {
-    let other: Vec<_> = other.chars().collect();
-    let mut row: Vec<_> = (0..=other.len()).collect();
-    for (at, c) in one.chars().enumerate() {
-        let mut before = std::mem::replace(&mut row[0], at + 1);
-        for (place, letter) in other.iter().enumerate() {
-            let change = before + usize::from(*letter != c);
-            before = row[place + 1];
-            row[place + 1] = change.min(before + 1).min(row[place] + 1);
-        }
-    }
-    row[other.len()]
+    text::closest(
+        &word.replace('_', "-"),
+        keys.iter().map(String::as_str).chain([PROGRAM, DIRECTORY]),
+    )
 }
 
 /// Writes a job file. An existing one must describe the same job: `is_same` compares the command

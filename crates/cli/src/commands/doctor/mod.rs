@@ -3,14 +3,17 @@
 mod check;
 mod clock;
 mod directory;
+mod flows;
 mod machine;
 mod ports;
 mod running;
 
 use super::Context;
-use api::{ClusterApi, ClusterInfo, NodeApi, NodeInfo, Status};
+use api::{ClusterApi, ClusterInfo, Code, FlowInfo, NodeApi, NodeInfo, Status};
 use check::{Check, Grade};
-use client::{data::DataDir, exit::Exit, failure::Failure, node::NodePlan};
+use client::{
+    data::DataDir, exit::Exit, failure::Failure, flow::list_if_supported, node::NodePlan,
+};
 use protocol::Genesis;
 use serde_json::json;
 use std::time::Duration;
@@ -53,6 +56,7 @@ struct NodeAnswers {
     nodes: Vec<NodeInfo>,
     /// The owner's cluster, if the node reports it.
     cluster: Option<ClusterInfo>,
+    flows: Vec<FlowInfo>,
 }
 
 pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -101,6 +105,7 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
     checks.push(node);
     checks.push(clock::check(&facts));
     checks.extend(running::checks(&facts));
+    checks.extend(facts.node.iter().flat_map(|node| flows::checks(&node.flows)));
     checks
 }
 
@@ -121,7 +126,12 @@ async fn ask(data: &DataDir, pid: Option<i32>) -> (Check, Option<NodeAnswers>) {
         let node = client::connect::running(data)?;
         let (status, nodes) = (node.status().await?, node.nodes().await?);
         let cluster = node.cluster().await.ok();
-        Ok::<_, Failure>(NodeAnswers { status, nodes, cluster })
+        let flows = match list_if_supported(&node).await {
+            // The check of the cluster reports that it has no leader.
+            Err(error) if error.code == Code::Unavailable => Vec::new(),
+            flows => flows?,
+        };
+        Ok::<_, Failure>(NodeAnswers { status, nodes, cluster, flows })
     };
     match tokio::time::timeout(ANSWER_TIMEOUT, request).await {
         Ok(Ok(answers)) => {

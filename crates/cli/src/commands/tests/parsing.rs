@@ -64,6 +64,7 @@ fn a_word_after_the_program_is_an_argument_or_a_file() {
     assert!(found.contains("--each data/a.csv") && found.contains("--arg data/a.csv"), "{found}");
     assert_eq!(advice("polity run fit.py --colour"), None);
     assert_eq!(advice("polity status now"), None);
+    assert_eq!(advice("polity stream run flow.toml now"), None);
 }
 
 #[test]
@@ -123,6 +124,13 @@ fn every_documented_command_line_parses() {
         "polity job resume abcd1234",
         "polity job explain last --nodes",
         "polity top --once",
+        "polity stream pipe window --key id --with size=1m --with final --arg -v --early",
+        "polity stream run flow.toml --restart --yes --name other",
+        "polity stream read f/s.dead --since 2026-11-22T08:00 -f -n --agreed --depth 6",
+        "polity stream send f --source s - --end",
+        "polity stream try f --stage s --drop",
+        "polity stream remove f --yes",
+        "polity secret set pg",
         "polity run p.wasm --array 1000000 --priority low --deadline 12h",
         "polity run p.wasm --gpus 1 --label zone=north --class internal --near 20 --owner Elm",
         "polity doctor --json",
@@ -171,6 +179,13 @@ fn invalid_command_lines_are_usage_errors() {
         "found",
         "ledger block -1",
         "ledger tx nonsense",
+        "stream describe ../jobs",
+        "stream read f --from 0",
+        "stream read f --since yesterday",
+        "stream try f --stage s",
+        "stream try f --drop --with size=1m",
+        "stream pipe windoww",
+        "stream pipe dedup --shards 2",
         "completions",
         "completions tcsh",
         "man nonsense",

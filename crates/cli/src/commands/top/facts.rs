@@ -1,6 +1,7 @@
 //! The data that `polity top` shows: the node's last answers, and the rate of finished tasks.
 
-use api::{ClusterInfo, JobState, JobSummary, NodeInfo, Status, Totals};
+use super::super::stream::summary;
+use api::{ClusterInfo, FlowInfo, FlowState, JobState, JobSummary, NodeInfo, Status, Totals};
 use client::text;
 use protocol::{JobId, Priority, Time};
 use serde_json::{Value, json};
@@ -21,6 +22,7 @@ pub(super) struct Answer {
     /// Why the node does not know its jobs, if it does not.
     pub(super) unknown: Option<String>,
     pub(super) cluster: ClusterInfo,
+    pub(super) flows: Vec<FlowInfo>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -40,7 +42,7 @@ impl Facts {
     pub(super) fn add(&mut self, mut answer: Answer) {
         if answer.unknown.is_some() {
             if let Some(last) = self.last.take() {
-                answer.jobs = last.jobs;
+                (answer.jobs, answer.flows) = (last.jobs, last.flows);
             }
             (self.last, self.failure) = (Some(answer), None);
             return;
@@ -156,12 +158,15 @@ impl Facts {
 
     /// The data as JSON.
     pub(super) fn json(&self) -> Value {
-        let Some(Answer { status, nodes, jobs, unknown, cluster }) = &self.last else {
+        let Some(Answer { status, nodes, jobs, unknown, cluster, flows }) = &self.last else {
             return Value::Null;
         };
         let running: Vec<_> = jobs.iter().filter(|job| job.state == JobState::Running).collect();
         let running = unknown.is_none().then_some(running);
-        json!({ "status": status, "nodes": nodes, "jobs": running, "cluster": cluster })
+        let flows = unknown.is_none().then(|| active_flows(flows));
+        json!({
+            "status": status, "nodes": nodes, "jobs": running, "cluster": cluster, "flows": flows,
+        })
     }
 }
 
@@ -201,6 +206,14 @@ pub(super) fn running_jobs(jobs: &[JobSummary]) -> Vec<&JobSummary> {
     running_jobs
         .sort_by_key(|job| (job.priority, job.deadline.unwrap_or(Time(u64::MAX)), job.issued));
     running_jobs
+}
+
+/// Flows that have not finished, those with problems first.
+pub(super) fn active_flows(flows: &[FlowInfo]) -> Vec<&FlowInfo> {
+    let mut active: Vec<_> =
+        flows.iter().filter(|flow| flow.state != FlowState::Finished).collect();
+    active.sort_by_key(|flow| summary::problems(flow).next().is_none());
+    active
 }
 
 /// The state of a job in one word.

@@ -1,4 +1,4 @@
-//! `polity top`: shows nodes, queue, throughput and ledger, and updates them every second.
+//! `polity top`: shows nodes, queue, flows, throughput and ledger, and updates them every second.
 
 mod facts;
 mod keys;
@@ -10,11 +10,11 @@ mod view;
 use super::Context;
 use crate::connect;
 use api::{Code, NodeApi};
-use client::{exit::Exit, failure::Failure};
+use client::{exit::Exit, failure::Failure, flow::list_if_supported};
 use facts::Facts;
 use futures::{
     FutureExt,
-    future::{LocalBoxFuture, try_join4},
+    future::{LocalBoxFuture, try_join5},
 };
 use keys::KeyReader;
 use std::{io::IsTerminal, time::Duration};
@@ -73,9 +73,15 @@ async fn query(node: &impl NodeApi) -> Result<facts::Answer, Failure> {
             Err(error) => Err(error),
         }
     };
-    let all = try_join4(node.status(), node.nodes(), jobs, node.cluster()).await?;
-    let (status, nodes, (jobs, unknown), cluster) = all;
-    Ok(facts::Answer { status, nodes, jobs, unknown, cluster })
+    let flows = async {
+        match list_if_supported(node).await {
+            Err(error) if error.code == Code::Unavailable => Ok(Vec::new()),
+            flows => flows,
+        }
+    };
+    let all = try_join5(node.status(), node.nodes(), jobs, node.cluster(), flows).await?;
+    let (status, nodes, (jobs, unknown), cluster, flows) = all;
+    Ok(facts::Answer { status, nodes, jobs, unknown, cluster, flows })
 }
 
 /// Updates the screen until the user quits.

@@ -1,6 +1,9 @@
 //! Prints the data of `polity top` once as plain text.
 
-use super::facts::{self, Facts};
+use super::{
+    super::stream::summary,
+    facts::{self, Facts},
+};
 use crate::out;
 use client::text;
 
@@ -29,6 +32,10 @@ pub(super) fn text(facts: &Facts) -> String {
     if let Some(problem) = facts.problem() {
         text.push_str(&format!("\n{problem}\n"));
         return text;
+    }
+    let flows: Vec<_> = facts::active_flows(&answer.flows).into_iter().map(summary::row).collect();
+    if !flows.is_empty() {
+        text.push_str(&format!("\n{}", out::table(&summary::HEAD, &flows)));
     }
     let jobs = facts::running_jobs(&answer.jobs);
     if jobs.is_empty() {

@@ -128,7 +128,7 @@ fn answer(at: u64, settled: u32) -> Answer {
         quotas: Vec::new(),
         reservations: BTreeMap::new(),
     };
-    Answer { status, nodes, jobs, unknown: None, cluster }
+    Answer { status, nodes, jobs, unknown: None, cluster, flows: Vec::new() }
 }
 
 /// Answers over three seconds, with a rising number of finished tasks.

@@ -1,7 +1,10 @@
 //! Draws the data of `polity top` on a terminal.
 
-use super::facts::{self, Answer, Facts};
-use api::{JobSummary, NodeInfo};
+use super::{
+    super::stream::summary,
+    facts::{self, Answer, Facts},
+};
+use api::{FlowInfo, JobSummary, NodeInfo};
 use client::text;
 use ratatui::{
     Frame,
@@ -14,6 +17,8 @@ use std::cmp::Reverse;
 
 /// The height of the chart.
 const CHART_ROWS: u16 = 3;
+/// The list of flows takes at most this part of the screen.
+const FLOWS_DIVISOR: u16 = 4;
 
 /// An action of the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,13 +110,19 @@ impl View {
     }
 
     pub(super) fn draw(&mut self, frame: &mut Frame<'_>, facts: &Facts) {
-        let [title, cluster, queue, label, spark, nodes, jobs, keys] = Layout::vertical([
+        let active = facts.answer().map(|answer| facts::active_flows(&answer.flows));
+        let active = active.unwrap_or_default();
+        // The border and the heading take two rows.
+        let wanted = if active.is_empty() { 0 } else { active.len() + 2 };
+        let flow_rows = u16::try_from(wanted).unwrap_or(u16::MAX);
+        let [title, cluster, queue, label, spark, nodes, flows, jobs, keys] = Layout::vertical([
             Constraint::Length(1),
             Constraint::Length(1),
             Constraint::Length(1),
             Constraint::Length(1),
             Constraint::Length(CHART_ROWS),
             Constraint::Fill(1),
+            Constraint::Length(flow_rows.min(frame.area().height / FLOWS_DIVISOR)),
             Constraint::Fill(1),
             Constraint::Length(1),
         ])
@@ -130,6 +141,7 @@ impl View {
         frame.render_widget(line, spark);
         if let Some(answer) = facts.answer() {
             self.draw_nodes(frame, nodes, answer);
+            draw_flows(frame, flows, &active);
             self.draw_jobs(frame, jobs, answer);
         }
         let selected = if self.jobs { jobs } else { nodes };
@@ -197,6 +209,14 @@ impl View {
     }
 }
 
+fn draw_flows(frame: &mut Frame<'_>, area: Rect, flows: &[&FlowInfo]) {
+    let rows = flows.iter().map(|it| Row::new(summary::row(it)).style(colour(summary::state(it))));
+    let widths = [16, 7, 13, 9, 7].map(Constraint::Length).into_iter();
+    let table = Table::new(rows, widths.chain([Constraint::Fill(1)]));
+    let title = format!(" flows: {} ", flows.len());
+    frame.render_widget(framed(table, title, &summary::HEAD, false), area);
+}
+
 /// Adds title and heading to a list. The selected one is brighter.
 fn framed<'a>(table: Table<'a>, title: String, head: &[&'a str], selected: bool) -> Table<'a> {
     let style = if selected {
@@ -227,7 +247,7 @@ fn colour(state: &str) -> Style {
     match state {
         "away" | "waiting" => Style::new().add_modifier(Modifier::DIM),
         "cordoned" | "window" | "paused" => Style::new().fg(Color::Yellow),
-        "barred" => Style::new().fg(Color::Red),
+        "barred" | "failed" => Style::new().fg(Color::Red),
         _ => Style::new(),
     }
 }

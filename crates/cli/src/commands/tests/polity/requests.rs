@@ -25,6 +25,17 @@ impl RequestHandler for FakePolity {
             Any::OrderJob(_) | Any::ListResults(_) | Any::AddTasks(_) | Any::CloseJob(_) => {
                 unsupported()
             }
+            // Like a node of a version without flows. Tests with real nodes cover flows.
+            Any::StartFlow(_)
+            | Any::ListFlows(_)
+            | Any::GetFlow(_)
+            | Any::ChangeFlow(_)
+            | Any::RemoveFlow(_)
+            | Any::AppendLines(_)
+            | Any::ReadStream(_)
+            | Any::TraceLine(_)
+            | Any::CompareTrial(_)
+            | Any::ListFlowOrders(_) => unsupported(),
             Any::GetJob(GetJob { job, from }) => GetJob::reply(self.job(job, from)),
             Any::CancelJob(CancelJob { job }) => CancelJob::reply(self.cancel(job)),
             Any::PauseJob(PauseJob { job }) => PauseJob::reply(self.pause(job, true)),

@@ -1,0 +1,56 @@
+//! `polity stream explain`: says why a flow waits or stands.
+
+use super::{super::Context, select::FlowArg, summary};
+use api::{FlowInfo, FlowNotice, FlowState, NoticeLevel};
+use client::{exit::Exit, failure::Failure, text};
+use serde_json::json;
+
+pub(super) async fn run(args: FlowArg, context: &Context<'_>) -> Result<Exit, Failure> {
+    let info = args.open(context).await?.info;
+    let whole = json!({ "flow": info.name, "state": info.state, "notices": info.notices });
+    context.out.data(&whole, || {
+        let mut text = format!("{}\n", context.advice(&state_text(&info)));
+        text.extend(info.notices.iter().map(|notice| notice_text(notice, context)));
+        text.extend(summary::side_streams(&info).map(|stream| {
+            let (flow, lines, stream) = (&info.name, summary::lines(stream.lines), &stream.name);
+            let next = context.advice(&format!("polity stream read {flow}/{stream}"));
+            format!("{stream} has {lines}; see them with: {next}\n")
+        }));
+        text
+    })?;
+    Ok(Exit::Success)
+}
+
+fn state_text(info: &FlowInfo) -> String {
+    let name = &info.name;
+    match info.state {
+        FlowState::Running if summary::failure(info).is_some() => {
+            format!("A part of the flow {name} stands until you change something.")
+        }
+        FlowState::Running if info.notices.is_empty() => {
+            format!("The flow {name} runs, and all is well.")
+        }
+        FlowState::Running => format!("The flow {name} runs."),
+        FlowState::Finished => {
+            format!("The flow {name} has finished: its sources have ended, and its sinks have all.")
+        }
+        FlowState::Paused | FlowState::Stopped => format!(
+            "The flow {name} is {}. Continue it with: polity stream resume {name}",
+            summary::state(info)
+        ),
+    }
+}
+
+/// A notice with its level, and the advice below it.
+pub(super) fn notice_text(notice: &FlowNotice, context: &Context<'_>) -> String {
+    let level = match notice.level {
+        NoticeLevel::Failed => "failed",
+        NoticeLevel::Retrying => "retrying",
+        NoticeLevel::Warning => "warning",
+        NoticeLevel::Waiting => "waiting",
+    };
+    let message = summary::full_text(notice).replace('\n', "\n  | ");
+    let next = notice.next.as_ref().map(|next| context.advice(next));
+    let next = next.map(|next| format!("  {}\n", text::escape(&next))).unwrap_or_default();
+    format!("{level}: {message}\n{next}")
+}

@@ -1,0 +1,152 @@
+//! Prints the lines of streams. A reader that is slow delays only the stream, not the whole command.
+
+use crate::out::Out;
+use api::{NodeApi, StreamLines, StreamPage, request::list::ReadStream};
+use client::{
+    failure::Failure,
+    flow::{FlowHandle, StreamReader},
+    text,
+};
+use protocol::flow::SinkSpec;
+use rustix::{
+    event::{PollFd, PollFlags, poll},
+    io::Errno,
+};
+use serde_json::json;
+use std::{
+    io::{self, Write},
+    thread,
+};
+use tokio::sync::oneshot;
+
+/// Prints pages of one stream on stdout.
+pub(super) struct LinePrinter {
+    out: Out,
+    /// Whether each line comes after its number and a tab.
+    numbered: bool,
+    /// Whether the last printed line was unverified.
+    unverified: bool,
+}
+
+impl LinePrinter {
+    pub(super) fn new(out: Out, numbered: bool) -> Self {
+        Self { out, numbered, unverified: false }
+    }
+
+    /// Returns false if nobody reads stdout.
+    pub(super) async fn print(&mut self, page: StreamPage) -> Result<bool, Failure> {
+        let mut text = String::new();
+        match page.kept_lines {
+            Some(kept) if self.out.json => text = format!("{}\n", json!({ "kept_lines": kept })),
+            Some(kept) => self.out.print_message(format!(
+                "The lines after line {kept} were taken back. The next lines replace them."
+            )),
+            None => {}
+        }
+        for batch in page.batches {
+            if batch.unverified && !self.unverified && !self.out.json {
+                self.out.print_message(format!(
+                    "From line {} on, lines are unverified at first, and may be taken back.",
+                    batch.first_line
+                ));
+                self.unverified = true;
+            }
+            self.append(&batch, &mut text);
+        }
+        let text = self.out.for_stdout(text);
+        match write_in_thread(io::stdout(), text).await {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+            Err(error) => Err(Failure::internal(format!("stdout: {error}"))),
+        }
+    }
+
+    fn append(&self, batch: &StreamLines, output: &mut String) {
+        let StreamLines { first_line, time, unverified, text } = batch;
+        let lines = (*first_line..).zip(text.split_terminator('\n'));
+        if self.out.json {
+            output.extend(lines.map(|(line, text)| {
+                let line =
+                    json!({ "line": line, "time": time, "unverified": unverified, "text": text });
+                format!("{line}\n")
+            }));
+        } else if self.numbered {
+            output.extend(lines.map(|(line, text)| format!("{line}\t{text}\n")));
+        } else {
+            output.push_str(text);
+        }
+    }
+}
+
+/// Gives the pages of a sink to `take`, from the line after `after` on, and tells the node how far it
+/// is. Returns true at the end of the stream, and false as soon as `take` does.
+pub(super) async fn drain<N: NodeApi>(
+    flow: &FlowHandle<'_, N>,
+    (name, sink): (&str, &SinkSpec),
+    mut after: u64,
+    mut take: impl AsyncFnMut(StreamPage) -> Result<bool, Failure>,
+) -> Result<bool, Failure> {
+    let request = ReadStream {
+        stream: sink.input.clone(),
+        after: Some(after),
+        agreed: sink.wait.agreed,
+        depth: Some(sink.wait.depth).filter(|depth| *depth > 0),
+        ..ReadStream::default()
+    };
+    let mut reader = StreamReader::new(flow, request, true);
+    loop {
+        let page = reader.next_page().await?;
+        let is_last = page.ended && !page.more;
+        let has_moved = page.after != after || page.kept_lines.is_some();
+        after = page.after;
+        if has_moved {
+            if !take(page).await? {
+                return Ok(false);
+            }
+            flow.acknowledge(name, after).await?;
+        }
+        if is_last {
+            return Ok(true);
+        }
+    }
+}
+
+/// Prints whole lines on stderr.
+pub(super) async fn print_on_stderr(lines: &str) {
+    // Stderr may be closed; then the text is lost on purpose.
+    let _ = write_in_thread(io::stderr(), text::escape_controls(lines).into_owned()).await;
+}
+
+/// Returns when the reader of stdout has gone, as `head` does, also if nothing is written meanwhile.
+pub(super) async fn stdout_closed() {
+    let wait = || {
+        let stdout = io::stdout();
+        // Without any flag, `poll` reports only errors and hang-ups.
+        let mut polled = [PollFd::new(&stdout, PollFlags::empty())];
+        loop {
+            match poll(&mut polled, None) {
+                Err(Errno::INTR) => {}
+                ended => return Ok(ended.map(drop)?),
+            }
+        }
+    };
+    if in_thread(wait).await.is_err() {
+        // The next write finds out.
+        std::future::pending().await
+    }
+}
+
+async fn write_in_thread(mut to: impl Write + Send + 'static, text: String) -> io::Result<()> {
+    if text.is_empty() {
+        return Ok(());
+    }
+    in_thread(move || to.write_all(text.as_bytes()).and_then(|()| to.flush())).await
+}
+
+/// Runs a call that may block for ever. The runtime would wait for a thread of its own when the command
+/// ends, but this one ends with the process.
+async fn in_thread(call: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
+    let (sender, result) = oneshot::channel();
+    thread::Builder::new().name("output".into()).spawn(move || sender.send(call()))?;
+    result.await.map_err(io::Error::other)?
+}

@@ -1,0 +1,34 @@
+//! `polity stream rules`: gives a running stage other rules.
+
+use super::{super::Context, select::StageArgs, start, trial};
+use api::FlowChange;
+use client::{exit::Exit, failure::Failure, flow::CodeBuilder, job::upload};
+use std::path::{Path, PathBuf};
+
+const AFTER: &str = "\
+The node first runs the stage's program with the new rules and no input. If that
+fails, the old rules stay, and the command shows what the program printed.
+
+Examples:
+  polity stream rules logins --stage alarms alarms.txt";
+
+/// `polity stream rules`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    #[command(flatten)]
+    stage: StageArgs,
+    /// The file with the rules
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (flow, stage) = args.stage.open(context).await?;
+    let open = |path: &Path| start::open(path, context);
+    let mut builder = CodeBuilder::new(&open);
+    let rules = builder.rules(&args.file, &stage.code)?;
+    upload::store(builder.into_contents(), &flow.node).await?;
+    flow.change(FlowChange::Rules { stage: stage.name.clone(), rules }).await?;
+    trial::print_version(&flow, &stage.name, "has the new rules", context).await
+}

@@ -1,0 +1,268 @@
+//! `polity stream run`: starts the flow of a file, and watches it.
+
+use super::{
+    super::Context,
+    control, describe,
+    output::{self, LinePrinter},
+    select,
+    start::{self, Interruption},
+    summary,
+    watch::{FlowDisplay, Progress},
+};
+use crate::connect;
+use api::{
+    Client, FlowChange, FlowInfo, FlowState,
+    request::{
+        call,
+        list::{ChangeFlow, StartFlow},
+    },
+};
+use client::{
+    connect::Tcp,
+    data::DataDir,
+    exit::Exit,
+    failure::Failure,
+    flow::{FlowFile, FlowHandle},
+    text,
+};
+use protocol::flow::FlowSpec;
+use serde_json::json;
+use std::{
+    future::pending,
+    io::{self, IsTerminal},
+    path::{Path, PathBuf},
+};
+
+const AFTER: &str = "\
+A flow file names sources, stages and sinks. Its paths are relative to the file:
+
+  [source.trades]
+  from = \"data/*.csv\"
+
+  [stage.minute]
+  run = \"minute.py\"
+  in = \"trades\"
+
+  [sink.files]
+  in = \"minute\"
+  to = \"out/{date}.csv\"
+
+The flow goes on when this command ends, and after a restart of the node. The
+same command shows it again, and continues it if it was paused or stopped. To
+change the code of a running flow, see 'polity stream swap --help'.
+
+Exit codes:
+  0    the flow has finished, or it runs and --detach was given
+  121  another flow has this name, or somebody stopped the flow
+  125  the command line or a file is wrong
+  126  a part of the flow cannot go on
+  130  interrupted with Ctrl-C; the flow goes on
+
+Examples:
+  polity stream run flow.toml
+  polity stream run flow.toml --check
+  polity stream run flow.toml --detach --name trades
+  polity stream run flow.toml --restart";
+
+/// `polity stream run`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// The flow file
+    #[arg(value_name = "FLOW.toml")]
+    file: PathBuf,
+    /// Start the flow, print its name, and do not wait
+    #[arg(long)]
+    detach: bool,
+    /// The name of the flow. Default: the key 'name', else the name of the file, or for flow.toml
+    /// that of its directory
+    #[arg(long, value_name = "NAME", value_parser = select::name)]
+    name: Option<String>,
+    /// First remove the flow that has this name, with its streams and states
+    #[arg(long)]
+    restart: bool,
+    /// For --restart: do not ask
+    #[arg(long, requires = "restart")]
+    yes: bool,
+    /// Check the file and its programs, but start nothing
+    #[arg(long, alias = "dry-run", conflicts_with_all = ["detach", "restart"])]
+    check: bool,
+}
+
+/// The source and the sink that this command serves itself.
+struct StandardStreams {
+    stdin: Option<String>,
+    stdout: Option<String>,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let FlowFile { name, draft, stdin, stdout } = FlowFile::read(&args.file)?;
+    let served = StandardStreams { stdin, stdout };
+    let file = text::path(&args.file);
+    let name = args.name.or(name).ok_or_else(|| {
+        Failure::usage(format!("{file}: a flow cannot have the name of this file"))
+            .next("give it one: --name NAME")
+    })?;
+    let prepared = start::prepare(draft, context)
+        .map_err(|failure| Failure { message: format!("{file}: {failure}"), ..failure })?;
+    let data = context.data()?;
+    check_secrets(&prepared.spec, &data)?;
+    if args.check {
+        let flow = json!({ "name": name, "spec": prepared.spec });
+        context
+            .out
+            .data(&flow, || format!("The flow {name} is valid: {}.", parts(&prepared.spec)))?;
+        return Ok(Exit::Success);
+    }
+    let node = connect::node(&data)?;
+    let spec = start::upload(&node, prepared).await?;
+    let mut earlier = select::find(&node, &name).await?;
+    if let Some(earlier) = earlier.take_if(|_| args.restart)
+        && !control::remove_if_confirmed(&node, &earlier, args.yes, context).await?
+    {
+        return Ok(Exit::Success);
+    }
+    let info = start_or_continue(&node, &name, spec, earlier.as_ref()).await?;
+    let began = match &earlier {
+        None => "has started",
+        Some(earlier) if earlier.state == FlowState::Finished => {
+            "had finished before; --restart runs it again"
+        }
+        Some(_) => "goes on",
+    };
+    let mut interruption = Interruption::listen()?;
+    context.out.print_message(format!("The flow {name} {began}."));
+    if args.detach {
+        context.out.data(&info, || name.clone())?;
+        print_how_to_go_on(&name, &served, context);
+        return Ok(Exit::Success);
+    }
+    let (finished, exit) = tokio::select! {
+        finished = watch(&node, &info, &served, context) => (finished?, Exit::Success),
+        () = interruption.wait() => (None, Exit::Interrupted),
+    };
+    match finished {
+        Some(info) => print_result(&info, &served, context).map(|()| exit),
+        None => {
+            print_how_to_go_on(&name, &served, context);
+            Ok(exit)
+        }
+    }
+}
+
+fn parts(spec: &FlowSpec) -> String {
+    let counts =
+        [(spec.sources.len(), "source"), (spec.stages.len(), "stage"), (spec.sinks.len(), "sink")];
+    counts.map(|(count, part)| text::plural(count, part)).join(", ")
+}
+
+fn check_secrets(spec: &FlowSpec, data: &DataDir) -> Result<(), Failure> {
+    let of_sources = spec.sources.values().filter_map(|source| source.from.secret());
+    for name in of_sources.chain(spec.sinks.values().filter_map(|sink| sink.to.secret())) {
+        if data.secret(name)?.is_none() {
+            return Err(Failure::usage(format!(
+                "the flow needs the secret {name}, which is not set"
+            ))
+            .next(format!("store it with: polity secret set {name}")));
+        }
+    }
+    Ok(())
+}
+
+/// Starts the flow, or lets the `earlier` one go on if that is the same.
+async fn start_or_continue(
+    node: &Client<Tcp>,
+    name: &str,
+    spec: FlowSpec,
+    earlier: Option<&FlowInfo>,
+) -> Result<FlowInfo, Failure> {
+    if earlier.is_some_and(|earlier| earlier.spec != spec) {
+        let message =
+            format!("the flow {name} exists, and was started with other code or settings");
+        return Err(Failure::new(Exit::Refused, message).next(format!(
+            "to begin anew, add --restart; to run both, add --name OTHER; to keep the state, type: \
+             polity stream swap {name} --stage STAGE --run PROGRAM"
+        )));
+    }
+    let info = call(node, StartFlow { flow: name.into(), spec: Box::new(spec) }).await?;
+    let stands = info.state != FlowState::Running || summary::failure(&info).is_some();
+    if earlier.is_some() && stands && info.state != FlowState::Finished {
+        call(node, ChangeFlow { flow: name.into(), change: FlowChange::Resume {} }).await?;
+    }
+    Ok(info)
+}
+
+/// Shows the flow and serves stdin and stdout. Returns the finished flow, or `None` if nobody reads
+/// stdout.
+async fn watch(
+    node: &Client<Tcp>,
+    info: &FlowInfo,
+    served: &StandardStreams,
+    context: &Context<'_>,
+) -> Result<Option<FlowInfo>, Failure> {
+    // A table that is drawn again and again would overwrite what is typed or printed there.
+    let shares_terminal =
+        (served.stdin.is_some() && io::stdin().is_terminal()) || served.stdout.is_some();
+    let has_table = context.out.terminal && !context.out.json && !shares_terminal;
+    let display =
+        FlowDisplay::new(context, if has_table { Progress::Table } else { Progress::Lines });
+    let flow = FlowHandle { node, name: &info.name, on_repeat: &|error| display.on_repeat(error) };
+    let feed = async {
+        let is_open = |source: &&str| summary::stream(info, source).is_none_or(|it| !it.ended);
+        if let Some(source) = served.stdin.as_deref().filter(is_open) {
+            let source = (source, info.spec.sources[source].format);
+            flow.feed(source, (Path::new("stdin"), io::stdin()), true).await?;
+        }
+        pending::<Result<(), Failure>>().await
+    };
+    let print = async {
+        let Some(sink) = served.stdout.as_deref() else { return pending().await };
+        let after = info.sinks.iter().find(|it| it.name == sink).map_or(0, |sink| sink.lines);
+        let mut printer = LinePrinter::new(context.out, false);
+        let print = async |page| printer.print(page).await;
+        let is_read = tokio::select! {
+            ended = output::drain(&flow, (sink, &info.spec.sinks[sink]), after, print) => ended?,
+            () = output::stdout_closed() => false,
+        };
+        if is_read { pending().await } else { Ok::<_, Failure>(()) }
+    };
+    tokio::select! {
+        finished = display.until_finished(&flow) => finished.map(Some),
+        failed = feed => failed.map(|()| None),
+        closed = print => closed.map(|()| None),
+    }
+}
+
+fn print_result(
+    info: &FlowInfo,
+    served: &StandardStreams,
+    context: &Context<'_>,
+) -> Result<(), Failure> {
+    let name = &info.name;
+    if served.stdout.is_none() {
+        context.out.data(info, || describe::live_table(info))?;
+    }
+    let read = summary::lines(summary::input(info).0);
+    context.out.print_message(format!("The flow {name} has finished, after {read}."));
+    for stream in summary::side_streams(info) {
+        let (lines, stream) = (summary::lines(stream.lines), &stream.name);
+        let text =
+            format!("{stream} has {lines}; see them with: polity stream read {name}/{stream}");
+        context.out.print_message(context.advice(&text));
+    }
+    Ok(())
+}
+
+fn print_how_to_go_on(name: &str, served: &StandardStreams, context: &Context<'_>) {
+    let mut lines = vec![
+        format!("See the flow with: polity stream describe {name}"),
+        format!("It runs until you type: polity stream stop {name}"),
+    ];
+    lines.extend(served.stdin.iter().map(|source| {
+        format!("Its source {source} waits for: polity stream send {name} --source {source}")
+    }));
+    lines.extend(served.stdout.iter().map(|sink| {
+        format!("Its sink {sink} waits until you run the flow file again, without --detach.")
+    }));
+    context.out.print_message(context.advice(&lines.join("\n")));
+}

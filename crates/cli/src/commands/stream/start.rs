@@ -1,0 +1,58 @@
+//! What `run` and `pipe` do before a flow works: they read its code, and send it to the node.
+
+use super::super::{Context, install, run::open_program, scheduling_options};
+use api::{Client, NodeApi};
+use client::{
+    connect::Tcp,
+    failure::Failure,
+    flow::{FlowDraft, PreparedFlow},
+    job::{program::Program, script::Script, upload},
+};
+use protocol::flow::FlowSpec;
+use std::path::Path;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Reads and checks the program of a stage, and offers to install its interpreter.
+pub(super) fn open(
+    path: &Path,
+    context: &Context<'_>,
+) -> Result<(Program, Option<Script>), Failure> {
+    install::offer(path, context)?;
+    open_program(path, context.launch)
+}
+
+/// Checks everything that needs no node.
+pub(super) fn prepare(draft: FlowDraft, context: &Context<'_>) -> Result<PreparedFlow, Failure> {
+    draft.prepare(&|path| open(path, context))
+}
+
+/// Sends the code that the node lacks, and returns the flow with the keys of the owners that it names.
+pub(super) async fn upload(node: &Client<Tcp>, flow: PreparedFlow) -> Result<FlowSpec, Failure> {
+    let PreparedFlow { mut spec, owners, contents } = flow;
+    let nodes = if owners.is_empty() { Vec::new() } else { node.nodes().await? };
+    for (name, stage) in &mut spec.stages {
+        for owner in owners.get(name).into_iter().flatten() {
+            stage.needs.owners.insert(scheduling_options::owner(owner, &nodes)?);
+        }
+    }
+    upload::store(contents, node).await?;
+    Ok(spec)
+}
+
+/// Ctrl-C and the signal of `kill`. Neither ends the process once this exists.
+pub(super) struct Interruption([Signal; 2]);
+
+impl Interruption {
+    pub(super) fn listen() -> Result<Self, Failure> {
+        let listen = |kind| signal(kind).map_err(Failure::internal);
+        Ok(Self([listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?]))
+    }
+
+    pub(super) async fn wait(&mut self) {
+        let [interrupt, terminate] = &mut self.0;
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    }
+}
