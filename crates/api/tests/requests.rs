@@ -5,19 +5,24 @@
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
-        AddTasks, AgreeToRecovery, CancelJob, ChangeCluster, ChangeKey, CloseJob, ElectValidators,
-        EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock,
-        GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx,
-        GetValidators, HasBlocks, Invite, ListDisputes, ListEvidence, ListJobs, ListNodes,
-        ListPins, ListRecoveries, ListResults, ListSanctions, LocateObject, OrderJob, PauseJob,
-        ProposeRecovery, RemoveNode, RemovePin, ResumeJob,
+        AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster, ChangeFlow, ChangeKey,
+        CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks,
+        GetCluster, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics, GetOwnerKeys,
+        GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite,
+        ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins,
+        ListRecoveries, ListResults, ListSanctions, LocateObject, OrderJob, PauseJob,
+        ProposeRecovery, ReadStream, RemoveFlow, RemoveNode, RemovePin, ResumeJob, StartFlow,
+        TraceLine,
     },
     visit_requests,
 };
-use api::{ClusterChange, Code, JobOrder, TaskOrder};
+use api::{ClusterChange, Code, FlowChange, JobOrder, TaskOrder};
 use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
-use protocol::{Height, InvitationKind, JobId, KeyChange, KeyPurpose, NewKey, TaskIndex, TaskKey};
+use protocol::{
+    Height, InvitationKind, JobId, KeyChange, KeyPurpose, NewKey, TaskIndex, TaskKey, Time,
+    flow::{FlowSpec, SourceAddress, SourceSpec},
+};
 
 fn cid() -> Cid {
     Cid::of(Codec::DagCbor, b"some content")
@@ -37,7 +42,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     let payload = NewKey { owner, purpose: KeyPurpose::Rotation, authorizer: owner };
     let payload = KeyChange { new: Signed { payload, by, signature } };
     let change = Box::new(Signed { payload, by, signature });
-    vec![
+    let mut forms = vec![
         (ListJobs {}.into_any(), "GET /v1/jobs", ""),
         (
             OrderJob { order: JobOrder { seed: Some("s".into()), ..JobOrder::of(cid) } }.into_any(),
@@ -130,6 +135,74 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/cluster",
             r#"{"let_in":{"node":"KEY"}}"#,
         ),
+    ];
+    forms.extend(flow_forms());
+    forms
+}
+
+fn flow_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
+    let (flow, stream) = (|| "f".to_string(), || "b.dead".to_string());
+    let sources = [("a".into(), SourceSpec::of(SourceAddress::Api {}))].into();
+    let spec = Box::new(FlowSpec { sources, ..FlowSpec::default() });
+    let lines = AppendLines {
+        flow: flow(),
+        source: "a".into(),
+        text: "x\n".into(),
+        base64: None,
+        sequence: Some(("me".into(), 7)),
+        end: true,
+    };
+    let read = ReadStream {
+        flow: flow(),
+        stream: stream(),
+        after: Some(1),
+        since: Some(Time(2)),
+        corrections: Some(3),
+        agreed: true,
+        depth: Some(4),
+        wait_ms: Some(5),
+    };
+    let change = FlowChange::Rules { stage: "b".into(), rules: cid() };
+    vec![
+        (
+            StartFlow { flow: flow(), spec }.into_any(),
+            "POST /v1/flows",
+            concat!(
+                r#"{"flow":"f","spec":{"sources":{"a":{"from":{"api":{}},"format":"lines","#,
+                r#""undo":null,"retention":{"keep_ms":86400000,"buffer_bytes":268435456}}},"#,
+                r#""stages":{},"sinks":{},"period_ms":10000,"order_ms":null,"temporary":false}}"#
+            ),
+        ),
+        (ListFlows {}.into_any(), "GET /v1/flows", ""),
+        (GetFlow { flow: flow() }.into_any(), "GET /v1/flows/f", ""),
+        (
+            ChangeFlow { flow: flow(), change }.into_any(),
+            "POST /v1/flows/f/changes",
+            r#"{"change":{"rules":{"stage":"b","rules":"CID"}}}"#,
+        ),
+        (RemoveFlow { flow: flow() }.into_any(), "DELETE /v1/flows/f", ""),
+        (
+            lines.into_any(),
+            "POST /v1/flows/f/sources/a",
+            r#"{"text":"x\n","sequence":["me",7],"end":true}"#,
+        ),
+        (
+            read.into_any(),
+            "GET /v1/flows/f/streams/b.dead?after=1&since=2&corrections=3&agreed=true&depth=4&wait_ms=5",
+            "",
+        ),
+        (
+            TraceLine { flow: flow(), stream: stream(), line: None, text: Some("a b&".into()) }
+                .into_any(),
+            "GET /v1/flows/f/streams/b.dead/trace?text=a%20b%26",
+            "",
+        ),
+        (
+            CompareTrial { flow: flow(), stage: "b".into() }.into_any(),
+            "GET /v1/flows/f/stages/b/comparison",
+            "",
+        ),
+        (ListFlowOrders { flow: flow() }.into_any(), "GET /v1/flows/f/orders", ""),
     ]
 }
 
@@ -195,7 +268,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 40);
+    assert_eq!(decoder.types, 50);
 }
 
 #[test]

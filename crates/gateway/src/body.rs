@@ -73,6 +73,13 @@ pub(crate) async fn read_whole(
     Ok(whole.freeze())
 }
 
+/// The content type of a request in lower case, without its parameters. Empty if it has none.
+pub(crate) fn media_type(request: &Request) -> String {
+    let media = request.headers().get(header::CONTENT_TYPE);
+    let media = media.and_then(|text| text.to_str().ok()).unwrap_or_default();
+    media.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
+}
+
 fn too_large(limit_bytes: usize) -> ErrorResponse {
     let message = format!("a request has at most {limit_bytes} bytes here");
     ErrorResponse(ApiError::new(Code::TooLarge, message))

@@ -60,7 +60,15 @@ async fn answer_with<R: Request>(
         "POST" => read_whole(request, R::BODY_BYTES, state.idle_timeout).await?,
         _ => Bytes::new(),
     };
-    let request: R = HttpRequest::decode(values, &query, &body)?;
+    respond::<R>(state, caller, HttpRequest::decode(values, &query, &body)?).await
+}
+
+/// Gives a request to the node, and encodes its answer.
+pub(crate) async fn respond<R: Request>(
+    state: &ApiState,
+    caller: Caller,
+    request: R,
+) -> HandlerResult {
     let answer = call_as(&*state.api, caller, request).await?;
     let (media, bytes) = encode_answer::<R>(&answer)?;
     Ok(([(header::CONTENT_TYPE, media)], bytes).into_response())

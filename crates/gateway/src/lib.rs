@@ -14,6 +14,7 @@ mod config;
 mod error;
 mod error_response;
 mod files;
+mod flow_source;
 mod handlers;
 pub mod ipfs;
 mod openapi;

@@ -3,14 +3,18 @@
 use crate::{
     Config, Error,
     auth::{TokenAuth, authorize},
-    cluster, files,
+    cluster, files, flow_source,
     handlers::{self, ApiState},
     openapi, storage, upload,
     write_timeout::WriteTimeout,
 };
 use api::{
     NodeApi, path,
-    request::{Request, RequestVisitor, list::OrderJob, visit_requests},
+    request::{
+        Request, RequestVisitor,
+        list::{AppendLines, OrderJob},
+        visit_requests,
+    },
 };
 use axum::{
     Router, middleware,
@@ -167,6 +171,7 @@ impl RequestVisitor for Routes {
             return;
         }
         let method = match R::METHOD {
+            _ if R::NAME == AppendLines::NAME => post(flow_source::append),
             "GET" => get(handlers::answer::<R>),
             "POST" => post(handlers::answer::<R>),
             "PUT" => put(handlers::answer::<R>),

@@ -1,12 +1,12 @@
 //! Reads a submitted job from a request body: finds out whether it is JSON, and decodes frames.
 
-use crate::body::BodyChunks;
+use crate::body::{BodyChunks, media_type};
 use api::{
     ApiError, Code, Submission,
     frame::{Frame, FrameError, FrameReader},
     path,
 };
-use axum::{body::Body, extract::Request, http::header};
+use axum::{body::Body, extract::Request};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use objects::Cid;
@@ -25,10 +25,7 @@ pub(crate) async fn form(
     request: Request,
     idle_timeout: Duration,
 ) -> Result<SubmissionForm, ApiError> {
-    let media = request.headers().get(header::CONTENT_TYPE);
-    let media = media.and_then(|text| text.to_str().ok()).unwrap_or_default();
-    let media = media.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    match media.as_str() {
+    match media_type(&request).as_str() {
         path::JSON => return Ok(SubmissionForm::Json(request)),
         path::FRAMES => return Ok(SubmissionForm::Frames(request.into_body())),
         _ => {}

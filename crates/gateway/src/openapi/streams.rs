@@ -1,7 +1,10 @@
 //! The operations with streams and files, which the list of requests lacks.
 
 use super::Operations;
-use api::{FileEntry, MaintenanceTask, Progress, Received, StoredFile, path};
+use api::{
+    FileEntry, MaintenanceTask, Progress, Received, StoredFile, path,
+    request::{Request, list::AppendLines},
+};
 use objects::Cid;
 use protocol::{JobEvent, JobId};
 use serde_json::{Value, json};
@@ -11,6 +14,7 @@ pub(super) fn describe(operations: &mut Operations) {
     jobs(operations);
     files(operations);
     storage(operations);
+    flow_source(operations);
     about(operations);
 }
 
@@ -80,6 +84,22 @@ fn storage(operations: &mut Operations) {
         path::BACKUP_PATH,
         operation("Backup", about, json!({ path::BYTES: {} })),
     );
+}
+
+/// The list has this path with JSON. A body of any other type has the lines themselves.
+fn flow_source(operations: &mut Operations) {
+    let append = &mut operations.paths[&AppendLines::PATH.concat()]["post"];
+    append["requestBody"]["content"]["text/plain"] = json!({ "schema": { "type": "string" } });
+    // A sender that only ends the source has no body.
+    append["requestBody"]["required"] = json!(false);
+    let end = json!({
+        "name": "end",
+        "in": "query",
+        "required": false,
+        "description": "Ends the source after these lines.",
+        "schema": { "type": "boolean" },
+    });
+    append["parameters"].as_array_mut().expect("its path has fields").push(end);
 }
 
 fn about(operations: &mut Operations) {

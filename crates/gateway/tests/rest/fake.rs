@@ -1,26 +1,28 @@
 //! A fake node with fixed answers, its REST server, and a client.
 
 use crate::{
+    flows,
     ledger_samples::{dispute, owner_keys, proven, recovery, sanction, validators},
     storage::Recorded,
 };
 use api::{
-    AddedTasks, ApiError, AuditCount, Client, Code, DisputeInfo, EvidenceInfo, FinalBlock,
-    JobDetail, JobError, JobEvents, JobOrder, JobPaths, JobState, JobSummary, JobTimes, JoinLine,
-    KnownPeer, KnownTask, LostRight, NodeApi, NodeInfo, OrderedJob, PeerStatusInfo, PlacedTx,
-    ReplicaDetail, ReplicaState, Reply, SanctionInfo, Status, Step, Submission, TaskDetail,
-    TaskResult, TaskState,
+    AddedTasks, ApiError, AppendedLines, AuditCount, Client, Code, DisputeInfo, EvidenceInfo,
+    FinalBlock, JobDetail, JobError, JobEvents, JobOrder, JobPaths, JobState, JobSummary, JobTimes,
+    JoinLine, KnownPeer, KnownTask, LostRight, NodeApi, NodeInfo, OrderedJob, PeerStatusInfo,
+    PlacedTx, ReplicaDetail, ReplicaState, Reply, SanctionInfo, Status, Step, Submission,
+    TaskDetail, TaskResult, TaskState,
     client::Connect,
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
-            AddTasks, AgreeToRecovery, CancelJob, ChangeCluster, ChangeKey, CloseJob,
-            ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster,
-            GetEvidence, GetFinalBlock, GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt,
-            GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite, ListDisputes,
-            ListEvidence, ListJobs, ListNodes, ListPins, ListRecoveries, ListResults,
-            ListSanctions, LocateObject, OrderJob, PauseJob, ProposeRecovery, RemoveNode,
-            RemovePin, ResumeJob,
+            AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster, ChangeFlow,
+            ChangeKey, CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults,
+            GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob,
+            GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators,
+            HasBlocks, Invite, ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs,
+            ListNodes, ListPins, ListRecoveries, ListResults, ListSanctions, LocateObject,
+            OrderJob, PauseJob, ProposeRecovery, ReadStream, RemoveFlow, RemoveNode, RemovePin,
+            ResumeJob, StartFlow, TraceLine,
         },
     },
 };
@@ -375,6 +377,25 @@ impl RequestHandler for FakeNode {
             Any::ChangeCluster(ChangeCluster { change }) => {
                 ChangeCluster::reply(self.manage(change))
             }
+            Any::StartFlow(StartFlow { flow, spec }) => {
+                StartFlow::reply(reply(flows::info(flow, *spec)))
+            }
+            Any::ListFlows(_) => {
+                ListFlows::reply(reply(vec![flows::info("f".into(), flows::spec())]))
+            }
+            Any::GetFlow(GetFlow { flow }) => {
+                GetFlow::reply(reply(flows::info(flow, flows::spec())))
+            }
+            Any::ChangeFlow(_) => ChangeFlow::reply(reply(())),
+            Any::RemoveFlow(_) => RemoveFlow::reply(reply(())),
+            Any::AppendLines(lines) => {
+                self.recorded.lock().unwrap().appended.push(lines);
+                AppendLines::reply(reply(AppendedLines { lines: 1 }))
+            }
+            Any::ReadStream(_) => ReadStream::reply(reply(flows::page())),
+            Any::TraceLine(_) => TraceLine::reply(reply(flows::trace())),
+            Any::CompareTrial(_) => CompareTrial::reply(reply(flows::comparison())),
+            Any::ListFlowOrders(_) => ListFlowOrders::reply(reply(flows::orders())),
         }
     }
 }

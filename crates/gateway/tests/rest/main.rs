@@ -5,6 +5,7 @@
 mod cluster;
 mod fake;
 mod files;
+mod flows;
 mod ledger_samples;
 mod openapi;
 mod orders;
@@ -55,6 +56,14 @@ fn request(method: &str, path: &str, body: &[u8]) -> Vec<u8> {
     )
     .into_bytes();
     bytes.extend(body);
+    bytes
+}
+
+/// Like [`request`], with a content type.
+fn request_of_type(method: &str, path: &str, media: &str, body: &[u8]) -> Vec<u8> {
+    let mut bytes = request(method, path, body);
+    let first_header = bytes.iter().position(|byte| *byte == b'\n').unwrap() + 1;
+    bytes.splice(first_header..first_header, format!("content-type: {media}\r\n").bytes());
     bytes
 }
 

@@ -26,7 +26,7 @@ async fn document(server: &TestServer) -> Value {
 
 /// A request for every operation that answers with JSON: method, path and body. `JOB`, `CID`, `KEY`
 /// and `DIGEST` stand for values.
-const REQUESTS: [(&str, &str, &str); 39] = [
+const REQUESTS: [(&str, &str, &str); 49] = [
     ("POST", "/v1/jobs", r#"{"program":"CID"}"#),
     ("GET", "/v1/jobs", ""),
     ("GET", "/v1/jobs/JOB?from=3", ""),
@@ -70,6 +70,16 @@ const REQUESTS: [(&str, &str, &str); 39] = [
     ("GET", "/v1/storage/where/CID", ""),
     ("GET", "/v1/cluster", ""),
     ("POST", "/v1/cluster", r#"{"let_in":{"node":"KEY"}}"#),
+    ("POST", "/v1/flows", r#"{"flow":"f","spec":{"sources":{"a":{"from":{"api":{}}}}}}"#),
+    ("GET", "/v1/flows", ""),
+    ("GET", "/v1/flows/f", ""),
+    ("POST", "/v1/flows/f/changes", r#"{"change":{"pause":{}}}"#),
+    ("DELETE", "/v1/flows/f", ""),
+    ("POST", "/v1/flows/f/sources/a?end=true", "a line"),
+    ("GET", "/v1/flows/f/streams/b.dead?after=2&agreed=true&since=5", ""),
+    ("GET", "/v1/flows/f/streams/b/trace?line=1", ""),
+    ("GET", "/v1/flows/f/stages/b/comparison", ""),
+    ("GET", "/v1/flows/f/orders", ""),
     ("GET", "/v1/openapi.json", ""),
     // Streams of JSON objects.
     ("GET", "/v1/jobs/JOB/events", ""),

@@ -2,7 +2,7 @@
 
 use crate::{
     assert_fails,
-    fake::{self, TOKEN, TestServer, blob, job, order},
+    fake::{self, TestServer, blob, job, order},
     request, send_raw,
 };
 use api::{
@@ -23,14 +23,7 @@ fn program() -> Cid {
 
 /// A submission with this content type.
 pub(crate) fn submission(media: &str, body: &[u8]) -> Vec<u8> {
-    let length = body.len();
-    let mut bytes = format!(
-        "POST /v1/jobs HTTP/1.1\r\nhost: 127.0.0.1\r\nauthorization: Bearer {TOKEN}\r\n\
-         connection: close\r\ncontent-type: {media}\r\ncontent-length: {length}\r\n\r\n"
-    )
-    .into_bytes();
-    bytes.extend(body);
-    bytes
+    crate::request_of_type("POST", path::JOBS_PATH, media, body)
 }
 
 fn json(answer: &str) -> serde_json::Value {

@@ -27,6 +27,7 @@ pub(crate) struct Recorded {
     pub(crate) chores: Vec<MaintenanceTask>,
     pub(crate) asked: Vec<PinsRequest>,
     pub(crate) changes: Vec<api::ClusterChange>,
+    pub(crate) appended: Vec<api::request::list::AppendLines>,
 }
 
 fn pin() -> PinInfo {
