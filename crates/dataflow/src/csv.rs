@@ -145,9 +145,7 @@ pub(crate) fn find_header<'a>(
             return Err(Undecodable("has NUL bytes, as UTF-16 has. Save it as UTF-8."));
         }
         let header = String::from_utf8_lossy(row).into_owned();
-        let mut escaped = Vec::new();
-        escape(header.as_bytes(), false, &mut escaped);
-        if escaped.len() > HEADER_BYTES {
+        if !serde_json::to_string(&header).is_ok_and(|json| json.len() <= HEADER_BYTES) {
             return Err(too_wide);
         }
         if header.as_bytes() != row {

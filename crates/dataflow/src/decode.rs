@@ -101,6 +101,11 @@ impl Undecodable {
 }
 
 impl Decoder {
+    /// The input goes on with a new beginning, which may repeat the header.
+    pub(crate) fn restart(&mut self) {
+        self.started = false;
+    }
+
     /// Decodes whole lines until `output` is full, and returns the number of bytes that it has used.
     /// The next call begins with the other bytes. It uses some bytes if `output` has room and they are
     /// `complete` or more than [`LINE_BYTES`].

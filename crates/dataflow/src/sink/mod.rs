@@ -1,14 +1,22 @@
 //! Sinks: they write the lines of a stream to a place outside.
 
 mod files;
+mod http;
+mod mqtt;
 mod postgres;
+mod program;
+mod s3;
 
-use crate::{Error, Part};
+use crate::{Error, Part, count_lines, mqtt::Address, program::Program, s3::Bucket};
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
 use files::FileSink;
+use http::HttpSink;
+use mqtt::MqttSink;
 use postgres::PostgresSink;
+use program::ProgramSink;
 use protocol::{Time, flow::SinkAddress, port::Answer};
+use s3::S3Sink;
 
 /// The lines of one batch, or the rest of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +32,10 @@ pub struct Delivery {
 }
 
 impl Delivery {
+    fn last_line(&self) -> u64 {
+        self.after + count_lines(&self.text)
+    }
+
     /// The lines without their newlines.
     fn lines(&self) -> impl Iterator<Item = &[u8]> {
         let mut start = 0;
@@ -64,7 +76,11 @@ pub fn check_sink(address: &SinkAddress) -> Result<(), Error> {
     match address {
         SinkAddress::Files { path } => FileSink::check(path),
         SinkAddress::Postgres { url, table, .. } => PostgresSink::check(url, table),
-        _ => Ok(()),
+        SinkAddress::Mqtt { url, .. } => Address::parse(url, false).map(drop),
+        SinkAddress::Http { url, .. } => crate::http::parse_url(url).map(drop),
+        SinkAddress::S3 { address } => Bucket::check(address),
+        SinkAddress::Program { command, directory } => Program::check(command, directory),
+        SinkAddress::Api {} => Ok(()),
     }
 }
 
@@ -79,12 +95,40 @@ pub async fn open_sink(address: &SinkAddress, part: &Part) -> Result<Box<dyn Sin
         SinkAddress::Postgres { url, table, .. } => {
             Box::new(PostgresSink::open(url, table, part).await?)
         }
-        _ => return Err(Error::Failed("A client reads this sink through the API.".into())),
+        SinkAddress::Mqtt { url, .. } => Box::new(MqttSink::open(url, part).await?),
+        SinkAddress::Http { url, .. } => Box::new(HttpSink::open(url, part).await?),
+        SinkAddress::S3 { address } => {
+            Box::new(S3Sink::new(Bucket::open(address, part).await?, part))
+        }
+        SinkAddress::Program { command, directory } => {
+            Box::new(ProgramSink::new(Program::new(command, directory, part), part))
+        }
+        SinkAddress::Api {} => {
+            return Err(Error::Failed("A client reads this sink through the API.".into()));
+        }
     })
 }
 
-fn lines_in(text: &[u8]) -> u64 {
-    memchr::memchr_iter(b'\n', text).count() as u64
+/// Makes the keys by which a receiver recognises what it gets again. Lines count from 1.
+#[derive(Clone)]
+struct Keys(String);
+
+impl Keys {
+    fn of(part: &Part) -> Self {
+        Self(format!("{}/{}", part.flow_id, part.name))
+    }
+
+    fn of_line(&self, correction: u64, line: u64) -> String {
+        format!("{}/{correction}/{line}", self.0)
+    }
+
+    fn of_lines(&self, correction: u64, first: u64, last: u64) -> String {
+        format!("{}/{correction}/{first}-{last}", self.0)
+    }
+
+    fn of_undo(&self, correction: u64) -> String {
+        format!("{}/{correction}/undo", self.0)
+    }
 }
 
 /// The batches without the lines that a sink holds already.
@@ -93,8 +137,8 @@ fn not_held(batches: &[Delivery], mut held: u64) -> Result<Vec<Delivery>, Error>
     for batch in batches {
         let Some(known) = held.checked_sub(batch.after) else {
             return Err(Error::Failed(format!(
-                "The sink has {held} lines and gets line {}, so lines would be missing. If it was \
-                 restored from a backup, pause and resume the flow.",
+                "The sink has {held} lines and gets line {}, so lines would be missing. Maybe it was \
+                 restored from a backup. The node writes them again if the stream still has them.",
                 batch.after + 1
             )));
         };
@@ -102,7 +146,7 @@ fn not_held(batches: &[Delivery], mut held: u64) -> Result<Vec<Delivery>, Error>
         let text = batch.text.slice(start..);
         if !text.is_empty() {
             let after = held;
-            held += lines_in(&text);
+            held += count_lines(&text);
             rest.push(Delivery { after, text, ..*batch });
         }
     }

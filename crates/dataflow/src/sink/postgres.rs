@@ -3,7 +3,7 @@
 //! The table `polity_sinks` has the number of lines of each sink. Every transaction locks that row
 //! first, and changes it together with the lines.
 
-use super::{Delivery, Sink, check_correction, lines_in, not_held, utc};
+use super::{Delivery, Sink, check_correction, not_held, utc};
 use crate::{Error, Part, error::excerpt, tls};
 use bytes::Bytes;
 use futures::SinkExt;
@@ -206,8 +206,7 @@ impl Sink for PostgresSink {
             check_correction(correction, stored.correction)?;
             let batches = not_held(batches, stored.lines)?;
             self.copy(&batches).await?;
-            let lines =
-                batches.last().map_or(stored.lines, |last| last.after + lines_in(&last.text));
+            let lines = batches.last().map_or(stored.lines, Delivery::last_line);
             self.commit(Position { lines, correction }).await
         })
     }

@@ -1,13 +1,19 @@
 //! Sources: they read lines from outside, and say how far they are.
 
 mod files;
+mod mqtt;
+mod program;
+mod s3;
 
-use crate::{Decoded, Error, Part};
+use crate::{Decoded, Error, Part, mqtt::Address, program::Program, s3::Bucket};
 use files::{FileSource, Selection};
+use mqtt::MqttSource;
+use program::ProgramSource;
 use protocol::{
     flow::{SourceAddress, SourceSpec},
     port::Answer,
 };
+use s3::S3Source;
 use serde::{Serialize, de::DeserializeOwned};
 
 /// What a source has read since its previous chunk.
@@ -40,7 +46,10 @@ pub trait Source: Send {
 pub fn check_source(spec: &SourceSpec) -> Result<(), Error> {
     match &spec.from {
         SourceAddress::Files { path, .. } => Selection::new(path).map(drop),
-        _ => Ok(()),
+        SourceAddress::Mqtt { url, .. } => Address::parse(url, true).map(drop),
+        SourceAddress::S3 { address, .. } => Bucket::check(address),
+        SourceAddress::Program { command, directory } => Program::check(command, directory),
+        SourceAddress::Api {} => Ok(()),
     }
 }
 
@@ -59,7 +68,20 @@ pub async fn open_source(
         SourceAddress::Files { path, follow } => {
             Box::new(FileSource::open(path, *follow, format, part, position).await?)
         }
-        _ => return Err(Error::Failed("Clients write to this source through the API.".into())),
+        SourceAddress::Mqtt { url, .. } => {
+            Box::new(MqttSource::open(url, format, part, position).await?)
+        }
+        SourceAddress::S3 { address, follow } => {
+            let bucket = Bucket::open(address, part).await?;
+            Box::new(S3Source::open(bucket, *follow, format, position).await?)
+        }
+        SourceAddress::Program { command, directory } => {
+            let program = Program::new(command, directory, part);
+            Box::new(ProgramSource::open(&program, format, position)?)
+        }
+        SourceAddress::Api {} => {
+            return Err(Error::Failed("Clients write to this source through the API.".into()));
+        }
     })
 }
 
@@ -68,9 +90,11 @@ fn encode_position(position: &impl Serialize) -> String {
 }
 
 fn decode_position<P: DeserializeOwned + Default>(position: Option<&str>) -> Result<P, Error> {
-    position.map_or_else(|| Ok(P::default()), serde_json::from_str).map_err(|error| {
-        Error::Failed(format!(
-            "The source cannot read its position ({error}). Upgrade this node, or start the flow anew."
-        ))
-    })
+    position.map_or_else(|| Ok(P::default()), serde_json::from_str).map_err(damaged)
+}
+
+fn damaged(error: impl std::fmt::Display) -> Error {
+    Error::Failed(format!(
+        "The source cannot read its position ({error}). Upgrade this node, or start the flow anew."
+    ))
 }

@@ -5,6 +5,11 @@
 mod decode;
 mod file_sink;
 mod file_source;
+mod http;
+mod mqtt;
 mod postgres;
+mod program;
+mod s3;
 mod servers;
 mod support;
+mod tls;

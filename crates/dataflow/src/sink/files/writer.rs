@@ -8,9 +8,9 @@ use super::{
     record::{Record, RecordStore, Segment},
 };
 use crate::{
-    Delivery, Error,
+    Delivery, Error, count_lines,
     local::{cannot, fingerprint, if_present, lock, lock_directory, read_at},
-    sink::{check_correction, lines_in, not_held},
+    sink::{check_correction, not_held},
 };
 use std::{
     collections::HashMap,
@@ -99,7 +99,7 @@ impl Writer {
             path: path.to_string_lossy().into_owned(),
             start,
             end: start + text.len() as u64,
-            lines: lines_in(text),
+            lines: count_lines(text),
             fingerprint: fingerprint(&file, start).map_err(&failed)?,
         });
         self.save(text)?;

@@ -14,9 +14,9 @@ use progress::Progress;
 use protocol::{flow::Format, port::Answer};
 use reader::{Reader, Reading};
 pub(super) use selection::Selection;
-use std::{os::fd::OwnedFd, sync::Arc};
+use std::io::{self, ErrorKind};
 use tokio::{
-    io::{Interest, unix::AsyncFd},
+    net::unix::pipe::Receiver,
     time::{sleep, timeout},
 };
 use watcher::Watcher;
@@ -24,7 +24,7 @@ use watcher::Watcher;
 pub(super) struct FileSource {
     reader: Blocking<Reader>,
     /// Readable when a watched directory has changed. Without it the source only polls.
-    changes: Option<AsyncFd<Arc<OwnedFd>>>,
+    changes: Option<Receiver>,
 }
 
 impl FileSource {
@@ -37,8 +37,10 @@ impl FileSource {
     ) -> Result<Self, Error> {
         let selection = Selection::new(path)?;
         let watcher = if follow { Watcher::new() } else { None };
-        let changes = watcher.as_ref().map(Watcher::descriptor);
-        let changes = changes.map(|fd| AsyncFd::with_interest(fd, Interest::READABLE));
+        // Only the end of a pipe lets safe code wait for any descriptor. The watcher reads the events.
+        let changes = watcher
+            .as_ref()
+            .map(|watcher| Receiver::from_owned_fd_unchecked(watcher.descriptor()?));
         let changes = changes.transpose().map_err(cannot_wait)?;
         let (directory, position) = (part.directory.clone(), position.map(str::to_string));
         let reader = unblock(move || {
@@ -62,7 +64,9 @@ impl Source for FileSource {
                     None => sleep(pause).await,
                     Some(changes) => {
                         if let Ok(ready) = timeout(pause, changes.readable()).await {
-                            ready.map_err(cannot_wait)?.clear_ready();
+                            ready.map_err(cannot_wait)?;
+                            // This clears the readiness, and fails by design.
+                            changes.try_io(|| Err::<(), _>(ErrorKind::WouldBlock.into())).ok();
                         }
                     }
                 }
@@ -75,6 +79,6 @@ impl Source for FileSource {
     }
 }
 
-fn cannot_wait(error: std::io::Error) -> Error {
+fn cannot_wait(error: io::Error) -> Error {
     Error::Unavailable(format!("The node cannot wait for changes of files: {error}."))
 }

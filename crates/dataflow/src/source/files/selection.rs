@@ -31,6 +31,7 @@ impl Selection {
         let path: PathBuf = Path::new(path).components().collect();
         let text = path.to_string_lossy();
         let pattern = text.contains(WILDCARDS).then(|| Pattern::new(&text));
+        let pattern = pattern.filter(|pattern| pattern.is_ok() || !path.exists());
         let pattern = pattern.transpose().map_err(|error| {
             Error::Failed(format!("{path:?} is no pattern: {}. Write `[[]` for `[`.", error.msg))
         })?;

@@ -10,14 +10,13 @@ use std::{
     mem::MaybeUninit,
     os::{fd::OwnedFd, unix::ffi::OsStrExt},
     path::{Path, PathBuf},
-    sync::Arc,
 };
 
 /// Events that one call reads. The kernel's queue has as many.
 const EVENTS: usize = 16_384;
 
 pub(super) struct Watcher {
-    inotify: Arc<OwnedFd>,
+    inotify: OwnedFd,
     directories: HashMap<i32, PathBuf>,
 }
 
@@ -25,11 +24,11 @@ impl Watcher {
     pub(super) fn new() -> Option<Self> {
         let inotify = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)
             .inspect_err(|error| tracing::warn!(%error, "no inotify, so a source polls its files"));
-        Some(Self { inotify: Arc::new(inotify.ok()?), directories: HashMap::new() })
+        Some(Self { inotify: inotify.ok()?, directories: HashMap::new() })
     }
 
-    pub(super) fn descriptor(&self) -> Arc<OwnedFd> {
-        self.inotify.clone()
+    pub(super) fn descriptor(&self) -> std::io::Result<OwnedFd> {
+        self.inotify.try_clone()
     }
 
     /// Returns whether the directory is watched from now on, and was not before.

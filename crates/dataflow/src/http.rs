@@ -1,0 +1,74 @@
+//! The HTTP client of the connectors for HTTP and S3.
+
+use crate::{Error, local::unblock, tls};
+use reqwest::{Client, RequestBuilder, Response, StatusCode, redirect::Policy};
+use std::time::Duration;
+use url::{Host, Url};
+
+const CONNECT_TIME: Duration = Duration::from_secs(10);
+/// How long a request may take, besides the time for its bytes.
+const ANSWER_TIME: Duration = Duration::from_secs(30);
+/// The slowest transfer that is no failure.
+const LEAST_BYTES_PER_SECOND: usize = 64 << 10;
+/// Bytes of a refusal that are read.
+pub(crate) const REFUSAL_BYTES: usize = 4 << 10;
+
+pub(crate) fn parse_url(url: &str) -> Result<Url, Error> {
+    let wrong = |what: &str| Error::Failed(format!("{what}. Write https://HOST/PATH or http://."));
+    let url = Url::parse(url).map_err(|error| wrong(&format!("The URL is wrong: {error}")))?;
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err(wrong("The URL has another scheme"));
+    }
+    if url.password().is_some() || !url.username().is_empty() {
+        return Err(wrong("The URL has a user or a password, and the connector takes a secret"));
+    }
+    Ok(url)
+}
+
+/// A client that follows no redirect, so that a secret reaches no other server.
+pub(crate) async fn client_for(url: &Url) -> Result<Client, Error> {
+    let tls = if url.scheme() == "https" { tls::verifying().await? } else { tls::unused() };
+    let is_loopback = url.host().is_some_and(|host| match host {
+        Host::Domain(name) => name == "localhost",
+        Host::Ipv4(address) => address.is_loopback(),
+        Host::Ipv6(address) => address.is_loopback(),
+    });
+    unblock(move || {
+        let builder = Client::builder()
+            .tls_backend_preconfigured(tls)
+            .redirect(Policy::none())
+            .connect_timeout(CONNECT_TIME)
+            .user_agent(concat!("polity/", env!("CARGO_PKG_VERSION")));
+        if is_loopback { builder.no_proxy() } else { builder }.build().map_err(failed)
+    })
+    .await
+}
+
+/// `bytes` is the size of the request or of its answer.
+pub(crate) async fn send(request: RequestBuilder, bytes: usize) -> Result<Response, Error> {
+    let transfer = Duration::from_secs((bytes / LEAST_BYTES_PER_SECOND) as u64);
+    request.timeout(ANSWER_TIME + transfer).send().await.map_err(failed)
+}
+
+/// The first `most_bytes` of the body.
+pub(crate) async fn body_of(mut response: Response, most_bytes: usize) -> Result<Vec<u8>, Error> {
+    let mut body = Vec::new();
+    while body.len() <= most_bytes
+        && let Some(piece) = response.chunk().await.map_err(failed)?
+    {
+        body.extend_from_slice(&piece);
+    }
+    body.truncate(most_bytes);
+    Ok(body)
+}
+
+/// Whether the same request may succeed later.
+pub(crate) fn is_passing(status: StatusCode) -> bool {
+    status.is_server_error() || matches!(status.as_u16(), 408 | 429)
+}
+
+/// The message has no URL, because its query can have a signature.
+fn failed(error: reqwest::Error) -> Error {
+    let host = error.url().map_or("the server", |url| url.authority()).to_string();
+    Error::of_connection(&format!("The request to {host} has failed"), &error.without_url())
+}

@@ -1,0 +1,99 @@
+//! The sink that sends each batch as the body of a POST.
+
+use super::{Delivery, Keys, Sink, utc};
+use crate::{Error, Part, error::excerpt, http};
+use bytes::Bytes;
+use protocol::port::Answer;
+use reqwest::{Client, RequestBuilder};
+use url::Url;
+use zeroize::Zeroizing;
+
+pub(super) struct HttpSink {
+    client: Client,
+    url: Url,
+    token: Option<Zeroizing<String>>,
+    keys: Keys,
+}
+
+impl HttpSink {
+    pub(super) async fn open(url: &str, part: &Part) -> Result<Self, Error> {
+        let url = http::parse_url(url)?;
+        let token = part.secret.clone();
+        if token.as_ref().is_some_and(|token| token.is_empty() || token.contains(char::is_control))
+        {
+            return Err(Error::Failed(
+                "The token is empty or has a line break. Set it again with `polity secret set`."
+                    .into(),
+            ));
+        }
+        Ok(Self { client: http::client_for(&url).await?, url, token, keys: Keys::of(part) })
+    }
+
+    fn request(&self, key: String, correction: u64) -> RequestBuilder {
+        let request = (self.client.post(self.url.clone()))
+            .header("Content-Type", "text/plain; charset=utf-8")
+            .header("Idempotency-Key", format!("\"{key}\""))
+            .header("Polity-Correction", correction);
+        match &self.token {
+            Some(token) => request.bearer_auth(token.as_str()),
+            None => request,
+        }
+    }
+
+    async fn post(&self, request: RequestBuilder, body: Bytes) -> Result<(), Error> {
+        let bytes = body.len();
+        let response =
+            http::send(request.header("Content-Length", bytes).body(body), bytes).await?;
+        let status = response.status();
+        // The status decides. A body that is read lets the connection serve the next request.
+        let body = http::body_of(response, http::REFUSAL_BYTES).await.unwrap_or_default();
+        if status.is_success() {
+            return Ok(());
+        }
+        let mut body = String::from_utf8_lossy(&body).into_owned();
+        if let Some(token) = &self.token {
+            body = body.replace(token.as_str(), "[token]");
+        }
+        let text = format!("{} answers {status}: {:?}.", self.url.authority(), excerpt(&body));
+        let advice = match status.as_u16() {
+            _ if http::is_passing(status) => return Err(Error::Unavailable(text)),
+            _ if status.is_redirection() => "The sink follows no redirect. Write the final URL.",
+            401 | 403 => "Set the right token with `polity secret set`.",
+            _ => "Check the URL, and that the server takes lines of text by POST.",
+        };
+        Err(Error::Failed(format!("{text} {advice}")))
+    }
+}
+
+impl Sink for HttpSink {
+    fn lines_held(&self) -> Option<u64> {
+        None
+    }
+
+    fn write<'a>(
+        &'a mut self,
+        batches: &'a [Delivery],
+        correction: u64,
+    ) -> Answer<'a, Result<(), Error>> {
+        Box::pin(async move {
+            for batch in batches {
+                let key = self.keys.of_lines(correction, batch.after + 1, batch.last_line());
+                let request = (self.request(key, correction))
+                    .header("Polity-First-Line", batch.after + 1)
+                    .header("Polity-Time", utc(batch.time))
+                    .header("Polity-Unverified", u16::from(batch.unverified));
+                self.post(request, batch.text.clone()).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn take_back(&mut self, kept_lines: u64, correction: u64) -> Answer<'_, Result<(), Error>> {
+        let request = self.request(self.keys.of_undo(correction), correction);
+        Box::pin(self.post(request.header("Polity-Kept-Lines", kept_lines), Bytes::new()))
+    }
+
+    fn close(&mut self) -> Answer<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+}
