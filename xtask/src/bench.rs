@@ -23,6 +23,7 @@ mod receipt;
 mod sample;
 mod size;
 mod storage;
+mod streams;
 mod sweep;
 mod table;
 pub(crate) mod trivial;
@@ -37,7 +38,7 @@ use std::path::PathBuf;
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 14] = [
+const BENCHES: [(&str, Bench); 15] = [
     ("warm", warm::run),
     ("sweep", sweep::run),
     ("ledger", ledger::run),
@@ -45,6 +46,7 @@ const BENCHES: [(&str, Bench); 14] = [
     ("execution", execution::run),
     ("programs", programs::run),
     ("pool", pool::run),
+    ("streams", streams::run),
     ("receipt", receipt::run),
     ("idle", idle::run),
     ("storage", storage::run),
@@ -54,7 +56,7 @@ const BENCHES: [(&str, Bench); 14] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 3] = ["build", "programs", "pool"];
+const ONLY_IF_NAMED: [&str; 4] = ["build", "programs", "pool", "streams"];
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {

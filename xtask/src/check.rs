@@ -18,7 +18,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
 pub(crate) fn sources(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let mut format = steps.cargo("fmt --all --check");
     steps.run("formatting (to correct it: cargo xtask fix)", &mut format)?;
-    for guest in guests::rust_sources(project)? {
+    for guest in guests::rust_crates(project)? {
         let mut format = steps.cargo("fmt --check");
         steps.run("formatting of a guest", format.current_dir(&guest))?;
         let mut lint = steps.cargo_in(

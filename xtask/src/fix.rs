@@ -9,7 +9,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     steps.run("lints", &mut lint)?;
     let mut format = steps.cargo("fmt --all");
     steps.run("formatting", &mut format)?;
-    for guest in guests::rust_sources(project)? {
+    for guest in guests::rust_crates(project)? {
         let mut lint = steps.cargo_in(
             &guest,
             &guests::build_directory(project),

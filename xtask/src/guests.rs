@@ -1,6 +1,6 @@
 //! Builds and tests the programs in `examples/guests`.
 
-use crate::{c_compiler::CCompiler, guest_tools, project::Project, setup, steps::Steps};
+use crate::{c_compiler::CCompiler, guest_tools, project::Project, setup, stages, steps::Steps};
 use anyhow::Context as _;
 use std::{
     fs,
@@ -69,7 +69,7 @@ pub(crate) fn build_c(
     Ok(())
 }
 
-/// Runs the guests' own tests, as native programs.
+/// Runs the tests of the guests and of the ready-made stages, as native programs.
 pub(crate) fn test(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     for source in rust_sources(project)? {
         let title = format!("tests of guest {}", name_of(&source)?);
@@ -77,11 +77,19 @@ pub(crate) fn test(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
             steps.cargo_in(&source, &build_directory(project), "test --quiet --locked --release");
         steps.run(&title, &mut test)?;
     }
-    Ok(())
+    // Without optimisation they build faster, and an overflow is a failure.
+    let source = project.root.join(stages::SOURCES);
+    let mut test = steps.cargo_in(&source, &build_directory(project), "test --quiet --locked");
+    steps.run("tests of the stages", &mut test)
+}
+
+/// The directories of all Rust crates that become WASI programs.
+pub(crate) fn rust_crates(project: &Project) -> anyhow::Result<Vec<PathBuf>> {
+    Ok([rust_sources(project)?, vec![project.root.join(stages::SOURCES)]].concat())
 }
 
 /// The directories of the guests that are Rust crates.
-pub(crate) fn rust_sources(project: &Project) -> anyhow::Result<Vec<PathBuf>> {
+fn rust_sources(project: &Project) -> anyhow::Result<Vec<PathBuf>> {
     Ok(sources(project)?.into_iter().filter(|path| path.join("Cargo.toml").is_file()).collect())
 }
 

@@ -1,11 +1,13 @@
 //! Every project command.
 
 mod assemblyscript;
+mod background_node;
 mod bench;
 mod c_compiler;
 mod check;
 mod demo;
 mod durable;
+mod example;
 mod failover;
 mod fix;
 mod fuzz;
@@ -24,6 +26,7 @@ mod python_package;
 mod setup;
 mod small_interpreters;
 mod soak;
+mod stages;
 mod steps;
 mod test;
 mod test_tools;
@@ -41,9 +44,12 @@ Every project command.
     cargo xtask check           checks formatting, lints and project rules; changes nothing
     cargo xtask fix             corrects formatting, and lints that clippy can correct
     cargo xtask guests          builds examples/guests to Wasm and prints their directory
+    cargo xtask stages          builds the ready-made stages of flows to the file that polity includes
     cargo xtask helia           installs the IPFS node that tests connect to
     cargo xtask python          makes the interpreters for scripts; --install puts them beside polity
     cargo xtask demo [ARG]…     builds polity, then runs: polity demo ARG…
+    cargo xtask example blocks|flights [--polity FILE]
+                                runs a flow of examples/streams on real data and checks its results
     cargo xtask soak [--kills N] [--seed S]
                                 kills nodes under load, 200 times by default
     cargo xtask soak --cluster SECONDS [--seed S]
@@ -84,7 +90,16 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
     };
     if !matches!(
         command,
-        "demo" | "durable" | "failover" | "live" | "fuzz" | "soak" | "bench" | "package" | "python"
+        "demo"
+            | "example"
+            | "durable"
+            | "failover"
+            | "live"
+            | "fuzz"
+            | "soak"
+            | "bench"
+            | "package"
+            | "python"
     ) && !rest.is_empty()
     {
         bail!("{command} takes no arguments; `cargo xtask` prints the commands");
@@ -99,6 +114,8 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         "check" => check::run(&project, &mut steps)?,
         "fix" => fix::run(&project, &mut steps)?,
         "guests" => guests::run(&project, &mut steps)?,
+        "stages" => stages::run(&project, &mut steps)?,
+        "example" => example::run(&project, &mut steps, rest)?,
         "helia" => helia::run(&project, &mut steps)?,
         "python" => python::run(&project, &mut steps, rest)?,
         "planted" => planted::run(&project, &mut steps)?,

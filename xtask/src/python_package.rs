@@ -19,6 +19,9 @@ const PYTHON: (u32, u32) = (3, 10);
 const PACKAGES: &str = "python3 python3-venv";
 /// Files beside the package that belong into its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
+/// Directories with scripts that follow the rules of the package, from its directory.
+const SCRIPTS: [&str; 3] =
+    ["../examples/streams/blocks", "../examples/streams/flights", "../xtask/src/bench/streams"];
 /// Libraries that every Linux with glibc has (PEP 600).
 const LIBRARIES: [&str; 8] = [
     "ld-linux-x86-64.so.2",
@@ -50,6 +53,14 @@ pub(crate) fn test(
     run(steps, "formatting of Python", "ruff", &["format", "--no-cache", "--check"])?;
     run(steps, "lints of Python", "ruff", &["check", "--no-cache"])?;
     run(steps, "types of Python", "mypy", &["--cache-dir=/dev/null"])?;
+    let lint = [&["--no-cache", "--config=pyproject.toml"], &SCRIPTS[..]].concat();
+    run(steps, "formatting of scripts", "ruff", &[&["format", "--check"], &lint[..]].concat())?;
+    run(steps, "lints of scripts", "ruff", &[&["check"], &lint[..]].concat())?;
+    for scripts in SCRIPTS {
+        // Only the bench installs the packages that its scripts import.
+        let args = ["--cache-dir=/dev/null", "--ignore-missing-imports", scripts];
+        run(steps, "types of scripts", "mypy", &args)?;
+    }
     run(steps, "tests of Python", "pytest", &["-p", "no:cacheprovider"])
 }
 

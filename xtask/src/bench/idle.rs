@@ -109,11 +109,21 @@ fn resident_bytes(status: &str) -> anyhow::Result<f64> {
 
 /// Processor time of all threads of a process so far: proc_pid_stat(5), fields 14 and 15.
 pub(crate) fn cpu_seconds(stat: &str) -> anyhow::Result<f64> {
+    user_and_system_seconds(stat, 11)
+}
+
+/// Processor time of the processes that this program has waited for.
+pub(super) fn children_cpu_seconds() -> anyhow::Result<f64> {
+    user_and_system_seconds(&fs::read_to_string("/proc/self/stat")?, 13)
+}
+
+/// `at` counts the fields after the name of the program.
+fn user_and_system_seconds(stat: &str, at: usize) -> anyhow::Result<f64> {
     // The name of the program, in brackets, may contain spaces and brackets.
     let (_, rest) = stat.rsplit_once(')').context("stat")?;
     let fields: Vec<_> = rest.split_whitespace().collect();
-    ensure!(fields.len() > 12, "stat has {} fields", fields.len());
-    let ticks = fields[11].parse::<f64>()? + fields[12].parse::<f64>()?;
+    ensure!(fields.len() > at + 1, "stat has {} fields", fields.len());
+    let ticks = fields[at].parse::<f64>()? + fields[at + 1].parse::<f64>()?;
     Ok(ticks / TICKS_PER_S)
 }
 

@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// The directories with Rust files.
-const DIRECTORIES: [&str; 5] = ["bench", "crates", "xtask", "examples", "fuzz"];
+const DIRECTORIES: [&str; 6] = ["bench", "crates", "xtask", "examples", "fuzz", "stages"];
 /// Maximum number of lines of a file, without its tests.
 const LINES_MAX: usize = 600;
 /// The only files that may use `unsafe`, with the reason.

@@ -7,7 +7,7 @@ use crate::{
 };
 use std::fs;
 
-const DIRECTORIES: [&str; 5] = ["bench", "crates", "xtask", "examples", "fuzz"];
+const DIRECTORIES: [&str; 6] = ["bench", "crates", "xtask", "examples", "fuzz", "stages"];
 
 /// Identifiers with the term that is used instead.
 const IDENTIFIERS: &[(&str, &str)] = &[

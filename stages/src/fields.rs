@@ -1,0 +1,131 @@
+//! The fields that a stage uses, and their values in one line. Names and columns mean the same as in
+//! `crates/dataflow/src/shards.rs`, which chooses the shard of a line.
+
+use crate::{Reason, json, value::Value};
+
+/// The index of a field in [`Fields`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Field(usize);
+
+#[derive(Default)]
+pub(crate) struct Fields {
+    names: Vec<String>,
+    /// The fields that are members of an object.
+    members: Vec<Field>,
+    /// Each field with dots in its name, and the outermost member of its path.
+    paths: Vec<(Field, Field)>,
+    /// The fields that are columns, with their indices from 0.
+    columns: Vec<(Field, usize)>,
+    needs_object: bool,
+}
+
+/// A line with the values of the fields.
+pub(crate) struct Record<'a> {
+    pub(crate) text: &'a str,
+    /// Whether the line was read as a JSON object.
+    pub(crate) is_object: bool,
+    values: Vec<Value<'a>>,
+}
+
+impl Fields {
+    /// A name that is a number means a column, counted from 1.
+    pub(crate) fn add(&mut self, name: &str) -> Result<Field, Reason> {
+        if let Some(index) = self.names.iter().position(|other| other == name) {
+            return Ok(Field(index));
+        }
+        let field = Field(self.names.len());
+        self.names.push(name.into());
+        match name.parse::<usize>() {
+            Ok(0) => return Err("there is no column 0; the first column is 1".into()),
+            Ok(number) => self.columns.push((field, number - 1)),
+            Err(_) => {
+                self.members.push(field);
+                if let Some((outermost, _)) = name.split_once('.') {
+                    let member = self.add_member(outermost);
+                    self.paths.push((field, member));
+                }
+            }
+        }
+        Ok(field)
+    }
+
+    fn add_member(&mut self, name: &str) -> Field {
+        let known = self.members.iter().find(|field| self.name(**field) == name).copied();
+        known.unwrap_or_else(|| {
+            self.members.push(Field(self.names.len()));
+            self.names.push(name.into());
+            Field(self.names.len() - 1)
+        })
+    }
+
+    /// From now on a line that is no JSON object is dead.
+    pub(crate) fn require_object(&mut self) {
+        self.needs_object = true;
+    }
+
+    pub(crate) fn name(&self, field: Field) -> &str {
+        &self.names[field.0]
+    }
+
+    /// The name of a field in results. A number would mean a column to the next stage.
+    pub(crate) fn output_name(&self, field: Field) -> String {
+        let name = self.name(field);
+        if name.parse::<usize>().is_ok() { format!("column{name}") } else { name.into() }
+    }
+
+    pub(crate) fn read<'a>(&self, text: &'a str) -> Result<Record<'a>, Reason> {
+        let mut values: Vec<_> = self.names.iter().map(|_| Value::Null).collect();
+        // A stage can have one input with columns and another one with objects.
+        let may_be_object = self.columns.is_empty() || text.trim_ascii_start().starts_with('{');
+        let is_object = self.needs_object || (!self.members.is_empty() && may_be_object);
+        if is_object {
+            let scanned = json::members(text, |name, value| {
+                let Some(name) = json::unquote(name) else { return };
+                if let Some(field) = self.members.iter().find(|field| self.name(**field) == name) {
+                    values[field.0] = Value::of_json(value);
+                }
+            });
+            scanned.ok_or("the line is no JSON object")?;
+            for (field, outermost) in &self.paths {
+                if let (Value::Null, Value::Json(object)) = (&values[field.0], &values[outermost.0])
+                {
+                    let found =
+                        self.name(*field).split('.').skip(1).try_fold(*object, json::member);
+                    values[field.0] = found.map_or(Value::Null, Value::of_json);
+                }
+            }
+        }
+        for (field, index) in &self.columns {
+            values[field.0] = column(text, *index);
+        }
+        Ok(Record { text, is_object, values })
+    }
+}
+
+impl<'a> Record<'a> {
+    pub(crate) fn get(&self, field: Field) -> &Value<'a> {
+        &self.values[field.0]
+    }
+
+    /// The whole line as a value inside a result.
+    pub(crate) fn whole(&self) -> Value<'a> {
+        match self.is_object {
+            true => Value::Json(self.text.trim_ascii()),
+            false => Value::Text(self.text.into()),
+        }
+    }
+}
+
+/// Commas between quotation marks do not count.
+fn column(line: &str, index: usize) -> Value<'_> {
+    let mut is_quoted = false;
+    let is_separator = |character| {
+        is_quoted ^= character == '"';
+        character == ',' && !is_quoted
+    };
+    let Some(cell) = line.split(is_separator).nth(index) else { return Value::Null };
+    match cell.strip_prefix('"').and_then(|cell| cell.strip_suffix('"')) {
+        Some(quoted) => Value::Text(quoted.replace("\"\"", "\"").into()),
+        None => Value::Text(cell.into()),
+    }
+}

@@ -1,0 +1,50 @@
+//! The node that `polity` starts in the background, with a data directory of its own.
+
+use anyhow::Context as _;
+use serde_json::Value;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// The first command starts the node, and dropping this value stops it.
+pub(crate) struct BackgroundNode {
+    polity: PathBuf,
+    /// The directory of all data of the user.
+    home: PathBuf,
+}
+
+impl BackgroundNode {
+    pub(crate) fn new(polity: &Path, home: &Path) -> Self {
+        Self { polity: polity.into(), home: home.into() }
+    }
+
+    /// A `polity` command that uses this node.
+    pub(crate) fn polity(&self, args: &[&str]) -> Command {
+        let mut command = Command::new(&self.polity);
+        command.args(args).env("XDG_DATA_HOME", &self.home).env_remove("POLITY_DATA");
+        command
+    }
+
+    pub(crate) fn data(&self) -> PathBuf {
+        self.home.join("polity-embedded")
+    }
+
+    /// The content of `/proc/PID/stat` for the running node.
+    pub(crate) fn stat(&self) -> anyhow::Result<String> {
+        let path = self.data().join("api.json");
+        let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+        let pid = &serde_json::from_str::<Value>(&text)?["run"]["process"]["pid"];
+        let path = format!("/proc/{pid}/stat");
+        fs::read_to_string(&path).context(path)
+    }
+}
+
+impl Drop for BackgroundNode {
+    fn drop(&mut self) {
+        if let Err(error) = self.polity(&["down", "--force"]).output() {
+            eprintln!("polity down: {error}");
+        }
+    }
+}
