@@ -46,7 +46,7 @@ impl DataDir {
     /// If the name is invalid, or an error of the file system.
     pub fn remove_secret(&self, name: &str) -> Result<bool, Error> {
         let path = self.secret_path(name)?;
-        match fs::remove_file(&path).and_then(|()| RealDisk.sync_name(&path)) {
+        match fs::remove_file(&path).and_then(|()| RealDisk.sync_dir(disk::parent_dir(&path))) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(Error::io(path, error)),

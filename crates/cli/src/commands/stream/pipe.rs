@@ -63,6 +63,7 @@ late are printed on stderr, and the others go on.
 Exit codes:
   0    every line was processed, or nobody reads stdout any longer
   1    some lines were dead
+  121  the program refuses its arguments
   125  the command line or a file is wrong
   126  the stage cannot go on
   130  interrupted with Ctrl-C
@@ -135,7 +136,16 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     };
     let spec = start::upload(&node, prepared).await?;
     let mut interruption = Interruption::listen()?;
-    let info = call(&node, StartFlow { flow: name.clone(), spec: Box::new(spec) }).await?;
+    let start = call(&node, StartFlow { flow: name.clone(), spec: Box::new(spec) });
+    // The first start of a large program takes a while, because the node compiles it.
+    let started = tokio::select! {
+        info = start => Some(info?),
+        () = interruption.wait() => None,
+    };
+    let Some(info) = started else {
+        remove(&node, name, context).await;
+        return Ok(Exit::Interrupted);
+    };
     if io::stdin().is_terminal() {
         context.out.print_message("Type lines, and end them with Ctrl-D.");
     }
@@ -249,7 +259,8 @@ fn side_text(line: &str, ending: &str, json: bool) -> String {
     format!("{ending}: {}\n{}", text::escape(&line), reason.collect::<String>())
 }
 
-/// Removes a temporary flow. If that fails the node does so later, so the result of the command stays.
+/// Removes the flow. A failure does not change the result of the command, because the node removes a
+/// temporary flow later by itself.
 async fn remove(node: &Client<Tcp>, name: String, context: &Context<'_>) {
     let removal = call(node, RemoveFlow { flow: name.clone() });
     let reason = match tokio::time::timeout(REMOVAL_TIMEOUT, removal).await {
@@ -257,5 +268,5 @@ async fn remove(node: &Client<Tcp>, name: String, context: &Context<'_>) {
         Ok(_) => return,
         Err(_) => "the node does not answer".into(),
     };
-    context.out.print_message(format!("The flow {name} stays for ten more minutes: {reason}."));
+    context.out.print_message(format!("The flow {name} could not be removed: {reason}."));
 }

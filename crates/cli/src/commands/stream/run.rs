@@ -11,11 +11,8 @@ use super::{
 };
 use crate::connect;
 use api::{
-    Client, FlowChange, FlowInfo, FlowState,
-    request::{
-        call,
-        list::{ChangeFlow, StartFlow},
-    },
+    Client, FlowInfo, FlowState,
+    request::{call, list::StartFlow},
 };
 use client::{
     connect::Tcp,
@@ -48,7 +45,8 @@ A flow file names sources, stages and sinks. Its paths are relative to the file:
   to = \"out/{date}.csv\"
 
 The flow goes on when this command ends, and after a restart of the node. The
-same command shows it again, and continues it if it was paused or stopped. To
+same command shows it again, and continues it if it was paused or stopped. The
+file may then have other limits, times and verification, and further sinks. To
 change the code of a running flow, see 'polity stream swap --help'.
 
 Exit codes:
@@ -122,7 +120,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     {
         return Ok(Exit::Success);
     }
-    let info = start_or_continue(&node, &name, spec, earlier.as_ref()).await?;
+    let info = call(&node, StartFlow { flow: name.clone(), spec: Box::new(spec) }).await?;
     let began = match &earlier {
         None => "has started",
         Some(earlier) if earlier.state == FlowState::Finished => {
@@ -167,29 +165,6 @@ fn check_secrets(spec: &FlowSpec, data: &DataDir) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-/// Starts the flow, or lets the `earlier` one go on if that is the same.
-async fn start_or_continue(
-    node: &Client<Tcp>,
-    name: &str,
-    spec: FlowSpec,
-    earlier: Option<&FlowInfo>,
-) -> Result<FlowInfo, Failure> {
-    if earlier.is_some_and(|earlier| earlier.spec != spec) {
-        let message =
-            format!("the flow {name} exists, and was started with other code or settings");
-        return Err(Failure::new(Exit::Refused, message).next(format!(
-            "to begin anew, add --restart; to run both, add --name OTHER; to keep the state, type: \
-             polity stream swap {name} --stage STAGE --run PROGRAM"
-        )));
-    }
-    let info = call(node, StartFlow { flow: name.into(), spec: Box::new(spec) }).await?;
-    let stands = info.state != FlowState::Running || summary::failure(&info).is_some();
-    if earlier.is_some() && stands && info.state != FlowState::Finished {
-        call(node, ChangeFlow { flow: name.into(), change: FlowChange::Resume {} }).await?;
-    }
-    Ok(info)
 }
 
 /// Shows the flow and serves stdin and stdout. Returns the finished flow, or `None` if nobody reads
