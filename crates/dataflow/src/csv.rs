@@ -119,7 +119,7 @@ impl Table {
     }
 }
 
-/// Returns the first row that is not blank, if it is whole, and the bytes that it has not used.
+/// Returns the first row that is neither blank nor a title, if it is whole, and the bytes that it has not used.
 pub(crate) fn find_header<'a>(
     mut rest: &'a [u8],
     complete: bool,
@@ -139,6 +139,13 @@ pub(crate) fn find_header<'a>(
         rest = after_line_break(&rest[row.len()..]);
         // Excel announces the delimiter in a line such as `sep=;`.
         if is_blank(row, delimiter) || matches!(row, [b's', b'e', b'p', b'=', _]) {
+            continue;
+        }
+        if is_title(row, delimiter) {
+            output.reject(
+                row,
+                "The row has a text only in its first cell, so it is taken for a title.",
+            );
             continue;
         }
         if row.contains(&0) {
@@ -168,6 +175,13 @@ fn after_line_break(bytes: &[u8]) -> &[u8] {
 
 fn is_blank(row: &[u8], delimiter: u8) -> bool {
     row.iter().all(|byte| *byte == delimiter || *byte == b' ')
+}
+
+/// A spreadsheet fills the row of a title with empty cells.
+fn is_title(row: &[u8], delimiter: u8) -> bool {
+    let mut cells = Vec::new();
+    split_row(row, delimiter, true, &mut cells);
+    cells.len() > 2 && cells[1..].iter().all(|cell| cell.range.is_empty())
 }
 
 /// The delimiter that splits the first row into most cells.

@@ -80,6 +80,13 @@ fn a_bad_row_dies_alone() {
 }
 
 #[test]
+fn the_title_of_a_spreadsheet_is_not_its_header() {
+    let (lines, dead) = decode("Report,,\n,,\na,b,c\n1,,\n", Format::Csv);
+    assert_eq!((lines.as_str(), dead.len()), ("{\"a\":1,\"b\":\"\",\"c\":\"\"}\n", 1));
+    assert_has(&dead[0], "title");
+}
+
+#[test]
 fn columns_without_a_name_of_their_own_get_one() {
     assert_eq!(decode(",a,a\n1,2,3", Format::Csv).0, "{\"column_1\":1,\"a\":2,\"a_3\":3}\n");
 }

@@ -1,15 +1,16 @@
 """An S3 server for tests: moto, behind a check of each signature by botocore, the library of AWS.
 
-It prints its port, and ends with its stdin. The bucket `private` needs a signature; `public` does not.
+It prints its port, and ends with its stdin. Only the bucket `public` needs no signature.
 """
+
+from __future__ import annotations
 
 import logging
 import os
 import sys
 import threading
-from collections.abc import Iterable
+from typing import TYPE_CHECKING
 from urllib.parse import parse_qsl
-from wsgiref.types import StartResponse, WSGIEnvironment
 
 from botocore.auth import S3SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
@@ -19,9 +20,13 @@ from moto.moto_server.werkzeug_app import create_backend_app
 from moto.s3.models import s3_backends
 from werkzeug.serving import make_server
 
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
+
 REGION = "us-east-1"
 SIGNER = S3SigV4QueryAuth(Credentials("ann", "right"), "s3", REGION)
-MOTO = create_backend_app("s3")
+MOTO: WSGIApplication = create_backend_app("s3")
 
 
 def is_signed(environ: WSGIEnvironment) -> bool:
@@ -40,7 +45,9 @@ def application(environ: WSGIEnvironment, respond: StartResponse) -> Iterable[by
     """Passes a request to moto if it is allowed."""
     if environ["PATH_INFO"].startswith("/public/") or is_signed(environ):
         # moto treats a request without this header as anonymous, and has no rule for those.
-        environ["HTTP_AUTHORIZATION"] = f"AWS4-HMAC-SHA256 Credential=ann/0/{REGION}/s3/aws4_request"
+        environ["HTTP_AUTHORIZATION"] = (
+            f"AWS4-HMAC-SHA256 Credential=ann/0/{REGION}/s3/aws4_request"
+        )
         return MOTO(environ, respond)
     respond("403 Forbidden", [])
     return [b"<Error><Code>SignatureDoesNotMatch</Code></Error>"]
