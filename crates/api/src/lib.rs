@@ -16,6 +16,7 @@ pub mod defaults;
 mod disputes;
 mod error;
 pub mod event_line;
+mod flow;
 pub mod frame;
 mod job;
 mod job_order;
@@ -43,6 +44,11 @@ pub use disputes::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, LostRight, SanctionInfo, evidence_id,
 };
 pub use error::{ApiError, Code};
+pub use flow::{
+    AppendedLines, FlowChange, FlowInfo, FlowNotice, FlowOrderInfo, FlowState, LineRange,
+    LineTrace, NoticeLevel, SinkInfo, StageInfo, StepDifference, StreamInfo, StreamLines,
+    StreamPage, TracedBatch, TracedStep, TracedTask, TrialComparison,
+};
 pub use frame::FrameError;
 pub use job::{
     JobDetail, JobError, JobState, JobSummary, KnownTask, Step, Submission, TaskDetail, TaskState,

@@ -43,6 +43,8 @@ pub const CHORES_PATH: &str = "/v1/storage/chores";
 pub const CLUSTER_PATH: &str = "/v1/cluster";
 /// A backup of the state of the node's cluster.
 pub const BACKUP_PATH: &str = "/v1/cluster/backup";
+/// Flows. Append `/{flow}` for a single one.
+pub const FLOWS_PATH: &str = "/v1/flows";
 /// Finds results of tasks that ran before.
 pub const KNOWN_PATH: &str = "/v1/known";
 /// The status of the node.
@@ -125,6 +127,10 @@ pub const REQUEST_BYTES: usize = 1 << 20;
 pub const IDEMPOTENCY_KEY_CHARS: usize = 255;
 /// Maximum size in bytes of an order as JSON. Its task table has at most [`limits::TABLE_BYTES`].
 pub const ORDER_BYTES: usize = 16 << 20;
+/// Maximum size in bytes of a request with lines for a source: the longest line in Base64, and more.
+pub const LINES_BYTES: usize = 32 << 20;
+/// How long a node lets a reader of a stream wait for a line.
+pub const STREAM_WAIT_MS: u64 = 20_000;
 /// Maximum size in bytes of an answer that is not a stream; receipts are the largest.
 pub const ANSWER_BYTES: usize = limits::RECEIPT_BYTES;
 /// Maximum size in bytes of one line of an event stream.

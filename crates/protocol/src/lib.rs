@@ -30,6 +30,7 @@ pub mod durability;
 mod error;
 mod event;
 mod evidence;
+pub mod flow;
 mod genesis;
 mod ids;
 mod job;

@@ -6,23 +6,26 @@
 use super::{AnswerSchema, RequestSchemas};
 use super::{DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, decode_answer};
 use crate::{
-    AddedTasks, ApiError, ClusterChange, ClusterInfo, Code, DisputeInfo, EvidenceInfo, FinalBlock,
-    JobDetail, JobOrder, JobSummary, JoinLine, KnownTask, NodeInfo, OrderedJob, OwnerKeysInfo,
-    PinInfo, PlacedTx, ProtectedObjectInfo, RecoveryInfo, SanctionInfo, Status, StoreStats,
-    TaskOrder, TaskResult, ValidatorsInfo,
+    AddedTasks, ApiError, AppendedLines, ClusterChange, ClusterInfo, Code, DisputeInfo,
+    EvidenceInfo, FinalBlock, FlowChange, FlowInfo, FlowOrderInfo, JobDetail, JobOrder, JobSummary,
+    JoinLine, KnownTask, LineTrace, NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx,
+    ProtectedObjectInfo, RecoveryInfo, SanctionInfo, Status, StoreStats, StreamPage, TaskOrder,
+    TaskResult, TrialComparison, ValidatorsInfo,
     error::malformed_answer,
     path::{
-        self, BLOBS_PATH, BLOCKS_PATH, CLUSTER_PATH, DISPUTES_PATH, EVIDENCE_PATH, HAS_PATH,
-        HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH, METRICS_PATH, NODES_PATH,
-        PINS_PATH, RECOVERIES_PATH, SANCTIONS_PATH, SECONDINGS_PATH, STATUS_PATH, STOCK_PATH,
-        TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
+        self, BLOBS_PATH, BLOCKS_PATH, CLUSTER_PATH, DISPUTES_PATH, EVIDENCE_PATH, FLOWS_PATH,
+        HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH, METRICS_PATH,
+        NODES_PATH, PINS_PATH, RECOVERIES_PATH, SANCTIONS_PATH, SECONDINGS_PATH, STATUS_PATH,
+        STOCK_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
 };
 use bytes::Bytes;
 use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
-use protocol::{Header, Height, InvitationKind, JobId, KeyChange, TaskIndex, TaskKey};
+use protocol::{
+    Header, Height, InvitationKind, JobId, KeyChange, TaskIndex, TaskKey, Time, flow::FlowSpec,
+};
 use serde::{Deserialize, Serialize};
 
 /// The form of a pin's label.
@@ -75,7 +78,6 @@ macro_rules! requests {
 
         /// A request of the list.
         #[derive(Clone, Debug, PartialEq, Eq)]
-        #[expect(clippy::large_enum_variant, reason = "a request lives for one call")]
         pub enum AnyRequest { $( $name($name), )+ }
 
         impl AnyRequest {
@@ -327,6 +329,88 @@ requests! {
     /// change.
     #[serde(transparent)]
     ChangeCluster { change: ClusterChange } -> () as Json, Manage, "POST", CLUSTER_PATH "";
+
+    /// Starts a flow. If the same flow has this name already, it goes on.
+    /// [`Code::Duplicate`] if another one has the name, [`Code::NotAdmitted`] if this node lacks the
+    /// owner's key, and [`Code::MissingObject`] if it lacks a program or a file.
+    StartFlow { flow: String, spec: Box<FlowSpec> } -> FlowInfo as Json, Manage, "POST", FLOWS_PATH "",
+        body_bytes ORDER_BYTES;
+
+    /// Lists the flows of this node's cluster by their names.
+    ListFlows {} -> Vec<FlowInfo> as Json, Read, "GET", FLOWS_PATH "";
+
+    /// Describes a flow.
+    GetFlow { flow: String } -> FlowInfo as Json, Read, "GET", FLOWS_PATH "/{flow}";
+
+    /// Changes a flow. Returns once the cluster has the change.
+    ChangeFlow { flow: String, change: FlowChange }
+        -> () as Json, Manage, "POST", FLOWS_PATH "/{flow}/changes", body_bytes ORDER_BYTES;
+
+    /// Ends a flow and forgets its streams and states. What its sinks wrote stays.
+    RemoveFlow { flow: String } -> () as Json, Manage, "DELETE", FLOWS_PATH "/{flow}";
+
+    /// Gives lines to a source of the kind `api`, and answers once the cluster has them. The last line
+    /// needs no newline. [`Code::Busy`] if the flow is paused or its buffer stays full for some seconds.
+    AppendLines {
+        flow: String,
+        source: String,
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        text: String,
+        /// Instead of `text`, for bytes that may be no UTF-8.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        base64: Option<String>,
+        /// A name of the sender, and the number of this request, which grows. The source ignores a
+        /// number that it has had, so a sender that got no answer can repeat its request.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sequence: Option<(String, u64)>,
+        /// Ends the source after these lines.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        end: bool,
+    } -> AppendedLines as Json, Submit, "POST", FLOWS_PATH "/{flow}/sources/{source}",
+        body_bytes LINES_BYTES;
+
+    /// Gets some megabytes of a stream: the lines after the first `after`, or those that came from
+    /// the time `since` on, or else all that the cluster keeps.
+    #[derive(Default)]
+    ReadStream {
+        flow: String,
+        stream: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after: Option<u64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        since: Option<Time>,
+        /// As in the previous answer. With it the reader learns of lines that were taken back.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        corrections: Option<u64>,
+        /// Leaves out lines that depend on unconfirmed early results.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        agreed: bool,
+        /// Leaves out what follows from the last so many lines of a source that can undo.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        depth: Option<u32>,
+        /// How long the node waits for a line if it has none, up to [`path::STREAM_WAIT_MS`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        wait_ms: Option<u64>,
+    } -> StreamPage as Json, Read, "GET", FLOWS_PATH "/{flow}/streams/{stream}";
+
+    /// Tells how a line of a stream came about: the one with this number, or the latest that contains
+    /// this text.
+    TraceLine {
+        flow: String,
+        stream: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        line: Option<u64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        text: Option<String>,
+    } -> LineTrace as Json, Read, "GET", FLOWS_PATH "/{flow}/streams/{stream}/trace";
+
+    /// Compares what a stage and its trial printed.
+    CompareTrial { flow: String, stage: String }
+        -> TrialComparison as Json, Read, "GET", FLOWS_PATH "/{flow}/stages/{stage}/comparison";
+
+    /// Lists the standing orders of a flow, the oldest first.
+    ListFlowOrders { flow: String }
+        -> Vec<FlowOrderInfo> as Json, Read, "GET", FLOWS_PATH "/{flow}/orders";
 }
 
 fn at_most(count: usize, most: usize, what: &str) -> Result<(), ApiError> {

@@ -1,0 +1,213 @@
+//! A flow as its owner describes it.
+
+use super::{Format, SinkAddress, SourceAddress};
+use crate::{Limits, NodeRequirements, Verification};
+use objects::Cid;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The parts of a flow by their names. Each source and each stage writes a stream of its name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct FlowSpec {
+    pub sources: BTreeMap<String, SourceSpec>,
+    pub stages: BTreeMap<String, StageSpec>,
+    pub sinks: BTreeMap<String, SinkSpec>,
+    /// How long agreed steps gather for one transaction of the ledger.
+    pub period_ms: u64,
+    /// How long each standing order lasts. Default: as long as the network allows.
+    pub order_ms: Option<u64>,
+    /// Whether the node removes the flow when no client has asked about it for ten minutes.
+    pub temporary: bool,
+}
+
+impl Default for FlowSpec {
+    fn default() -> Self {
+        Self {
+            sources: BTreeMap::new(),
+            stages: BTreeMap::new(),
+            sinks: BTreeMap::new(),
+            period_ms: 10_000,
+            order_ms: None,
+            temporary: false,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SourceSpec {
+    pub from: SourceAddress,
+    #[serde(default)]
+    pub format: Format,
+    /// A line that consists of this text and a number takes back so many lines before it.
+    #[serde(default)]
+    pub undo: Option<String>,
+    #[serde(default)]
+    pub retention: Retention,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct StageSpec {
+    pub code: StageCode,
+    /// With several inputs, the program gets each line after the name of its stream and a tab.
+    pub inputs: Vec<StageInput>,
+    /// Each shard has a state of its own, and gets the lines of some keys.
+    #[serde(default = "one_shard")]
+    pub shards: u16,
+    /// Default: the best that the owners allow who are connected at the start.
+    #[serde(default)]
+    pub verify: Option<Verification>,
+    /// Whether the result of one node goes on at once, before the replicas have confirmed it.
+    #[serde(default)]
+    pub early: bool,
+    #[serde(default)]
+    pub limits: Limits,
+    #[serde(default)]
+    pub needs: NodeRequirements,
+    /// The largest state of a shard.
+    #[serde(default = "usual_state_bytes")]
+    pub state_bytes: u64,
+    /// The least time from one step to the next while few lines wait. Default: it grows with the
+    /// state.
+    #[serde(default)]
+    pub every_ms: Option<u64>,
+    #[serde(default)]
+    pub retention: Retention,
+}
+
+/// What a stage runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct StageCode {
+    /// What people call it, such as `minute.py`.
+    pub label: String,
+    pub program: Cid,
+    /// The program gets them as they are.
+    #[serde(default)]
+    pub arguments: Vec<String>,
+    /// Files that the program finds in `/in`, by path.
+    #[serde(default)]
+    pub files: BTreeMap<String, Cid>,
+    #[serde(default)]
+    pub environment: BTreeMap<String, String>,
+    /// The file `/in/rules`.
+    #[serde(default)]
+    pub rules: Option<Cid>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct StageInput {
+    pub stream: String,
+    /// What chooses the shard of a line: a field of a JSON object, with dots for objects inside it, or
+    /// the number of a column between commas, from 1.
+    #[serde(default)]
+    pub key: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SinkSpec {
+    /// The stream that it reads.
+    pub input: String,
+    pub to: SinkAddress,
+    #[serde(default)]
+    pub wait: Wait,
+}
+
+/// Which lines a reader does not want yet, because they may be taken back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct Wait {
+    /// Whether it waits until the replicas have confirmed early results.
+    pub agreed: bool,
+    /// It waits for everything that follows from the last so many lines of a source that can undo.
+    pub depth: u32,
+}
+
+/// How much of a stream the cluster keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct Retention {
+    /// How long lines stay that all readers have had.
+    pub keep_ms: u64,
+    /// The writer of the stream waits while its slowest reader is so far behind.
+    pub buffer_bytes: u64,
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self { keep_ms: 86_400_000, buffer_bytes: 256 << 20 }
+    }
+}
+
+/// Everything that a standing order fixes for its tasks. Stages with equal terms share an order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OrderTerms {
+    pub program: Cid,
+    pub verification: Verification,
+    pub limits: Limits,
+    pub needs: NodeRequirements,
+}
+
+impl SourceSpec {
+    /// A source with every default.
+    pub fn of(from: SourceAddress) -> Self {
+        Self { from, format: Format::default(), undo: None, retention: Retention::default() }
+    }
+}
+
+impl StageSpec {
+    /// A stage with every default.
+    pub fn of(code: StageCode, inputs: Vec<StageInput>) -> Self {
+        Self {
+            code,
+            inputs,
+            shards: one_shard(),
+            verify: None,
+            early: false,
+            limits: Limits::default(),
+            needs: NodeRequirements::default(),
+            state_bytes: usual_state_bytes(),
+            every_ms: None,
+            retention: Retention::default(),
+        }
+    }
+}
+
+impl StageCode {
+    /// A program without arguments and files.
+    pub fn of(label: impl Into<String>, program: Cid) -> Self {
+        Self {
+            label: label.into(),
+            program,
+            arguments: Vec::new(),
+            files: BTreeMap::new(),
+            environment: BTreeMap::new(),
+            rules: None,
+        }
+    }
+
+    /// The CIDs of all files that it names.
+    pub fn objects(&self) -> impl Iterator<Item = Cid> + '_ {
+        self.files.values().copied().chain(self.rules).chain([self.program])
+    }
+}
+
+fn one_shard() -> u16 {
+    1
+}
+
+fn usual_state_bytes() -> u64 {
+    32 << 20
+}
