@@ -40,7 +40,7 @@ impl Replicated for Work {
     }
 
     fn is_event(effect: &Effect) -> bool {
-        matches!(effect, Effect::Event { .. })
+        matches!(effect, Effect::Event { .. } | Effect::FlowChanged)
     }
 
     fn next_deadline(&self) -> Option<Time> {

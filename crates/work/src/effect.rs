@@ -34,6 +34,8 @@ pub enum Effect {
     /// Build and store the receipt: every task is final or ended without agreement. Repeated until
     /// [`crate::Input::ReceiptStored`].
     Finished { job: JobId },
+    /// Wake those who wait for a change of a flow.
+    FlowChanged,
     /// The home has no capacity left for an order that its node had admitted.
     Refused { job: JobId, error: Error },
 }

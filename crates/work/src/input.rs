@@ -1,6 +1,6 @@
 //! The inputs of a home: everything that changes its state.
 
-use crate::{Reservation, Window};
+use crate::{Reservation, Window, flow::FlowInput};
 use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
 use protocol::{
@@ -183,6 +183,8 @@ pub enum Input {
         /// `None` ends the reservation.
         reservation: Option<Reservation>,
     },
+    /// A flow starts, changes, or gets further.
+    Flow(FlowInput),
     /// As [`Self::Led`], with the home's previous own node. Written by versions without clusters of
     /// several nodes.
     Lead,

@@ -8,7 +8,7 @@
 //! `queue_snapshot` decides which job gets a free slot, `dispatch` assigns tasks to slots,
 //! `eligibility` decides which nodes may run a job, `score` ranks them, and `place` follows the
 //! draw. `runtime_stats` measures programs and nodes. [`Work::placement`], [`Work::position`] and
-//! [`Work::node`] explain these decisions to users.
+//! [`Work::node`] explain these decisions to users. [`flow`] has the streams, whose steps are tasks.
 //!
 //! Rules between a home and its workers:
 //!
@@ -41,6 +41,7 @@ mod effect;
 mod eligibility;
 mod error;
 mod first_replica;
+pub mod flow;
 mod handle;
 mod input;
 mod keyed_nonce;
@@ -127,6 +128,8 @@ pub struct Work {
     /// follows clock jumps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     heartbeats: bool,
+    #[serde(default, skip_serializing_if = "flow::Flows::is_unused")]
+    flows: flow::Flows,
 }
 
 impl Work {
@@ -157,6 +160,7 @@ impl Work {
             runtime_stats: RuntimeStats::default(),
             reservations: BTreeMap::new(),
             heartbeats: false,
+            flows: flow::Flows::default(),
         }
     }
 
@@ -289,6 +293,7 @@ impl Machine for Work {
             Input::Windows { node, windows } => self.on_windows(node, windows, &mut step),
             Input::Quota { submitter, quota } => self.on_quota(submitter, quota, &mut step),
             Input::Reserve { id, reservation } => self.on_reserve(&id, reservation, &mut step),
+            Input::Flow(input) => self.on_flow(input, &mut step),
             Input::Lead => self.on_lead(&mut step),
             Input::Led { by } => self.on_led(by, &mut step),
             Input::Tick => self.on_tick(&mut step),

@@ -4,6 +4,9 @@ use crate::{Work, is_keyed_nonce, state::Summary, state::Timer, step::StepContex
 use objects::Cid;
 use protocol::{JobEvent, JobId};
 
+/// Summaries of the orders of flows that stay. Flows would displace those of all other jobs.
+const FLOW_SUMMARIES: usize = 32;
+
 impl Work {
     pub(crate) fn on_receipt_stored(
         &mut self,
@@ -27,6 +30,7 @@ impl Work {
         self.drop_rosters();
         let (succeeded, cancelled) = (record.succeeded(), record.tasks.has_cancelled());
         let (settled, unsettled) = (record.progress.settled, record.progress.unsettled);
+        let of_flow = record.is_of_flow();
         step.event(job, JobEvent::Finished { settled, unsettled, receipt });
         self.finished.push_back(Summary {
             job,
@@ -41,7 +45,15 @@ impl Work {
             times: record.times,
             left: record.unfinished,
             receipt,
+            of_flow,
         });
+        if of_flow {
+            self.record_flow_receipt(job, receipt, step);
+            let mut of_flows = self.finished.iter().enumerate().filter(|(_, job)| job.of_flow);
+            if let Some((oldest, _)) = of_flows.nth_back(FLOW_SUMMARIES) {
+                self.finished.remove(oldest);
+            }
+        }
         while self.finished.len() > self.config.finished_jobs {
             self.finished.pop_front();
         }

@@ -105,6 +105,9 @@ pub struct JobRecord {
     /// Until this time, agreed tasks wait for more tasks to share a transaction.
     #[serde(rename = "gathers", default)]
     pub(crate) gather_until: Time,
+    /// How long they wait in the standing order of a flow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) flow_period_ms: Option<u64>,
     #[serde(rename = "shipments", with = "pairs")]
     pub(crate) pending_txs: BTreeMap<Digest, PendingTx>,
     /// Transactions that wait for the ledger.
@@ -151,6 +154,7 @@ impl JobRecord {
             dispute_refusals: BTreeMap::new(),
             agreed: BTreeMap::new(),
             gather_until: Time::default(),
+            flow_period_ms: None,
             pending_txs: BTreeMap::new(),
             in_flight: 0,
             recovered_txs: BTreeMap::new(),

@@ -35,6 +35,9 @@ pub struct Summary {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left: Vec<UnfinishedTask>,
     pub receipt: Cid,
+    /// Whether its tasks were steps of a flow, which decides how long their files stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub of_flow: bool,
 }
 
 impl Summary {

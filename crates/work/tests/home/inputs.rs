@@ -14,7 +14,10 @@ use protocol::{
     Reveals, Roster, TaskIndex, Time, Verification,
 };
 use std::fmt::Write;
-use work::{Config, Input, Reservation, Window};
+use work::{
+    Config, Input, Reservation, Window,
+    flow::{FlowInput, FlowUpdate},
+};
 
 /// An order that is always the same.
 fn order() -> Signed<protocol::Job> {
@@ -94,6 +97,13 @@ fn inputs() -> Vec<Input> {
         Input::Led { by: node },
         Input::Tick,
     ]
+    .into_iter()
+    .chain(crate::flow_inputs::updates(job, node).into_iter().map(flow_input))
+    .collect()
+}
+
+fn flow_input(update: FlowUpdate) -> Input {
+    Input::Flow(FlowInput { request: 1, name: "f".into(), id: 2, update })
 }
 
 /// The name of an input in the log. A new input breaks this match, and must also be added to
@@ -128,6 +138,7 @@ fn name(input: &Input) -> &'static str {
         Input::Windows { .. } => "windows",
         Input::Quota { .. } => "quota",
         Input::Reserve { .. } => "reserve",
+        Input::Flow(_) => "flow",
         Input::Lead => "lead",
         Input::Led { .. } => "led",
         Input::Tick => "tick",

@@ -6,6 +6,8 @@ mod clock;
 mod disputes;
 mod eligibility;
 mod first_replica;
+mod flow_inputs;
+mod flows;
 mod heartbeats;
 mod held_orders;
 mod inputs;

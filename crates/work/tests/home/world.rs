@@ -275,6 +275,7 @@ impl World {
                 }
                 Effect::Event { job, event } => self.events.push((job, event)),
                 Effect::Finished { job } => self.finished.push(job),
+                Effect::FlowChanged => {}
                 Effect::Refused { job, .. } => self.refused.push(job),
             }
         }

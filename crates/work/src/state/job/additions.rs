@@ -27,6 +27,11 @@ impl JobRecord {
         self.open
     }
 
+    /// Whether its tasks are steps of a flow.
+    pub fn is_of_flow(&self) -> bool {
+        self.flow_period_ms.is_some()
+    }
+
     /// The tables that were added to a standing order, with the number of tasks in each.
     pub fn additions(
         &self,

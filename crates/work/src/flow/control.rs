@@ -1,0 +1,136 @@
+//! What the owner changes in a flow: whether it runs, its limits, and the code of its stages.
+
+use super::{Flow, FlowRefusal, RunState, Stage, Stream, Trial, TrialStart, progress::require};
+use protocol::flow::{DEAD, FlowSpec, LATE, StageCode, TRIAL, side_name};
+
+impl Flow {
+    pub(super) fn set_state(&mut self, state: RunState) {
+        self.state = state;
+        // The parts try again, and report what is still wrong.
+        self.problems.clear();
+    }
+
+    /// Why another description is not one of this flow. It may differ in limits, times and
+    /// verification, may have further sinks, and may name the code that a stage runs now.
+    pub fn conflict_with(&self, other: &FlowSpec) -> Option<String> {
+        let own = &self.spec;
+        if !own.sources.keys().eq(other.sources.keys())
+            || !own.stages.keys().eq(other.stages.keys())
+        {
+            return Some("it has other sources or stages".into());
+        }
+        for ((name, own), other) in own.sources.iter().zip(other.sources.values()) {
+            if (&own.from, own.format, &own.undo) != (&other.from, other.format, &other.undo) {
+                return Some(format!("its source {name} reads something else"));
+            }
+        }
+        for ((name, own), other) in own.stages.iter().zip(other.stages.values()) {
+            if (&own.inputs, own.shards) != (&other.inputs, other.shards) {
+                return Some(format!("its stage {name} has other inputs, keys or shards"));
+            }
+            if other.code != own.code && other.code != self.stages[name].current.code {
+                return Some(format!("its stage {name} has other code or rules"));
+            }
+        }
+        let is_kept = |name: &&String| other.sinks.get(*name) == own.sinks.get(*name);
+        let changed = own.sinks.keys().find(|name| !is_kept(name))?;
+        Some(format!("its sink {changed} is missing or differs"))
+    }
+
+    pub(super) fn tune(&mut self, spec: FlowSpec) -> Result<(), FlowRefusal> {
+        require(self.conflict_with(&spec).is_none())?;
+        for (name, sink) in &spec.sinks {
+            let start = self.streams[&sink.input].start;
+            // A sink counts lines from the first one.
+            require(start.lines == 0 || self.sinks.contains_key(name))?;
+        }
+        for name in spec.sinks.keys() {
+            self.sinks.entry(name.clone()).or_default();
+        }
+        self.spec = spec;
+        self.set_state(RunState::Running);
+        Ok(())
+    }
+
+    pub(super) fn set_code(
+        &mut self,
+        name: &str,
+        version: u32,
+        code: StageCode,
+    ) -> Result<(), FlowRefusal> {
+        require(self.stages.get(name).is_some_and(|stage| stage.current.number == version))?;
+        self.push_version(name, code);
+        Ok(())
+    }
+
+    fn push_version(&mut self, name: &str, code: StageCode) {
+        let (step, lines) = (self.streams[name].batches, self.streams[name].end.lines);
+        self.stage_mut(name).push_version(code, step, lines);
+        self.next_epoch(name);
+        self.problems.remove(name);
+    }
+
+    pub(super) fn start_trial(&mut self, start: TrialStart) -> Result<(), FlowRefusal> {
+        let TrialStart { stage, epoch, code, step, cursors, states } = start;
+        require(self.stage_in_epoch((&stage, epoch))?.trial.is_none())?;
+        let mut inputs = self.stage_spec(&stage).inputs.iter().zip(&cursors);
+        let is_kept = inputs.all(|(input, cursor)| *cursor >= self.streams[&input.stream].start);
+        if !is_kept || step < self.streams[&stage].first_batch() {
+            return Err(FlowRefusal::OutOfReach);
+        }
+        let name = side_name(&stage, TRIAL);
+        self.streams.extend(streams_of(&name).map(|name| (name, Stream::default())));
+        let trial = Some(Trial { follows: step, swaps: false });
+        self.stages.insert(name.clone(), Stage { trial, ..Stage::new(code, cursors, states) });
+        self.problems.remove(&name);
+        self.next_epoch(&name);
+        Ok(())
+    }
+
+    pub(super) fn drop_trial(&mut self, stage: &str) -> Result<(), FlowRefusal> {
+        self.take_trial(stage).map(drop).ok_or(FlowRefusal::Outdated)
+    }
+
+    fn take_trial(&mut self, stage: &str) -> Option<Stage> {
+        let name = side_name(stage, TRIAL);
+        let trial = self.stages.remove(&name)?;
+        streams_of(&name).for_each(|name| drop(self.streams.remove(&name)));
+        self.problems.remove(&name);
+        Some(trial)
+    }
+
+    pub(super) fn request_swap(&mut self, stage: &str) -> Result<(), FlowRefusal> {
+        require(self.streams.get(stage).is_some_and(|output| !output.ended))?;
+        let trial = self.stages.get_mut(&side_name(stage, TRIAL));
+        trial.and_then(|stage| stage.trial.as_mut()).ok_or(FlowRefusal::Outdated)?.swaps = true;
+        Ok(())
+    }
+
+    /// Whether a stage begins no step, so that its trial can catch up.
+    pub fn awaits_swap(&self, stage: &str) -> bool {
+        let swaps = self.trial_of(stage).and_then(|stage| stage.trial).is_some_and(|t| t.swaps);
+        swaps && !self.problems.get(&side_name(stage, TRIAL)).is_some_and(|why| why.is_permanent)
+    }
+
+    pub(super) fn swap_ready_trials(&mut self) {
+        let is_ready = |name: &&String| {
+            let output = &self.streams[*name];
+            self.awaits_swap(name)
+                && self.trial_of(name).is_some_and(|trial| trial.cursors == self.stages[*name].cursors)
+                && !output.ended
+                // Nothing before the swap can be corrected afterwards.
+                && self.agreed_steps(name) == output.batches
+        };
+        for name in self.spec.stages.keys().filter(is_ready).cloned().collect::<Vec<_>>() {
+            let Some(trial) = self.take_trial(&name) else { continue };
+            self.push_version(&name, trial.current.code);
+            let stage = self.stage_mut(&name);
+            stage.first_reversible = stage.current.first_step;
+            (stage.states, stage.watermarks) = (trial.states, trial.watermarks);
+        }
+    }
+}
+
+fn streams_of(stage: &str) -> impl Iterator<Item = String> {
+    [stage.to_string(), side_name(stage, LATE), side_name(stage, DEAD)].into_iter()
+}
