@@ -43,11 +43,14 @@ impl IdleMonitor {
         }
     }
 
-    /// Whether the node got a request since the last check, or has a job.
+    /// Whether the node got a request since the last check, or has a job or a running flow.
     async fn was_used(&mut self) -> anyhow::Result<bool> {
         let connected = self.connections.has_changed()? || *self.connections.borrow() > 0;
         self.connections.borrow_and_update();
-        Ok(connected || self.cluster.read(|work| work.jobs().next().is_some()).await?)
+        let has_work = |work: &Work| {
+            work.jobs().next().is_some() || work.flows().any(|(_, flow)| flow.is_active())
+        };
+        Ok(connected || self.cluster.read(has_work).await?)
     }
 
     /// Removes the address of the API from the data directory. If a client connects nevertheless,

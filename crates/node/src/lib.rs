@@ -3,7 +3,7 @@
 //! `start` starts all parts of a node from top to bottom and stops them in the reverse order.
 //! `chain` keeps the ledger, `home` carries out what the state machine `work` decides about this
 //! owner's jobs, `worker` runs tasks for other homes, `rerun` runs disputed and audited tasks
-//! again, and `api_service` answers the commands of this node's owner. `misbehave` makes a node
+//! again, `flows` runs streams, and `api_service` answers the commands of this node's owner. `misbehave` makes a node
 //! lie, for demonstrations. The rules of the protocol are in other crates.
 //!
 //! A program that starts a node inside itself uses [`Node`] and needs no command line: see
@@ -19,6 +19,7 @@ mod config;
 mod durability;
 mod engine_settings;
 mod executors;
+mod flows;
 mod home;
 mod idle;
 mod ipfs;

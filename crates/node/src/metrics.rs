@@ -1,6 +1,8 @@
 //! Counts and measures the work of this node, and renders the metrics in the text format of
 //! Prometheus (exposition format, version 0.0.4).
 
+pub(crate) mod flows;
+
 use crate::chain::Chain;
 use protocol::{JobEvent, NotAgreed, Priority, StoreStats, Time, ToWorker, Totals, port::Clock};
 use std::{

@@ -11,6 +11,7 @@ use crate::{
     durability::{self, Members, Pins},
     engine_settings::{engine_fingerprint, with_packaged_programs},
     executors::LoopbackStreams,
+    flows::Flows,
     home::{self, Home, ResultCache, Workers},
     idle::IdleMonitor,
     ipfs::Ipfs,
@@ -146,13 +147,15 @@ impl Node {
         let engine = Arc::new(engine.await.context("the engine")??);
         let preparing_jobs =
             start_executors(&startup, &services, engine.clone(), inbound.for_worker, &mut tasks);
-        let own_profiles = start_measuring(&startup, &services, engine, &mut tasks);
+        let own_profiles = start_measuring(&startup, &services, engine.clone(), &mut tasks);
         let peer_info = PeerInfoCache::default();
         let home = create_home(&startup, (services, preparing_jobs), cluster.clone())?;
         let profiles = (own_profiles.clone(), peer_info.clone());
         let running =
             home::run(home.clone(), profiles.clone(), effects, inbound.for_home, inbound.lost);
         tasks.spawn("the queue of jobs", async move { Ok(running.await?) });
+
+        let flows = Flows::new(home.clone(), startup.options.data.clone(), engine);
 
         let peers = Arc::new(network.clone());
         let members = Members {
@@ -163,8 +166,15 @@ impl Node {
         let shard_manager = open_shard_manager(&startup, &home, peers.clone()).await?;
         let durability_service = durability::start(&shard_manager, &members, serve_filter)?;
         let config = startup.config.maintenance.clone();
-        let maintenance =
-            Maintenance { home: home.clone(), peers, ipfs, shard_manager, members, config };
+        let maintenance = Maintenance {
+            home: home.clone(),
+            flows: flows.clone(),
+            peers,
+            ipfs,
+            shard_manager,
+            members,
+            config,
+        };
         let running = maintenance.clone();
         tasks.spawn("the maintenance of the store", async move {
             running.run().await;
@@ -192,8 +202,10 @@ impl Node {
             checked_programs: CheckedPrograms::default(),
             interpreters: StoredInterpreters::default(),
             maintenance,
+            flows: flows.clone(),
         };
         let api_service: Arc<dyn NodeApi> = Arc::new(api_service);
+        tasks.spawn("the flows", flows.run(api_service.clone()));
         let (gateway, stop_gateway) = start_gateway(&startup, api_service.clone()).await?;
         let (stop_ipfs, stopped) = oneshot::channel();
         let ipfs_gateway =
@@ -357,6 +369,7 @@ fn create_home(
         workers,
         known: Arc::new(known),
         job_events: Arc::default(),
+        changes: Arc::default(),
         job_errors: Arc::default(),
         large_files: Arc::default(),
     })

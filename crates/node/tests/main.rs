@@ -20,5 +20,6 @@ mod released;
 mod returning_validators;
 mod standing_orders;
 mod storage;
+mod streams;
 mod test_network;
 mod validators;

@@ -6,6 +6,7 @@ mod disputes;
 mod evidence;
 mod final_tx;
 mod finished_job;
+mod flows;
 mod interpreters;
 mod jobs;
 mod keyed_orders;
@@ -24,10 +25,12 @@ mod validators;
 
 pub(crate) use interpreters::StoredInterpreters;
 pub(crate) use keyed_orders::KeyedOrders;
+pub(crate) use order_job::table_block;
 pub(crate) use programs::CheckedPrograms;
 
 use crate::{
     chain::RecoveryExchange,
+    flows::{Flows, describe},
     home::{Home, blob_error, unavailable},
     job_events::Missed,
     join,
@@ -41,13 +44,14 @@ use api::{
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
-            AddTasks, AgreeToRecovery, CancelJob, ChangeCluster, ChangeKey, CloseJob,
-            ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster,
-            GetEvidence, GetFinalBlock, GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt,
-            GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite, ListDisputes,
-            ListEvidence, ListJobs, ListNodes, ListPins, ListRecoveries, ListResults,
-            ListSanctions, LocateObject, OrderJob, PauseJob, ProposeRecovery, RemoveNode,
-            RemovePin, ResumeJob,
+            AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster, ChangeFlow,
+            ChangeKey, CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults,
+            GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob,
+            GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators,
+            HasBlocks, Invite, ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs,
+            ListNodes, ListPins, ListRecoveries, ListResults, ListSanctions, LocateObject,
+            OrderJob, PauseJob, ProposeRecovery, ReadStream, RemoveFlow, RemoveNode, RemovePin,
+            ResumeJob, StartFlow, TraceLine,
         },
     },
 };
@@ -84,6 +88,7 @@ pub(crate) struct ApiService {
     pub(crate) interpreters: StoredInterpreters,
     /// Maintains the object store, and fetches objects that are missing in it.
     pub(crate) maintenance: Maintenance,
+    pub(crate) flows: Flows,
 }
 
 impl ApiService {
@@ -168,8 +173,13 @@ impl ApiService {
         let counts = |work: &work::Work| (work.totals(), work.counts().copies);
         let ((totals, copies), _) = home.cluster.read_local(counts);
         let store = home.store.status().await.ok();
-        let ledger = (&home.chain, home.clock.now());
-        home.metrics.render((&totals, copies), store, ledger, home.streams.peers().len())
+        let now = home.clock.now();
+        let flows = |work: &work::Work| {
+            work.flows().map(|(name, flow)| describe(work, name, flow, now)).collect::<Vec<_>>()
+        };
+        let flows = crate::metrics::flows::render(&home.cluster.read_local(flows).0);
+        let peers = home.streams.peers().len();
+        home.metrics.render((&totals, copies), store, (&home.chain, now), peers) + &flows
     }
 
     fn list_nodes(&self) -> Vec<NodeInfo> {
@@ -435,6 +445,34 @@ impl RequestHandler for ApiService {
             }
             Any::ChangeCluster(ChangeCluster { change }) => {
                 ChangeCluster::reply(self.apply_change(change))
+            }
+            Any::StartFlow(StartFlow { flow, spec }) => {
+                StartFlow::reply(self.start_flow(flow, *spec))
+            }
+            Any::ListFlows(ListFlows {}) => ListFlows::reply(self.flows.list()),
+            Any::GetFlow(GetFlow { flow }) => {
+                GetFlow::reply(async move { self.flows.find(&flow).await?.describe() })
+            }
+            Any::ChangeFlow(ChangeFlow { flow, change }) => {
+                ChangeFlow::reply(self.change_flow(flow, change))
+            }
+            Any::RemoveFlow(RemoveFlow { flow }) => {
+                RemoveFlow::reply(async move { self.flows.find(&flow).await?.remove().await })
+            }
+            Any::AppendLines(request) => AppendLines::reply(async {
+                self.flows.find(&request.flow).await?.append_lines(request).await
+            }),
+            Any::ReadStream(request) => ReadStream::reply(async {
+                self.flows.find(&request.flow).await?.read_page(request).await
+            }),
+            Any::TraceLine(request) => TraceLine::reply(async {
+                self.flows.find(&request.flow).await?.trace(request).await
+            }),
+            Any::CompareTrial(CompareTrial { flow, stage }) => CompareTrial::reply(async move {
+                self.flows.find(&flow).await?.compare_trial(&stage).await
+            }),
+            Any::ListFlowOrders(ListFlowOrders { flow }) => {
+                ListFlowOrders::reply(async move { self.flows.find(&flow).await?.orders() })
             }
         }
     }

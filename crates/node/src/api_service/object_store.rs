@@ -132,7 +132,8 @@ impl ApiService {
     pub(super) async fn list_pins(&self, request: ListPins) -> Result<Vec<PinInfo>, ApiError> {
         let ListPins { label, after_label, after_root } = request;
         let after = after_label.zip(after_root);
-        let after = after.map(|(label, root)| Ok((parse_label(label)?, root))).transpose()?;
+        let after =
+            after.map(|(label, root)| parse_label(label).map(|label| (label, root))).transpose()?;
         let prefix = label.unwrap_or_default();
         let pins = self.home.store.pins(&prefix, after, path::PINS).await.map_err(store_error)?;
         let info = |pin: Pin| PinInfo {

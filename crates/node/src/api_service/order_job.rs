@@ -151,7 +151,7 @@ fn describe(job: &Job, verify_reason: String, repeated: bool) -> OrderedJob {
     OrderedJob { job: id, tasks, verify, verify_reason, placement, expires, repeated, paths }
 }
 
-pub(super) fn table_block(table: &TaskTable) -> Result<Block, ApiError> {
+pub(crate) fn table_block(table: &TaskTable) -> Result<Block, ApiError> {
     let bytes = canonical::encode(table);
     if bytes.len() <= limits::TABLE_BYTES {
         return Ok(Block::of(Codec::DagCbor, bytes));

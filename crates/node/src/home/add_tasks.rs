@@ -1,13 +1,7 @@
 //! Adds tasks to a standing order: checks their table and files, and puts them into the replicated
 //! log.
 
-use super::{
-    Home,
-    admit::{queue_refusal, too_few_copies},
-    blob_error,
-    mirror::copy_to_majority,
-    unavailable,
-};
+use super::{Home, admit::queue_refusal, blob_error, unavailable};
 use api::{AddedTasks, ApiError, Code};
 use identity::PublicKey;
 use objects::Block;
@@ -66,9 +60,7 @@ impl Home {
             objects.insert(block.cid);
             self.store.put(vec![(block.cid, block.bytes)]).await.map_err(blob_error)?;
             let objects: Vec<_> = objects.into_iter().collect();
-            copy_to_majority(&objects, &self.cluster, self.streams.as_ref())
-                .await
-                .map_err(too_few_copies)?;
+            self.copy_to_majority(&objects).await?;
             let input = work::Input::AddTasks { job, addition, tasks, size_bytes };
             self.submit_input_with_timeout(input).await.map_err(unavailable)?;
             let added = self.order_state(job, Some(place)).await?.at_first;
@@ -122,7 +114,7 @@ impl Home {
 
     /// Checks that every other machine of the cluster can read what standing orders put into the
     /// replicated log.
-    pub(super) fn check_members(&self) -> Result<(), ApiError> {
+    pub(crate) fn check_members(&self) -> Result<(), ApiError> {
         let me = self.key.public();
         let members = self.cluster.status().members;
         let others = members.iter().map(|member| member.node).filter(|node| *node != me);

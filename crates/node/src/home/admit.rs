@@ -202,11 +202,14 @@ impl Home {
         capacity.map_err(queue_refusal)?;
         self.store_blobs(submission.blobs).await?;
         let objects = self.check_objects(&admitted.order().payload).await?;
-        copy_to_majority(&objects, &self.cluster, self.streams.as_ref())
-            .await
-            .map_err(too_few_copies)?;
+        self.copy_to_majority(&objects).await?;
         self.submit_order(admitted, after).await?;
         Ok(id)
+    }
+
+    /// Copies files of this machine to a majority of the cluster.
+    pub(crate) async fn copy_to_majority(&self, roots: &[Cid]) -> Result<(), Refused> {
+        copy_to_majority(roots, &self.cluster, self.streams.as_ref()).await.map_err(too_few_copies)
     }
 
     async fn store_blobs(
@@ -352,7 +355,7 @@ pub(super) fn queue_refusal(error: work::Error) -> ApiError {
     ApiError::new(code, error.to_string()).next("see what it works on with: polity job list")
 }
 
-pub(super) fn too_few_copies(reason: String) -> ApiError {
+fn too_few_copies(reason: String) -> ApiError {
     let message = format!("what the job needs could not be copied to a majority: {reason}");
     ApiError::new(Code::Unavailable, message).next("see who is away with: polity cluster status")
 }

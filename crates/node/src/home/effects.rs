@@ -38,6 +38,7 @@ impl EffectRunner {
         self.home.metrics.record_decision(took, &effects);
         if jumped {
             self.events.skip_to_snapshot(&self.home);
+            self.home.changes.on_snapshot();
         }
         let mut results = Vec::new();
         for effect in effects {
@@ -57,6 +58,7 @@ impl EffectRunner {
                         self.spawn(|home| home.write_receipt(job, guard));
                     }
                 }
+                Effect::FlowChanged => self.home.changes.flows.send_replace(()),
                 Effect::Refused { job, error } => {
                     tracing::error!(%job, %error, "the queue had no space for an accepted job");
                 }
@@ -70,6 +72,7 @@ impl EffectRunner {
 
     fn publish(&mut self, index: u64, job: JobId, event: JobEvent) {
         self.home.metrics.count_event(&event);
+        self.home.changes.on_event(&event);
         if let JobEvent::Finished { receipt, .. } = event {
             self.spawn(|home| home.import_results(job, receipt));
         }

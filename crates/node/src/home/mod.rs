@@ -4,6 +4,7 @@
 mod add_tasks;
 mod admit;
 mod chain_watcher;
+mod changes;
 mod effects;
 mod event_replay;
 mod job_errors;
@@ -36,6 +37,7 @@ use crate::{
     peer_info_cache::PeerInfoCache,
     rules_upgrade::RulesUpgrade,
 };
+use changes::Changes;
 use cluster::{Applied, Cluster, Leading};
 use effects::EffectRunner;
 use identity::{PublicKey, SecretKey};
@@ -66,6 +68,7 @@ pub(crate) struct Home {
     pub(crate) workers: Workers,
     pub(crate) known: Arc<ResultCache>,
     pub(crate) job_events: Arc<JobEventBus>,
+    pub(crate) changes: Arc<Changes>,
     pub(crate) job_errors: Arc<JobErrors>,
     pub(crate) large_files: Arc<LargeFiles>,
 }

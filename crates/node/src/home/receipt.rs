@@ -82,7 +82,9 @@ impl Home {
         let (network, key) = (self.chain.network(), self.key.clone());
         let written =
             run_blocking(move || BuiltReceipt::of(Receipt::seal(body, network, &key), network));
-        let BuiltReceipt { file, blocks, cache_entries, settled, unsettled } = written.await?;
+        let BuiltReceipt { file, blocks, mut cache_entries, settled, unsettled } = written.await?;
+        // The cache would keep the state after every step.
+        cache_entries.retain(|_| !record.is_of_flow());
         let blobs = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
         // The receipt and the cache entries are durable before the job counts as finished.
         let (kept, written) =

@@ -86,6 +86,7 @@ async fn world(input_bytes: usize) -> World {
         },
         known: Arc::new(ResultCache::new(Arc::new(MemoryLog::new()), Default::default())),
         job_events: Arc::default(),
+        changes: Arc::default(),
         job_errors: Arc::default(),
         large_files: Arc::default(),
     };

@@ -8,7 +8,7 @@ mod roots;
 pub(crate) use fetch::FetchOptions;
 pub(crate) use pin::PinError;
 
-use crate::{durability::Members, home::Home, ipfs::Ipfs, memory, sources::sources};
+use crate::{durability::Members, flows::Flows, home::Home, ipfs::Ipfs, memory, sources::sources};
 use bytes::Bytes;
 use identity::PublicKey;
 use objects::Cid;
@@ -68,6 +68,7 @@ impl Config {
 #[derive(Clone)]
 pub(crate) struct Maintenance {
     pub(crate) home: Home,
+    pub(crate) flows: Flows,
     /// Other machines. Further executors of this process are not among them: they share this store.
     pub(crate) peers: Arc<dyn Streams>,
     /// The client for IPFS peers, if the owner enabled it.

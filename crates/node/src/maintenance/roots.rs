@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 
 impl Maintenance {
     /// The roots to keep: programs, tables and results of the unfinished jobs of this home; the
-    /// receipts of its finished jobs with all objects that they name; and the objects of the result
-    /// cache. Everything below a root is kept too.
+    /// receipts of its finished jobs with all objects that they name; the objects of the result cache;
+    /// and what flows keep, also of their finished orders. Everything below a root is kept too.
     pub(crate) async fn gc_roots(&self) -> Result<Vec<Cid>, ApiError> {
         let home = &self.home;
         let of_jobs = |work: &work::Work| {
@@ -22,13 +22,14 @@ impl Maintenance {
                 named.chain(outputs).collect::<Vec<_>>()
             };
             let live = work.jobs().flat_map(|(_, record)| of_job(record));
-            let receipts = work.finished().map(|summary| summary.receipt);
+            let receipts = work.finished().map(|summary| (summary.receipt, summary.of_flow));
             (live.collect::<BTreeSet<_>>(), receipts.collect::<BTreeSet<_>>())
         };
         let (mut roots, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
         roots.extend(home.known.objects().await.map_err(internal)?);
-        for cid in receipts {
-            roots.insert(cid);
+        roots.extend(self.flows.gc_roots().await?);
+        roots.extend(receipts.iter().map(|(cid, _)| *cid));
+        for (cid, _) in receipts.into_iter().filter(|(_, of_flow)| !of_flow) {
             // A job without its receipt needs no other object: only the receipt names them.
             let Some(receipt) = read_receipt(home, cid).await? else { continue };
             let order = &receipt.body.order.payload;

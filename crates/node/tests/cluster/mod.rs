@@ -8,4 +8,4 @@ mod failover;
 mod maintenance;
 mod recovery;
 mod standing_order;
-mod test_cluster;
+pub(crate) mod test_cluster;

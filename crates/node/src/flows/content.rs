@@ -1,0 +1,88 @@
+//! Stores and reads the files of flows: batches, states and segments.
+
+use super::{Fault, Flows};
+use crate::{home::blob_error, sources::sources};
+use bytes::Bytes;
+use dataflow::count_lines;
+use identity::PublicKey;
+use objects::{Block, Cid};
+use protocol::{flow::Offset, limits, port::Blobs};
+use work::flow::Content;
+
+/// Nodes that are asked for a file that this machine lacks.
+const PEERS: usize = 16;
+
+impl Flows {
+    /// Stores files on this machine, and returns their CIDs.
+    pub(super) async fn store(&self, files: Vec<Bytes>) -> Result<Vec<Cid>, Fault> {
+        let build = move || {
+            let (roots, blocks): (Vec<_>, Vec<_>) = files.iter().map(objects::file).unzip();
+            (roots.iter().map(|root| root.cid).collect(), blocks.concat())
+        };
+        let (roots, blocks) = blocking(build).await?;
+        self.store_blocks(blocks).await?;
+        Ok(roots)
+    }
+
+    pub(super) async fn store_blocks(&self, blocks: Vec<Block>) -> Result<(), Fault> {
+        let blobs = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
+        Ok(self.home.store.put(blobs).await.map_err(blob_error)?)
+    }
+
+    /// Stores texts of whole lines on this machine.
+    pub(super) async fn store_lines<const N: usize>(
+        &self,
+        texts: [Bytes; N],
+    ) -> Result<[Content; N], Fault> {
+        let cids = self.store(texts.to_vec()).await?;
+        Ok(std::array::from_fn(|at| Content { cid: cids[at], size: size_of(&texts[at]) }))
+    }
+
+    /// Copies files of this machine to a majority of the cluster, so that they outlive any minority.
+    pub(super) async fn replicate(&self, files: &[Cid]) -> Result<(), Fault> {
+        Ok(self.home.copy_to_majority(files).await?)
+    }
+
+    /// Reads a file. If this machine lacks it, `holders` are asked first, and then the cluster.
+    pub(super) async fn load(&self, file: Cid, holders: &[PublicKey]) -> Result<Bytes, Fault> {
+        let peers = self.peers(holders);
+        let read = self.home.fetcher.read_file(file, &peers, limits::TASK_OUTPUT_BYTES).await;
+        read.map_err(|error| missing(file, error))
+    }
+
+    /// Makes sure that this machine has a file, and returns its size.
+    pub(super) async fn fetch(&self, file: Cid, holders: &[PublicKey]) -> Result<u64, Fault> {
+        let peers = self.peers(holders);
+        let size = self.home.fetcher.fetch_file(file, &peers, limits::TASK_OUTPUT_BYTES).await;
+        size.map_err(|error| missing(file, error))
+    }
+
+    fn peers(&self, first: &[PublicKey]) -> Vec<PublicKey> {
+        let home = &self.home;
+        // Executors of this process share this node's store.
+        let others = home.streams.peers().into_iter();
+        let others = others.filter(|peer| !home.workers.messenger.is_local(peer)).collect();
+        sources((&home.chain, home.key.public()), others, first, PEERS)
+    }
+}
+
+fn missing(file: Cid, error: impl std::fmt::Display) -> Fault {
+    Fault::retrying(format!("the file {file} cannot be had: {error}"))
+        .next("start the other machines of the cluster: polity cluster status")
+}
+
+/// The size of a text of whole lines.
+pub(super) fn size_of(text: &[u8]) -> Offset {
+    Offset { lines: count_lines(text), bytes: text.len() as u64 }
+}
+
+/// Runs a computation whose time grows with a batch on a thread where it delays no other task.
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Fault> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        // The node stops.
+        Err(_) => Fault::Outdated,
+    })
+}

@@ -1,0 +1,108 @@
+//! Runs the flows of this owner's cluster: reads sources, has steps run, and writes sinks.
+//!
+//! All that a flow must remember is in the state machine `work`. The tasks here keep nothing, so any
+//! machine can take over. The leader runs the stages and the connectors for servers. The machine that
+//! started a flow runs those for its files and programs, and any machine with the owner's key renews
+//! the standing orders.
+
+mod api_source;
+mod content;
+mod fault;
+mod handle;
+mod history;
+mod info;
+mod notices;
+mod orders;
+mod probe;
+mod read;
+mod roots;
+mod sink;
+mod source;
+mod stage;
+mod start;
+mod supervisor;
+mod trace;
+mod trial;
+
+pub(crate) use info::describe;
+
+use crate::home::{Home, unavailable};
+use api::{ApiError, Code, FlowInfo};
+use client::data::DataDir;
+use fault::Fault;
+use handle::FlowHandle;
+use protocol::port::Runtime;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Instant,
+};
+use tokio::sync::Semaphore;
+
+/// The parts of the node that flows use. A cheap copy.
+#[derive(Clone)]
+pub(crate) struct Flows {
+    home: Home,
+    data: DataDir,
+    runtime: Arc<dyn Runtime>,
+    /// By the id of the flow.
+    shared: Arc<Mutex<BTreeMap<u64, Arc<Shared>>>>,
+}
+
+/// What the tasks and the requests of one flow share on this machine.
+struct Shared {
+    /// Stages share orders, and only one addition at a time can be the next one.
+    adding_tasks: Semaphore,
+    /// Likewise for the lines of clients.
+    appending: Semaphore,
+    last_request: Mutex<Instant>,
+}
+
+impl Flows {
+    pub(crate) fn new(home: Home, data: DataDir, runtime: Arc<dyn Runtime>) -> Self {
+        Self { home, data, runtime, shared: Arc::default() }
+    }
+
+    pub(crate) async fn list(&self) -> Result<Vec<FlowInfo>, ApiError> {
+        let now = self.home.clock.now();
+        let all = |work: &work::Work| {
+            work.flows().map(|(name, flow)| describe(work, name, flow, now)).collect()
+        };
+        self.home.cluster.read(all).await.map_err(unavailable)
+    }
+
+    /// The flow that a client asks about, with every change that any machine has acknowledged.
+    pub(crate) async fn find(&self, name: &str) -> Result<FlowHandle, ApiError> {
+        let id = self.home.cluster.read(|work| work.flow(name).map(|flow| flow.id));
+        let id = id.await.map_err(unavailable)?.ok_or_else(|| no_flow(name))?;
+        let handle = self.handle(name, id);
+        *handle.shared.last_request.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        Ok(handle)
+    }
+
+    fn handle(&self, name: &str, id: u64) -> FlowHandle {
+        let new = || {
+            let (adding_tasks, appending) = (Semaphore::new(1), Semaphore::new(1));
+            Arc::new(Shared { adding_tasks, appending, last_request: Mutex::new(Instant::now()) })
+        };
+        let mut all = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let shared = all.entry(id).or_insert_with(new).clone();
+        FlowHandle { flows: self.clone(), name: name.into(), id, shared }
+    }
+}
+
+fn no_flow(name: &str) -> ApiError {
+    ApiError::new(Code::NotFound, format!("there is no flow named {name:?}"))
+        .next("see which there are with: polity stream list")
+}
+
+/// The error for a name that a flow does not have. `kind` is `stage`, for instance.
+fn no_part<'a>(kind: &str, name: &str, known: impl Iterator<Item = &'a String>) -> ApiError {
+    let known: Vec<_> = known.map(String::as_str).collect();
+    let error = ApiError::new(Code::NotFound, format!("the flow has no {kind} named {name:?}"));
+    if known.is_empty() { error } else { error.next(format!("it has: {}", known.join(", "))) }
+}
+
+fn id_text(id: u64) -> String {
+    format!("{id:016x}")
+}

@@ -1,0 +1,125 @@
+//! Decides from the state of a flow whether a stage can begin a step.
+
+use protocol::flow::{Offset, OrderTerms, StageCode, StageSpec, StateFile};
+use work::flow::{Flow, RunState};
+
+/// Early steps that may wait for their confirmation.
+pub(in crate::flows) const EARLY_STEPS: u64 = 64;
+/// Bytes that a shard reads in one step, unless its state is larger.
+const SHARD_BYTES: u64 = 4 << 20;
+/// Bytes that all shards read in one step.
+const STEP_BYTES: u64 = 64 << 20;
+/// The usual least time from one step to the next. Every step takes room on the ledger.
+const PAUSE_MS: u64 = 100;
+/// The same with early results.
+const EARLY_PAUSE_MS: u64 = 10;
+/// Every step writes the states anew. So the pause grows until they cost 256 KB a second.
+const STATE_BYTES_PER_MS: u64 = 256;
+/// The same with early results, whose point is a short wait.
+const EARLY_STATE_BYTES_PER_MS: u64 = 4_096;
+const LONGEST_PAUSE_MS: u64 = 10_000;
+
+pub(super) enum Next {
+    Step(Box<StepPlan>),
+    Ended,
+}
+
+/// The state of a stage before a step.
+pub(super) struct StepPlan {
+    pub(super) stage: String,
+    pub(super) spec: StageSpec,
+    pub(super) epoch: u64,
+    pub(super) number: u64,
+    pub(super) version: u32,
+    pub(super) code: StageCode,
+    /// Whether this version of the code has printed a line or left a state.
+    pub(super) has_printed: bool,
+    pub(super) terms: OrderTerms,
+    pub(super) is_early: bool,
+    pub(super) cursors: Vec<Offset>,
+    /// The lines that each input has.
+    pub(super) available: Vec<u64>,
+    pub(super) states: Vec<Option<StateFile>>,
+    /// Whether the inputs have ended, and the stage has read them.
+    pub(super) is_last: bool,
+    /// For a trial: the step of its stage that it repeats.
+    pub(super) follows: Option<u64>,
+    pub(super) most_bytes: u64,
+    pub(super) pause_ms: u64,
+}
+
+/// `None` while the stage has to wait. `needs_agreement` rules out an early result.
+pub(super) fn next(flow: &Flow, name: &str, needs_agreement: bool) -> Option<Next> {
+    let Some(stage) = flow.stages.get(name).filter(|_| !flow.streams[name].ended) else {
+        return Some(Next::Ended);
+    };
+    let (spec, output) = (flow.stage_spec(name), &flow.streams[name]);
+    let has_failed = flow.problems.get(name).is_some_and(|problem| problem.is_permanent);
+    if flow.state != RunState::Running || has_failed || flow.awaits_swap(name) {
+        return None;
+    }
+    let inputs = || spec.inputs.iter().map(|input| &flow.streams[&input.stream]);
+    let has_read_all = inputs().map(|input| &input.end).eq(&stage.cursors);
+    let is_last = has_read_all && inputs().all(|input| input.ended);
+    let follows = stage.trial.map(|trial| trial.follows);
+    let has_work = match follows {
+        Some(step) => step < flow.streams[Flow::original_of(name)].batches,
+        None => is_last || !has_read_all,
+    };
+    let number = output.batches;
+    let is_early = spec.early
+        && !(needs_agreement || is_last || follows.is_some() || stage.refuted == Some(number));
+    let may_begin = number - stage.confirmed < if is_early { EARLY_STEPS } else { 1 };
+    if !has_work || !may_begin || flow.full_stream(name).is_some() {
+        return None;
+    }
+    let version = &stage.current;
+    let has_steps = number > version.first_step;
+    Some(Next::Step(Box::new(StepPlan {
+        stage: name.into(),
+        spec: spec.clone(),
+        epoch: stage.epoch,
+        number,
+        version: version.number,
+        code: version.code.clone(),
+        has_printed: output.end.lines > version.lines_before
+            || (has_steps && stage.state_bytes() > 0),
+        terms: flow.terms(name, version.code.program, is_early),
+        is_early,
+        cursors: stage.cursors.clone(),
+        available: inputs().map(|input| input.end.lines).collect(),
+        states: stage.states.clone(),
+        is_last,
+        follows,
+        most_bytes: most_bytes(spec, stage.state_bytes()),
+        pause_ms: pause_ms(flow, name)?,
+    })))
+}
+
+/// The least time from the start of the previous step to that of the next one.
+pub(super) fn pause_ms(flow: &Flow, name: &str) -> Option<u64> {
+    let (stage, spec) = (flow.stages.get(name)?, flow.stage_spec(name));
+    let inputs = || spec.inputs.iter().map(|input| &flow.streams[&input.stream]);
+    let waiting =
+        inputs().zip(&stage.cursors).map(|(input, cursor)| input.end.since(*cursor).bytes);
+    let state_bytes = stage.state_bytes();
+    let is_blocking = spec
+        .inputs
+        .iter()
+        .any(|input| flow.full_stream(protocol::flow::producer_of(&input.stream)).is_some());
+    let is_urgent = waiting.sum::<u64>() >= most_bytes(spec, state_bytes)
+        || is_blocking
+        || stage.trial.is_some()
+        || inputs().all(|input| input.ended);
+    let (least_ms, bytes_per_ms) = match spec.early {
+        true => (EARLY_PAUSE_MS, EARLY_STATE_BYTES_PER_MS),
+        false => (PAUSE_MS, STATE_BYTES_PER_MS),
+    };
+    let usual_ms = (state_bytes / bytes_per_ms).clamp(least_ms, LONGEST_PAUSE_MS);
+    Some(if is_urgent { 0 } else { spec.every_ms.unwrap_or(usual_ms) })
+}
+
+/// A step that reads as much as its states have spends at most half of its work on them.
+fn most_bytes(spec: &StageSpec, state_bytes: u64) -> u64 {
+    (SHARD_BYTES * u64::from(spec.shards)).max(state_bytes).min(STEP_BYTES)
+}

@@ -1,0 +1,7 @@
+//! Flows on real nodes.
+
+mod commands;
+mod corrections;
+mod failures;
+mod flow_client;
+mod lifetime;
