@@ -171,7 +171,7 @@ impl Source for MqttSource {
             let mut output = Output::new(most_bytes);
             if std::mem::take(&mut self.session_is_lost) {
                 let reason = "The broker has lost the session of this source, so messages may be \
-                              missing here. Turn on its persistence.";
+                              missing here. Enable its persistence.";
                 output.reject(b"", reason);
             }
             let had_header = self.header.is_some();
