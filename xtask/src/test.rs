@@ -15,6 +15,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     setup::targets(project, steps)?;
     let compiler = CCompiler::find_or_install(project, steps)?;
     test_tools::find_or_install(steps)?;
+    test_tools::find_or_install_servers(project, steps)?;
     guests::build_rust(project, steps)?;
     guests::build_c(project, steps, &compiler)?;
     guest_tools::set_up(project, steps, &compiler)?;

@@ -1,15 +1,27 @@
 //! Finds or installs the system tools that tests use: Linux namespaces, in which they split
-//! networks, place routers and fill disks, and `xz`, which unpacks the data of released versions.
+//! networks, place routers and fill disks, `xz`, which unpacks the data of released versions, and the
+//! servers against which they test the connectors of flows.
 
 use crate::{
+    installation::install_once,
+    project::Project,
+    python_package::find_or_install_python,
     setup::{apt, is_root},
     steps::{Steps, succeeds},
 };
-use anyhow::bail;
-use std::process::Command;
+use anyhow::{Context as _, bail};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 /// Debian packages of `unshare`, `nsenter`, `mount`, `ip`, `nft`, `miniupnpd` and `xz`.
 const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils";
+/// Debian packages with a server that tests start by themselves. Each has a service of its name.
+const SERVERS: [&str; 2] = ["mosquitto", "postgresql"];
+const CLIENTS: &str = "mosquitto-clients openssl ca-certificates";
+/// Debian asks this program before an installation starts a service.
+const SERVICE_POLICY: &str = "/usr/sbin/policy-rc.d";
+/// It forbids only what this program installs, so it does no harm if it is left behind.
+const NO_SERVICES: &str = "#!/bin/sh\n[ -z \"$POLITY_NO_SERVICES\" ] || exit 101\n";
+const S3_REQUIREMENTS: &str = "crates/dataflow/tests/connectors/servers/s3-requirements.txt";
 
 /// Makes sure that the tools are installed and that tests can create namespaces.
 pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
@@ -44,4 +56,72 @@ pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Makes sure that the tests of connectors can start an MQTT broker, PostgreSQL and an S3 server.
+pub(crate) fn find_or_install_servers(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    let missing = || {
+        let has_clients = has_program("mosquitto_pub") && has_program("openssl");
+        let servers = SERVERS.into_iter().filter(|server| !has_server(server));
+        servers.chain((!has_clients).then_some(CLIENTS)).collect::<Vec<_>>()
+    };
+    let packages = missing();
+    if !packages.is_empty() && is_root() && succeeds(Command::new("apt-get").arg("--version")) {
+        install_without_services(steps, &packages)?;
+    }
+    if let packages @ [_, ..] = &missing()[..] {
+        bail!(
+            "servers for tests are missing. Debian, Ubuntu: apt-get install {}",
+            packages.join(" ")
+        );
+    }
+    let (directory, requirements) =
+        (project.target.join("s3-server"), project.root.join(S3_REQUIREMENTS));
+    let versions = fs::read_to_string(&requirements).context(S3_REQUIREMENTS)?;
+    let python = find_or_install_python(steps)?;
+    install_once(&directory, &format!("{python}\n{versions}"), || {
+        let mut create = steps.command("python3");
+        steps.run("an environment for Python", create.args(["-m", "venv"]).arg(&directory))?;
+        let mut install = steps.command(directory.join("bin/python"));
+        install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
+        steps.run("an S3 server for the tests", install.arg("--requirement").arg(&requirements))
+    })
+}
+
+/// The services of the new packages start neither now nor with the machine.
+fn install_without_services(steps: &mut Steps, packages: &[&str]) -> anyhow::Result<()> {
+    let mut update = apt(steps, "update");
+    steps.run("Debian's list of packages", &mut update)?;
+    let needs_policy = !Path::new(SERVICE_POLICY).exists();
+    if needs_policy {
+        fs::write(SERVICE_POLICY, NO_SERVICES)
+            .and_then(|()| fs::set_permissions(SERVICE_POLICY, fs::Permissions::from_mode(0o755)))
+            .context(SERVICE_POLICY)?;
+    }
+    let mut install =
+        apt(steps, &format!("install --no-install-recommends {}", packages.join(" ")));
+    let installed = steps.run("servers for the tests", install.env("POLITY_NO_SERVICES", "1"));
+    if needs_policy {
+        fs::remove_file(SERVICE_POLICY).context(SERVICE_POLICY)?;
+    }
+    installed?;
+    for service in packages.iter().filter(|package| SERVERS.contains(package)) {
+        let mut disable = steps.command("/usr/sbin/update-rc.d");
+        steps.run("no start of a server with the machine", disable.args([service, "disable"]))?;
+    }
+    Ok(())
+}
+
+fn has_server(package: &str) -> bool {
+    if package != "postgresql" {
+        return has_program(package);
+    }
+    let mut versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    versions.any(|version| version.path().join("bin/postgres").exists()) || has_program("postgres")
+}
+
+fn has_program(name: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut directories = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
+    directories.any(|directory| directory.join(name).is_file())
 }

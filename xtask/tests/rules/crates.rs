@@ -22,7 +22,7 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 18] = [
+pub(crate) const CRATES: [(&str, Layer); 19] = [
     ("disk", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
@@ -36,6 +36,7 @@ pub(crate) const CRATES: [(&str, Layer); 18] = [
     ("cluster", Layer::Adapters),
     ("storage", Layer::Adapters),
     ("execution", Layer::Adapters),
+    ("dataflow", Layer::Adapters),
     ("gateway", Layer::Interfaces),
     ("client", Layer::Interfaces),
     ("cli", Layer::Interfaces),

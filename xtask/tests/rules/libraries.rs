@@ -7,13 +7,17 @@ use crate::{
 };
 
 /// Libraries by the start of their names, and the crates that may use them.
-const OWNERS: [(&str, &[&str]); 14] = [
+const OWNERS: [(&str, &[&str]); 18] = [
     ("libp2p", &["network"]),
     ("commonware-", &["consensus"]),
     ("openraft", &["cluster"]),
     ("wasmtime", &["execution"]),
     ("cranelift", &["execution"]),
     ("redb", &["storage"]),
+    ("reqwest", &["dataflow"]),
+    ("rumqttc", &["dataflow"]),
+    ("rusty-s3", &["dataflow"]),
+    ("tokio-postgres", &["dataflow"]),
     ("axum", &["gateway"]),
     ("hyper", &["gateway"]),
     ("tonic", &["gateway"]),
