@@ -2,10 +2,11 @@
 
 use super::spawn::is_readable;
 use crate::quorum::{why_ledger_stops_without, why_queue_stops_without};
-use api::{ClusterApi, JobState, JobSummary, NodeApi};
+use api::{ClusterApi, FlowState, JobState, JobSummary, NodeApi};
 use client::{
     data::{DataDir, Process},
     failure::Failure,
+    flow::list_if_supported,
     text,
 };
 use rustix::{
@@ -48,6 +49,8 @@ pub(crate) fn stop(process: &Process) -> Result<(), Failure> {
 pub(crate) struct PendingWork {
     /// Unfinished jobs that no other member of the cluster would continue.
     pub(crate) jobs: usize,
+    /// Running flows that would wait, too.
+    pub(crate) flows: usize,
     /// Why the other members would not continue, if there are any.
     pub(crate) why: Option<String>,
     /// Why the ledger would stop, if it would.
@@ -66,7 +69,9 @@ pub(crate) async fn pending_work(data: &DataDir) -> Result<PendingWork, Failure>
     let jobs = node.jobs().await?;
     let jobs = jobs.iter().filter(|job| is_at_work(job)).count();
     let why = (cluster.members.len() > 1).then_some(why);
-    Ok(PendingWork { jobs, why, ledger })
+    let flows = list_if_supported(&node).await?;
+    let flows = flows.iter().filter(|flow| flow.state == FlowState::Running).count();
+    Ok(PendingWork { jobs, flows, why, ledger })
 }
 
 /// Whether a job has tasks to run. A standing order can be open for a day after a program that was

@@ -43,7 +43,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let Some(NodeRun { process, .. }) = background::running(&data)?.map(|(_, run)| run) else {
         return Err(nothing_to_stop(&data, own.as_ref())?);
     };
-    let PendingWork { jobs, why, ledger } = match background::pending_work(&data).await {
+    let PendingWork { jobs, flows, why, ledger } = match background::pending_work(&data).await {
         Ok(left) => left,
         // A node that does not answer is only stopped with `--force`.
         Err(failure) if !args.force => {
@@ -73,6 +73,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if jobs > 0 {
         let go = if jobs == 1 { "goes" } else { "go" };
         context.out.print_message(format!("{running} {go} on when it starts again."));
+    }
+    if flows > 0 {
+        let (stand, flows) =
+            (if flows == 1 { "stands" } else { "stand" }, text::plural(flows, "flow"));
+        context.out.print_message(format!("{flows} {stand} still until it starts again."));
     }
     if let Some(why) = ledger {
         context.out.print_message(format!(

@@ -3,6 +3,7 @@
 
 mod addresses;
 mod code;
+mod dead_line;
 mod draft;
 mod feed;
 mod file;
@@ -13,6 +14,7 @@ mod records;
 mod section;
 
 pub use code::{CodeBuilder, CodeDraft, OpenProgram, READY_MADE, StageProgram};
+pub use dead_line::DeadLine;
 pub use draft::{FlowDraft, PreparedFlow, StageDraft, default_output_bytes};
 pub use file::{FlowFile, parse_format};
 pub use handle::{FlowHandle, list_if_supported};

@@ -9,7 +9,7 @@ pub(super) async fn run(args: FlowArg, context: &Context<'_>) -> Result<Exit, Fa
     let info = args.open(context).await?.info;
     let whole = json!({ "flow": info.name, "state": info.state, "notices": info.notices });
     context.out.data(&whole, || {
-        let mut text = format!("{}\n", context.advice(&state_text(&info)));
+        let mut text = format!("{}\n", state_text(&info));
         text.extend(info.notices.iter().map(|notice| notice_text(notice, context)));
         text.extend(summary::side_streams(&info).map(|stream| {
             let (flow, lines, stream) = (&info.name, summary::lines(stream.lines), &stream.name);
@@ -34,10 +34,9 @@ fn state_text(info: &FlowInfo) -> String {
         FlowState::Finished => {
             format!("The flow {name} has finished: its sources have ended, and its sinks have all.")
         }
-        FlowState::Paused | FlowState::Stopped => format!(
-            "The flow {name} is {}. Continue it with: polity stream resume {name}",
-            summary::state(info)
-        ),
+        FlowState::Paused | FlowState::Stopped => {
+            format!("No part of the flow {name} works now.")
+        }
     }
 }
 

@@ -21,7 +21,7 @@ use client::{
     connect::Tcp,
     exit::Exit,
     failure::Failure,
-    flow::{FlowDraft, FlowHandle, StageDraft, default_output_bytes, parse_format},
+    flow::{DeadLine, FlowDraft, FlowHandle, StageDraft, default_output_bytes, parse_format},
     machine, text,
 };
 use futures::future::{try_join, try_join_all};
@@ -32,7 +32,7 @@ use protocol::{
         StageInput, Wait, side_name,
     },
 };
-use serde_json::{Value, json};
+use serde_json::json;
 use std::{
     cell::Cell,
     io::{self, IsTerminal},
@@ -70,9 +70,9 @@ Exit codes:
 
 Examples:
   cat trades.csv | polity stream pipe minute.py
-  tail -f events.jsonl | polity stream pipe dedup --key id
+  tail -f events.jsonl | polity stream pipe dedup --key id --with last=1000
   polity stream pipe count.py --format csv --key origin --shards 4 < flights.csv
-  polity stream pipe rules --rules alarms.txt --name alarms < events.jsonl";
+  polity stream pipe rules --rules alarms.txt --with time=at < events.jsonl";
 
 /// `polity stream pipe`
 #[derive(Debug, clap::Args)]
@@ -159,7 +159,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             context.advice(&format!("The flow stays; see it with: polity stream describe {name}")),
         ),
     }
-    ended
+    // The advice of the node is about flow files, and about a flow that still exists.
+    ended.map_err(|failure| match failure.exit {
+        Exit::Stopped => {
+            failure.next("the limits of a step are options: polity stream pipe --help")
+        }
+        _ => failure,
+    })
 }
 
 fn draft(args: Args) -> Result<FlowDraft, Failure> {
@@ -246,17 +252,18 @@ async fn report(page: &StreamPage, ending: &str, out: Out) -> u64 {
     reports.len() as u64
 }
 
-fn side_text(line: &str, ending: &str, json: bool) -> String {
-    // A program writes its own dead lines, so they can have any form.
-    let fields = serde_json::from_str(line).ok().filter(|_| ending == DEAD).unwrap_or(Value::Null);
-    let (line, reason) = (fields["line"].as_str().unwrap_or(line), fields["reason"].as_str());
-    if json {
-        return format!("{}\n", json!({ ending: { "line": line, "reason": reason } }));
+fn side_text(record: &str, ending: &str, json: bool) -> String {
+    let shown =
+        |line: &str| format!("{ending}: {}\n", text::escape(&text::truncate(line, SHOWN_CHARS)));
+    match ((ending == DEAD).then(|| DeadLine::parse(record)), json) {
+        (None, true) => format!("{}\n", json!({ LATE: { "line": record } })),
+        (None, false) => shown(record),
+        (Some(dead), true) => format!("{}\n", json!({ DEAD: dead })),
+        (Some(dead), false) => {
+            let reason = dead.reason.lines().map(|line| format!("  {}\n", text::escape(line)));
+            shown(&dead.text()) + &reason.collect::<String>()
+        }
     }
-    let reason =
-        reason.unwrap_or_default().lines().map(|line| format!("  {}\n", text::escape(line)));
-    let line = text::truncate(line, SHOWN_CHARS);
-    format!("{ending}: {}\n{}", text::escape(&line), reason.collect::<String>())
 }
 
 /// Removes the flow. A failure does not change the result of the command, because the node removes a
