@@ -14,6 +14,9 @@ def test_a_node_treats_requests_as_its_document_says(node, tmp_path, monkeypatch
     monkeypatch.setenv("SCHEMATHESIS_HOOKS", str(SETTINGS.with_name("openapi_formats.py")))
     # The first request starts the node.
     assert _node.Node().request("GET", "/v1/status")
+    for flow in ["fed", "changed"]:
+        spec = {"sources": {"lines": {"from": {"api": {}}}}}
+        assert _node.Node().request("POST", "/v1/flows", {"flow": flow, "spec": spec})
     address = json.loads((node / "api.json").read_text())["addr"]
     token = (node / "api.token").read_text().strip()
     program = Path(sys.executable).with_name("schemathesis")
