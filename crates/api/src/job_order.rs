@@ -261,7 +261,7 @@ fn common_of(
     size_of: &impl Fn(&Cid) -> u64,
 ) -> Common {
     let inputs = inputs_of(inputs, size_of);
-    Common { inputs, env: environment.to_vec(), literal_args: Vec::new() }
+    Common { inputs, env: environment.to_vec(), ..Common::default() }
 }
 
 fn inputs_of(named: &[(String, Cid)], size_of: impl Fn(&Cid) -> u64) -> Vec<Input> {

@@ -158,7 +158,8 @@ mod tests {
         let mut shards = Shards::new(4);
         shards.add(b"a,1\nb,2\na,3\n", Some("1"), "x\t");
         shards.add(b"{\"k\":\"b\"}\n{\"k\":null}\n{\"k\":\"a\"\n", Some("k"), "y\t");
-        let inputs: Vec<_> = shards.inputs.iter().map(|text| String::from_utf8_lossy(text)).collect();
+        let inputs: Vec<_> =
+            shards.inputs.iter().map(|text| String::from_utf8_lossy(text)).collect();
         assert_eq!(inputs, ["", "x\tb,2\ny\t{\"k\":\"b\"}\n", "", "x\ta,1\nx\ta,3\n"]);
         let reasons: Vec<_> = shards.dead.iter().map(|dead| dead.reason.as_str()).collect();
         assert_eq!(

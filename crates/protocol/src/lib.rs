@@ -24,6 +24,7 @@ mod block;
 mod certificate;
 mod checksummed_file;
 mod contradiction;
+mod cover;
 mod dispute;
 pub mod draw;
 pub mod durability;
@@ -51,6 +52,7 @@ mod profile;
 mod progress;
 mod proven_leaf;
 mod receipt;
+mod receipt_error;
 mod recovery;
 mod roster;
 mod rules;
@@ -71,6 +73,7 @@ pub use agreement::{Agreed, AgreementError, Agreements, CommitBatch, RevealBatch
 pub use block::{Block, Finality, HashedBlock, HashedTx, Header, Tx, validators_digest};
 pub use certificate::{Certificate, CertificateError};
 pub use contradiction::{Accusation, Contradiction};
+pub use cover::{AgreedTask, Cover, UnrecordedPart};
 #[expect(deprecated, reason = "the earlier name stays available")]
 pub use dispute::dispute_name;
 pub use dispute::{Audit, Claim, Claimed, Dispute, Ruling, Verdicts, dispute_id};
@@ -97,9 +100,8 @@ pub use progress::{
     ReplicaState, Totals,
 };
 pub use proven_leaf::{Batched, ProvenCommitment, ProvenLeaf, ProvenReveal};
-pub use receipt::{
-    Body, NotAgreed, Part, Receipt, ReceiptError, Report, Ruled, Seal, SettledTask, Warning,
-};
+pub use receipt::{Body, NotAgreed, Part, Receipt, Report, Ruled, Seal, SettledTask, Warning};
+pub use receipt_error::ReceiptError;
 pub use recovery::{Recovery, RecoveryReport};
 pub use roster::{NodeRecord, OwnerRecord, Roster};
 pub use rules::{ADOPTION_BLOCKS, RULES, RulesAdoption, RulesVote};

@@ -6,9 +6,10 @@
 //! has the files checks the third one itself.
 
 use crate::{
-    Admission, Agreements, Claim, Distinct, Error, Finality, Genesis, HandOver, Header, Height,
-    Job, JobId, JobTables, KeyChange, Outcome, OutcomeDigest, Placement, ProvenValidators,
-    RevealBatch, Settled, StatementIds, TaskIndex, TaskTable, Verdicts, checksummed_file,
+    Admission, AgreedTask, Agreements, Claim, Distinct, Error, Finality, Genesis, HandOver, Header,
+    Height, Job, JobId, JobTables, KeyChange, Outcome, OutcomeDigest, Placement, ProvenValidators,
+    ReceiptError, RevealBatch, Settled, StatementIds, TaskIndex, TaskTable, UnrecordedPart,
+    Verdicts, checksummed_file,
     checksummed_file::FileError,
     dispute::verdicts_of,
     evidence::{owners_of, warnings_of},
@@ -25,58 +26,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 const MAGIC: &[u8; 8] = b"POLITYR2";
-
-/// Why a receipt was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReceiptError {
-    /// The bytes are no receipt file, or the file is cut short or changed.
-    #[error("not a whole receipt file: {0}")]
-    Damaged(&'static str),
-    /// The genesis inside is not the pinned one.
-    #[error("the receipt is of network {found}, not of the pinned {pinned}")]
-    OtherNetwork {
-        /// The network that the reader pins.
-        pinned: NetworkId,
-        /// The network of the file.
-        found: NetworkId,
-    },
-    /// The task table is not the job's.
-    #[error("the task table is not the one that the job was signed with")]
-    Table,
-    /// The executors of a task in a standing order ran another one than that in the file.
-    #[error("task {0} is not the one that its executors ran")]
-    Addition(TaskIndex),
-    /// The home did not sign the seal, or the seal covers other content.
-    #[error("the receipt is not sealed by the job's home")]
-    Seal,
-    /// A part belongs to another job.
-    #[error("part {0} belongs to another job")]
-    OtherJob(usize),
-    /// A task is settled twice, or both settled and unsettled, or not mentioned.
-    #[error("task {0} is mentioned twice or not at all")]
-    Coverage(TaskIndex),
-    /// The outcome of a task is missing, or not the one that was agreed on.
-    #[error("task {0}: the outcome is not the one that was agreed on")]
-    Outcome(TaskIndex),
-    /// An executor or the submitter has no voucher in the file.
-    #[error("nothing in the file says whose {0} is")]
-    Unvouched(PublicKey),
-    /// Fewer owners than the job asks for.
-    #[error("task {0}: executors of too few different owners")]
-    Owners(TaskIndex),
-    /// The file contains an item that nothing refers to.
-    #[error("the file holds a voucher or statement that nothing refers to")]
-    Surplus,
-    /// The receipt claims a disagreement that its signed statements do not show.
-    #[error("task {0}: no two reveals in the file disagree")]
-    NoDissent(TaskIndex),
-    /// The receipt claims a verdict that the validators' signatures in the file do not show.
-    #[error("task {0}: the verdict that it rests on is not in the file")]
-    NoVerdict(TaskIndex),
-    /// A part of the receipt is invalid.
-    #[error("{0}")]
-    Part(#[from] Error),
-}
 
 /// Agreements, with the proof that the ledger accepted them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,6 +112,9 @@ pub struct Body {
     /// The changes that lead from owners to the later keys with which they signed in this file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub key_changes: Vec<Signed<KeyChange>>,
+    /// The steps of a flow that are agreed, and that later steps cover on the ledger.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unrecorded: Vec<UnrecordedPart>,
 }
 
 /// The home's signature over a [`Body`].
@@ -224,6 +176,8 @@ pub struct Report {
     pub submitter: PublicKey,
     /// Every settled task.
     pub settled: BTreeMap<TaskIndex, SettledTask>,
+    /// The steps of a flow that are agreed, but not on the ledger.
+    pub agreed: BTreeMap<TaskIndex, AgreedTask>,
     /// Every other task.
     pub unsettled: BTreeMap<TaskIndex, NotAgreed>,
     /// Node and owner of the executors that a verdict refutes, by task.
@@ -315,18 +269,22 @@ impl Receipt {
             return Err(ReceiptError::Seal);
         }
         let settled = body.settled(checked.settled?, &genesis, (&owners, &ids))?;
-        let unsettled = body.unsettled(&settled, (tables.len(), &ids), network)?;
+        let agreed = body.agreed(&settled, (&genesis, network), (&owners, &ids))?;
+        let has_result = |task: &TaskIndex| settled.contains_key(task) || agreed.contains_key(task);
+        let unsettled = body.unsettled(has_result, (tables.len(), &ids), network)?;
         let refuted =
             body.refuted(&settled, &unsettled, (&validators, network), (&owners, &ids))?;
         body.check_outcomes(&settled, &checked.outcomes, &ids)?;
         let sealed = [sealer, job.home].into_iter().filter(|_| sealer != job.home);
-        body.check_vouchers(&settled, &refuted, sealed)?;
+        let unrecorded = agreed.values().flat_map(|task| &task.executors).map(|(node, _)| *node);
+        body.check_vouchers(&settled, &refuted, sealed.chain(unrecorded))?;
         body.check_order()?;
         Ok(Report {
             network,
             job: id,
             submitter: Job::submitter(&body.order),
             settled,
+            agreed,
             unsettled,
             refuted,
             placement: job.placement,
@@ -393,7 +351,6 @@ impl Body {
     }
 
     /// Every settled task of parts that were already checked, with the owners of its executors.
-    /// Checks that there are enough different owners.
     fn settled(
         &self,
         parts: Vec<Vec<Settled>>,
@@ -403,24 +360,7 @@ impl Body {
         let mut settled = BTreeMap::new();
         for (part, tasks) in self.parts.iter().zip(parts) {
             for task in tasks {
-                if ids.get(task.task) != Some(task.statement_id) {
-                    return Err(ReceiptError::Addition(task.task));
-                }
-                let of = |node: &PublicKey| {
-                    let owner = owners.get(node).ok_or(ReceiptError::Unvouched(*node))?;
-                    Ok((*node, *owner))
-                };
-                let executors: Vec<_> =
-                    task.executors.iter().map(of).collect::<Result<_, ReceiptError>>()?;
-                let apart = |(node, owner): &(PublicKey, PublicKey)| match genesis.params.distinct {
-                    Distinct::Owners => *owner,
-                    Distinct::Nodes => *node,
-                };
-                let distinct: BTreeSet<_> = executors.iter().map(apart).collect();
-                let needed = if task.decided { 1 } else { self.order.payload.verification.k };
-                if distinct.len() < usize::from(needed) {
-                    return Err(ReceiptError::Owners(task.task));
-                }
+                let executors = self.executors_of(&task, genesis, (owners, ids))?;
                 let Settled { outcome, decided, first, .. } = task;
                 let height = part.header.height;
                 let entry = SettledTask { outcome, executors, height, decided, first };
@@ -432,24 +372,51 @@ impl Body {
         Ok(settled)
     }
 
+    /// Node and owner of the executors of a task. Checks that there are enough different owners.
+    pub(crate) fn executors_of(
+        &self,
+        task: &Settled,
+        genesis: &Genesis,
+        (owners, ids): (&BTreeMap<PublicKey, PublicKey>, &StatementIds),
+    ) -> Result<Vec<(PublicKey, PublicKey)>, ReceiptError> {
+        if ids.get(task.task) != Some(task.statement_id) {
+            return Err(ReceiptError::Addition(task.task));
+        }
+        let of = |node: &PublicKey| {
+            let owner = owners.get(node).ok_or(ReceiptError::Unvouched(*node))?;
+            Ok((*node, *owner))
+        };
+        let executors: Vec<_> =
+            task.executors.iter().map(of).collect::<Result<_, ReceiptError>>()?;
+        let apart = |(node, owner): &(PublicKey, PublicKey)| match genesis.params.distinct {
+            Distinct::Owners => *owner,
+            Distinct::Nodes => *node,
+        };
+        let distinct: BTreeSet<_> = executors.iter().map(apart).collect();
+        let needed = if task.decided { 1 } else { self.order.payload.verification.k };
+        if distinct.len() < usize::from(needed) {
+            return Err(ReceiptError::Owners(task.task));
+        }
+        Ok(executors)
+    }
+
     fn unsettled(
         &self,
-        settled: &BTreeMap<TaskIndex, SettledTask>,
+        has_result: impl Fn(&TaskIndex) -> bool,
         (tasks, ids): (u32, &StatementIds),
         network: NetworkId,
     ) -> Result<BTreeMap<TaskIndex, NotAgreed>, ReceiptError> {
         let mut unsettled = BTreeMap::new();
         for (task, why) in &self.unsettled {
             let outside = task.0 >= tasks;
-            let twice =
-                settled.contains_key(task) || unsettled.insert(*task, why.clone()).is_some();
+            let twice = has_result(task) || unsettled.insert(*task, why.clone()).is_some();
             if outside || twice {
                 return Err(ReceiptError::Coverage(*task));
             }
         }
         let missing = (0..tasks)
             .map(TaskIndex)
-            .find(|task| !settled.contains_key(task) && !unsettled.contains_key(task));
+            .find(|task| !has_result(task) && !unsettled.contains_key(task));
         if let Some(task) = missing {
             return Err(ReceiptError::Coverage(task));
         }
@@ -534,16 +501,19 @@ impl Body {
         }
         let outcomes = self.outcomes.iter().zip(digests);
         for ((task, agreed), (outcome, digest)) in settled.iter().zip(outcomes) {
-            let same = outcome.task == *task
-                && Some(outcome.job) == ids.get(*task)
-                && *digest == agreed.outcome
-                && outcome.fingerprint == self.order.payload.engine
-                && outcome.check().is_ok();
-            if !same {
+            if *digest != agreed.outcome || !self.fits(outcome, *task, ids) {
                 return Err(ReceiptError::Outcome(*task));
             }
         }
         Ok(())
+    }
+
+    /// Whether an outcome is a valid one of this task.
+    pub(crate) fn fits(&self, outcome: &Outcome, task: TaskIndex, ids: &StatementIds) -> bool {
+        outcome.task == task
+            && Some(outcome.job) == ids.get(task)
+            && outcome.fingerprint == self.order.payload.engine
+            && outcome.check().is_ok()
     }
 
     /// Checks that the file vouches for the submitter, and has no voucher that is not needed.
@@ -551,7 +521,7 @@ impl Body {
         &self,
         settled: &BTreeMap<TaskIndex, SettledTask>,
         refuted: &BTreeMap<TaskIndex, Vec<(PublicKey, PublicKey)>>,
-        sealed: impl Iterator<Item = PublicKey>,
+        other_nodes: impl Iterator<Item = PublicKey>,
     ) -> Result<(), ReceiptError> {
         let submitter = Job::submitter(&self.order);
         let founders = self.genesis.founders.iter().map(|founder| founder.by);
@@ -561,7 +531,7 @@ impl Body {
         }
         let executors = settled.values().flat_map(|task| &task.executors);
         let named = executors.chain(refuted.values().flatten());
-        let used: BTreeSet<_> = named.map(|(node, _)| *node).chain(sealed).collect();
+        let used: BTreeSet<_> = named.map(|(node, _)| *node).chain(other_nodes).collect();
         let needed = |voucher: &Signed<Admission>| {
             let statement = &voucher.payload.voucher.payload;
             used.contains(&statement.node) || statement.owner == submitter

@@ -7,8 +7,9 @@ mod fixture;
 use fixture::{admission, genesis, key, network, order, outcome, part_with, sign_statements_as};
 use identity::{Signed, canonical};
 use protocol::{
-    Addition, Agreed, Agreements, Attempt, Body, Height, Job, JobId, Kind, NotAgreed, Outcome,
-    Placement, Receipt, ReceiptError, TaskIndex, TaskSource, TaskSpec, TaskTable,
+    Addition, Agreed, Agreements, Attempt, Body, Common, Cover, Height, Job, JobId, Kind,
+    NotAgreed, Outcome, Placement, Receipt, ReceiptError, TaskIndex, TaskSource, TaskSpec,
+    TaskTable, UnrecordedPart,
 };
 
 fn empty() -> TaskTable {
@@ -89,6 +90,7 @@ fn body() -> Body {
         verdicts: Vec::new(),
         hand_overs: Vec::new(),
         key_changes: Vec::new(),
+        unrecorded: Vec::new(),
     }
 }
 
@@ -176,4 +178,70 @@ fn nodes_find_an_added_task_in_its_table() {
     let own = TaskSource::new(&order().payload, None, TaskIndex(2)).unwrap();
     assert_eq!((own.id, own.index), (order().payload.id(), TaskIndex(2)));
     assert!(admission().check(network()).is_ok());
+}
+
+/// A receipt whose first two tasks are not on the ledger. The table of the third covers these outcomes.
+fn covered_body(covered: [Outcome; 2]) -> Body {
+    let cover = Cover::new(TaskIndex(0), TaskIndex(2), &covered.map(|outcome| outcome.digest()));
+    let last = table(&["c"]).with_common(Common { cover: Some(cover), ..Common::default() });
+    let order = standing().payload.id();
+    let addition = Addition::signed(order, (TaskIndex(2), last.cid()), network(), &key(101));
+    let third = Outcome { job: addition.id(&order), ..outcome(2) };
+    let signed = sign_statements_as(third.job, 2, &[(102, third.clone()), (103, third.clone())]);
+
+    let mut earlier = agreements();
+    let agreed = Agreed { outcome: third.digest(), ..earlier.tasks.pop().unwrap() };
+    earlier.additions.truncate(1);
+    earlier.commits.truncate(4);
+    earlier.reveals.truncate(4);
+    let (commits, reveals) = (signed.commits, signed.reveals);
+    let recorded = Agreements {
+        additions: vec![addition],
+        commits,
+        reveals,
+        tasks: vec![agreed],
+        ..agreements()
+    };
+    Body {
+        added: vec![added().remove(0), last],
+        outcomes: vec![third],
+        parts: vec![part_with(recorded)],
+        unsettled: Vec::new(),
+        unrecorded: vec![UnrecordedPart {
+            agreements: earlier,
+            outcomes: vec![found(0), found(1)],
+        }],
+        ..body()
+    }
+}
+
+#[test]
+fn a_step_on_the_ledger_covers_the_outcomes_that_its_table_names_and_no_others() {
+    let heights = |covered| {
+        let receipt = Receipt::seal(covered_body(covered), network(), &key(101));
+        let report = Receipt::decode(&receipt.encode()).unwrap().verify(Some(network())).unwrap();
+        let heights = report.agreed.values().map(|task| task.covered_at);
+        (heights.collect::<Vec<_>>(), report.settled[&TaskIndex(2)].height)
+    };
+    let (covered_at, height) = heights([found(0), found(1)]);
+    assert_eq!(covered_at, [Some(height); 2]);
+    assert_eq!(heights([found(0), Outcome { fuel: 1, ..found(1) }]).0, [None; 2]);
+}
+
+#[test]
+fn agreed_steps_are_checked_like_final_ones() {
+    type Change = fn(&mut Body);
+    let cases: [(&str, Change); 6] = [
+        ("another outcome", |b| b.unrecorded[0].outcomes[1].fuel += 1),
+        ("no outcome", |b| drop(b.unrecorded[0].outcomes.pop())),
+        ("one replica", |b| drop(b.unrecorded[0].agreements.reveals.pop())),
+        ("an invented verdict", |b| b.unrecorded[0].agreements.tasks[0].decided = true),
+        ("twice", |b| b.unrecorded.push(b.unrecorded[0].clone())),
+        ("left out", |b| b.unrecorded.clear()),
+    ];
+    for (name, change) in cases {
+        let mut body = covered_body([found(0), found(1)]);
+        change(&mut body);
+        assert!(verify(body).is_err(), "{name}");
+    }
 }

@@ -4,7 +4,7 @@ use crate::{Reservation, Window, flow::FlowInput};
 use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
 use protocol::{
-    Addition, Agreements, Attempt, CommitBatch, Height, Job, JobId, NoResult, Outcome,
+    Addition, Agreements, Attempt, CommitBatch, Cover, Height, Job, JobId, NoResult, Outcome,
     OutcomeDigest, Profile, Quota, RevealBatch, Roster, TaskIndex,
 };
 use serde::{Deserialize, Serialize};
@@ -140,6 +140,9 @@ pub enum Input {
         tasks: u32,
         /// Size of the table.
         size_bytes: u32,
+        /// The cover in the table.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cover: Option<Cover>,
     },
     /// A standing order takes no more tasks.
     Close {

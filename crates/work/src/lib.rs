@@ -280,8 +280,8 @@ impl Machine for Work {
                 self.on_receipt_stored(job, receipt, &mut step);
             }
             Input::Cancel { job } => self.on_cancel(job, &mut step),
-            Input::AddTasks { job, addition, tasks, size_bytes } => {
-                self.on_add_tasks(job, addition, (tasks, size_bytes), &mut step);
+            Input::AddTasks { job, addition, tasks, size_bytes, cover } => {
+                self.on_add_tasks(job, (addition, cover), (tasks, size_bytes), &mut step);
             }
             Input::Close { job } => self.on_close(job, &mut step),
             Input::Pause { job } => self.on_pause(job, &mut step),

@@ -56,7 +56,7 @@ impl Work {
             }
             // A standing order may get further tasks at any moment.
             let is_last = open == 0 && !record.open;
-            let full = ready >= self.config.batch_tasks || is_last;
+            let full = (ready >= self.config.batch_tasks && !record.is_of_flow()) || is_last;
             if !full && record.in_flight > 0 {
                 return;
             }
@@ -64,7 +64,12 @@ impl Work {
                 self.timers.set(record.gather_until, Timer::Gather(job));
                 return;
             }
-            let (pending, too_large) = pack(record, self.config.batch_tasks, self.config.tx_bytes);
+            let (most_tasks, most_bytes) = (self.config.batch_tasks, self.config.tx_bytes);
+            let Some(record) = self.jobs.get_mut(&job) else { return };
+            if record.is_of_flow() {
+                record.keep_covered(most_tasks, most_bytes);
+            }
+            let (pending, too_large) = pack(record, &record.agreed, most_tasks, most_bytes);
             for task in too_large {
                 self.reject_tasks(job, &[task], step);
             }
@@ -194,16 +199,18 @@ impl Work {
     }
 }
 
-/// Builds the next transaction of a job. Also returns tasks that are too large for any transaction.
-fn pack(
+/// Builds a transaction of the first of these tasks. Also returns tasks that are too large for any
+/// transaction.
+pub(crate) fn pack(
     record: &JobRecord,
+    agreed: &BTreeMap<TaskIndex, Settlement>,
     most_tasks: usize,
     most_bytes: usize,
 ) -> (Option<PendingTx>, Vec<TaskIndex>) {
     let mut builder = TxBuilder::new(record);
     let mut too_large = Vec::new();
     // Conflicts are rare. The limit bounds the cost of a node that causes them on purpose.
-    for settlement in record.agreed.values().take(most_tasks.saturating_mul(4)) {
+    for settlement in agreed.values().take(most_tasks.saturating_mul(4)) {
         if settlement.alone && !builder.tasks.is_empty() {
             continue;
         }

@@ -94,7 +94,10 @@ impl Work {
             attempts.live().into_iter().filter_map(|attempt| attempts.replica(attempt).took_ms);
         self.record_speeds(&nodes, outcome.fuel, ran.collect());
         step.event(job, JobEvent::Agreed { outcome: outcome.clone(), executors: nodes.clone() });
-        step.effect(Effect::Keep { job, outcome, from: nodes });
+        // A flow fetches what it needs, and keeps it for its own time.
+        if !self.jobs.get(&job).is_some_and(JobRecord::is_of_flow) {
+            step.effect(Effect::Keep { job, outcome, from: nodes });
+        }
     }
 
     /// Ends a task without agreement. If its replicas disagree and there is no ruling, the reason

@@ -81,7 +81,7 @@ struct OrderContext<N> {
 enum Remaining {
     Nothing,
     /// A running job has the same tasks.
-    Running(JobId, TaskTable),
+    Running(JobId, Box<TaskTable>),
     Order(Box<(Job, Plan)>),
 }
 
@@ -310,7 +310,7 @@ impl<N: NodeApi> OrderContext<N> {
         }
         if !fresh && let Some(job) = self.running(&whole).await? {
             *known = KnownResults::default();
-            return Ok(Remaining::Running(job, plan.table));
+            return Ok(Remaining::Running(job, Box::new(plan.table)));
         }
         if known.parts.is_empty() {
             return match self.refusal.take() {
@@ -332,7 +332,7 @@ impl<N: NodeApi> OrderContext<N> {
         };
         let job = part.job(&self.session.home, &self.options)?;
         if !fresh && let Some(job) = self.running(&job).await? {
-            return Ok(Remaining::Running(job, part.table));
+            return Ok(Remaining::Running(job, Box::new(part.table)));
         }
         if let Some(refusal) = self.refusal.take() {
             return Err(refusal);
@@ -367,7 +367,7 @@ impl<N: NodeApi> OrderContext<N> {
             Remaining::Running(job, table) => {
                 let events = self.session.node.events(job).await?;
                 record_job(&job)?;
-                Ok(Some(FollowedJob { job, table, sealed, events }))
+                Ok(Some(FollowedJob { job, table: *table, sealed, events }))
             }
             Remaining::Order(order) => {
                 let (job, plan) = *order;

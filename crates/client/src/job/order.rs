@@ -121,7 +121,12 @@ impl Plan {
         };
         let literal_args =
             (0..).zip(&args).filter(|(_, arg)| arg.needs_protection()).map(|(at, _)| at).collect();
-        let common = Common { inputs: common.into_iter().map(input).collect(), env, literal_args };
+        let common = Common {
+            inputs: common.into_iter().map(input).collect(),
+            env,
+            literal_args,
+            cover: None,
+        };
         let args = args.iter().map(|arg| arg.text().into()).collect();
         let tasks = tasks.into_iter().map(spec).collect();
         let table = TaskTable::grid(args, tasks, axes).with_common(common);

@@ -59,6 +59,7 @@ mod tests {
             job: JobId(Cid::of(Codec::Raw, b"")),
             submitter: PublicKey([1; 32]),
             settled: settled.iter().map(entry).collect(),
+            agreed: BTreeMap::new(),
             unsettled: BTreeMap::new(),
             refuted: BTreeMap::new(),
             placement: Placement::Fast,

@@ -1,5 +1,6 @@
 //! Checks receipts and evidence without node or network.
 
+mod agreed_steps;
 mod breaks;
 mod evidence;
 mod file_index;

@@ -2,7 +2,7 @@
 //! the receipt does not prove.
 
 use super::{
-    Files, Rerun, ValidReceipt,
+    Files, Rerun, ValidReceipt, agreed_steps,
     breaks::{self, Break},
     deciding_validators, item, network_lines,
     owners::OwnerNames,
@@ -44,6 +44,7 @@ impl ValidReceipt {
         self.bytes(&mut lines);
         self.signed(&mut lines);
         self.accepted(&mut lines);
+        lines.extend(agreed_steps::lines(&self.report));
         self.verdicts(&mut lines);
         lines.extend(self.unsuccessful_tasks().lines());
         let mut text = lines.join("\n") + "\n";
@@ -61,7 +62,7 @@ impl ValidReceipt {
         let body = &self.receipt.body;
         let tables = body.tables();
         let mut tasks = UnsuccessfulTasks::of(tables.len() as usize);
-        for outcome in &body.outcomes {
+        for outcome in body.all_outcomes() {
             tasks.add_result(|| name_of(&tables, outcome.task), outcome.end);
         }
         for (task, why) in &self.report.unsettled {
@@ -235,6 +236,7 @@ impl ValidReceipt {
                 "that the validators were honest about wrong results: check it with --rerun".into(),
             );
         }
+        lines.extend(agreed_steps::not_proven(&self.report));
         if self.receipt.body.order.payload.kind.accepts_tasks() {
             let line = "that the node which took the job did not choose who runs which task: it \
                         added the tasks after the lot was drawn";
@@ -299,6 +301,20 @@ impl ValidReceipt {
                 })
             })
             .collect();
+        let agreed = self.receipt.body.unrecorded.iter().flat_map(|part| &part.outcomes);
+        let agreed: Vec<_> = agreed
+            .map(|outcome| {
+                let (task, agreed) = (outcome.task, &self.report.agreed[&outcome.task]);
+                json!({
+                    "task": task,
+                    "name": name_of(&tables, task),
+                    "inputs": inputs_of(&tables, task),
+                    "end": outcome.end,
+                    "covered_at": agreed.covered_at,
+                    "executors": agreed.executors.iter().map(who).collect::<Vec<_>>(),
+                })
+            })
+            .collect();
         let unsettled: Vec<_> = unsettled
             .iter()
             .map(|(task, why)| json!({ "task": task, "name": name_of(&tables, *task), "why": why }))
@@ -325,6 +341,7 @@ impl ValidReceipt {
             "refuted": refuted,
             "rerun": self.rerun.as_ref().map(Rerun::json),
             "tasks": tasks,
+            "agreed": agreed,
             "unsettled": unsettled,
             "failed": unsuccessful.failed(),
             "without_result": unsuccessful.without_result(),

@@ -296,7 +296,7 @@ pub(super) fn receipt(
 ) -> Result<Rerun, Failure> {
     let body = &valid.receipt.body;
     let tasks = named(&body.tables(), &inputs.tasks)?;
-    let settled = |task: &TaskIndex| body.outcomes.iter().find(|outcome| outcome.task == *task);
+    let settled = |task: &TaskIndex| body.all_outcomes().find(|outcome| outcome.task == *task);
     if let Some(name) = inputs.tasks.iter().zip(&tasks).find(|(_, task)| settled(task).is_none()) {
         let message = format!(
             "nodes did not agree on a result of {}, so there is nothing to compare",

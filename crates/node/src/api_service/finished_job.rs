@@ -24,8 +24,8 @@ pub(super) fn summary(summary: &Summary) -> JobSummary {
         submitter: summary.submitter,
         issued: summary.admitted,
         state: JobState::Finished,
-        tasks: summary.settled + summary.unsettled,
-        agreed: summary.settled,
+        tasks: summary.settled + summary.covered + summary.unsettled,
+        agreed: summary.settled + summary.covered,
         settled: summary.settled,
         unsettled: summary.unsettled,
         failed: summary.settled.saturating_sub(summary.succeeded),
@@ -107,7 +107,7 @@ impl<'a> FinishedJobView<'a> {
             report,
             tables: receipt.body.tables(),
             ids: receipt.body.statement_ids(),
-            outcomes: receipt.body.outcomes.iter().map(|o| (o.task, o)).collect(),
+            outcomes: receipt.body.all_outcomes().map(|o| (o.task, o)).collect(),
             skipped: agreed.map(|agreed| (agreed.task, agreed.skipped.as_slice())).collect(),
             left: kept.left.iter().map(|left| (left.task, left)).collect(),
         }
@@ -121,6 +121,7 @@ impl<'a> FinishedJobView<'a> {
                 let (end, height) = (outcome.end, settled.height);
                 TaskState::Final { end, height, decided: settled.decided }
             }
+            (None, Some(outcome)) => TaskState::Agreed { end: outcome.end },
             _ => TaskState::Unsettled { why: report.unsettled.get(&task)?.clone() },
         };
         let mut replicas = self.replicas_of(task);

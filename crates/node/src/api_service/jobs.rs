@@ -144,9 +144,10 @@ impl ApiService {
             events.push(JobEvent::Disputed { task });
             events.push(JobEvent::Ruled { task, outcome, refuted });
         }
-        for outcome in &receipt.body.outcomes {
-            let settled = &report.settled[&outcome.task];
-            let executors = settled.executors.iter().map(|(node, _)| *node).collect();
+        for outcome in receipt.body.all_outcomes() {
+            let settled = report.settled.get(&outcome.task).map(|task| &task.executors);
+            let executors = settled.unwrap_or_else(|| &report.agreed[&outcome.task].executors);
+            let executors = executors.iter().map(|(node, _)| *node).collect();
             events.push(JobEvent::Agreed { outcome: outcome.clone(), executors });
         }
         for (task, why) in &receipt.body.unsettled {

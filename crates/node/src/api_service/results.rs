@@ -57,6 +57,9 @@ impl ApiService {
             let height = report.settled.get(&outcome.task).map(|settled| settled.height);
             TaskResult::of(task_name(&tables, outcome.task), outcome, height)
         };
-        Ok(receipt.body.outcomes.iter().filter(is_listed).map(result).collect())
+        let mut results: Vec<_> =
+            receipt.body.all_outcomes().filter(is_listed).map(result).collect();
+        results.sort_by_key(|result| result.task);
+        Ok(results)
     }
 }

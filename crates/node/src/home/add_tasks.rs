@@ -61,7 +61,8 @@ impl Home {
             self.store.put(vec![(block.cid, block.bytes)]).await.map_err(blob_error)?;
             let objects: Vec<_> = objects.into_iter().collect();
             self.copy_to_majority(&objects).await?;
-            let input = work::Input::AddTasks { job, addition, tasks, size_bytes };
+            let cover = table.common().cover;
+            let input = work::Input::AddTasks { job, addition, tasks, size_bytes, cover };
             self.submit_input_with_timeout(input).await.map_err(unavailable)?;
             let added = self.order_state(job, Some(place)).await?.at_first;
             match added {

@@ -168,9 +168,11 @@ impl Home {
             .filter(|outcome| settled.contains(&outcome.task))
             .map(|outcome| (outcome.task, outcome.clone()))
             .collect();
-        let executors: BTreeSet<PublicKey> = parts
-            .iter()
-            .flat_map(|part| &part.agreements.reveals)
+        let unrecorded = record.unrecorded();
+        let recorded = parts.iter().map(|part| &part.agreements);
+        let executors: BTreeSet<PublicKey> = recorded
+            .chain(unrecorded.iter().map(|part| &part.agreements))
+            .flat_map(|agreements| &agreements.reveals)
             .map(|batch| batch.statement.by)
             .collect();
         let (ruled, verdicts) = self.ruled_of(record).await?;
@@ -208,6 +210,7 @@ impl Home {
             verdicts,
             hand_overs,
             key_changes,
+            unrecorded,
         })
     }
 

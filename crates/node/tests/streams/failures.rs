@@ -52,7 +52,9 @@ fn a_line_that_fails_everywhere_is_put_aside_and_the_others_count_once() {
 fn a_growing_state_is_warned_of_and_stops_its_stage_until_the_limit_is_raised() {
     let machine = Machine::new();
     let file = |state: &str| {
-        let stage = format!("{{ run = 'dedup', in = 'in', key = 'n', with = {{ last = 100000 }}, state = '{state}' }}");
+        let stage = format!(
+            "{{ run = 'dedup', in = 'in', key = 'n', with = {{ last = 100000 }}, state = '{state}' }}"
+        );
         format!(
             "source.in.from = 'http'\nstage.once = {stage}\nsink.out = {{ in = 'once', to = 'out' }}"
         )

@@ -1,7 +1,12 @@
 //! Flows on real nodes.
 
+mod chaos;
 mod commands;
 mod corrections;
 mod failures;
 mod flow_client;
 mod lifetime;
+#[path = "../../../dataflow/tests/connectors/servers/mosquitto.rs"]
+mod mosquitto;
+#[path = "../../../dataflow/tests/connectors/servers/postgres.rs"]
+mod postgres;

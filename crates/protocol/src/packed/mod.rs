@@ -14,8 +14,8 @@ mod unpack;
 use crate::{
     Addition, Admission, Attempt, Axis, Common, End, Finality, Genesis, HandOver, Header, Height,
     Job, JobId, JobTables, KeyChange, Member, NotAgreed, Outcome, OutcomeDigest, Reveal,
-    RevealBatch, Ruled, Salt, Seal, StatementIds, TaskIndex, TaskTable, Verdicts, commitment_of,
-    draw::Skip, merkle::Inclusion, set_digest,
+    RevealBatch, Ruled, Salt, Seal, StatementIds, TaskIndex, TaskTable, UnrecordedPart, Verdicts,
+    commitment_of, draw::Skip, merkle::Inclusion, set_digest,
 };
 use identity::{Digest, PublicKey, Signature, Signed};
 use objects::Cid;
@@ -53,6 +53,8 @@ pub(crate) struct Packed {
     hand_overs: Vec<HandOver>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     key_changes: Vec<Signed<KeyChange>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unrecorded: Vec<UnrecordedPart>,
     seal: Signed<Seal>,
 }
 

@@ -117,6 +117,7 @@ impl Packed {
             verdicts: body.verdicts.clone(),
             hand_overs: body.hand_overs.clone(),
             key_changes: body.key_changes.clone(),
+            unrecorded: body.unrecorded.clone(),
             seal: receipt.seal.clone(),
             cids: cids.list,
         }

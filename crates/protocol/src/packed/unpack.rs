@@ -99,6 +99,7 @@ impl Packed {
             verdicts: self.verdicts,
             hand_overs: self.hand_overs,
             key_changes: self.key_changes,
+            unrecorded: self.unrecorded,
             order: self.order,
         };
         Ok(Receipt { body, seal: self.seal })

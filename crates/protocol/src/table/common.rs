@@ -1,7 +1,7 @@
 //! What all tasks of a job have in common besides its arguments, and the checks of their files.
 
 use super::{Input, TaskSpec, check_file_name};
-use crate::{Error, limits};
+use crate::{Cover, Error, limits};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -21,6 +21,9 @@ pub struct Common {
     /// Indexes of arguments that the program gets as they are, also if they contain braces. Sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub literal_args: Vec<u32>,
+    /// In a step of a flow: the outcomes of earlier steps. The program does not see it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cover: Option<Cover>,
 }
 
 impl Common {

@@ -337,6 +337,7 @@ impl Sample {
             verdicts: Vec::new(),
             hand_overs: Vec::new(),
             key_changes: Vec::new(),
+            unrecorded: Vec::new(),
         };
         Receipt::seal(body, self.network, &key(101))
     }

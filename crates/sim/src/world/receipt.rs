@@ -36,6 +36,7 @@ impl World {
             verdicts: self.verdicts_on(&job, &ruled),
             ruled,
             hand_overs: self.chain.hand_overs(&self.polity),
+            unrecorded: record.unrecorded(),
             key_changes: node.ledger.key_proofs([record.order().by]),
         };
         let network = self.polity.network();

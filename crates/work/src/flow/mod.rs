@@ -7,6 +7,7 @@
 
 mod control;
 mod orders;
+mod periods;
 mod progress;
 mod readers;
 mod retention;

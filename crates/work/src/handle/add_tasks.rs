@@ -1,13 +1,13 @@
 //! The home adds tasks to a standing order, or closes it.
 
 use crate::{Error, Work, state::AddedTasks, step::StepContext};
-use protocol::{Addition, JobEvent, JobId, TaskIndex, limits};
+use protocol::{Addition, Cover, JobEvent, JobId, TaskIndex, limits};
 
 impl Work {
     pub(crate) fn on_add_tasks(
         &mut self,
         job: JobId,
-        addition: Addition,
+        (addition, cover): (Addition, Option<Cover>),
         (tasks, size_bytes): (u32, u32),
         step: &mut StepContext<'_>,
     ) {
@@ -18,7 +18,7 @@ impl Work {
         }
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let id = addition.id(&job);
-        record.additions.push(AddedTasks { addition, id, tasks, size_bytes });
+        record.additions.push(AddedTasks { addition, id, tasks, size_bytes, cover });
         record.tasks.add(tasks);
         record.progress.waiting += tasks;
         self.additions.insert(id, job);

@@ -70,7 +70,7 @@ impl Work {
 
     fn resend_job(&mut self, job: JobId, step: &mut StepContext<'_>) {
         let Some(record) = self.jobs.get(&job) else { return };
-        for (_, entry) in record.tasks.rows() {
+        for (_, entry) in record.tasks.rows().filter(|_| !record.is_of_flow()) {
             if let TaskState::Agreed { outcome, executors }
             | TaskState::Final { outcome, executors, .. } = &entry.state
             {

@@ -40,6 +40,7 @@ impl Work {
             finished: step.now,
             settled,
             unsettled,
+            covered: record.covered_count(),
             succeeded,
             cancelled,
             times: record.times,

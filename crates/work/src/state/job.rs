@@ -108,6 +108,9 @@ pub struct JobRecord {
     /// How long they wait in the standing order of a flow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) flow_period_ms: Option<u64>,
+    /// Agreed steps of a flow that stay off the ledger, grouped as for transactions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) covered: Vec<PendingTx>,
     #[serde(rename = "shipments", with = "pairs")]
     pub(crate) pending_txs: BTreeMap<Digest, PendingTx>,
     /// Transactions that wait for the ledger.
@@ -155,6 +158,7 @@ impl JobRecord {
             agreed: BTreeMap::new(),
             gather_until: Time::default(),
             flow_period_ms: None,
+            covered: Vec::new(),
             pending_txs: BTreeMap::new(),
             in_flight: 0,
             recovered_txs: BTreeMap::new(),
@@ -184,7 +188,9 @@ impl JobRecord {
     /// Tasks that have not ended.
     pub(crate) fn pending_tasks(&self) -> u64 {
         let Progress { waiting, running, agreed, .. } = self.progress;
-        u64::from(waiting) + u64::from(running) + u64::from(agreed)
+        u64::from(waiting)
+            + u64::from(running)
+            + u64::from(agreed.saturating_sub(self.covered_count()))
     }
 
     /// The resources that each replica reserves.
@@ -229,9 +235,9 @@ impl JobRecord {
         self.progress
     }
 
-    /// Whether every task is final or ended without agreement, and none can be added.
+    /// Whether every task is final, covered or ended without agreement, and none can be added.
     pub fn is_finished(&self) -> bool {
-        self.progress.settled + self.progress.unsettled == self.task_count()
+        self.progress.settled + self.progress.unsettled + self.covered_count() == self.task_count()
             && self.in_flight == 0
             && !self.open
     }

@@ -22,6 +22,9 @@ pub struct Summary {
     pub settled: u32,
     /// Tasks that ended without agreement.
     pub unsettled: u32,
+    /// Steps of a flow that are agreed, and stay off the ledger.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub covered: u32,
     /// Final tasks that ended with exit 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub succeeded: u32,

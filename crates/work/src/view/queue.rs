@@ -59,7 +59,7 @@ impl Work {
             totals.paused += u64::from(record.paused);
             totals.queued[priority as usize] += u64::from(progress.waiting);
             totals.running += u64::from(progress.running);
-            totals.agreed += u64::from(progress.agreed);
+            totals.agreed += u64::from(progress.agreed.saturating_sub(record.covered_count()));
         }
         totals
     }

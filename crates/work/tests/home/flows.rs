@@ -346,24 +346,30 @@ fn the_same_flow_may_have_other_limits_and_more_sinks_but_no_other_shards() {
 }
 
 #[test]
-fn the_steps_of_a_period_share_a_transaction() {
+fn only_the_last_step_of_a_period_goes_on_the_ledger() {
     let mut home = Home::with(spec());
     assert_eq!(home.flow().needed_terms().len(), 1, "both stages share the order");
     let job = home.order();
     for first in 0..30 {
         let table = Cid::of(Codec::DagCbor, &[first]);
-        let addition = Addition::signed(job, (TaskIndex(first.into()), table), NETWORK, &key(2, 0));
-        home.world.step(Input::AddTasks { job, addition, tasks: 1, size_bytes: 100 });
+        let addition =
+            Addition::signed(job, (TaskIndex(3 * u32::from(first)), table), NETWORK, &key(2, 0));
+        let cover = home.world.work.job(&job).unwrap().next_cover();
+        home.world.step(Input::AddTasks { job, addition, tasks: 3, size_bytes: 100, cover });
         home.world.deliver_all();
         let later = home.world.now.after_ms(1_000);
         home.world.tick_until(later);
         home.world.now = later;
     }
     home.world.tick_until(home.world.now.after_ms(LIFETIME_MS / 2));
-    let included = home.world.work.job(&job).unwrap().included();
-    let mut sizes: Vec<_> = included.iter().map(|tx| tx.agreements.tasks.len()).collect();
-    sizes.sort_unstable();
-    assert_eq!((sizes.len(), sizes.iter().sum::<usize>()), (4, 30), "{sizes:?}");
+    home.update(FlowUpdate::SetState(RunState::Stopped)).unwrap();
+    let record = home.world.work.job(&job).unwrap();
+    let sizes: Vec<_> = record.included().iter().map(|tx| tx.agreements.tasks.len()).collect();
+    // The first step has no period before it.
+    assert_eq!(sizes[1..], [3, 3, 3]);
+    let covered = record.unrecorded().into_iter().flat_map(|part| part.outcomes).count();
+    assert_eq!(covered + sizes.iter().sum::<usize>(), 90);
+    assert!(record.is_finished());
 }
 
 #[test]

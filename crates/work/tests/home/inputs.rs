@@ -84,7 +84,7 @@ fn inputs() -> Vec<Input> {
         Input::DisputeRefused { job, task, reason: "no".into() },
         Input::ReceiptStored { job, receipt: Cid::of(Codec::Raw, b"receipt") },
         Input::Cancel { job },
-        Input::AddTasks { job, addition, tasks: 2, size_bytes: 9 },
+        Input::AddTasks { job, addition, tasks: 2, size_bytes: 9, cover: None },
         Input::Close { job },
         Input::Pause { job },
         Input::Resume { job },

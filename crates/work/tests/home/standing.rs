@@ -34,7 +34,7 @@ fn addition(job: JobId, first: u32, name: &str) -> Addition {
 fn add(world: &mut World, job: JobId, tasks: u32) {
     let first = world.work.job(&job).unwrap().task_count();
     let addition = addition(job, first, &format!("{tasks} tasks from {first}"));
-    world.step(Input::AddTasks { job, addition, tasks, size_bytes: 100 });
+    world.step(Input::AddTasks { job, addition, tasks, size_bytes: 100, cover: None });
 }
 
 fn agreed(world: &World, job: JobId) -> Vec<u32> {
@@ -176,7 +176,7 @@ fn tasks_are_added_only_at_the_end_of_an_open_order() {
     assert_eq!(check(&world, sweep, 1), Err(Error::Closed));
     for first in [2, 4] {
         let addition = addition(job, first, "elsewhere");
-        world.step(Input::AddTasks { job, addition, tasks: 1, size_bytes: 9 });
+        world.step(Input::AddTasks { job, addition, tasks: 1, size_bytes: 9, cover: None });
     }
     assert_eq!(world.work.job(&job).unwrap().task_count(), 3);
     let too_large = world.work.check_addition(&job, TaskIndex(3), (1, u32::MAX));

@@ -193,6 +193,7 @@ impl FakePolity {
             verdicts: lies.iter().flat_map(|lie| lie.verdicts.clone()).collect(),
             hand_overs: Vec::new(),
             key_changes: Vec::new(),
+            unrecorded: Vec::new(),
         };
         let mut receipt = Receipt::seal(body, self.network(), &self.nodes[0]).encode();
         if self.fault == Fault::ForgesReceipt {

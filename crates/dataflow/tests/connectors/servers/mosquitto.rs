@@ -3,6 +3,7 @@
 #![allow(dead_code, reason = "several test programs include this file, and each uses a part")]
 
 use std::{
+    ffi::OsString,
     fs,
     io::{BufRead, BufReader, Write},
     net::TcpListener,
@@ -24,6 +25,8 @@ pub(crate) struct Mosquitto {
     directory: TempDir,
     port: u16,
     settings: String,
+    /// The words before the broker and its clients on their command lines.
+    prefix: Vec<OsString>,
     server: Option<(Child, Receiver<String>)>,
 }
 
@@ -34,14 +37,22 @@ impl Mosquitto {
     }
 
     /// A broker that saves every change at once, so that [`Self::kill`] loses little. It is slow.
-    pub(crate) fn start_durable() -> Self {
-        Self::start_with("allow_anonymous true\nautosave_on_changes true\nautosave_interval 1")
+    /// `runner` runs the program that its further arguments name, for instance in another namespace.
+    pub(crate) fn start_durable_in(runner: &Command) -> Self {
+        let prefix = std::iter::once(runner.get_program()).chain(runner.get_args());
+        let settings = "allow_anonymous true\nautosave_on_changes true\nautosave_interval 1";
+        Self::start_after(prefix.map(Into::into).collect(), settings)
     }
 
     /// `settings` are lines of `mosquitto.conf` after that of the listener.
     pub(crate) fn start_with(settings: &str) -> Self {
+        Self::start_after(vec!["env".into()], settings)
+    }
+
+    fn start_after(prefix: Vec<OsString>, settings: &str) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
-        let mut broker = Self { directory, port: 0, settings: settings.into(), server: None };
+        let mut broker =
+            Self { directory, port: 0, settings: settings.into(), prefix, server: None };
         let mut log = String::new();
         // Another test can take a free port before the broker does.
         for _ in 0..10 {
@@ -98,7 +109,7 @@ impl Mosquitto {
 
     /// `mosquitto_pub` or `mosquitto_sub` for this broker, with QoS 1.
     pub(crate) fn client(&self, program: &str) -> Command {
-        let mut command = Command::new(program);
+        let mut command = self.command(program);
         command.args(["-h", "127.0.0.1", "-p", &self.port.to_string(), "-q", "1"]);
         command
     }
@@ -122,10 +133,16 @@ impl Mosquitto {
         Err(log)
     }
 
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(&self.prefix[0]);
+        command.args(&self.prefix[1..]).arg(program);
+        command
+    }
+
     fn launch(&mut self) -> Result<(), String> {
         let config = format!("{SETTINGS}listener {} 127.0.0.1\n{}\n", self.port, self.settings);
         fs::write(self.path().join("config"), config).expect("the settings are written");
-        let mut command = Command::new("sh");
+        let mut command = self.command("sh");
         command.args(["-c", SUPERVISOR]).current_dir(self.path());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut server = command.spawn().expect("sh runs");

@@ -107,7 +107,9 @@ impl FlowHandle {
     ) -> Result<(JobId, u32), Fault> {
         let job = self.until_order(terms).await?;
         let _permit = self.shared.adding_tasks.acquire().await.map_err(|_| Fault::Outdated)?;
-        let build = |_| Ok((table.clone(), table_block(table)?));
+        let cover = self.read_with_jobs(|_, work| work.job(&job)?.next_cover())?;
+        let table = table.clone().with_common(Common { cover, ..table.common().clone() });
+        let build = |_| Ok((table.clone(), table_block(&table)?));
         match self.home().add_tasks(job, None, build).await {
             Ok(added) => Ok((job, added.first.0)),
             // Another order has taken its place.
@@ -207,7 +209,7 @@ impl crate::flows::Flows {
         let env = code.environment.clone().into_iter().chain(end).collect();
         let literal_args = (0..).take(code.arguments.len()).collect();
         let table = TaskTable::of(code.arguments.clone(), tasks);
-        let table = table.with_common(Common { inputs, env, literal_args });
+        let table = table.with_common(Common { inputs, env, literal_args, cover: None });
         table.check().map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
         Ok(table)
     }

@@ -1,7 +1,7 @@
 //! The tasks that were added to a standing order.
 
 use super::JobRecord;
-use protocol::{Addition, JobId, TaskIndex};
+use protocol::{Addition, Cover, JobId, TaskIndex};
 use serde::{Deserialize, Serialize};
 
 /// Tasks that were added together.
@@ -14,6 +14,8 @@ pub(crate) struct AddedTasks {
     pub(crate) tasks: u32,
     /// Size of the table.
     pub(crate) size_bytes: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cover: Option<Cover>,
 }
 
 impl JobRecord {
@@ -47,6 +49,11 @@ impl JobRecord {
     /// The id in the statements about a task: that of the job, or of an addition to it.
     pub fn statement_id(&self, task: TaskIndex) -> JobId {
         self.added(task).map_or(self.id, |added| added.id)
+    }
+
+    /// The cover in the table of a task.
+    pub(crate) fn cover_of(&self, task: TaskIndex) -> Option<Cover> {
+        self.added(task)?.cover
     }
 
     fn added(&self, task: TaskIndex) -> Option<&AddedTasks> {
