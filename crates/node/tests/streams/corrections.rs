@@ -5,10 +5,10 @@ use crate::{
     background_node::Machine,
     test_network::{fast_blocks, found, until, up_all},
 };
-use api::{SanctionInfo, request::list::ListSanctions};
+use api::request::list::ListSanctions;
 use identity::SecretKey;
 use protocol::Params;
-use std::{cell::Cell, fs};
+use std::{collections::BTreeSet, fs};
 
 const SUM: &str = "run = 'aggregate', in = 'in', with = { compute = ['sum(n)'] }";
 
@@ -47,7 +47,9 @@ fn a_source_that_goes_back_takes_back_states_and_files_but_not_what_waited_for_d
 #[test]
 fn the_early_result_of_a_liar_reaches_the_sink_and_is_corrected_and_the_liar_is_refuted() {
     let dir = tempfile::tempdir().unwrap();
-    let homes = found(dir.path(), 4, 3, Params { demonstration: true, ..fast_blocks() });
+    // The liar is back soon after a sanction, in case none of its lies has reached a sink before.
+    let params = Params { demonstration: true, sanctions_ms: vec![1_000], ..fast_blocks() };
+    let homes = found(dir.path(), 4, 3, params);
     // With these weights every replica is drawn by lot, so the liar gets its share.
     let drawn = "[work]\nweights = { speed = 0, load = 0, history = 0, latency = 0, locality = 0, price = 0 }";
     fs::write(homes[0].join("config.toml"), drawn).unwrap();
@@ -68,19 +70,21 @@ fn the_early_result_of_a_liar_reaches_the_sink_and_is_corrected_and_the_liar_is_
     // A validator listens for a minute before it votes for the rules that have standing orders.
     flow.until("a standing order", |flow| flow.open_orders == 2);
 
-    let sent = Cell::new(0);
+    let mut sent = 0;
     let has_lie = || read("log").lines().any(|line| !line.starts_with('{'));
-    let sanctions = || -> Vec<SanctionInfo> { flow.0.call(ListSanctions {}).unwrap() };
+    let mut sanctioned = BTreeSet::new();
     until("a lie in the sink, and its sanction", || {
-        sent.set(sent.get() + 1);
-        flow.send(&numbers([sent.get()]));
-        (has_lie() && !sanctions().is_empty()).then_some(())
+        sent += 1;
+        flow.send(&numbers([sent]));
+        let sanctions = flow.0.call(ListSanctions {}).unwrap();
+        sanctioned.extend(sanctions.iter().map(|info| info.sanction.owner));
+        (has_lie() && !sanctioned.is_empty()).then_some(())
     });
     let info = flow.finish();
     assert!(stream(&info, "sum").corrections > 0);
-    assert_eq!([read("now"), read("agreed")], [sums(1..=sent.get()), sums(1..=sent.get())]);
+    assert_eq!([read("now"), read("agreed")], [sums(1..=sent), sums(1..=sent)]);
     let liar = SecretKey::from_seed([4; 32]).public();
-    assert!(sanctions().iter().all(|info| info.sanction.owner == liar), "{:?}", sanctions());
-    let task = flow.trace("sum", sent.get()).batches.remove(0).step.unwrap().tasks.remove(0);
+    assert_eq!(sanctioned, [liar].into());
+    let task = flow.trace("sum", sent).batches.remove(0).step.unwrap().tasks.remove(0);
     assert!(!task.unverified && task.signers.len() == 2, "{task:?}");
 }

@@ -1,5 +1,6 @@
 //! Flows on real nodes.
 
+mod changes;
 mod chaos;
 mod commands;
 mod corrections;
