@@ -37,7 +37,7 @@ impl Table {
         let header = header.as_bytes();
         let delimiter = delimiter_of(header, true);
         let mut cells = Vec::new();
-        split_row(header, delimiter, true, &mut cells);
+        split_row(header, delimiter, true, usize::MAX, &mut cells);
         let mut names = HashSet::new();
         let mut keys = Vec::new();
         for (number, cell) in (1..).zip(&cells) {
@@ -63,8 +63,9 @@ impl Table {
         output: &mut Output,
     ) -> &'a [u8] {
         let mut cells = Vec::new();
+        let most_cells = 2 * self.keys.len();
         while !rest.is_empty() && !output.is_full() {
-            let length = match split_row(rest, self.delimiter, complete, &mut cells) {
+            let length = match split_row(rest, self.delimiter, complete, most_cells, &mut cells) {
                 Row::Whole(length) => {
                     self.add_row(&rest[..length], &cells, output);
                     length
@@ -128,7 +129,7 @@ pub(crate) fn find_header<'a>(
     let too_wide = Undecodable("has a header row of more than 32 KiB. Shorten the names in it.");
     while !rest.is_empty() {
         let delimiter = delimiter_of(rest, complete);
-        let row = match split_row(rest, delimiter, complete, &mut Vec::new()) {
+        let row = match split_row(rest, delimiter, complete, usize::MAX, &mut Vec::new()) {
             Row::Whole(length) => &rest[..length],
             Row::Unfinished if rest.len() > HEADER_BYTES => return Err(too_wide),
             Row::Unfinished => break,
@@ -180,23 +181,31 @@ fn is_blank(row: &[u8], delimiter: u8) -> bool {
 /// A spreadsheet fills the row of a title with empty cells.
 fn is_title(row: &[u8], delimiter: u8) -> bool {
     let mut cells = Vec::new();
-    split_row(row, delimiter, true, &mut cells);
+    split_row(row, delimiter, true, usize::MAX, &mut cells);
     cells.len() > 2 && cells[1..].iter().all(|cell| cell.range.is_empty())
 }
 
 /// The delimiter that splits the first row into most cells.
 fn delimiter_of(bytes: &[u8], complete: bool) -> u8 {
     let mut cells = Vec::new();
-    let count = |delimiter: &u8| match split_row(bytes, *delimiter, complete, &mut cells) {
-        Row::Whole(_) => cells.len(),
-        Row::Unfinished => usize::MAX,
-        Row::StrayQuote => 0,
-    };
+    let count =
+        |delimiter: &u8| match split_row(bytes, *delimiter, complete, usize::MAX, &mut cells) {
+            Row::Whole(_) => cells.len(),
+            Row::Unfinished => usize::MAX,
+            Row::StrayQuote => 0,
+        };
     DELIMITERS.into_iter().max_by_key(count).unwrap_or(b',')
 }
 
-/// Finds the cells of the first row.
-fn split_row(bytes: &[u8], delimiter: u8, complete: bool, cells: &mut Vec<Cell>) -> Row {
+/// Finds the cells of the first row. After `most_cells`, a line break between quotes means a stray quote.
+/// Otherwise rows such as `a","b` would each be searched to the end of the table.
+fn split_row(
+    bytes: &[u8],
+    delimiter: u8,
+    complete: bool,
+    most_cells: usize,
+    cells: &mut Vec<Cell>,
+) -> Row {
     cells.clear();
     let mut start = 0;
     loop {
@@ -211,6 +220,9 @@ fn split_row(bytes: &[u8], delimiter: u8, complete: bool, cells: &mut Vec<Cell>)
             memchr3(delimiter, b'\n', b'\r', &bytes[start..]).map_or(bytes.len(), |at| start + at)
         };
         let range = if quoted { start + 1..end - 1 } else { start..end };
+        if cells.len() >= most_cells && memchr2(b'\n', b'\r', &bytes[start..end]).is_some() {
+            return Row::StrayQuote;
+        }
         cells.push(Cell { range, quoted });
         match bytes.get(end) {
             Some(byte) if *byte == delimiter => start = end + 1,

@@ -59,6 +59,21 @@ impl Output {
         self.content.dead.push(dead);
     }
 
+    /// Runs `add`, and removes what it has added if it fails. The position of a source does not cover
+    /// such lines, so they would come again.
+    pub(crate) fn all_or_nothing<T, E>(
+        &mut self,
+        add: impl FnOnce(&mut Self) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (line_bytes, dead_lines) = (self.content.lines.len(), self.content.dead.len());
+        let dead_bytes = self.dead_bytes;
+        add(self).inspect_err(|_| {
+            self.content.lines.truncate(line_bytes);
+            self.content.dead.truncate(dead_lines);
+            self.dead_bytes = dead_bytes;
+        })
+    }
+
     /// Adds all of a message, also if the chunk becomes too large.
     pub(crate) fn add_message(
         &mut self,
@@ -149,7 +164,8 @@ impl Decoder {
         output: &mut Output,
     ) -> Result<&'a [u8], Undecodable> {
         if self.header.is_none() {
-            (self.header, rest) = csv::find_header(rest, complete, output)?;
+            (self.header, rest) =
+                output.all_or_nothing(|output| csv::find_header(rest, complete, output))?;
         }
         Ok(match &self.header {
             Some(header) => Table::new(header).decode(rest, complete, output),

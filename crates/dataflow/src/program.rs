@@ -20,8 +20,8 @@ use tokio::{
 
 /// Bytes at the end of stderr that an error repeats.
 const STDERR_BYTES: usize = 480;
-/// How long a process that has left the group may keep stderr open.
-const STDERR_TIME: Duration = Duration::from_secs(1);
+/// How long other processes may keep a pipe open and silent after the program's exit.
+const PIPE_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) struct Program {
     command: Vec<String>,
@@ -99,14 +99,23 @@ impl Process {
             return Ok(());
         }
         let is_whole =
-            tokio::time::timeout(STDERR_TIME, self.stderr_reader.join_next()).await.is_ok();
+            tokio::time::timeout(PIPE_TIME, self.stderr_reader.join_next()).await.is_ok();
         let end = self.stderr_end.lock().expect("no holder of the lock panics");
+        // The node logs only the first line, and stderr may have the user's data or passwords.
         Err(Error::Unavailable(format!(
-            "{:?} has ended with {status}. The end of its stderr{}: {:?}.",
+            "{:?} has ended with {status}. The end of its stderr{}:\n{:?}.",
             self.name,
             if is_whole { "" } else { " so far" },
             excerpt(&String::from_utf8_lossy(&end))
         )))
+    }
+
+    /// Returns a while after the exit, or after an error that [`Self::finish`] reports. A pipe does not
+    /// show the exit if the program has left a process behind.
+    pub(crate) async fn until_gone(&mut self) {
+        if self.child.wait().await.is_ok() {
+            tokio::time::sleep(PIPE_TIME).await;
+        }
     }
 
     pub(crate) fn broken(&self, error: &std::io::Error) -> Error {

@@ -4,7 +4,7 @@ use super::{Delivery, Keys, Sink};
 use crate::{Error, Part, program::Program};
 use protocol::port::Answer;
 use std::{io::ErrorKind, process::Stdio, time::Duration};
-use tokio::io::AsyncWriteExt;
+use tokio::{io::AsyncWriteExt, process::ChildStdin};
 
 const RUN_TIME: Duration = Duration::from_secs(600);
 
@@ -19,24 +19,36 @@ impl ProgramSink {
     }
 
     async fn run(&self, variables: &[(&str, String)], batches: &[Delivery]) -> Result<(), Error> {
+        // It is dropped after the process, so that a program never takes a cut line for the last one.
+        let mut stdin;
         let mut process = self.program.start(variables, Stdio::piped(), Stdio::null())?;
-        let mut stdin = process.child.stdin.take().expect("stdin is a pipe");
-        let feed = async move {
-            for batch in batches {
-                stdin.write_all(&batch.text).await?;
+        stdin = process.child.stdin.take();
+        let run = async {
+            // A process that the program has left behind can keep the pipe open, and never read it.
+            let fed = tokio::select! {
+                fed = feed(&mut stdin, batches) => fed,
+                finished = process.finish() => return finished,
+            };
+            match fed {
+                // The exit status says whether the program wanted the rest.
+                Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(process.broken(&error)),
+                _ => process.finish().await,
             }
-            Ok::<(), std::io::Error>(())
         };
-        let run = tokio::time::timeout(RUN_TIME, futures::future::join(feed, process.finish()));
-        let (fed, finished) = run.await.map_err(|_| {
+        tokio::time::timeout(RUN_TIME, run).await.map_err(|_| {
             Error::Unavailable(format!("{:?} has not ended in {RUN_TIME:?}.", self.program.name()))
-        })?;
-        match fed {
-            // The exit status says whether the program wanted the rest.
-            Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(process.broken(&error)),
-            _ => finished,
-        }
+        })?
     }
+}
+
+/// Closes the pipe after the last line.
+async fn feed(stdin: &mut Option<ChildStdin>, batches: &[Delivery]) -> std::io::Result<()> {
+    let pipe = stdin.as_mut().expect("stdin is a pipe");
+    for batch in batches {
+        pipe.write_all(&batch.text).await?;
+    }
+    *stdin = None;
+    Ok(())
 }
 
 impl Sink for ProgramSink {

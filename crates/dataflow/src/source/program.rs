@@ -76,7 +76,11 @@ impl ProgramSource {
 
     async fn read(&mut self) -> Result<(), Error> {
         self.pending.reserve(READ_BYTES);
-        let count = self.stdout.read_buf(&mut self.pending).await;
+        let count = tokio::select! {
+            biased;
+            count = self.stdout.read_buf(&mut self.pending) => count,
+            () = self.process.until_gone() => Ok(0),
+        };
         self.is_closed = count.map_err(|error| self.process.broken(&error))? == 0;
         Ok(())
     }

@@ -205,3 +205,25 @@ async fn a_wrong_path_fails_clearly() {
         assert_has(&failure(feed(&directory, path, false, Format::Lines).next().await), wanted);
     }
 }
+
+#[tokio::test]
+async fn a_bad_header_after_a_title_stops_the_source_and_the_title_dies_once() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("t.csv");
+    append(&path, "Report,,\n\"a\"x,b,c\n1,2,3\n");
+    let mut feed = feed(&directory, "t.csv", false, Format::Csv);
+    assert_has(&failure(feed.next().await), "stray quote in its header");
+    fs::write(&path, "Report,,\na,b,c\n1,2,3\n").unwrap();
+    let (text, dead) = feed.read_to_end(false).await;
+    assert_eq!((text.as_str(), dead.len()), ("{\"a\":1,\"b\":2,\"c\":3}\n", 1));
+}
+
+/// Each line break is between quotes, so the first row seems to go on for ever.
+#[tokio::test]
+async fn rows_without_their_outer_quotes_die_before_the_table_ends() {
+    let directory = TempDir::new().unwrap();
+    append(directory.path().join("t.csv"), format!("a,b\n{}", "x\",\"y\n".repeat(100)));
+    let chunk = feed(&directory, "t.csv", true, Format::Csv).next().await.unwrap();
+    assert!(chunk.content.lines.is_empty() && chunk.content.dead.len() > 90);
+    assert_eq!(chunk.content.dead[0].line.as_deref(), Some("x\",\"y"));
+}

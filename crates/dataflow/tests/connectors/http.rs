@@ -55,6 +55,8 @@ async fn the_status_says_whether_a_failure_lasts_and_no_redirect_is_followed() {
         assert_has(&message, "Bearer [token]");
         assert_eq!(server.requests.try_iter().count(), 1);
     }
+    let mut sink = open(&server, "status/401", &"hunter2".repeat(1_000)).await.unwrap();
+    assert_has(&failure(sink.write(&[batch(0, "a\n")], 0).await), "Bearer [token]");
     assert_has(&failure(open(&server, "in", "a\nb").await), "line break");
 }
 

@@ -1,6 +1,6 @@
 //! The source and the sink that run programs.
 
-use crate::support::{Feed, assert_has, batch, failure, numbers, outage, part, text_of};
+use crate::support::{DEADLINE, Feed, assert_has, batch, failure, numbers, outage, part, text_of};
 use dataflow::{Sink, open_sink};
 use protocol::flow::{Format, SinkAddress, SourceAddress};
 use rustix::{
@@ -45,7 +45,8 @@ async fn a_program_that_fails_delivers_its_whole_lines_and_the_end_of_its_stderr
     let mut failing = feed(&home, shell(script), Format::Lines);
     failing.expect("a\n").await;
     let message = outage(failing.next().await);
-    assert_has(&message, "exit status: 3");
+    let logged = message.lines().next().unwrap();
+    assert!(logged.contains("exit status: 3") && !logged.contains("no luck"), "{message}");
     assert!(message.ends_with("100000  no luck\".") && message.len() < 700, "{message}");
     let missing = feed(&home, vec!["./missing".into()], Format::Lines).next().await;
     assert_has(&failure(missing), "Check that both exist");
@@ -59,7 +60,7 @@ async fn a_source_that_is_dropped_ends_the_children_of_its_program() {
     let child = text_of(&feed.next().await.unwrap()).trim().parse().unwrap();
     let child = pidfd_open(Pid::from_raw(child).unwrap(), PidfdFlags::empty()).unwrap();
     feed.close();
-    let deadline = crate::support::DEADLINE.try_into().unwrap();
+    let deadline = DEADLINE.try_into().unwrap();
     assert_eq!(poll(&mut [PollFd::new(&child, PollFlags::IN)], Some(&deadline)), Ok(1));
 }
 
@@ -76,4 +77,24 @@ async fn a_sink_runs_its_program_for_each_write_and_each_correction() {
     assert!(fs::read_to_string(home.path().join("log")).unwrap() == expected);
     let refused = sink(&home, "echo full >&2; exit 1").await.write(&[batch(0, &many)], 0).await;
     assert_has(&outage(refused), "\"full\"");
+}
+
+#[tokio::test]
+async fn a_source_ends_with_its_program_although_a_child_keeps_stdout_open() {
+    let home = TempDir::new().unwrap();
+    let mut good = feed(&home, shell("sleep 200 & printf 'a\\nb'"), Format::Lines);
+    let mut bad = feed(&home, shell("sleep 200 & exit 3"), Format::Lines);
+    let (read, failed) = tokio::join!(good.read_to_end(false), bad.next());
+    assert_eq!(read, ("a\nb\n".into(), vec![]));
+    assert_has(&outage(failed), "exit status: 3");
+}
+
+/// The daemon has left the process group when it opens the FIFO, and lives as long as the directory.
+#[tokio::test]
+async fn a_write_ends_with_its_program_although_a_daemon_keeps_stdin_open() {
+    let home = TempDir::new().unwrap();
+    let script = "mkfifo ready; exec 3<&0
+        setsid sh -c 'echo > ready; while [ -e ready ]; do sleep 0.1; done' & read line < ready";
+    let (mut sink, many) = (sink(&home, script).await, [batch(0, &numbers(0..200_000))]);
+    assert_eq!(tokio::time::timeout(DEADLINE, sink.write(&many, 0)).await, Ok(Ok(())));
 }

@@ -30,6 +30,10 @@ async fn objects_are_read_in_the_order_of_their_names_and_from_any_position() {
         assert_eq!(feed.read_to_end(reopens).await, (objects.into(), vec![]));
     }
 
+    server.put("bad", "Report,,\n\"a\"x,b,c\n");
+    let refused = feed(server.address("public/bad"), false, Format::Csv).next().await;
+    assert_has(&failure(refused), "stray quote in its header");
+
     let mut followed = feed(server.address("public/later"), true, Format::Lines);
     followed.open().await.unwrap();
     let long = "x".repeat(5 << 20) + "\n";

@@ -107,7 +107,7 @@ impl Reader {
         let (mut output, mut origin) = (Output::new(most_bytes), None);
         let mut is_idle = false;
         for _ in 0..READS {
-            match self.read_once(&mut output, &mut origin) {
+            match output.all_or_nothing(|output| self.read_once(output, &mut origin)) {
                 Ok(has_read) => is_idle = !has_read,
                 Err(error) if output.is_empty() => return Err(error),
                 // The lines before the error go first. The next call meets the error again.
