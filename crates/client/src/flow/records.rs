@@ -53,9 +53,21 @@ impl Records {
         }
         self.bytes.extend_from_slice(piece);
         if self.bytes.len() - self.whole > LINE_BYTES {
-            self.whole = self.bytes.len();
-            self.state = if piece.ends_with(b"\n") { State::CellStart } else { State::Skipping };
+            self.cut_long_record();
         }
+    }
+
+    /// After a stray quote, or with carriage returns as line breaks, the record is really many rows. The
+    /// node reads those, so the cut must not fall into one.
+    fn cut_long_record(&mut self) {
+        let is_break = |byte: &u8| self.format == Format::Csv && matches!(byte, b'\n' | b'\r');
+        let Some(last) = self.bytes[self.whole..].iter().rposition(is_break) else {
+            (self.whole, self.state) = (self.bytes.len(), State::Skipping);
+            return;
+        };
+        let rest = self.bytes.split_off(self.whole + last + 1);
+        (self.whole, self.state) = (self.bytes.len(), State::CellStart);
+        self.push(&rest);
     }
 
     pub(super) fn whole_bytes(&self) -> usize {
@@ -135,6 +147,18 @@ mod tests {
         assert_eq!(cuts(Format::Csv, &rows.concat()), rows);
         let rows = ["a;b\n", "1,\"5;\"\n\"\n", "2;3\n"];
         assert_eq!(cuts(Format::Csv, &rows.concat()), rows);
+    }
+
+    #[test]
+    fn a_long_table_that_seems_to_be_one_row_is_cut_between_its_rows() {
+        for (start, row) in [("a,b\n\"stray,1\n", "123,456\n"), ("a,b\r", "123,456\r")] {
+            let first = format!("{start}{}", row.repeat(LINE_BYTES / row.len()));
+            let mut records = Records::new(Format::Csv);
+            records.push(format!("{first}123,4").as_bytes());
+            assert!(records.take(false) == first.as_bytes());
+            records.push(b"56\n");
+            assert_eq!(records.take(false), b"123,456\n");
+        }
     }
 
     #[test]
