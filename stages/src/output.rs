@@ -34,6 +34,6 @@ impl Output {
         json::write_text(&mut self.dead, reason);
         self.dead.push_str(",\"line\":");
         json::write_text(&mut self.dead, &line[..line.floor_char_boundary(DEAD_BYTES)]);
-        self.dead.push_str(if line.len() > DEAD_BYTES { ",\"cut\":true}\n" } else { "}\n" });
+        self.dead.push_str(if line.len() > DEAD_BYTES { ",\"truncated\":true}\n" } else { "}\n" });
     }
 }

@@ -16,7 +16,7 @@ pub struct FlowInfo {
     /// Tells this flow from earlier ones of its name. Sinks have it in their keys.
     pub id: String,
     pub state: FlowState,
-    /// As it was started.
+    /// As the latest start has given it; `stages` has the code that runs.
     pub spec: FlowSpec,
     pub started: Time,
     /// The node's time of this answer.
@@ -26,7 +26,7 @@ pub struct FlowInfo {
     pub streams: Vec<StreamInfo>,
     pub stages: Vec<StageInfo>,
     pub sinks: Vec<SinkInfo>,
-    /// Why parts wait or stand, and what will go wrong; the most serious first.
+    /// Why parts wait or have failed, and what will go wrong; the most serious first.
     pub notices: Vec<FlowNotice>,
     /// Standing orders that have no receipt yet.
     pub open_orders: u32,
@@ -116,7 +116,7 @@ pub struct FlowNotice {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum NoticeLevel {
-    /// A part stands until its owner changes something.
+    /// A part has failed, and waits until its owner changes something.
     Failed,
     /// A part cannot work now, and tries again.
     Retrying,
@@ -142,7 +142,7 @@ pub enum FlowChange {
         rules: Cid,
     },
     /// Gives a stage other code from its next step on. The stage keeps its state.
-    Upgrade {
+    SetCode {
         stage: String,
         code: StageCode,
     },
@@ -169,6 +169,10 @@ pub enum FlowChange {
     Acknowledge {
         sink: String,
         lines: u64,
+        /// As in the page that had these lines. Without it, lines that were taken back since then count
+        /// as had.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        corrections: Option<u64>,
     },
 }
 
@@ -242,8 +246,7 @@ pub struct TracedStep {
     pub version: u32,
     /// Absent if the cluster does not keep this version.
     pub code: Option<StageCode>,
-    /// The first step of this version, and the first line that it wrote or would have written.
-    pub version_since: Option<(u64, u64)>,
+    pub version_since: Option<VersionStart>,
     /// For the traced line, only the task that printed it.
     pub tasks: Vec<TracedTask>,
 }
@@ -262,6 +265,15 @@ pub struct TracedTask {
     pub unverified: bool,
     /// The block of the ledger that made it final.
     pub height: Option<Height>,
+}
+
+/// Where a version of a stage's code and rules begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct VersionStart {
+    pub step: u64,
+    /// The first line that it has written, or will write.
+    pub line: u64,
 }
 
 /// How the output of a trial differs from that of its stage.

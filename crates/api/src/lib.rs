@@ -47,7 +47,7 @@ pub use error::{ApiError, Code};
 pub use flow::{
     AppendedLines, FlowChange, FlowInfo, FlowNotice, FlowOrderInfo, FlowState, LineRange,
     LineTrace, NoticeLevel, SinkInfo, StageInfo, StepDifference, StreamInfo, StreamLines,
-    StreamPage, TracedBatch, TracedStep, TracedTask, TrialComparison,
+    StreamPage, TracedBatch, TracedStep, TracedTask, TrialComparison, VersionStart,
 };
 pub use frame::FrameError;
 pub use job::{

@@ -1,4 +1,4 @@
-//! Steps of a flow that are agreed, but not on the ledger.
+//! Steps of a flow that are agreed, but not on the ledger, and their check in a receipt.
 //!
 //! The table of each step names the outcomes of the steps before it by a digest, its [`Cover`]. Only
 //! the last steps of a period go on the ledger. The ledger then has their table by its CID, so nobody

@@ -12,8 +12,10 @@ use std::{
 /// The addresses of the parts that `polity stream run` serves itself.
 pub(super) const STDIN: &str = "stdin";
 pub(super) const STDOUT: &str = "stdout";
-/// The address of the parts that other programs reach through the node's API.
+/// The address of a source to which other programs post lines.
 const HTTP: &str = "http";
+/// The address of a sink whose lines another program fetches from the node's API.
+const API: &str = "api";
 /// The start of a value that names a secret.
 const SECRET: &str = "secret:";
 /// The characters that make a path a pattern.
@@ -62,7 +64,12 @@ pub(super) fn sink(
     let url = to.text()?;
     let is_stdout = url == STDOUT;
     let address = match scheme(&url) {
-        None if is_stdout || url == HTTP => SinkAddress::Api {},
+        None if is_stdout || url == API => SinkAddress::Api {},
+        None if url == HTTP => {
+            return Err(to.failure("this is no whole URL").next(
+                "write the URL to which the sink posts its lines, or \"api\" if a client fetches them",
+            ));
+        }
         None => SinkAddress::Files { path: sink_path(&to, dir)? },
         Some("http" | "https") => SinkAddress::Http { url, token: secret(section, "token")? },
         Some("mqtt" | "mqtts") => SinkAddress::Mqtt { url, password: secret(section, "password")? },
@@ -74,7 +81,7 @@ pub(super) fn sink(
         Some("s3") => SinkAddress::S3 { address: s3(section, url)? },
         Some(_) => {
             return Err(to.failure("a sink cannot write to this kind of address").next(
-                "write a path, \"stdout\", \"http\", https://…, mqtt://…, postgres://… or s3://…; \
+                "write a path, \"stdout\", \"api\", https://…, mqtt://…, postgres://… or s3://…; \
                  or name a program that reads the lines: command = [\"PROGRAM\"]",
             ));
         }
@@ -117,7 +124,7 @@ fn command(
 }
 
 fn files(from: &Field<'_>, follow: bool, dir: &Path) -> Result<SourceAddress, Failure> {
-    let typed = from.text()?;
+    let typed = path_of(from)?;
     let path = absolute(&typed, dir);
     if typed.contains(WILDCARDS) && !path.exists() {
         // Only what the user typed is a pattern, not the name of the directory around it.
@@ -134,8 +141,23 @@ fn files(from: &Field<'_>, follow: bool, dir: &Path) -> Result<SourceAddress, Fa
     Ok(SourceAddress::Files { path: path_text(from, &path)?, follow })
 }
 
+/// The text of an address that is no URL, unless it was meant to name a server.
+fn path_of(address: &Field<'_>) -> Result<String, Failure> {
+    const SCHEMES: [&str; 7] = ["http", "https", "mqtt", "mqtts", "postgres", "postgresql", "s3"];
+    let typed = address.text()?;
+    let has_scheme = typed.split_once(':').is_some_and(|(start, _)| SCHEMES.contains(&start));
+    let is_setting =
+        |word: &str| ["host=", "dbname=", "password="].iter().any(|key| word.starts_with(key));
+    if has_scheme || typed.split_whitespace().any(is_setting) {
+        return Err(address.failure("this is neither a path nor a URL").next(
+            "write a server as a URL, such as postgres://USER@HOST/DATABASE; begin a path with ./",
+        ));
+    }
+    Ok(typed)
+}
+
 fn sink_path(to: &Field<'_>, dir: &Path) -> Result<String, Failure> {
-    let typed = to.text()?;
+    let typed = path_of(to)?;
     if typed.replace("{date}", "").replace("{hour}", "").contains(['{', '}']) {
         return Err(to.failure("only {date} and {hour} can stand in braces"));
     }

@@ -13,6 +13,9 @@ pub struct DeadLine {
     /// In place of a line that is no text.
     #[serde(skip_serializing_if = "Option::is_none")]
     base64: Option<String>,
+    /// Whether only the start of the line is kept.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    truncated: bool,
 }
 
 impl DeadLine {

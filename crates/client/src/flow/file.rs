@@ -7,6 +7,7 @@ use super::{
     section::{Document, Field, Section},
 };
 use crate::{failure::Failure, job::argument, text, text_file};
+use glob::{MatchOptions, Pattern};
 use protocol::{
     Limits,
     flow::{
@@ -28,7 +29,7 @@ const SOURCE_KEYS: &[&str] = &[
 ];
 #[rustfmt::skip]
 const STAGE_KEYS: &[&str] = &[
-    "run", "in", "key", "shards", "verify", "early", "memory", "fuel", "output", "time", "state",
+    "run", "in", "key", "shards", "verify", "early", "memory", "fuel", "output", "wall", "state",
     "every", "keep", "buffer", "args", "with", "env", "files", "requirements", "rules", "labels",
     "owners", "class",
 ];
@@ -122,12 +123,18 @@ impl FlowFile {
         section.finish()
     }
 
-    /// The source that names the file of a sink, or its directory.
+    /// The source that names the file of a sink, its directory, or a pattern for it.
     fn source_that_reads(&self, sink: &SinkAddress) -> Option<&String> {
         let SinkAddress::Files { path: written } = sink else { return None };
         let reads = |source: &SourceSpec| match &source.from {
             SourceAddress::Files { path, .. } => {
-                path == written || Path::new(written).parent() == Some(Path::new(path))
+                let example = written.replace("{date}", "2000-01-01").replace("{hour}", "00");
+                let options =
+                    MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+                path == written
+                    || Path::new(written).parent() == Some(Path::new(path))
+                    || Pattern::new(path)
+                        .is_ok_and(|pattern| pattern.matches_with(&example, options))
             }
             _ => false,
         };
@@ -244,7 +251,7 @@ fn limits(section: &mut Section<'_>, state_bytes: u64) -> Result<Limits, Failure
         fuel: section.get("fuel", |field| field.parse(text::parse_count))?.unwrap_or(usual.fuel),
         memory_bytes: memory_bytes.unwrap_or(usual.memory_bytes),
         output_bytes: output_bytes.unwrap_or(default_output_bytes(state_bytes)),
-        wall_ms: section.get("time", time)?.unwrap_or(usual.wall_ms),
+        wall_ms: section.get("wall", time)?.unwrap_or(usual.wall_ms),
     })
 }
 

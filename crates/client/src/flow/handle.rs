@@ -33,12 +33,19 @@ impl<N: NodeApi> FlowHandle<'_, N> {
         self.repeat(GetFlow { flow: self.name.into() }).await
     }
 
-    /// Tells a sink of the kind `api` that its reader has had so many lines.
+    /// Tells a sink of the kind `api` that its reader has had so many lines, up to a page with this number of
+    /// corrections.
     ///
     /// # Errors
     /// As for [`Self::info`].
-    pub async fn acknowledge(&self, sink: &str, lines: u64) -> Result<(), Failure> {
-        let change = FlowChange::Acknowledge { sink: sink.into(), lines };
+    pub async fn acknowledge(
+        &self,
+        sink: &str,
+        lines: u64,
+        corrections: u64,
+    ) -> Result<(), Failure> {
+        let change =
+            FlowChange::Acknowledge { sink: sink.into(), lines, corrections: Some(corrections) };
         self.repeat(ChangeFlow { flow: self.name.into(), change }).await
     }
 

@@ -100,8 +100,12 @@ impl<'a> Field<'a> {
 
     /// A duration, which may be `0s`.
     pub(super) fn duration_ms(&self) -> Result<u64, Failure> {
+        let is_unit = |unit: &str| {
+            unit.chars().all(char::is_alphabetic)
+                && text::parse_duration(&format!("1{unit}")).is_ok()
+        };
         self.parse(|typed| match typed.strip_prefix('0') {
-            Some(unit) if unit.chars().all(char::is_alphabetic) => Ok(0),
+            Some(unit) if unit.is_empty() || is_unit(unit) => Ok(0),
             _ => text::parse_duration(typed).map(text::as_ms),
         })
     }

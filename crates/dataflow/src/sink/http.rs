@@ -68,10 +68,6 @@ impl HttpSink {
 }
 
 impl Sink for HttpSink {
-    fn lines_held(&self) -> Option<u64> {
-        None
-    }
-
     fn write<'a>(
         &'a mut self,
         batches: &'a [Delivery],
@@ -93,9 +89,5 @@ impl Sink for HttpSink {
     fn take_back(&mut self, kept_lines: u64, correction: u64) -> Answer<'_, Result<(), Error>> {
         let request = self.request(self.keys.of_undo(correction), correction);
         Box::pin(self.post(request.header("Polity-Kept-Lines", kept_lines), Bytes::new()))
-    }
-
-    fn close(&mut self) -> Answer<'_, Result<(), Error>> {
-        Box::pin(async { Ok(()) })
     }
 }

@@ -49,7 +49,9 @@ impl Delivery {
 pub trait Sink: Send {
     /// For a sink that holds each line exactly once: how many it had when it was opened. The node goes
     /// on from there, whatever the cluster's log says.
-    fn lines_held(&self) -> Option<u64>;
+    fn lines_held(&self) -> Option<u64> {
+        None
+    }
 
     /// Writes batches that follow each other, and returns when they are durable. After a failure the
     /// node may deliver them again, in other groups. A former leader of the cluster may still write
@@ -65,7 +67,9 @@ pub trait Sink: Send {
     fn take_back(&mut self, kept_lines: u64, correction: u64) -> Answer<'_, Result<(), Error>>;
 
     /// The stream has ended, and the sink has all of it.
-    fn close(&mut self) -> Answer<'_, Result<(), Error>>;
+    fn close(&mut self) -> Answer<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 /// Checks an address without connecting to it.

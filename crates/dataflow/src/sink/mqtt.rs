@@ -84,10 +84,6 @@ impl MqttSink {
 }
 
 impl Sink for MqttSink {
-    fn lines_held(&self) -> Option<u64> {
-        None
-    }
-
     fn write<'a>(
         &'a mut self,
         batches: &'a [Delivery],

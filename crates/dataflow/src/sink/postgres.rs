@@ -225,10 +225,6 @@ impl Sink for PostgresSink {
             self.commit(Position { lines, correction }).await
         })
     }
-
-    fn close(&mut self) -> Answer<'_, Result<(), Error>> {
-        Box::pin(async { Ok(()) })
-    }
 }
 
 fn last_row(messages: Vec<SimpleQueryMessage>) -> Option<SimpleQueryRow> {

@@ -52,10 +52,6 @@ async fn feed(stdin: &mut Option<ChildStdin>, batches: &[Delivery]) -> std::io::
 }
 
 impl Sink for ProgramSink {
-    fn lines_held(&self) -> Option<u64> {
-        None
-    }
-
     fn write<'a>(
         &'a mut self,
         batches: &'a [Delivery],
@@ -81,9 +77,5 @@ impl Sink for ProgramSink {
             ("POLITY_KEPT_LINES", kept_lines.to_string()),
         ];
         Box::pin(async move { self.run(&variables, &[]).await })
-    }
-
-    fn close(&mut self) -> Answer<'_, Result<(), Error>> {
-        Box::pin(async { Ok(()) })
     }
 }

@@ -73,10 +73,6 @@ impl S3Sink {
 }
 
 impl Sink for S3Sink {
-    fn lines_held(&self) -> Option<u64> {
-        None
-    }
-
     fn write<'a>(
         &'a mut self,
         batches: &'a [Delivery],
@@ -107,9 +103,5 @@ impl Sink for S3Sink {
                 }
             }
         })
-    }
-
-    fn close(&mut self) -> Answer<'_, Result<(), Error>> {
-        Box::pin(async { Ok(()) })
     }
 }

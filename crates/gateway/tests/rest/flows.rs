@@ -111,7 +111,7 @@ pub(crate) fn trace() -> LineTrace {
         inputs: vec![lines("a")],
         version: 1,
         code: Some(code()),
-        version_since: Some((1, 1)),
+        version_since: Some(api::VersionStart { step: 1, line: 1 }),
         tasks: vec![task],
     };
     let batches = vec![

@@ -47,7 +47,7 @@ impl ApiService {
     ) -> Result<(), ApiError> {
         let flow = self.flows.find(&name).await?;
         match &change {
-            FlowChange::Upgrade { code, .. } | FlowChange::Try { code, .. } => {
+            FlowChange::SetCode { code, .. } | FlowChange::Try { code, .. } => {
                 self.check_stage_files(code).await?;
             }
             FlowChange::Rules { rules, .. } => self.require_file(*rules, "the rules").await?,

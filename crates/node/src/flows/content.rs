@@ -35,7 +35,7 @@ impl Flows {
         texts: [Bytes; N],
     ) -> Result<[Content; N], Fault> {
         let cids = self.store(texts.to_vec()).await?;
-        Ok(std::array::from_fn(|at| Content { cid: cids[at], size: size_of(&texts[at]) }))
+        Ok(std::array::from_fn(|at| Content { cid: cids[at], size: measure(&texts[at]) }))
     }
 
     /// Copies files of this machine to a majority of the cluster, so that they outlive any minority.
@@ -43,17 +43,35 @@ impl Flows {
         Ok(self.home.copy_to_majority(files).await?)
     }
 
-    /// Reads a file. If this machine lacks it, `holders` are asked first, and then the cluster.
-    pub(super) async fn load(&self, file: Cid, holders: &[PublicKey]) -> Result<Bytes, Fault> {
-        let peers = self.peers(holders);
-        let read = self.home.fetcher.read_file(file, &peers, limits::TASK_OUTPUT_BYTES).await;
+    /// Reads a file of the cluster, from another machine if this one lacks it.
+    pub(super) async fn load(&self, file: Cid) -> Result<Bytes, Fault> {
+        self.load_from(file, &[], limits::TASK_OUTPUT_BYTES).await
+    }
+
+    /// Reads a file that `holders` have written, and that may have so many bytes.
+    pub(super) async fn load_from(
+        &self,
+        file: Cid,
+        holders: &[PublicKey],
+        most_bytes: u64,
+    ) -> Result<Bytes, Fault> {
+        let read = self.home.fetcher.read_file(file, &self.peers(holders), most_bytes).await;
         read.map_err(|error| missing(file, error))
     }
 
     /// Makes sure that this machine has a file, and returns its size.
-    pub(super) async fn fetch(&self, file: Cid, holders: &[PublicKey]) -> Result<u64, Fault> {
-        let peers = self.peers(holders);
-        let size = self.home.fetcher.fetch_file(file, &peers, limits::TASK_OUTPUT_BYTES).await;
+    pub(super) async fn fetch(&self, file: Cid) -> Result<u64, Fault> {
+        self.fetch_from(file, &[], limits::TASK_OUTPUT_BYTES).await
+    }
+
+    /// As [`Self::fetch`], for a file that `holders` have written.
+    pub(super) async fn fetch_from(
+        &self,
+        file: Cid,
+        holders: &[PublicKey],
+        most_bytes: u64,
+    ) -> Result<u64, Fault> {
+        let size = self.home.fetcher.fetch_file(file, &self.peers(holders), most_bytes).await;
         size.map_err(|error| missing(file, error))
     }
 
@@ -67,12 +85,12 @@ impl Flows {
 }
 
 fn missing(file: Cid, error: impl std::fmt::Display) -> Fault {
-    Fault::retrying(format!("the file {file} cannot be had: {error}"))
+    Fault::retrying(format!("the file {file} cannot be fetched: {error}"))
         .next("start the other machines of the cluster: polity cluster status")
 }
 
 /// The size of a text of whole lines.
-pub(super) fn size_of(text: &[u8]) -> Offset {
+pub(super) fn measure(text: &[u8]) -> Offset {
     Offset { lines: count_lines(text), bytes: text.len() as u64 }
 }
 

@@ -8,7 +8,8 @@ const MESSAGE_CHARS: usize = 4_000;
 
 #[derive(Debug)]
 pub(crate) enum Fault {
-    /// The flow has changed meanwhile, or is gone. The part begins again from the present state.
+    /// The flow has changed meanwhile, was paused or removed, or the node stops. The part begins again
+    /// from the present state.
     Outdated,
     /// Something that the owner should see. The code is for a client that waits.
     Problem(Code, Problem),

@@ -101,8 +101,8 @@ impl FlowHandle {
             let begun = std::time::Instant::now();
             let problem = match work().await {
                 Ok(()) => return,
+                Err(Fault::Outdated) if self.read(|_| ()).is_err() => return,
                 Err(Fault::Outdated) => {
-                    // The supervisor ends the tasks of a part that is gone.
                     clock.pause(RETRY_MS.0 / 10).await;
                     continue;
                 }

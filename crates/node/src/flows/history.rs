@@ -1,6 +1,6 @@
 //! Finds the batches of a stream, recent ones and those in segments, and reads their lines.
 
-use super::{Fault, FlowHandle, Flows, content::size_of};
+use super::{Fault, FlowHandle, Flows, content::measure};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use identity::canonical;
@@ -146,7 +146,8 @@ impl FlowHandle {
         };
         let (batches, corrections) = self.read_stream(name, oldest)?;
         let first = batches.first().ok_or(Fault::Outdated)?.number;
-        // As a file the list keeps no state or batch alive by its links: see `roots`.
+        // It is a plain file, so that a garbage collection does not follow its CIDs: `roots` lists what
+        // stays.
         let cid = self.flows.store(vec![canonical::encode(&batches).into()]).await?[0];
         self.flows.replicate(&[cid]).await?;
         self.update(FlowUpdate::Seal { stream: name.into(), first, corrections, cid }).await
@@ -155,7 +156,7 @@ impl FlowHandle {
 
 impl Flows {
     pub(super) async fn load_segment(&self, cid: Cid) -> Result<Vec<Batch>, Fault> {
-        let bytes = self.load(cid, &[]).await?;
+        let bytes = self.load(cid).await?;
         canonical::decode(&bytes, limits::TASK_OUTPUT_BYTES as usize)
             .map_err(|error| Fault::failed(format!("{cid} is no list of batches: {error}")))
     }
@@ -166,10 +167,10 @@ impl Flows {
         batch: Batch,
         (after, until): (u64, u64),
     ) -> Result<Piece, Fault> {
-        let whole = self.load(batch.content, &[]).await?;
+        let whole = self.load(batch.content).await?;
         let place = |lines: u64| match lines {
             _ if lines == batch.span.end.lines => batch.span.end,
-            _ => batch.span.start.plus(first_lines(&whole, lines - batch.span.start.lines)),
+            _ => batch.span.start.plus(prefix_size(&whole, lines - batch.span.start.lines)),
         };
         let span = Span { start: place(after), end: place(until) };
         let at = |place: Offset| place.since(batch.span.start).bytes as usize;
@@ -178,7 +179,7 @@ impl Flows {
 }
 
 /// The size of the first lines of a text.
-fn first_lines(text: &[u8], count: u64) -> Offset {
+fn prefix_size(text: &[u8], count: u64) -> Offset {
     let lines = text.split_inclusive(|byte| *byte == b'\n').take(count as usize);
-    size_of(&text[..lines.map(<[u8]>::len).sum()])
+    measure(&text[..lines.map(<[u8]>::len).sum()])
 }

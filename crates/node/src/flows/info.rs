@@ -38,7 +38,7 @@ pub(crate) fn describe(work: &Work, name: &str, flow: &Flow, now: Time) -> FlowI
         streams: flow.streams.iter().map(|stream| stream_info(flow, stream, now)).collect(),
         stages: flow.stages.iter().map(|stage| stage_info(flow, stage, now)).collect(),
         sinks: flow.sinks.iter().map(sink).collect(),
-        notices: notices(name, flow, now),
+        notices: notices(work, name, flow, now),
         open_orders: u32::try_from(flow.orders.len() + unfinished.count()).unwrap_or(u32::MAX),
     }
 }
@@ -71,12 +71,19 @@ fn stage_info(flow: &Flow, (name, stage): (&String, &Stage), now: Time) -> Stage
         steps: flow.streams[name].batches,
         lag_lines: lags.iter().map(|(lines, _)| lines).sum(),
         lag_ms: lags.iter().map(|(_, ms)| *ms).max().unwrap_or(0),
-        watermark_ms: stage.watermarks.iter().flatten().min().copied(),
+        watermark_ms: watermark(stage),
         late_lines: lines_of(LATE),
         dead_lines: lines_of(DEAD),
         fuel: stage.fuel,
         state_bytes: stage.state_bytes(),
     }
+}
+
+/// The earliest watermark; `None` while a shard has a state and no watermark.
+fn watermark(stage: &Stage) -> Option<i64> {
+    let shards = stage.watermarks.iter().zip(&stage.states);
+    let used = shards.filter(|(watermark, state)| watermark.is_some() || state.is_some());
+    used.map(|(watermark, _)| *watermark).min().flatten()
 }
 
 /// The lines that a reader lacks, and how long the oldest of them has waited.

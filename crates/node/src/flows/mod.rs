@@ -6,6 +6,7 @@
 //! the standing orders.
 
 mod api_source;
+mod change;
 mod content;
 mod fault;
 mod handle;

@@ -1,19 +1,32 @@
-//! Says why the parts of a flow wait or stand, and what will go wrong.
+//! Says why the parts of a flow wait or have failed, and what will go wrong.
 
-use super::{info::lag, stage::EARLY_STEPS};
+use super::{info::lag, orders::ORDER_TASKS, stage::EARLY_STEPS};
 use api::{FlowNotice, NoticeLevel};
-use client::text::{format_duration, format_size, format_time};
+use client::text::{format_duration, format_number, format_size, format_time};
 use protocol::{
     Time,
-    flow::{SinkAddress, TRIAL, side_name},
+    flow::{SinkAddress, SourceAddress, TRIAL, side_name},
+    limits,
 };
 use std::time::Duration;
-use work::flow::{Flow, RunState};
+use work::{
+    Work,
+    flow::{Flow, FlowOrder, RunState, Stage},
+};
 
 /// How long before the end of its order a flow warns.
 const WARNING_MS: u64 = 2 * 86_400_000;
 /// A sink whose oldest line has waited so long is worth a notice.
 const SLOW_SINK_MS: u64 = 30_000;
+/// Likewise a source of files that has found nothing for so long.
+const SILENT_SOURCE_MS: u64 = 3_000;
+/// Likewise a shard that is so far behind another one, in the time of the lines.
+const QUIET_SHARD_MS: i64 = 300_000;
+
+pub(super) const RENEWAL_ADVICE: &str = "start a machine of this cluster that has owner.key in its data \
+    directory, with: polity up. The flow then renews the order by itself";
+pub(super) const STATE_ADVICE: &str =
+    "let the program forget old keys, or raise 'state' in the flow's file and run that again";
 
 /// The notices of one flow.
 struct Notices<'a> {
@@ -23,12 +36,13 @@ struct Notices<'a> {
     all: Vec<FlowNotice>,
 }
 
-pub(super) fn notices(name: &str, flow: &Flow, now: Time) -> Vec<FlowNotice> {
+pub(super) fn notices(work: &Work, name: &str, flow: &Flow, now: Time) -> Vec<FlowNotice> {
     let mut notices = Notices { name, flow, now, all: Vec::new() };
     if flow.state == RunState::Running {
         notices.problems();
-        notices.orders();
+        notices.orders(work);
         notices.stages();
+        notices.sources();
         notices.buffers();
         notices.sinks();
     } else if !flow.is_finished() {
@@ -61,39 +75,24 @@ impl Notices<'_> {
     }
 
     /// A machine with the owner's key renews an order at half of its time.
-    fn orders(&mut self) {
-        let next = "start a machine of this cluster that has owner.key in its data directory, with: \
-                    polity up. The flow then renews the order by itself";
-        let needed = self.flow.needed_terms();
-        let orders = needed.iter().map(|terms| self.flow.order(terms));
-        let Some(first_to_end) = orders.min_by_key(|order| order.map(|order| order.last_use()))
-        else {
-            return;
-        };
-        let (level, message) = match first_to_end.filter(|order| self.now < order.last_use()) {
-            Some(order)
-                if order.expires.since_ms(self.now)
-                    > WARNING_MS.min(order.lifetime_ms() * 2 / 5) =>
-            {
-                return;
+    fn orders(&mut self, work: &Work) {
+        let tasks =
+            |order: &FlowOrder| work.job(&order.job).map_or(0, |record| record.task_count());
+        let warning = |terms| match self.flow.order(terms) {
+            None if self.flow.closed_orders.is_empty() => {
+                Some((NoticeLevel::Waiting, "the flow opens its standing order".into()))
             }
-            Some(order) => (
-                NoticeLevel::Warning,
-                format!(
-                    "the flow's standing order is not renewed, so its stages stand from {} on",
-                    format_time(order.last_use())
-                ),
-            ),
-            None if self.flow.closed_orders.is_empty() && first_to_end.is_none() => {
-                let message = "the flow opens its standing order".into();
-                return self.add(NoticeLevel::Waiting, None, message, None);
-            }
-            None => (
-                NoticeLevel::Retrying,
-                "the stages wait for a new standing order; no line is lost".to_string(),
-            ),
+            None => Some((NoticeLevel::Retrying, NO_ORDER.into())),
+            Some(order) => order_warning(order, tasks(order), self.now),
         };
-        self.add(level, None, message, Some(next.into()));
+        if let Some((level, message)) = self.flow.needed_terms().iter().filter_map(warning).min() {
+            self.add(
+                level,
+                None,
+                message,
+                (level != NoticeLevel::Waiting).then(|| RENEWAL_ADVICE.into()),
+            );
+        }
     }
 
     fn stages(&mut self) {
@@ -103,10 +102,21 @@ impl Notices<'_> {
             if let Some(size_bytes) = largest.filter(|size| *size > spec.state_bytes / 2) {
                 let (size, limit) = (format_size(size_bytes), format_size(spec.state_bytes));
                 let message =
-                    format!("the state of a shard has {size}, and the stage stands at {limit}");
-                let next = "let the program forget old keys, or raise 'state' in the flow's file and run \
-                            that again";
+                    format!("the state of a shard has {size}; the stage fails above {limit}");
+                self.add(NoticeLevel::Warning, Some(name), message, Some(STATE_ADVICE.into()));
+            }
+            if let Some(path) = &stage.ignored_file {
+                let message = format!(
+                    "its program writes the file {path:?}, which the next step does not get"
+                );
+                let next = "keep what the program must remember in the file 'state'";
                 self.add(NoticeLevel::Warning, Some(name), message, Some(next.into()));
+            }
+            if has_quiet_shard(stage) && !self.flow.streams[name].ended {
+                let message =
+                    "some shards have had no recent lines, so their windows stay open".into();
+                let next = "send lines for their keys, or use fewer shards";
+                self.add(NoticeLevel::Waiting, Some(name), message, Some(next.into()));
             }
             if self.flow.awaits_swap(name) {
                 let message = format!("it waits until {} has caught up", side_name(name, TRIAL));
@@ -117,6 +127,19 @@ impl Notices<'_> {
             if self.flow.streams[name].batches - stage.confirmed >= EARLY_STEPS {
                 let message = "it waits until replicas have confirmed its early results".into();
                 self.add(NoticeLevel::Waiting, Some(name), message, None);
+            }
+        }
+    }
+
+    fn sources(&mut self) {
+        for (name, spec) in &self.flow.spec.sources {
+            let SourceAddress::Files { path, follow: true } = &spec.from else { continue };
+            let has_nothing =
+                self.flow.streams[name].batches == 0 && !self.flow.problems.contains_key(name);
+            if has_nothing && self.now.since_ms(self.flow.started) >= SILENT_SOURCE_MS {
+                let message = format!("it has found no line in {path}");
+                let next = "check the path. A last line counts once it ends with a newline";
+                self.add(NoticeLevel::Waiting, Some(name), message, Some(next.into()));
             }
         }
     }
@@ -144,7 +167,10 @@ impl Notices<'_> {
                 continue;
             }
             let next = match &spec.to {
-                SinkAddress::Api {} => Some("read them with: polity stream run FILE".into()),
+                SinkAddress::Api {} => Some(
+                    "no client reads this sink; for to = \"stdout\", type: polity stream run FILE"
+                        .into(),
+                ),
                 to if to.is_local() => Some(format!(
                     "it writes on the node {}; see whether that runs: polity cluster status",
                     self.flow.machine.short()
@@ -157,5 +183,63 @@ impl Notices<'_> {
             );
             self.add(NoticeLevel::Waiting, Some(name), message, next);
         }
+    }
+}
+
+/// Whether the watermark of a shard with a state is far behind that of another one.
+fn has_quiet_shard(stage: &Stage) -> bool {
+    let Some(latest) = stage.watermarks.iter().flatten().max() else { return false };
+    let mut shards =
+        stage.watermarks.iter().zip(&stage.states).filter(|(_, state)| state.is_some());
+    shards.any(|(watermark, _)| {
+        watermark.is_none_or(|own| latest.saturating_sub(own) > QUIET_SHARD_MS)
+    })
+}
+
+const NO_ORDER: &str = "the stages wait for a new standing order; no line is lost";
+
+/// Says when an order with so many tasks should have been renewed.
+fn order_warning(order: &FlowOrder, tasks: u32, now: Time) -> Option<(NoticeLevel, String)> {
+    let halt = if now >= order.last_use() {
+        return Some((NoticeLevel::Retrying, NO_ORDER.into()));
+    } else if tasks > 2 * ORDER_TASKS {
+        format!("after {} steps", format_number(limits::ADDITIONS as u64))
+    } else if order.expires.since_ms(now) <= WARNING_MS.min(order.lifetime_ms() * 2 / 5) {
+        format!("at {}", format_time(order.last_use()))
+    } else {
+        return None;
+    };
+    let message = format!("the flow's standing order is not renewed, so its stages halt {halt}");
+    Some((NoticeLevel::Warning, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use objects::{Cid, Codec};
+    use protocol::{JobId, Verification, flow::OrderTerms};
+
+    #[test]
+    fn an_order_that_is_not_renewed_is_warned_of_two_days_ahead_or_when_it_fills() {
+        const HOUR: u64 = 3_600_000;
+        let program = Cid::of(Codec::Raw, b"");
+        let (verification, limits, needs) =
+            (Verification::SINGLE, Default::default(), Default::default());
+        let order = FlowOrder {
+            job: JobId(program),
+            terms: OrderTerms { program, verification, limits, needs },
+            issued: Time(0),
+            expires: Time(168 * HOUR),
+            finished: None,
+            receipt: None,
+        };
+        let level =
+            |tasks, hours| order_warning(&order, tasks, Time(hours * HOUR)).map(|found| found.0);
+        let (warning, halted) = (Some(NoticeLevel::Warning), Some(NoticeLevel::Retrying));
+        assert_eq!(
+            [119, 120, 166, 167].map(|hours| level(0, hours)),
+            [None, warning, warning, halted]
+        );
+        assert_eq!([ORDER_TASKS, 3 * ORDER_TASKS].map(|tasks| level(tasks, 1)), [None, warning]);
     }
 }

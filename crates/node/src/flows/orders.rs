@@ -13,9 +13,9 @@ use work::{
     flow::{Flow, FlowOrder, FlowUpdate},
 };
 
-/// Tasks after which an order is renewed, because the home has them all in memory until its end. An
-/// order takes twenty times as many steps while no machine has the owner's key.
-const TASKS: u32 = 4_096;
+/// Tasks after which an order is renewed, because the home has them all in memory until its end. While
+/// no machine has the owner's key it goes on, up to [`protocol::limits::ADDITIONS`] steps.
+pub(super) const ORDER_TASKS: u32 = 4_096;
 /// The pause between two looks at the age of the orders.
 const LOOK: Duration = Duration::from_secs(1);
 
@@ -41,7 +41,7 @@ impl FlowHandle {
             let draw_age =
                 record.drawn().map_or(0, |at| ledger.tip().height.0.saturating_sub(at.0));
             record.is_open()
-                && record.task_count() < TASKS
+                && record.task_count() < ORDER_TASKS
                 && now.since_ms(order.issued) < order.lifetime_ms() / 2
                 && draw_age < ledger.params().draw_age_blocks / 4
         };
@@ -50,7 +50,7 @@ impl FlowHandle {
 
     async fn open_order(&self, node: &dyn NodeApi, terms: OrderTerms) -> Result<(), Fault> {
         let (number, order_ms) = self.read(|flow| (flow.order_count, flow.spec.order_ms))?;
-        self.flows.fetch(terms.program, &[]).await?;
+        self.flows.fetch(terms.program).await?;
         let lifetime_ms = order_ms.unwrap_or(self.home().chain.ledger().params().job_lifetime_ms);
         let limits = terms.limits;
         // A node that dies before the flow has the order finds it again by this key.

@@ -25,7 +25,7 @@ impl Flows {
         let task = table.task(0).expect("the table has the one run");
         let mut inputs = Vec::new();
         for input in &task.inputs {
-            inputs.push((input.name.clone(), self.load(input.cid, &[]).await?));
+            inputs.push((input.name.clone(), self.load(input.cid).await?));
         }
         let mut request = RunRequest {
             program: code.program,
@@ -40,7 +40,7 @@ impl Flows {
         let result = match self.runtime.prepared(code.program).await {
             Some(run) => run(request).await,
             None => {
-                request.bytes = self.load(code.program, &[]).await?;
+                request.bytes = self.load(code.program).await?;
                 self.runtime.run(request).await
             }
         };

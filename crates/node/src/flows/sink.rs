@@ -4,7 +4,7 @@ use super::{Fault, FlowHandle};
 use api::ApiError;
 use dataflow::{Delivery, open_sink};
 use protocol::flow::{SinkAddress, SinkSpec};
-use work::flow::{Flow, FlowUpdate, RunState};
+use work::flow::{Flow, FlowUpdate, RunState, Sink};
 
 /// Bytes that a sink gets at once.
 const WRITE_BYTES: u64 = 8 << 20;
@@ -19,12 +19,18 @@ enum SinkWork {
         agreed_lines: u64,
     },
     Close,
-    /// The flow is paused.
+    /// The flow is paused, or the sink was changed or removed.
     Disconnect,
 }
 
-fn next_work(flow: &Flow, name: &str, lines: u64) -> Option<(SinkWork, u64)> {
-    let (spec, sink) = (&flow.spec.sinks[name], &flow.sinks[name]);
+/// The state of a sink, unless the owner has changed or removed it.
+fn state_of(flow: &Flow, name: &str, spec: &SinkSpec) -> Option<Sink> {
+    flow.sinks.get(name).copied().filter(|_| flow.spec.sinks.get(name) == Some(spec))
+}
+
+/// The work for a sink that has so many lines, and its correction.
+fn next_work(flow: &Flow, (name, spec): (&str, &SinkSpec), lines: u64) -> Option<(SinkWork, u64)> {
+    let Some(sink) = state_of(flow, name, spec) else { return Some((SinkWork::Disconnect, 0)) };
     let until = flow.offered_lines(&spec.input, spec.wait);
     let work = match sink.take_back {
         _ if flow.state != RunState::Running => SinkWork::Disconnect,
@@ -42,18 +48,19 @@ impl FlowHandle {
     /// Writes to a sink until its stream has ended.
     pub(super) async fn run_sink(&self, name: &str) -> Result<(), Fault> {
         self.until_running().await?;
-        let spec = self.read(|flow| flow.spec.sinks[name].clone())?;
-        if self.read(|flow| flow.sinks[name].closed)? {
+        let spec = self.read(|flow| flow.spec.sinks.get(name).cloned())?.ok_or(Fault::Outdated)?;
+        if self.sink_state(name, &spec)?.closed {
             return Ok(());
         }
         let mut sink = open_sink(&spec.to, &self.part(name, spec.to.secret())?).await?;
         self.catch_up().await?;
-        let mut lines = self.first_lines(name, &spec, sink.lines_held()).await?;
-        if self.read(|flow| next_work(flow, name, lines).is_none())? {
+        let mut lines = self.resume_after(name, &spec, sink.lines_held()).await?;
+        if self.read(|flow| next_work(flow, (name, &spec), lines).is_none())? {
             self.report(name, None).await?;
         }
         loop {
-            let (work, correction) = self.until(|flow| next_work(flow, name, lines)).await?;
+            let (work, correction) =
+                self.until(|flow| next_work(flow, (name, &spec), lines)).await?;
             let delivered = |offset, closed| FlowUpdate::Delivered {
                 sink: name.into(),
                 correction,
@@ -73,7 +80,7 @@ impl FlowHandle {
                     let pieces = self.lines(&spec.input, (lines, until), WRITE_BYTES).await?;
                     let end = pieces.last().ok_or(Fault::Outdated)?.span.end;
                     // The pieces may be from before and after a correction.
-                    if self.read(|flow| flow.sinks[name].correction)? != correction {
+                    if self.sink_state(name, &spec)?.correction != correction {
                         continue;
                     }
                     let unverified = end.lines > agreed_lines;
@@ -99,27 +106,30 @@ impl FlowHandle {
         }
     }
 
+    fn sink_state(&self, name: &str, spec: &SinkSpec) -> Result<Sink, Fault> {
+        self.read(|flow| state_of(flow, name, spec))?.ok_or(Fault::Outdated)
+    }
+
     /// The lines that a sink has when it is opened. One that counts them knows better than the log.
-    async fn first_lines(
+    async fn resume_after(
         &self,
         name: &str,
         spec: &SinkSpec,
         held: Option<u64>,
     ) -> Result<u64, Fault> {
-        let (sink, start, end) = self.read(|flow| {
-            let stream = &flow.streams[&spec.input];
-            (flow.sinks[name], stream.start.lines, stream.end.lines)
-        })?;
+        let sink = self.sink_state(name, spec)?;
+        let (start, end) =
+            self.read_stream(&spec.input, |kept| (kept.start.lines, kept.end.lines))?;
         let Some(held) = held else { return Ok(sink.cursor.lines) };
         let staying = held.min(sink.take_back.unwrap_or(held));
         if !(start..=end).contains(&staying) {
             return Err(Fault::failed(format!(
-                "the sink has {held} lines, and the cluster has lines {} to {end}: one of them was \
-                 restored from an older backup",
+                "the sink has {held} lines, and the cluster has lines {} to {end}: the sink is a new \
+                 one, or one of them was restored from an older backup",
                 start + 1
             ))
             .next(
-                "restore the newer backup, or begin again with: polity stream run --restart FILE",
+                "name the earlier sink, restore the newer backup, or begin again with: polity stream run --restart FILE",
             ));
         }
         // The sink wrote them before the cluster learned of it.
@@ -133,16 +143,24 @@ impl FlowHandle {
     }
 
     /// Records that a client has had so many lines of a sink.
-    pub(super) async fn acknowledge(&self, name: &str, lines: u64) -> Result<(), ApiError> {
+    pub(super) async fn acknowledge(
+        &self,
+        name: &str,
+        lines: u64,
+        corrections: Option<u64>,
+    ) -> Result<(), ApiError> {
         let find = |flow: &Flow| {
             let of_clients =
                 flow.spec.sinks.iter().filter(|(_, sink)| sink.to == SinkAddress::Api {});
             let found = of_clients.clone().find(|(other, _)| *other == name);
             let names = of_clients.map(|(name, _)| name);
             let (_, spec) = found.ok_or_else(|| super::no_part("sink for clients", name, names))?;
-            Ok::<_, ApiError>((spec.input.clone(), flow.sinks[name].correction))
+            // Other lines may have taken the place of those that the client has had.
+            let kept = corrections.and_then(|seen| flow.streams[&spec.input].kept_since(seen));
+            let lines = lines.min(kept.unwrap_or(lines));
+            Ok::<_, ApiError>((spec.input.clone(), lines, flow.sinks[name].correction))
         };
-        let (input, correction) = self.read(find)??;
+        let (input, lines, correction) = self.read(find)??;
         let offset = self.offset_after(&input, lines).await?;
         let update = FlowUpdate::Delivered { sink: name.into(), correction, offset, closed: true };
         match self.update(update).await {
@@ -155,7 +173,8 @@ impl FlowHandle {
     /// Closes a sink for clients that has had all lines before its stream ended.
     pub(super) async fn close_api_sink(&self, name: &str) -> Result<(), Fault> {
         let has_all = |flow: &Flow| {
-            let (stream, sink) = (&flow.streams[&flow.spec.sinks[name].input], flow.sinks[name]);
+            let (stream, sink) =
+                (&flow.streams[&flow.spec.sinks.get(name)?.input], *flow.sinks.get(name)?);
             (stream.ended && sink.cursor == stream.end).then_some(sink)
         };
         let sink = self.until(has_all).await?;

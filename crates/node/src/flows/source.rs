@@ -19,7 +19,7 @@ impl FlowHandle {
     /// Reads a source until it ends.
     pub(super) async fn run_source(&self, name: &str) -> Result<(), Fault> {
         self.until_running().await?;
-        self.catch_up().await?;
+        self.update(FlowUpdate::Reopen { source: name.into() }).await?;
         let (spec, state, ended) = self.read(|flow| {
             (flow.spec.sources[name].clone(), flow.sources[name].clone(), flow.streams[name].ended)
         })?;

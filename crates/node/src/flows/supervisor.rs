@@ -82,8 +82,10 @@ impl Flows {
                 work.flows().flat_map(of_flow).collect::<BTreeSet<TaskKey>>()
             };
             let (wanted, _) = cluster.read_local(wanted);
-            running
-                .extract_if(.., |key, _| !wanted.contains(key))
+            let unwanted = running.extract_if(.., |key, _| !wanted.contains(key));
+            // The task for orders ends by itself, so that it closes an order that it has just opened.
+            unwanted
+                .filter(|((.., role), _)| *role != Role::Orders)
                 .for_each(|(_, task)| task.abort());
             let ids: BTreeSet<u64> = wanted.iter().map(|(_, id, _)| *id).collect();
             known_ids.difference(&ids).for_each(|id| self.forget(*id));

@@ -2,7 +2,7 @@
 
 use super::{Fault, FlowHandle, history::Seek};
 use api::{
-    ApiError, Code, LineRange, LineTrace, TracedBatch, TracedStep, TracedTask,
+    ApiError, Code, LineRange, LineTrace, TracedBatch, TracedStep, TracedTask, VersionStart,
     request::list::TraceLine,
 };
 use protocol::{
@@ -184,7 +184,9 @@ impl FlowHandle {
             number: batch.number + 1,
             inputs,
             version: step.version,
-            version_since: version.as_ref().map(|v| (v.first_step + 1, v.lines_before + 1)),
+            version_since: version
+                .as_ref()
+                .map(|v| VersionStart { step: v.first_step + 1, line: v.lines_before + 1 }),
             code: version.map(|version| version.code),
             tasks,
         }))
@@ -209,7 +211,7 @@ impl FlowHandle {
             )
         })?;
         if let Some(receipt) = receipt.filter(|_| !heights.contains_key(&task.job)) {
-            let bytes = self.flows.load(receipt, &[]).await?;
+            let bytes = self.flows.load(receipt).await?;
             let receipt = super::content::blocking(move || Receipt::decode(&bytes)).await?;
             let receipt =
                 receipt.map_err(|error| Fault::failed(format!("a receipt is damaged: {error}")))?;

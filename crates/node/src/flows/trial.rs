@@ -163,7 +163,7 @@ impl FlowHandle {
     async fn text_of(&self, batches: &[&Batch]) -> Result<Vec<u8>, Fault> {
         let mut texts: Vec<Bytes> = Vec::new();
         for batch in batches {
-            texts.push(self.flows.load(batch.content, &[]).await?);
+            texts.push(self.flows.load(batch.content).await?);
         }
         Ok(texts.concat())
     }

@@ -68,7 +68,7 @@ fn rules_and_code_change_while_lines_flow_and_trace_names_the_first_line_of_each
 
     let version_at = |name: &str, line: usize| {
         let step = flow.trace(name, line as u64).batches.remove(0).step.unwrap();
-        (step.version, step.version_since.unwrap().1 as usize)
+        (step.version, step.version_since.unwrap().line as usize)
     };
     let counts = written(&machine, "counts");
     let labels: Vec<_> = counts.lines().map(|line| line.split(' ').next().unwrap()).collect();

@@ -182,7 +182,8 @@ fn postgres_has_every_input_once_whatever_is_killed_or_cut_off() {
         chaos.partition(1 + round % 2);
         chaos.kill_client();
         chaos.kill_servers();
-        if Instant::now() >= end {
+        // Each of the two machines with a known port is cut off at least once.
+        if round >= 1 && Instant::now() >= end {
             println!("{} rounds of five faults, {} lines each way", round + 1, chaos.sent);
             break;
         }

@@ -31,9 +31,7 @@ fn a_source_that_goes_back_takes_back_states_and_files_but_not_what_waited_for_d
     let flow = FlowClient::start(&machine, &file);
     let has =
         |name: &str, text: String| until(name, || (written(&machine, name) == text).then_some(()));
-    flow.send(&numbers([1, 2]));
-    has("now", sums([1, 2]));
-    flow.send(&numbers([3, 4, 5]));
+    flow.send(&numbers(1..=5));
     has("now", sums(1..=5));
     has("deep", sums([1, 2]));
     flow.send(&format!("UNDO 2\n{}", numbers([40])));

@@ -35,9 +35,11 @@ fn a_line_that_fails_everywhere_is_put_aside_and_the_others_count_once() {
     assert!(dead[0]["reason"].as_str().unwrap().contains("SyntaxError"), "{dead:?}");
     let step = flow.trace("sum.dead", 1).batches.remove(0).step.unwrap();
     assert_eq!((step.inputs[0].first_line, step.inputs[0].count), (41, 1));
+}
 
-    // A program that cannot start puts no line aside, and its successor gets them all.
-    machine.polity(&["stream", "remove", "test", "--yes"]).ok();
+#[test]
+fn a_program_that_cannot_start_or_cannot_read_its_state_puts_no_line_aside() {
+    let machine = Machine::new();
     let flow = with_script(&machine, &format!("missing();{SUM}"));
     flow.send(&numbers(1..=3));
     let notice = flow.until_notice(NoticeLevel::Failed, "fails with and without lines");
@@ -46,6 +48,15 @@ fn a_line_that_fails_everywhere_is_put_aside_and_the_others_count_once() {
     machine.polity(&["stream", "swap", "test", "--stage", "sum", "--run", "sum.js"]).ok();
     flow.until_lines("sum", 3);
     assert_eq!([flow.read("sum"), flow.read("sum.dead")], ["1\n3\n6\n", ""]);
+
+    let forgetful = format!("if (std.loadFile('state') == '10') throw Error('a bad state');{SUM}");
+    fs::write(machine.path("project/sum.js"), forgetful).unwrap();
+    machine.polity(&["stream", "swap", "test", "--stage", "sum", "--run", "sum.js"]).ok();
+    flow.send(&numbers([4]));
+    flow.until_lines("sum", 4);
+    flow.send(&numbers([5, 6]));
+    flow.until_notice(NoticeLevel::Failed, "a bad state");
+    assert_eq!(flow.read("sum.dead"), "");
 }
 
 #[test]
@@ -80,11 +91,35 @@ fn a_growing_state_is_warned_of_and_stops_its_stage_until_the_limit_is_raised() 
 }
 
 #[test]
+fn a_sink_can_be_corrected_and_removed_and_a_file_that_a_stage_writes_in_vain_is_named() {
+    let machine = Machine::new();
+    fs::write(machine.path("project/sum.js"), format!("{SUM}std.open('state.json', 'w').close();"))
+        .unwrap();
+    let file = |sinks: &str| {
+        format!("source.in.from = 'http'\nstage.sum = {{ run = 'sum.js', in = 'in' }}\n{sinks}")
+    };
+    let sink = |name: &str, command: &str| {
+        format!("sink.{name} = {{ in = 'sum', command = ['sh', '-c', '{command}'] }}\n")
+    };
+    let flow = FlowClient::start(
+        &machine,
+        &file(&(sink("typo", "cta >> out") + &sink("broken", "exit 3"))),
+    );
+    flow.send(&numbers(1..=3));
+    flow.until_notice(NoticeLevel::Retrying, "cta");
+    flow.until_notice(NoticeLevel::Warning, "state.json");
+    let flow = FlowClient::start(&machine, &file(&sink("typo", "cat >> out")));
+    flow.send(&numbers([4]));
+    assert_eq!(flow.finish().sinks.len(), 1);
+    assert_eq!(written(&machine, "out"), "1\n3\n6\n10\n");
+}
+
+#[test]
 fn a_sink_that_is_behind_holds_up_the_stage_and_the_source() {
     let machine = Machine::new();
     let file = "source.in = { from = 'http', buffer = '1K' }\n\
                 stage.all = { run = 'select', in = 'in', buffer = '1K' }\n\
-                sink.out = { in = 'all', to = 'http' }";
+                sink.out = { in = 'all', to = 'api' }";
     let flow = FlowClient::start(&machine, file);
     flow.send(&numbers(0..200));
     flow.until_lines("all", 200);
@@ -94,7 +129,7 @@ fn a_sink_that_is_behind_holds_up_the_stage_and_the_source() {
     let info = flow.info();
     assert_eq!(["in", "all"].map(|name| stream(&info, name).lines), [400, 200]);
     flow.until_notice(NoticeLevel::Waiting, "it waits for out");
-    let change = FlowChange::Acknowledge { sink: "out".into(), lines: 200 };
+    let change = FlowChange::Acknowledge { sink: "out".into(), lines: 200, corrections: None };
     flow.0.call(ChangeFlow { flow: "test".into(), change }).unwrap();
     flow.until_lines("all", 400);
     assert_eq!(flow.try_send(&numbers(400..600), false), Ok(600));

@@ -20,8 +20,11 @@ fn a_file_has_each_line_once_although_the_node_is_killed_again_and_again() {
     const LINES: u64 = 7_000;
     for round in 0..ROUNDS {
         let lines: String = (0..LINES).map(|n| format!("{{\"k\":{}}}\n", n % 7)).collect();
-        log.write_all(lines.as_bytes()).unwrap();
+        // The second half is on its way when the node dies.
+        let (first, second) = lines.as_bytes().split_at(lines.len() / 2 + 3);
+        log.write_all(first).unwrap();
         flow.until("a part of the lines", |flow| stream(flow, "count").lines > round * LINES);
+        log.write_all(second).unwrap();
         machine.kill();
         flow = FlowClient::start(&machine, file);
     }
@@ -37,7 +40,7 @@ fn a_file_has_each_line_once_although_the_node_is_killed_again_and_again() {
 }
 
 #[test]
-fn orders_are_renewed_and_without_the_key_the_flow_warns_stands_and_loses_nothing() {
+fn orders_are_renewed_and_without_the_key_the_flow_halts_and_loses_nothing() {
     let machine = Machine::new();
     let file = "order = '10s'\nsource.in.from = 'http'\nstage.all = { run = 'select', in = 'in' }\n\
                 sink.out = { in = 'all', to = 'out' }";
@@ -52,9 +55,8 @@ fn orders_are_renewed_and_without_the_key_the_flow_warns_stands_and_loses_nothin
 
     let (key, away) = (machine.embedded().join("owner.key"), machine.path("owner.key"));
     fs::rename(&key, &away).unwrap();
-    let warning = flow.until_notice(NoticeLevel::Warning, "is not renewed");
-    assert!(warning.next.unwrap().contains("polity up"));
-    flow.until_notice(NoticeLevel::Retrying, "wait for a new standing order");
+    let notice = flow.until_notice(NoticeLevel::Retrying, "wait for a new standing order");
+    assert!(notice.next.unwrap().contains("polity up"));
     assert!(metrics(&machine.embedded()).contains("{flow=\"test\",level=\"retrying\"} 1"));
     flow.send(&numbers([sent]));
     flow.until("the order to expire", |flow| flow.open_orders == 0);

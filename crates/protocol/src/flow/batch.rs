@@ -5,7 +5,7 @@ use identity::{Digest, PublicKey};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
 
-/// A place between two lines of a stream: what lies before it.
+/// Lines and bytes: a position in a stream, or the size of a span.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Offset {
@@ -97,7 +97,7 @@ pub struct StepTask {
     pub stdin: Cid,
     pub state_before: Option<StateFile>,
     pub state_after: Option<StateFile>,
-    /// A digest of how the program ended and of all that it wrote, which is the same in every order.
+    /// A digest of how the program ended and of all that it wrote, equal for an early run and its replicas.
     pub result: Digest,
     /// The lines that it added to the output.
     pub lines: u64,

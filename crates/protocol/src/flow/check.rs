@@ -45,9 +45,9 @@ impl FlowSpec {
     pub fn check(&self) -> Result<(), FlowError> {
         self.check_names()?;
         require(!self.sources.is_empty(), || "the flow has no source; add one".into())?;
-        require(self.period_ms <= LONGEST_PERIOD_MS, || "a period is 10 minutes at most".into())?;
+        require(self.period_ms <= LONGEST_PERIOD_MS, || "'period' may be 10m at most".into())?;
         require(self.order_ms.is_none_or(|ms| ms >= SHORTEST_ORDER_MS), || {
-            "an order lasts 10 seconds at least".into()
+            "'order' must be at least 10s".into()
         })?;
         let streams = self.streams();
         let of = |kind: &'static str, name: &String| {
@@ -150,7 +150,7 @@ impl SinkSpec {
             SinkAddress::Program { command, directory } => check_command(command, directory)?,
             _ => {}
         }
-        require(self.wait.depth <= DEPTH, || format!("a depth is {DEPTH} lines at most"))
+        require(self.wait.depth <= DEPTH, || format!("'depth' may be {DEPTH} at most"))
     }
 }
 

@@ -160,6 +160,14 @@ pub struct OrderTerms {
     pub needs: NodeRequirements,
 }
 
+impl FlowSpec {
+    /// The names of the secrets that its sources and sinks need.
+    pub fn secrets(&self) -> impl Iterator<Item = &str> {
+        let of_sources = self.sources.values().filter_map(|source| source.from.secret());
+        of_sources.chain(self.sinks.values().filter_map(|sink| sink.to.secret()))
+    }
+}
+
 impl SourceSpec {
     /// A source with every default.
     pub fn of(from: SourceAddress) -> Self {

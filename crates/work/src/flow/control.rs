@@ -1,7 +1,7 @@
 //! What the owner changes in a flow: whether it runs, its limits, and the code of its stages.
 
 use super::{Flow, FlowRefusal, RunState, Stage, Stream, Trial, TrialStart, progress::require};
-use protocol::flow::{DEAD, FlowSpec, LATE, StageCode, TRIAL, side_name};
+use protocol::flow::{DEAD, FlowSpec, LATE, SinkSpec, StageCode, TRIAL, side_name};
 
 impl Flow {
     pub(super) fn set_state(&mut self, state: RunState) {
@@ -11,7 +11,7 @@ impl Flow {
     }
 
     /// Why another description is not one of this flow. It may differ in limits, times and
-    /// verification, may have further sinks, and may name the code that a stage runs now.
+    /// verification, may have other sinks, and may name the code that a stage runs now.
     pub fn conflict_with(&self, other: &FlowSpec) -> Option<String> {
         let own = &self.spec;
         if !own.sources.keys().eq(other.sources.keys())
@@ -29,24 +29,43 @@ impl Flow {
                 return Some(format!("its stage {name} has other inputs, keys or shards"));
             }
             if other.code != own.code && other.code != self.stages[name].current.code {
-                return Some(format!("its stage {name} has other code or rules"));
+                let running = &self.stages[name].current.code;
+                let what = if other.code.arguments != running.arguments {
+                    "arguments or options"
+                } else if other.code.rules != running.rules {
+                    "rules"
+                } else {
+                    "code"
+                };
+                return Some(format!("its stage {name} has other {what}"));
             }
         }
-        let is_kept = |name: &&String| other.sinks.get(*name) == own.sinks.get(*name);
-        let changed = own.sinks.keys().find(|name| !is_kept(name))?;
-        Some(format!("its sink {changed} is missing or differs"))
+        let reads_other = |(name, sink): &(&String, &SinkSpec)| {
+            other.sinks.get(*name).is_some_and(|other| other.input != sink.input)
+        };
+        let (name, _) = own.sinks.iter().find(reads_other)?;
+        Some(format!("its sink {name} reads another stream"))
+    }
+
+    /// A further sink of a stream whose first lines are gone. A sink counts lines from the first one.
+    pub fn too_late_sink<'a>(&self, spec: &'a FlowSpec) -> Option<&'a str> {
+        let has_dropped = |input| self.streams.get(input).is_some_and(|kept| kept.start.lines > 0);
+        let mut new = spec.sinks.iter().filter(|(name, _)| !self.sinks.contains_key(*name));
+        new.find(|(_, sink)| has_dropped(&sink.input)).map(|(name, _)| name.as_str())
     }
 
     pub(super) fn tune(&mut self, spec: FlowSpec) -> Result<(), FlowRefusal> {
-        require(self.conflict_with(&spec).is_none())?;
-        for (name, sink) in &spec.sinks {
-            let start = self.streams[&sink.input].start;
-            // A sink counts lines from the first one.
-            require(start.lines == 0 || self.sinks.contains_key(name))?;
-        }
-        for name in spec.sinks.keys() {
-            self.sinks.entry(name.clone()).or_default();
-        }
+        require(self.conflict_with(&spec).is_none() && self.too_late_sink(&spec).is_none())?;
+        let sink = |(name, new): (&String, &SinkSpec)| {
+            let mut sink = self.sinks.get(name).copied().unwrap_or_default();
+            if let Some(old) = self.spec.sinks.get(name).filter(|old| *old != new) {
+                sink.offered_lines =
+                    sink.offered_lines.max(self.offered_lines(&old.input, old.wait));
+                sink.closed = false;
+            }
+            (name.clone(), sink)
+        };
+        self.sinks = spec.sinks.iter().map(sink).collect();
         self.spec = spec;
         self.set_state(RunState::Running);
         Ok(())
@@ -91,7 +110,7 @@ impl Flow {
         self.take_trial(stage).map(drop).ok_or(FlowRefusal::Outdated)
     }
 
-    fn take_trial(&mut self, stage: &str) -> Option<Stage> {
+    pub(super) fn take_trial(&mut self, stage: &str) -> Option<Stage> {
         let name = side_name(stage, TRIAL);
         let trial = self.stages.remove(&name)?;
         streams_of(&name).for_each(|name| drop(self.streams.remove(&name)));
@@ -131,6 +150,7 @@ impl Flow {
     }
 }
 
-fn streams_of(stage: &str) -> impl Iterator<Item = String> {
+/// The streams that a stage writes. A source has no late lines.
+pub(super) fn streams_of(stage: &str) -> impl Iterator<Item = String> {
     [stage.to_string(), side_name(stage, LATE), side_name(stage, DEAD)].into_iter()
 }

@@ -6,8 +6,8 @@
 //! place in its inputs, and a former leader cannot add the same lines again.
 
 mod control;
+mod covers;
 mod orders;
-mod periods;
 mod progress;
 mod readers;
 mod retention;
@@ -103,7 +103,7 @@ impl Work {
         }
         let orders = std::mem::take(&mut flow.orders);
         flows.remove(name);
-        orders.iter().for_each(|order| self.on_close(order.job, step));
+        orders.iter().for_each(|order| self.on_cancel(order.job, step));
         Ok(())
     }
 }
@@ -113,6 +113,9 @@ impl Flow {
         match update {
             FlowUpdate::Start { .. } | FlowUpdate::Order { .. } | FlowUpdate::Remove => {
                 unreachable!("the home handles updates that concern more than one flow's state")
+            }
+            FlowUpdate::Reopen { source } => {
+                self.sources.get_mut(&source).ok_or(FlowRefusal::Outdated)?.appends += 1;
             }
             FlowUpdate::Append(append) => self.append(*append, now)?,
             FlowUpdate::Step(step) => self.accept_step(*step, now)?,

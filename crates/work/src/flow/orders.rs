@@ -77,6 +77,8 @@ impl Work {
             return Ok(());
         }
         let Some(flow) = flow.filter(|flow| flow.order_count == number) else {
+            // Several machines have renewed the order at once.
+            self.jobs.entry(order.job).and_modify(|record| record.flow_period_ms = Some(0));
             self.on_close(order.job, step);
             return Err(FlowRefusal::Outdated);
         };
@@ -99,7 +101,8 @@ impl Work {
         let unneeded = flow.orders.extract_if(.., |order| !needed.contains(&order.terms));
         let unneeded: Vec<_> = unneeded.collect();
         flow.closed_orders.extend(unneeded.iter().cloned());
-        unneeded.iter().for_each(|order| self.on_close(order.job, step));
+        // No step would take the result of a task that still runs.
+        unneeded.iter().for_each(|order| self.on_cancel(order.job, step));
     }
 
     /// Records the receipt of an order in its flow, if that is still there.

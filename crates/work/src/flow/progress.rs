@@ -46,6 +46,7 @@ impl Flow {
             stage.watermarks[usize::from(shard)] = Some(watermark);
         }
         stage.fuel = stage.fuel.saturating_add(new.fuel);
+        stage.ignored_file = new.ignored_file.or(stage.ignored_file.take());
         stage.confirmed += u64::from(!is_early);
         if let (Some(trial), Some(follows)) = (&mut stage.trial, new.follows) {
             trial.follows = follows;

@@ -1,14 +1,14 @@
 //! What the readers of a stream may have, and whether its writer must wait for them.
 
-use super::Flow;
-use protocol::flow::{Batch, DEAD, LATE, Offset, Origin, Wait, producer_of, side_name};
+use super::{Flow, control::streams_of};
+use protocol::flow::{Batch, Offset, Origin, Wait, producer_of};
 use std::collections::BTreeMap;
 
-/// Recent batches of a stream from which on its writer waits, which bounds the state of the home.
-const RECENT_BATCHES: usize = 4_096;
+/// The writer of a stream waits once it has so many recent batches, which bounds the state of the home.
+const MAX_RECENT_BATCHES: usize = 4_096;
 
 impl Flow {
-    /// The lines of a stream that a reader gets who waits for these things.
+    /// The number of lines that a reader with this [`Wait`] may read.
     ///
     /// # Panics
     /// If there is no such stream.
@@ -96,9 +96,9 @@ impl Flow {
             let Some(stream) = self.streams.get(name) else { return false };
             let backlog_bytes = self.slowest_reader(name).map_or(0, |(_, bytes)| bytes);
             backlog_bytes >= self.retention_of(name).buffer_bytes
-                || stream.recent.len() >= RECENT_BATCHES
+                || stream.recent.len() >= MAX_RECENT_BATCHES
         };
-        [part.into(), side_name(part, LATE), side_name(part, DEAD)].into_iter().find(is_full)
+        streams_of(part).find(is_full)
     }
 }
 

@@ -10,17 +10,19 @@ use protocol::{
 /// Batches of a segment.
 pub const SEGMENT_BATCHES: usize = 256;
 /// Batches of a stream that stay recent in any flow.
-const RECENT_BATCHES: usize = 64;
+const MIN_RECENT_BATCHES: usize = 64;
 /// Segments of a stream that all its readers have had. With ten batches a second they last 19 days.
 const SEGMENTS: usize = 65_536;
-/// Closed orders of a flow.
-const CLOSED_ORDERS: usize = 16_384;
+/// Closed orders of a flow that stay however old they are, and that stay at most.
+const CLOSED_ORDERS: (usize, usize) = (64, 16_384);
+/// How long a trial can make its stage's streams stay beyond their time.
+const TRIAL_GRACE_MS: u64 = 86_400_000;
 
 impl Flow {
     /// Whether the oldest recent batches of a stream will not be taken back, and fill a segment.
     pub fn can_seal(&self, name: &str) -> bool {
         let can_undo = self.spec.sources.values().any(|source| source.undo.is_some());
-        let staying = RECENT_BATCHES + if can_undo { DEPTH as usize } else { 0 };
+        let staying = MIN_RECENT_BATCHES + if can_undo { DEPTH as usize } else { 0 };
         let (recent, producer) = (&self.streams[name].recent, producer_of(name));
         recent.len() >= SEGMENT_BATCHES + staying
             && (self.sources.contains_key(producer)
@@ -47,10 +49,15 @@ impl Flow {
 
     /// Whether [`super::FlowUpdate::Trim`] would forget something.
     pub fn can_trim(&self, now: Time) -> bool {
-        self.streams.keys().any(|name| self.has_old_segment(name, now)) || self.has_old_order(now)
+        self.streams.keys().any(|name| self.has_old_segment(name, now))
+            || self.has_old_order(now)
+            || self.stale_trial(now).is_some()
     }
 
     pub(super) fn trim(&mut self, now: Time) {
+        while let Some(stage) = self.stale_trial(now) {
+            self.take_trial(&stage);
+        }
         for name in self.streams.keys().cloned().collect::<Vec<_>>() {
             while self.has_old_segment(&name, now) {
                 let stream = self.stream_mut(&name);
@@ -73,10 +80,27 @@ impl Flow {
                 .is_none_or(|trial| trial.follows >= oldest.first_batch + SEGMENT_BATCHES as u64)
     }
 
-    /// Whether the oldest order ended before every step that the cluster keeps.
+    /// A stage whose trial is so far behind, or has failed so long ago, that it is given up.
+    fn stale_trial(&self, now: Time) -> Option<String> {
+        let is_stale = |stage: &&String| {
+            let Some(trial) = self.trial_of(stage).and_then(|stage| stage.trial) else {
+                return false;
+            };
+            let segments = &self.streams[*stage].segments;
+            let at = segments
+                .partition_point(|old| old.first_batch + SEGMENT_BATCHES as u64 <= trial.follows);
+            let most_ms = self.retention_of(stage).keep_ms.saturating_add(TRIAL_GRACE_MS);
+            segments.get(at).is_some_and(|segment| now.since_ms(segment.last_time) > most_ms)
+        };
+        self.spec.stages.keys().find(is_stale).cloned()
+    }
+
+    /// Whether the oldest order ended before every step that the cluster keeps, or before the time for
+    /// which any stage keeps its output.
     fn has_old_order(&self, now: Time) -> bool {
+        let count = self.closed_orders.len();
         let Some(closed) = self.closed_orders.front().and_then(|order| order.finished) else {
-            return self.closed_orders.len() > CLOSED_ORDERS;
+            return count > CLOSED_ORDERS.1;
         };
         let first_kept = |stage: &String| {
             let output = &self.streams[stage];
@@ -84,6 +108,8 @@ impl Flow {
             in_segment.or(output.recent.front().map(|batch| batch.time))
         };
         let oldest_step = self.stages.keys().filter_map(first_kept).min().unwrap_or(now);
-        closed < oldest_step || self.closed_orders.len() > CLOSED_ORDERS
+        let keep_ms = self.spec.stages.values().map(|stage| stage.retention.keep_ms).max();
+        let is_old = now.since_ms(closed) >= keep_ms.unwrap_or(0);
+        closed < oldest_step || count > if is_old { CLOSED_ORDERS.0 } else { CLOSED_ORDERS.1 }
     }
 }

@@ -46,10 +46,14 @@ impl Flow {
         Ok(())
     }
 
-    /// Whether a stage has read lines that its inputs do not have.
-    fn is_ahead(&self, stage: &str) -> bool {
-        let mut inputs = self.stage_spec(stage).inputs.iter().zip(&self.stages[stage].cursors);
-        inputs.any(|(input, cursor)| *cursor > self.streams[&input.stream].end)
+    /// Whether a stage has read lines that its inputs do not have, or a trial lines that its stage has
+    /// not read. Such a trial may have begun with the state of a step that is taken back.
+    fn is_ahead(&self, name: &str) -> bool {
+        let cursors = &self.stages[name].cursors;
+        let ends =
+            self.stage_spec(name).inputs.iter().map(|input| &self.streams[&input.stream].end);
+        let of_stage = &self.stages[Self::original_of(name)].cursors;
+        ends.zip(of_stage).zip(cursors).any(|((end, of_stage), cursor)| cursor > end.min(of_stage))
     }
 
     /// Takes back the latest step of a stage while `goes_on`. `None` if a step is out of reach.
@@ -74,6 +78,10 @@ impl Flow {
             }
             for ending in [LATE, DEAD] {
                 let side = self.stream_mut(&side_name(name, ending));
+                // A segment may have lines of this step.
+                if side.recent.is_empty() && side.batches > 0 {
+                    return None;
+                }
                 if side.recent.back().is_some_and(|last| step_number(last) == batch.number) {
                     side.pop()?;
                 }

@@ -20,6 +20,8 @@ pub struct Stage {
     /// Of each shard, in milliseconds since 1970.
     pub watermarks: Vec<Option<i64>>,
     pub fuel: u64,
+    /// The latest file that this version has written in vain.
+    pub ignored_file: Option<String>,
     /// Changes when a step that has begun would be wrong: with the code, and when lines are taken back.
     pub epoch: u64,
     /// The steps before this one have agreed results.
@@ -64,6 +66,7 @@ impl Stage {
             watermarks: vec![None; states.len()],
             states,
             fuel: 0,
+            ignored_file: None,
             epoch: 0,
             confirmed: 0,
             refuted: None,
@@ -87,6 +90,7 @@ impl Stage {
 
     pub(super) fn push_version(&mut self, code: StageCode, first_step: u64, lines_before: u64) {
         let next = CodeVersion { number: self.current.number + 1, code, first_step, lines_before };
+        self.ignored_file = None;
         let previous = std::mem::replace(&mut self.current, next);
         // No step names a version that was replaced before its first one.
         if previous.first_step < first_step {

@@ -50,7 +50,7 @@ pub enum RunState {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {
-    /// How often it has added something.
+    /// How often it has added something, or was opened.
     pub appends: u64,
     /// Where its connector goes on.
     pub position: Option<String>,

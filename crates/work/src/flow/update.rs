@@ -26,13 +26,17 @@ pub enum FlowUpdate {
     },
     Remove,
     SetState(RunState),
-    /// Other limits and times, and further sinks: see [`super::Flow::conflict_with`].
+    /// Other limits and times, and other sinks: see [`super::Flow::conflict_with`].
     Tune(Box<FlowSpec>),
     /// A standing order takes the place of the one with the same terms. `number` counts the orders of
     /// the flow before it.
     Order {
         number: u64,
         order: Box<FlowOrder>,
+    },
+    /// A source is opened anew, so what it has read before and proposed in vain no longer counts.
+    Reopen {
+        source: String,
     },
     Append(Box<Append>),
     Step(Box<AcceptedStep>),
@@ -126,6 +130,8 @@ pub struct AcceptedStep {
     /// What the shards have reported.
     pub watermarks: Vec<(u16, i64)>,
     pub fuel: u64,
+    /// A file that the program has written, and that means nothing to a flow.
+    pub ignored_file: Option<String>,
     /// For a trial: the first step of its stage that it has not read whole.
     pub follows: Option<u64>,
 }
@@ -134,7 +140,7 @@ pub struct AcceptedStep {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialStart {
     pub stage: String,
-    /// That of the stage, when the rest was read.
+    /// The stage's epoch when `cursors` and `states` were read.
     pub epoch: u64,
     pub code: StageCode,
     /// The first step of the stage that the trial repeats.

@@ -36,7 +36,7 @@ impl Work {
         step.changed_jobs.insert(job);
     }
 
-    /// Withdraws pending transactions whose tasks are on the ledger already. Their other tasks go
+    /// Withdraws pending transactions and covered steps whose tasks are on the ledger already. Their other tasks go
     /// into new transactions.
     fn withdraw_recovered(&mut self, job: JobId, step: &mut StepContext<'_>) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
@@ -58,6 +58,12 @@ impl Work {
             }
             record.agreed.extend(tasks.into_iter().map(|settled| (settled.agreed.task, settled)));
         }
+        let (recovered, covered) = std::mem::take(&mut record.covered)
+            .into_iter()
+            .partition(|kept| kept.task_indexes().iter().any(|task| record.is_recovered(*task)));
+        record.covered = covered;
+        let tasks = Vec::into_iter(recovered).flat_map(|kept| kept.tasks);
+        record.agreed.extend(tasks.map(|settled| (settled.agreed.task, settled)));
         let found: Vec<TaskIndex> =
             record.agreed.keys().filter(|task| record.is_recovered(**task)).copied().collect();
         for task in found {

@@ -53,6 +53,7 @@ pub(crate) fn updates(job: JobId, node: PublicKey) -> Vec<FlowUpdate> {
         dead: content,
         watermarks: vec![(0, -1)],
         fuel: 6,
+        ignored_file: Some("f".into()),
         follows: Some(3),
     };
     let append = Append {
@@ -92,5 +93,6 @@ pub(crate) fn updates(job: JobId, node: PublicKey) -> Vec<FlowUpdate> {
         FlowUpdate::Try(Box::new(trial)),
         FlowUpdate::Swap { stage: stage() },
         FlowUpdate::DropTrial { stage: stage() },
+        FlowUpdate::Reopen { source: "in".into() },
     ]
 }

@@ -145,6 +145,7 @@ impl Home {
             dead: content(0),
             watermarks: Vec::new(),
             fuel: 1,
+            ignored_file: None,
             follows: stage.trial.map(|_| flow.streams[Flow::original_of(name)].batches),
         }))
     }
@@ -208,6 +209,15 @@ impl Home {
         job
     }
 
+    /// Adds a step of three shards, and lets the nodes run it.
+    fn add_tasks(&mut self, job: JobId, step: u8) {
+        let (first, table) = (TaskIndex(3 * u32::from(step)), Cid::of(Codec::DagCbor, &[step]));
+        let addition = Addition::signed(job, (first, table), NETWORK, &key(2, 0));
+        let cover = self.world.work.job(&job).unwrap().next_cover();
+        self.world.step(Input::AddTasks { job, addition, tasks: 3, size_bytes: 100, cover });
+        self.world.deliver_all();
+    }
+
     fn is_open(&self, job: JobId) -> bool {
         self.world.work.job(&job).unwrap().is_open()
     }
@@ -220,6 +230,9 @@ fn a_batch_or_a_step_that_comes_twice_counts_once() {
     assert_eq!(home.update(append.clone()), Ok(()));
     assert_eq!(home.repeat(append.clone()), Ok(()), "the cluster repeats the proposal");
     assert_eq!(home.update(append), Err(FlowRefusal::Outdated), "a former leader has read it too");
+    let late = home.append_of(0, 1);
+    home.update(FlowUpdate::Reopen { source: "in".into() }).unwrap();
+    assert_eq!(home.update(late), Err(FlowRefusal::Outdated), "its sender has given up on it");
     let step = home.step_of("a", false);
     assert_eq!(home.update(step.clone()), Ok(()));
     assert_eq!(home.update(step), Err(FlowRefusal::Outdated));
@@ -333,6 +346,49 @@ fn a_stage_takes_code_and_state_of_its_trial_when_that_has_caught_up() {
 }
 
 #[test]
+fn a_trial_goes_back_with_a_refuted_step_and_is_dropped_if_it_began_after_it() {
+    for (first_step, trial_stays) in [(0, true), (2, false)] {
+        let mut home = Home::with(spec());
+        let mut start = None;
+        for step in 0..3 {
+            if step == first_step {
+                let stage = &home.flow().stages["a"];
+                let (cursors, states) = (stage.cursors.clone(), stage.states.clone());
+                let code = StageCode::of("new.wasm", cid("new"));
+                start =
+                    Some(TrialStart { stage: "a".into(), epoch: 0, code, step, cursors, states });
+            }
+            home.pass(2, true);
+            if let Some(start) = start.take() {
+                home.update(FlowUpdate::Try(Box::new(start))).unwrap();
+            }
+            if step >= first_step {
+                home.step("a.trial", false).unwrap();
+            }
+        }
+        home.update(FlowUpdate::Swap { stage: "a".into() }).unwrap();
+        home.confirm().unwrap();
+        home.refute().unwrap();
+        let stage = &home.flow().stages["a"];
+        assert_eq!((stage.current.number == 2, &stage.states[..]), (trial_stays, &[state(2)][..]));
+        assert!(!home.flow().awaits_swap("a"));
+    }
+}
+
+#[test]
+fn an_order_finishes_although_somebody_else_puts_a_covered_step_on_the_ledger() {
+    let mut home = Home::with(spec());
+    let job = home.order();
+    (0..4).for_each(|first| home.add_tasks(job, first));
+    home.world.tick_until(home.world.now.after_ms(20_000));
+    let agreements = Box::new(home.world.work.job(&job).unwrap().unrecorded().remove(0).agreements);
+    home.world.step(Input::Found { agreements, height: protocol::Height(99) });
+    home.update(FlowUpdate::SetState(RunState::Stopped)).unwrap();
+    home.world.deliver_all();
+    assert!(home.world.work.job(&job).unwrap().is_finished());
+}
+
+#[test]
 fn the_same_flow_may_have_other_limits_and_more_sinks_but_no_other_shards() {
     let mut home = Home::with(spec());
     let mut tuned = spec();
@@ -351,12 +407,7 @@ fn only_the_last_step_of_a_period_goes_on_the_ledger() {
     assert_eq!(home.flow().needed_terms().len(), 1, "both stages share the order");
     let job = home.order();
     for first in 0..30 {
-        let table = Cid::of(Codec::DagCbor, &[first]);
-        let addition =
-            Addition::signed(job, (TaskIndex(3 * u32::from(first)), table), NETWORK, &key(2, 0));
-        let cover = home.world.work.job(&job).unwrap().next_cover();
-        home.world.step(Input::AddTasks { job, addition, tasks: 3, size_bytes: 100, cover });
-        home.world.deliver_all();
+        home.add_tasks(job, first);
         let later = home.world.now.after_ms(1_000);
         home.world.tick_until(later);
         home.world.now = later;

@@ -1,4 +1,4 @@
-//! `polity stream explain`: says why a flow waits or stands.
+//! `polity stream explain`: says why a flow waits or has failed.
 
 use super::{super::Context, select::FlowArg, summary};
 use api::{FlowInfo, FlowNotice, FlowState, NoticeLevel};
@@ -25,14 +25,16 @@ fn state_text(info: &FlowInfo) -> String {
     let name = &info.name;
     match info.state {
         FlowState::Running if summary::failure(info).is_some() => {
-            format!("A part of the flow {name} stands until you change something.")
+            format!("A part of the flow {name} has failed, and waits until you change something.")
         }
         FlowState::Running if info.notices.is_empty() => {
             format!("The flow {name} runs, and all is well.")
         }
         FlowState::Running => format!("The flow {name} runs."),
         FlowState::Finished => {
-            format!("The flow {name} has finished: its sources have ended, and its sinks have all.")
+            format!(
+                "The flow {name} has finished: its sources have ended, and its sinks have all lines."
+            )
         }
         FlowState::Paused | FlowState::Stopped => {
             format!("No part of the flow {name} works now.")

@@ -47,7 +47,7 @@ pub(super) enum Command {
     List,
     /// Show how far each source, stage and sink of a flow is
     Describe(select::FlowArg),
-    /// Explain why a flow waits or stands, and what helps
+    /// Explain why a flow waits or has failed, and what helps
     Explain(select::FlowArg),
     /// Print the lines of a stream
     Read(read::Args),

@@ -24,7 +24,7 @@ pub(super) struct LinePrinter {
     out: Out,
     /// Whether each line comes after its number and a tab.
     numbered: bool,
-    /// Whether the last printed line was unverified.
+    /// Whether the user has been told that lines are unverified.
     unverified: bool,
 }
 
@@ -96,14 +96,14 @@ pub(super) async fn drain<N: NodeApi>(
     let mut reader = StreamReader::new(flow, request, true);
     loop {
         let page = reader.next_page().await?;
-        let is_last = page.ended && !page.more;
+        let (is_last, corrections) = (page.ended, page.corrections);
         let has_moved = page.after != after || page.kept_lines.is_some();
         after = page.after;
         if has_moved {
             if !take(page).await? {
                 return Ok(false);
             }
-            flow.acknowledge(name, after).await?;
+            flow.acknowledge(name, after, corrections).await?;
         }
         if is_last {
             return Ok(true);

@@ -42,7 +42,7 @@ use std::{
 
 /// The names of the parts.
 const SOURCE: &str = "stdin";
-const STAGE: &str = "stage";
+const STAGE: &str = "pipe";
 const SINK: &str = "stdout";
 /// The sinks for stderr, with the part and the ending of their streams.
 const SIDE_SINKS: [(&str, &str, &str); 3] =
@@ -55,7 +55,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 const AFTER: &str = "\
 The program runs once for each batch of lines. It keeps what it needs for the
 next batch in the file 'state'. The ready-made programs are window, aggregate,
-join, dedup, rules and select.
+dedup, rules and select.
 
 A line that makes the program fail is dead. Dead lines and lines that came too
 late are printed on stderr, and the others go on.
@@ -162,7 +162,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     // The advice of the node is about flow files, and about a flow that still exists.
     ended.map_err(|failure| match failure.exit {
         Exit::Stopped => {
-            failure.next("the limits of a step are options: polity stream pipe --help")
+            failure.next("correct the program, or see the options for its limits, packages and format: polity stream pipe --help")
         }
         _ => failure,
     })

@@ -81,9 +81,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                     (summary::lines(first.first_line - after - 1), first.first_line);
                 out.print_message(format!("The cluster does not keep {lines} before line {line}."));
             }
-            printed = printed.or(page.batches.first().map(|_| 0)).map(|_| page.after);
+            if printed.is_some() || !page.batches.is_empty() {
+                printed = Some(page.after);
+            }
             let is_last = match args.follow {
-                true => page.ended && !page.more,
+                true => page.ended,
                 // A stream that grows fast always has more.
                 false => !page.more || page.after >= stream.lines,
             };

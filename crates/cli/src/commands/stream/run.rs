@@ -26,7 +26,7 @@ use protocol::flow::FlowSpec;
 use serde_json::json;
 use std::{
     future::pending,
-    io::{self, IsTerminal},
+    io::{self, BufRead, IsTerminal},
     path::{Path, PathBuf},
 };
 
@@ -121,6 +121,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Ok(Exit::Success);
     }
     let info = call(&node, StartFlow { flow: name.clone(), spec: Box::new(spec) }).await?;
+    let has_ended = |source: &String| summary::stream(&info, source).is_some_and(|it| it.ended);
+    if earlier.is_some() && served.stdin.as_ref().is_some_and(has_ended) && has_input()? {
+        let message =
+            format!("the flow {name} has read its stdin to the end, and takes no more lines");
+        return Err(Failure::new(Exit::Refused, message).next("begin it anew with --restart"));
+    }
     let began = match &earlier {
         None => "has started",
         Some(earlier) if earlier.state == FlowState::Finished => {
@@ -130,6 +136,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     };
     let mut interruption = Interruption::listen()?;
     context.out.print_message(format!("The flow {name} {began}."));
+    print_surprises(&info, args.restart, context);
     if args.detach {
         context.out.data(&info, || name.clone())?;
         print_how_to_go_on(&name, &served, context);
@@ -148,6 +155,33 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
 }
 
+/// Whether stdin has bytes. A terminal is not asked.
+fn has_input() -> Result<bool, Failure> {
+    let mut stdin = io::stdin().lock();
+    let failed = |error| Failure::file(Path::new("stdin"), &error);
+    Ok(!stdin.is_terminal() && !stdin.fill_buf().map_err(failed)?.is_empty())
+}
+
+/// Says what goes on although the file does not show it.
+fn print_surprises(info: &FlowInfo, is_restart: bool, context: &Context<'_>) {
+    for stage in &info.stages {
+        if info.spec.stages.get(&stage.name).is_some_and(|spec| spec.code != stage.code) {
+            let (name, label) = (&stage.name, text::escape(&stage.code.label));
+            context.out.print_message(format!(
+                "The stage {name} runs what it has got since its start ({label}, version {}), not what \
+                 the file names. 'polity stream swap' changes that.",
+                stage.version
+            ));
+        }
+    }
+    if is_restart && info.spec.sinks.values().any(|sink| sink.to.is_exactly_once()) {
+        context.out.print_message(
+            "Its sources are read from their start. Files and tables keep what they had, and get these \
+             lines again.",
+        );
+    }
+}
+
 fn parts(spec: &FlowSpec) -> String {
     let counts =
         [(spec.sources.len(), "source"), (spec.stages.len(), "stage"), (spec.sinks.len(), "sink")];
@@ -155,8 +189,7 @@ fn parts(spec: &FlowSpec) -> String {
 }
 
 fn check_secrets(spec: &FlowSpec, data: &DataDir) -> Result<(), Failure> {
-    let of_sources = spec.sources.values().filter_map(|source| source.from.secret());
-    for name in of_sources.chain(spec.sinks.values().filter_map(|sink| sink.to.secret())) {
+    for name in spec.secrets() {
         if data.secret(name)?.is_none() {
             return Err(Failure::usage(format!(
                 "the flow needs the secret {name}, which is not set"

@@ -12,7 +12,8 @@ use protocol::flow::StateFile;
 const AFTER: &str = "\
 The command shows the step that printed the line, the steps that made its input,
 and so on back to the sources. A result is final once the ledger has it, agreed
-once enough nodes have signed it, and unverified before that.
+once enough nodes have signed it, and unverified before that. Only the last
+step of a period becomes final; 'polity verify' shows that it covers the others.
 
 Examples:
   polity stream trace trades 1204
@@ -67,8 +68,9 @@ fn batch_text(batch: &TracedBatch, names: &OwnerNames) -> String {
 
 fn step_fields(step: &TracedStep) -> Vec<(&'static str, String)> {
     let label = step.code.as_ref().map(|code| format!("{}, ", code.label)).unwrap_or_default();
-    let since =
-        step.version_since.map(|(step, line)| format!(", since step {step} and line {line}"));
+    let since = step
+        .version_since
+        .map(|api::VersionStart { step, line }| format!(", since step {step} and line {line}"));
     let inputs: Vec<_> = step.inputs.iter().map(range_text).collect();
     let mut fields = vec![
         ("  step", format!("{} of the stage {}", step.number, step.stage)),

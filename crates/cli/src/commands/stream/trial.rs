@@ -176,7 +176,7 @@ pub(super) async fn swap(args: SwapArgs, context: &Context<'_>) -> Result<Exit, 
     let stage = running.name.clone();
     if args.code.is_given() {
         let code = args.code.upload(&flow, &running, context).await?;
-        flow.change(FlowChange::Upgrade { stage, code }).await?;
+        flow.change(FlowChange::SetCode { stage, code }).await?;
     } else {
         flow.change(FlowChange::Swap { stage }).await?;
         wait_for_swap(&flow, &running, context).await?;

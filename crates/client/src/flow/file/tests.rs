@@ -54,7 +54,7 @@ fn every_key_of_a_stage_reaches_its_description() {
         early = true
         memory = "256M"
         fuel = 5_000
-        time = "30s"
+        wall = "30s"
         state = "100M"
         every = "0s"
         keep = "7d"
@@ -189,5 +189,32 @@ fn the_manual_has_every_key() {
     let manual = include_str!("../../../../../docs/flow-file.md");
     for key in [&FLOW_KEYS[..3], SOURCE_KEYS, STAGE_KEYS, SINK_KEYS].concat() {
         assert!(manual.contains(&format!("`{key}`")), "docs/flow-file.md lacks {key}");
+    }
+}
+
+#[test]
+fn a_flow_does_not_read_what_it_writes() {
+    let project = Project::new();
+    let flow = |from: &str| {
+        project.spec(&format!(
+            "source.a.from = '{from}'\nsink.b = {{ in = 'a', to = 'out/{{date}}.txt' }}"
+        ))
+    };
+    for from in ["out", "out/*.txt", "**/2*"] {
+        assert!(flow(from).is_err(), "{from}");
+    }
+    for from in ["*.txt", "out/*.csv"] {
+        flow(from).unwrap();
+    }
+}
+
+#[test]
+fn a_mistyped_server_does_not_become_a_file_and_its_password_is_not_repeated() {
+    let project = Project::new();
+    for to in ["host=db user=ann password=hunter2", "postgres:/ann:hunter2@db/shop", "http"] {
+        let flow =
+            project.spec(&format!("source.a.from = 'http'\nsink.b = {{ in = 'a', to = '{to}' }}"));
+        let failure = format!("{:?}", flow.unwrap_err());
+        assert!(failure.contains("URL") && !failure.contains("hunter2"), "{failure}");
     }
 }

@@ -55,10 +55,6 @@ impl Sink for FileSink {
     fn take_back(&mut self, kept_lines: u64, correction: u64) -> Answer<'_, Result<(), Error>> {
         Box::pin(self.writer.call(move |writer| writer.take_back(kept_lines, correction)))
     }
-
-    fn close(&mut self) -> Answer<'_, Result<(), Error>> {
-        Box::pin(async { Ok(()) })
-    }
 }
 
 /// The file for a batch of this time.

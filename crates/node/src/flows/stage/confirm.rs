@@ -1,12 +1,15 @@
 //! Has replicas run the steps again whose early results one node has computed.
 
-use super::tasks::ShardRun;
+use super::tasks::{NoAgreement, ShardRun};
 use crate::flows::{Fault, FlowHandle};
-use protocol::flow::{OrderTerms, StageCode, StepTask};
+use protocol::{
+    NotAgreed,
+    flow::{OrderTerms, StageCode, StepTask},
+};
 use work::flow::{Flow, FlowUpdate, RunState};
 
 /// Tasks that are added to the order together.
-const TASKS: usize = 256;
+const ROUND_TASKS: usize = 256;
 /// The least time between two rounds, so that many steps share the writes to the cluster's log.
 const ROUND_MS: u64 = 100;
 
@@ -28,7 +31,7 @@ impl EarlySteps {
         let mut early = early.filter_map(|batch| batch.step()).peekable();
         let version = early.peek()?.version;
         let same_code = early.take_while(|step| step.version == version);
-        let most = TASKS / stage.states.len();
+        let most = ROUND_TASKS / stage.states.len();
         let steps = same_code.take(most).map(|step| step.tasks.clone()).collect();
         let code = stage.version(version)?.code.clone();
         let terms = flow.terms(name, code.program, false);
@@ -55,16 +58,22 @@ impl FlowHandle {
         loop {
             let early = self.until(|flow| EarlySteps::of(flow, name)).await?;
             let round = self.home().clock.pause(ROUND_MS);
-            let results =
-                self.run_tasks((name, &early.code), &early.terms, &early.runs(), false).await??;
+            let results = match self
+                .run_tasks((name, &early.code), &early.terms, &early.runs(), false)
+                .await?
+            {
+                Ok(results) => results,
+                // The replicas cannot finish what one node says that it has. The steps run again.
+                Err(NoAgreement { why: NotAgreed::Poison, .. }) => Vec::new(),
+                Err(no_agreement) => return Err(no_agreement.into()),
+            };
             let mut results = results.into_iter().map(|result| result.task);
             let confirm = |tasks: &Vec<StepTask>| {
-                let pairs = tasks.iter().zip(results.by_ref());
-                let agreed = pairs.map(|(early, agreed)| {
-                    (early.result == agreed.result)
-                        .then_some(StepTask { lines: early.lines, ..agreed })
-                });
-                agreed.collect::<Option<Vec<_>>>()
+                let confirmed = |early: &StepTask| {
+                    let agreed = results.next().filter(|agreed| agreed.result == early.result)?;
+                    Some(StepTask { lines: early.lines, ..agreed })
+                };
+                tasks.iter().map(confirmed).collect::<Option<Vec<_>>>()
             };
             let steps: Vec<_> = early.steps.iter().map_while(confirm).collect();
             let (stage, epoch, first) = (name.to_string(), early.epoch, early.first);

@@ -14,18 +14,24 @@ pub(super) use output::failure_text;
 pub(super) use plan::EARLY_STEPS;
 pub(super) use tasks::ShardRun;
 
-use super::{Fault, FlowHandle};
-use client::text::format_size;
+use super::{Fault, FlowHandle, notices::STATE_ADVICE};
+use client::text::{format_size, short_id};
 use dataflow::DeadLine;
 use input::StepInput;
-use output::StepOutput;
+use output::{Outputs, StepOutput};
 use plan::{Next, StepPlan};
-use protocol::{End, NotAgreed, flow::StageStep};
-use std::time::{Duration, Instant};
+use protocol::{
+    NotAgreed,
+    flow::{StageStep, StateFile},
+};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 use tasks::{NoAgreement, TaskResult};
 use work::flow::{AcceptedStep, FlowUpdate};
 
-/// Lines that may fail in a row before the stage stands, if its code has never read a line well.
+/// Lines that may fail in a row in one shard before the stage fails, if its code has never read a line well.
 const FIRST_FAILURES: u32 = 10;
 /// The same, if it has.
 const FAILURES: u32 = 1_000;
@@ -36,10 +42,13 @@ struct StageRunner<'a> {
     name: &'a str,
     /// The most lines of the next step, while the runner looks for a line that fails.
     most_lines: Option<u64>,
-    /// The version of the code for which the next two fields count.
+    /// The version of the code for which the next three fields count.
     version: u32,
-    has_read_lines: bool,
-    failures_in_a_row: u32,
+    has_succeeded: bool,
+    /// By shard.
+    failures_in_a_row: BTreeMap<u16, u32>,
+    /// The latest state that was found not to be the cause of a failure.
+    sound_state: Option<StateFile>,
     previous_step: Option<Instant>,
 }
 
@@ -51,13 +60,14 @@ impl FlowHandle {
             name,
             most_lines: None,
             version: 0,
-            has_read_lines: false,
-            failures_in_a_row: 0,
+            has_succeeded: false,
+            failures_in_a_row: BTreeMap::new(),
+            sound_state: None,
             previous_step: None,
         };
         loop {
-            let is_searching = runner.most_lines.is_some();
-            let plan = match self.until(|flow| plan::next(flow, name, is_searching)).await? {
+            let needs_agreement = runner.most_lines.is_some();
+            let plan = match self.until(|flow| plan::next(flow, name, needs_agreement)).await? {
                 Next::Step(plan) => plan,
                 Next::Ended => return Ok(()),
             };
@@ -95,8 +105,9 @@ impl StageRunner<'_> {
 
     async fn step(&mut self, plan: StepPlan) -> Result<(), Fault> {
         if self.version != plan.version {
-            (self.version, self.failures_in_a_row) = (plan.version, 0);
-            self.has_read_lines = plan.has_printed;
+            (self.version, self.sound_state) = (plan.version, None);
+            self.failures_in_a_row.clear();
+            self.has_succeeded = plan.has_succeeded;
         }
         let input = self.flow.step_input(&plan, self.most_lines).await?;
         let lines = input.lines();
@@ -105,6 +116,14 @@ impl StageRunner<'_> {
             // The nodes may lack time or memory for so many lines.
             Err(NoAgreement { why: NotAgreed::Poison, .. }) if lines > 1 => {
                 return self.try_again_with(lines / 2);
+            }
+            Err(NoAgreement { why: NotAgreed::Poison, .. }) if plan.is_early => {
+                return self.try_again_with(1);
+            }
+            Err(NoAgreement { why: NotAgreed::Poison, job }) => {
+                let (label, job) = (&plan.code.label, short_id(job));
+                return Err(Fault::failed(format!("no node has finished {label} for one line"))
+                    .next(format!("see why with: polity job explain {job}; then correct the program, or raise its limits")));
             }
             Err(no_agreement) => return Err(no_agreement.into()),
         };
@@ -125,8 +144,9 @@ impl StageRunner<'_> {
             output => output?,
         };
         self.accept(&plan, &input, output).await?;
-        if !results.is_empty() {
-            (self.has_read_lines, self.failures_in_a_row) = (true, 0);
+        for result in &results {
+            self.has_succeeded = true;
+            self.failures_in_a_row.remove(&result.task.shard);
         }
         self.most_lines = self.most_lines.filter(|most| lines >= *most).map(|most| most * 2);
         Ok(())
@@ -145,36 +165,53 @@ impl StageRunner<'_> {
         input: StepInput,
         failed: &TaskResult,
     ) -> Result<(), Fault> {
-        let stderr = self.flow.flows.load(failed.outcome.stderr, &failed.task.signers).await?;
-        let (end, reason) = (failed.outcome.end, failure_text(failed.outcome.end, &stderr));
-        let stands = |what: &str| {
+        let stderr = failed.load(&self.flow.flows, failed.outcome.stderr).await?;
+        let reason = failure_text(failed.outcome.end, &stderr);
+        let fails = |how: &str| {
             let (flow, stage) = (&self.flow.name, work::flow::Flow::original_of(self.name));
-            Fault::failed(format!("{} {what}: {reason}", plan.code.label)).next(format!(
-                "correct it, then: polity stream swap {flow} --stage {stage} --run FILE"
+            let verb = if plan.follows.is_some() { "try" } else { "swap" };
+            Fault::failed(format!("{} {how}: {reason}", plan.code.label)).next(format!(
+                "correct it, then: polity stream {verb} {flow} --stage {stage} --run FILE"
             ))
         };
         let Some(line) = input.only_line() else {
-            return Err(stands("fails in its last step, which has no lines"));
+            return Err(fails("fails in its last step, which has no lines"));
         };
-        if self.failures_in_a_row >= if self.has_read_lines { FAILURES } else { FIRST_FAILURES } {
-            return Err(stands(&format!(
-                "has failed on {} lines in a row",
-                self.failures_in_a_row
-            )));
+        let failures = self.failures_in_a_row.get(&failed.task.shard).copied().unwrap_or(0);
+        if failures >= if self.has_succeeded { FAILURES } else { FIRST_FAILURES } {
+            return Err(fails(&format!("has failed on {failures} lines in a row")));
         }
-        // A program that cannot start, or cannot hold its state, fails on every line.
-        if !self.has_read_lines || !matches!(end, End::Exit(_) | End::Trap(_)) {
-            let state = failed.task.state_before;
-            let empty =
-                self.flow.flows.run_without_lines(&plan.code, plan.spec.limits, state).await?;
-            if !empty.end.is_success() && failure_text(empty.end, &empty.stderr) == reason {
-                return Err(stands("fails with and without lines"));
-            }
+        // To a program that needs a line, a blank one is like none.
+        if !line.trim_ascii().is_empty() && self.fails_on_every_line(plan, failed, &reason).await? {
+            return Err(fails("fails with and without lines"));
         }
         let output = self.flow.step_output(&[], &[DeadLine::new(&line, reason.clone())]).await?;
         self.accept(plan, &input, output).await?;
-        (self.failures_in_a_row, self.most_lines) = (self.failures_in_a_row + 1, Some(1));
-        Ok(())
+        self.failures_in_a_row.insert(failed.task.shard, failures + 1);
+        self.try_again_with(1)
+    }
+
+    /// Whether the program cannot start, or cannot go on from its state.
+    async fn fails_on_every_line(
+        &mut self,
+        plan: &StepPlan,
+        failed: &TaskResult,
+        reason: &str,
+    ) -> Result<bool, Fault> {
+        let state = failed.task.state_before;
+        if self.has_succeeded && (state.is_none() || state == self.sound_state) {
+            return Ok(false);
+        }
+        let flows = &self.flow.flows;
+        let fails_alike = async |state| {
+            let run = flows.run_without_lines(&plan.code, plan.spec.limits, state).await?;
+            Ok::<_, Fault>(failure_text(run.end, &run.stderr) == reason)
+        };
+        // A program that has worked, and fails alike without a state, only needs a line.
+        let is_broken =
+            fails_alike(state).await? && !(self.has_succeeded && fails_alike(None).await?);
+        self.sound_state = state.filter(|_| !is_broken);
+        Ok(is_broken)
     }
 
     async fn accept(
@@ -183,7 +220,13 @@ impl StageRunner<'_> {
         input: &StepInput,
         output: StepOutput,
     ) -> Result<(), Fault> {
-        let StepOutput { tasks, streams: [output, late, dead], watermarks, fuel } = output;
+        let StepOutput {
+            tasks,
+            streams: Outputs { output, late, dead },
+            watermarks,
+            fuel,
+            ignored_file,
+        } = output;
         let (inputs, is_last) = (input.spans.clone(), input.is_last);
         let step = AcceptedStep {
             stage: self.name.into(),
@@ -196,6 +239,7 @@ impl StageRunner<'_> {
             dead,
             watermarks,
             fuel,
+            ignored_file,
             follows: input.follows,
         };
         self.flow.update(FlowUpdate::Step(Box::new(step))).await
@@ -204,7 +248,6 @@ impl StageRunner<'_> {
 
 fn state_too_large(plan: &StepPlan, size_bytes: u64) -> Fault {
     let (size, limit) = (format_size(size_bytes), format_size(plan.spec.state_bytes));
-    Fault::failed(format!("the state of a shard would have {size}, and may have {limit}")).next(
-        "let the program forget old keys, or raise 'state' in the flow's file and run that again",
-    )
+    Fault::failed(format!("the state of a shard would have {size}, and may have {limit}"))
+        .next(STATE_ADVICE)
 }

@@ -1,6 +1,6 @@
 //! Decides from the state of a flow whether a stage can begin a step.
 
-use protocol::flow::{Offset, OrderTerms, StageCode, StageSpec, StateFile};
+use protocol::flow::{Offset, OrderTerms, StageCode, StageSpec, StateFile, Wait};
 use work::flow::{Flow, RunState};
 
 /// Early steps that may wait for their confirmation.
@@ -9,7 +9,7 @@ pub(in crate::flows) const EARLY_STEPS: u64 = 64;
 const SHARD_BYTES: u64 = 4 << 20;
 /// Bytes that all shards read in one step.
 const STEP_BYTES: u64 = 64 << 20;
-/// The usual least time from one step to the next. Every step takes room on the ledger.
+/// The usual least time from one step to the next. Every step takes room in the cluster's log and in a receipt.
 const PAUSE_MS: u64 = 100;
 /// The same with early results.
 const EARLY_PAUSE_MS: u64 = 10;
@@ -33,11 +33,11 @@ pub(super) struct StepPlan {
     pub(super) version: u32,
     pub(super) code: StageCode,
     /// Whether this version of the code has printed a line or left a state.
-    pub(super) has_printed: bool,
+    pub(super) has_succeeded: bool,
     pub(super) terms: OrderTerms,
     pub(super) is_early: bool,
     pub(super) cursors: Vec<Offset>,
-    /// The lines that each input has.
+    /// The line of each input up to which the step may read.
     pub(super) available: Vec<u64>,
     pub(super) states: Vec<Option<StateFile>>,
     /// Whether the inputs have ended, and the stage has read them.
@@ -82,18 +82,43 @@ pub(super) fn next(flow: &Flow, name: &str, needs_agreement: bool) -> Option<Nex
         number,
         version: version.number,
         code: version.code.clone(),
-        has_printed: output.end.lines > version.lines_before
+        has_succeeded: output.end.lines > version.lines_before
             || (has_steps && stage.state_bytes() > 0),
         terms: flow.terms(name, version.code.program, is_early),
         is_early,
         cursors: stage.cursors.clone(),
-        available: inputs().map(|input| input.end.lines).collect(),
+        available: spec
+            .inputs
+            .iter()
+            .zip(&stage.cursors)
+            .map(|(input, at)| readable(flow, &input.stream, *at))
+            .collect(),
         states: stage.states.clone(),
         is_last,
         follows,
         most_bytes: most_bytes(spec, stage.state_bytes()),
         pause_ms: pause_ms(flow, name)?,
     })))
+}
+
+/// The line up to which a step may read a stream. A sink that waits for depth gets whole steps, so each
+/// of the latest lines of a source has steps of its own.
+fn readable(flow: &Flow, name: &str, cursor: Offset) -> u64 {
+    let (stream, deep) = (&flow.streams[name], deep_lines(flow, name));
+    if deep > cursor.lines {
+        return deep;
+    }
+    if flow.sources.contains_key(name) {
+        return stream.end.lines.min(cursor.lines + 1);
+    }
+    let next = stream.recent.partition_point(|batch| batch.span.end <= cursor);
+    stream.recent.get(next).map_or(stream.end, |batch| batch.span.end).lines
+}
+
+/// The lines of a stream that are deep enough for every sink.
+fn deep_lines(flow: &Flow, stream: &str) -> u64 {
+    let depth = flow.spec.sinks.values().map(|sink| sink.wait.depth).max().unwrap_or(0);
+    flow.offered_lines(stream, Wait { agreed: false, depth })
 }
 
 /// The least time from the start of the previous step to that of the next one.
@@ -109,6 +134,10 @@ pub(super) fn pause_ms(flow: &Flow, name: &str) -> Option<u64> {
         .any(|input| flow.full_stream(protocol::flow::producer_of(&input.stream)).is_some());
     let is_urgent = waiting.sum::<u64>() >= most_bytes(spec, state_bytes)
         || is_blocking
+        || spec
+            .inputs
+            .iter()
+            .any(|input| deep_lines(flow, &input.stream) < flow.streams[&input.stream].end.lines)
         || stage.trial.is_some()
         || inputs().all(|input| input.ended);
     let (least_ms, bytes_per_ms) = match spec.early {

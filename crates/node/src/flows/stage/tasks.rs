@@ -3,9 +3,10 @@
 use super::{input::StepInput, plan::StepPlan};
 use crate::{
     api_service::table_block,
-    flows::{Fault, FlowHandle},
+    flows::{Fault, FlowHandle, Flows, notices::RENEWAL_ADVICE},
 };
 use api::{ApiError, Code};
+use bytes::Bytes;
 use client::{job::job_progress::reason_text, text::short_id};
 use identity::{Digest, canonical};
 use objects::Cid;
@@ -32,6 +33,15 @@ pub(super) struct TaskResult {
     /// Without its lines, which only the output tells.
     pub(super) task: StepTask,
     pub(super) outcome: Outcome,
+    /// The limit of the task. A node that lies can name larger files.
+    output_bytes: u64,
+}
+
+impl TaskResult {
+    /// Reads a file that the task has written.
+    pub(super) async fn load(&self, flows: &Flows, file: Cid) -> Result<Bytes, Fault> {
+        flows.load_from(file, &self.task.signers, self.output_bytes).await
+    }
 }
 
 /// A task has ended without a result.
@@ -71,7 +81,12 @@ impl FlowHandle {
             state: *state,
         };
         let runs: Vec<_> = shards.into_iter().zip(files).map(run).collect();
-        self.run_tasks((&plan.stage, &plan.code), &plan.terms, &runs, input.is_last).await
+        let epoch = |flow: &work::flow::Flow| Some(flow.stages.get(&plan.stage)?.epoch);
+        tokio::select! {
+            results = self.run_tasks((&plan.stage, &plan.code), &plan.terms, &runs, input.is_last) => results,
+            // New code does not wait for a step of the old one, which may never end.
+            _ = self.until(|flow| (epoch(flow) != Some(plan.epoch)).then_some(())) => Err(Fault::Outdated),
+        }
     }
 
     pub(super) async fn run_tasks(
@@ -118,6 +133,7 @@ impl FlowHandle {
             {
                 Err(Fault::Outdated)
             }
+            Err(error) if error.code == Code::Refused => Err(error.next(RENEWAL_ADVICE).into()),
             Err(error) => Err(error.into()),
         }
     }
@@ -160,6 +176,8 @@ fn result_of(
     let record = work.job(&job).ok_or(Fault::Outdated)?;
     let outcome = match record.status(task).ok_or(Fault::Outdated)? {
         TaskStatus::Waiting | TaskStatus::Running { .. } => return Ok(None),
+        // The flow has stopped, or needs another order.
+        TaskStatus::Unsettled(NotAgreed::Cancelled) => return Err(Fault::Outdated),
         TaskStatus::Unsettled(why) => return Ok(Some(Err(why.clone()))),
         TaskStatus::Agreed(outcome) | TaskStatus::Final(outcome, _) => outcome.clone(),
     };
@@ -178,10 +196,14 @@ fn result_of(
         result: Digest::of("polity step result", &[&canonical::encode(&result)]),
         lines: 0,
     };
-    Ok(Some(Ok(TaskResult { task, outcome })))
+    Ok(Some(Ok(TaskResult {
+        task,
+        outcome,
+        output_bytes: record.order().payload.limits.output_bytes,
+    })))
 }
 
-impl crate::flows::Flows {
+impl Flows {
     /// The table of some runs. Afterwards this machine has all files that it names.
     pub(in crate::flows) async fn table(
         &self,
@@ -192,16 +214,16 @@ impl crate::flows::Flows {
         let rules = code.rules.map(|cid| (RULES_FILE.to_string(), cid));
         let mut inputs = Vec::new();
         for (name, cid) in code.files.clone().into_iter().chain(rules) {
-            inputs.push(Input { name, cid, size_bytes: self.fetch(cid, &[]).await? });
+            inputs.push(Input { name, cid, size_bytes: self.fetch(cid).await? });
         }
         let mut tasks = Vec::with_capacity(runs.len());
         for run in runs {
             let mut inputs = Vec::new();
             if let Some(StateFile { cid, size_bytes }) = run.state {
-                self.fetch(cid, &[]).await?;
+                self.fetch(cid).await?;
                 inputs.push(Input { name: STATE_FILE.into(), cid, size_bytes });
             }
-            self.fetch(run.stdin, &[]).await?;
+            self.fetch(run.stdin).await?;
             let name = format!("{stage}-{}-{}", run.step + 1, run.shard);
             tasks.push(TaskSpec { name, inputs, stdin: Some(run.stdin), params: Vec::new() });
         }
