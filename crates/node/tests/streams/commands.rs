@@ -173,7 +173,9 @@ fn a_flow_outlives_its_command_and_is_replaced_only_with_consent() {
         (2, &json!(2), &json!("{\"n\":2}"))
     );
 
-    write(&machine, "copy.toml", copy.replace("sink.b", "sink.c"));
+    assert_fails(&polity("stream run copy.toml < lines"), 121, "takes no more lines");
+
+    write(&machine, "copy.toml", format!("{copy}source.a.undo = 'UNDO '"));
     assert_fails(&polity("stream run copy.toml"), 121, "--restart");
     assert_fails(&polity("stream run copy.toml --restart"), 125, "add --yes");
     assert_eq!(polity("stream run copy.toml --restart --yes < lines").ok().out, numbers(&[2]));

@@ -95,7 +95,7 @@ fn latency(env: &BenchEnv, title: &str, is_early: bool, goal_ms: f64) -> anyhow:
     let with = r#"by = "sensor", compute = ["count", "line = last(line)"]"#;
     let stages = [stage("result", "aggregate", "\"events\"", with)];
     let more = format!("verify = \"2of3\"\nearly = {is_early}");
-    let flow = write_flow(env, ("http", "http"), &stages, &more)?;
+    let flow = write_flow(env, ("http", "api"), &stages, &more)?;
     process::run(&env.scratch, node.polity(&["stream", "run", "--detach"]).arg(&flow), LIMIT)?;
     let seconds = env.full_or_quick(10, 2);
     let mut measure = Command::new("python3");
