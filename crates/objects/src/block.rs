@@ -1,6 +1,6 @@
 //! Blocks: bytes together with their CID.
 
-use crate::{Cid, Codec, Error, Hash};
+use crate::{Cid, Codec, Error, FileRoot, Hash};
 use bytes::Bytes;
 
 /// Bytes and the CID that names them.
@@ -27,6 +27,12 @@ impl Checked {
     /// The block of `bytes` read as `codec`, with a CID over `hash`.
     pub fn with(hash: Hash, codec: Codec, bytes: Bytes) -> Self {
         Self(Block { cid: Cid::with(hash, codec, &bytes), bytes })
+    }
+
+    /// As [`crate::file`].
+    pub fn file(bytes: &Bytes) -> (FileRoot, Vec<Self>) {
+        let (root, blocks) = crate::file(bytes);
+        (root, blocks.into_iter().map(Self).collect())
     }
 
     /// Checks a block.

@@ -1,7 +1,7 @@
 //! Adds tasks to standing orders, and closes them.
 
 use super::{ApiService, jobs, order_job::table_block};
-use crate::home::unavailable;
+use crate::home::{Files, unavailable};
 use api::{AddedTasks, ApiError, Code, request::list::AddTasks, table_of_added};
 use protocol::JobId;
 use work::{Input, Work};
@@ -14,7 +14,7 @@ impl ApiService {
             let block = table_block(&table)?;
             Ok((table, block))
         };
-        self.home.add_tasks(request.job, request.first, build).await
+        self.home.add_tasks(request.job, request.first, Files::Unchecked, build).await
     }
 
     pub(super) async fn close_job(&self, job: JobId) -> Result<(), ApiError> {

@@ -5,7 +5,7 @@ use crate::{home::blob_error, sources::sources};
 use bytes::Bytes;
 use dataflow::count_lines;
 use identity::PublicKey;
-use objects::{Block, Cid};
+use objects::{Checked, Cid};
 use protocol::{flow::Offset, limits, port::Blobs};
 use work::flow::Content;
 
@@ -16,17 +16,12 @@ impl Flows {
     /// Stores files on this machine, and returns their CIDs.
     pub(super) async fn store(&self, files: Vec<Bytes>) -> Result<Vec<Cid>, Fault> {
         let build = move || {
-            let (roots, blocks): (Vec<_>, Vec<_>) = files.iter().map(objects::file).unzip();
+            let (roots, blocks): (Vec<_>, Vec<_>) = files.iter().map(Checked::file).unzip();
             (roots.iter().map(|root| root.cid).collect(), blocks.concat())
         };
         let (roots, blocks) = blocking(build).await?;
-        self.store_blocks(blocks).await?;
+        self.home.store.put_checked(blocks).await.map_err(blob_error)?;
         Ok(roots)
-    }
-
-    pub(super) async fn store_blocks(&self, blocks: Vec<Block>) -> Result<(), Fault> {
-        let blobs = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
-        Ok(self.home.store.put(blobs).await.map_err(blob_error)?)
     }
 
     /// Stores texts of whole lines on this machine.
@@ -61,10 +56,13 @@ impl Flows {
 
     /// Makes sure that this machine has a file, and returns its size.
     pub(super) async fn fetch(&self, file: Cid) -> Result<u64, Fault> {
-        self.fetch_from(file, &[], limits::TASK_OUTPUT_BYTES).await
+        let peers = self.peers(&[]);
+        let size =
+            self.home.fetcher.fetch_file_unchecked(file, &peers, limits::TASK_OUTPUT_BYTES).await;
+        size.map_err(|error| missing(file, error))
     }
 
-    /// As [`Self::fetch`], for a file that `holders` have written.
+    /// As [`Self::fetch`], and checks a file that `holders` have written.
     pub(super) async fn fetch_from(
         &self,
         file: Cid,

@@ -46,6 +46,8 @@ pub(super) struct Piece {
     pub(super) span: Span,
     pub(super) text: Bytes,
     pub(super) time: Time,
+    /// The file, if it has just these lines.
+    pub(super) file: Option<Cid>,
 }
 
 /// The batches that begin with a wanted one, or the segment that has them.
@@ -174,7 +176,9 @@ impl Flows {
         };
         let span = Span { start: place(after), end: place(until) };
         let at = |place: Offset| place.since(batch.span.start).bytes as usize;
-        Ok(Piece { span, text: whole.slice(at(span.start)..at(span.end)), time: batch.time })
+        let text = whole.slice(at(span.start)..at(span.end));
+        let file = (text.len() == whole.len()).then_some(batch.content);
+        Ok(Piece { span, text, time: batch.time, file })
     }
 }
 

@@ -11,6 +11,15 @@ use work::Work;
 /// How often the home tries to add tasks at the end while other clients add theirs there.
 const TRIES: usize = 64;
 
+/// What the caller knows about the files of the tasks that it adds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Files {
+    /// A client has named them.
+    Unchecked,
+    /// This node has all their blocks.
+    Present,
+}
+
 /// What a standing order has now, whether or not it takes more tasks.
 struct OrderState {
     drawn: Option<Height>,
@@ -30,6 +39,7 @@ impl Home {
         &self,
         job: JobId,
         first: Option<TaskIndex>,
+        files: Files,
         build: impl Fn(TaskIndex) -> Result<(TaskTable, Block), ApiError>,
     ) -> Result<AddedTasks, ApiError> {
         for _ in 0..TRIES {
@@ -54,7 +64,7 @@ impl Home {
                 checked => checked.map_err(refusal)?,
             }
             let mut objects = table.roots();
-            for root in &objects {
+            for root in objects.iter().filter(|_| files == Files::Unchecked) {
                 self.check_file(*root).await?;
             }
             objects.insert(block.cid);

@@ -23,6 +23,7 @@ mod tests;
 mod worker_messages;
 mod workers;
 
+pub(crate) use add_tasks::Files;
 pub(crate) use admit::{blob_error, refused_key, unavailable};
 pub(crate) use job_errors::JobErrors;
 pub(crate) use result_cache::ResultCache;

@@ -279,14 +279,15 @@ impl Executor {
         self.fetcher.fetch_all(roots, from).await.map_err(|_| NoResult::MissingObject)
     }
 
-    /// Fetches a whole file into the store and returns its size.
+    /// Fetches a whole file into the store and returns its size. [`Self::read_file`] checks it later.
     async fn fetch_file(
         &self,
         root: Cid,
         from: &[PublicKey],
         limit_bytes: u64,
     ) -> Result<u64, NoResult> {
-        let fetched = self.fetcher.fetch_file(root, from, limit_bytes.min(MAX_FILE_BYTES)).await;
+        let fetched =
+            self.fetcher.fetch_file_unchecked(root, from, limit_bytes.min(MAX_FILE_BYTES)).await;
         fetched.map_err(|error| no_result_of(root, &error))
     }
 

@@ -3,7 +3,7 @@
 use super::{FetchError, Fetcher, session::Session};
 use bytes::{Bytes, BytesMut};
 use identity::PublicKey;
-use objects::{Cid, FileWalker};
+use objects::{Cid, Codec, FileWalker};
 use std::collections::HashMap;
 
 impl Fetcher {
@@ -22,6 +22,31 @@ impl Fetcher {
         let mut size_bytes = 0;
         self.read_blocks(root, from, limit_bytes, |part| size_bytes += part.len() as u64).await?;
         Ok(size_bytes)
+    }
+
+    /// As [`Self::fetch_file`], for a caller that reads the file afterwards, which checks its blocks.
+    /// If the store has all blocks of a file with one level, only its root is read.
+    ///
+    /// # Errors
+    /// As [`Self::fetch_file`].
+    pub async fn fetch_file_unchecked(
+        &self,
+        root: Cid,
+        from: &[PublicKey],
+        limit_bytes: u64,
+    ) -> Result<u64, FetchError> {
+        if let Some(block) = self.inner.read_local(root).await? {
+            let mut walker = FileWalker::new(root, limit_bytes);
+            walker.give(root, block)?;
+            let leaves: Vec<Cid> = walker.upcoming().collect();
+            if let Some(size_bytes) = walker.size_bytes()
+                && leaves.iter().all(|leaf| leaf.codec() == Codec::Raw)
+                && !self.inner.blobs.has(leaves).await?.contains(&false)
+            {
+                return Ok(size_bytes);
+            }
+        }
+        self.fetch_file(root, from, limit_bytes).await
     }
 
     /// As [`Self::fetch_file`], and returns the content of the file.

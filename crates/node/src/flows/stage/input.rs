@@ -8,6 +8,7 @@ use crate::flows::{
 };
 use bytes::Bytes;
 use dataflow::{DeadLine, Shards};
+use objects::Cid;
 use protocol::flow::Span;
 use work::flow::Flow;
 
@@ -17,6 +18,8 @@ pub(super) struct StepInput {
     pub(super) spans: Vec<Span>,
     /// The stdin of each shard.
     pub(super) shards: Vec<Bytes>,
+    /// The file that has the stdin of the only shard, if that is one whole batch.
+    pub(super) stored: Option<Cid>,
     /// Lines without a key.
     pub(super) dead: Vec<DeadLine>,
     pub(super) is_last: bool,
@@ -64,10 +67,16 @@ impl FlowHandle {
         }
         let has_all = spans.iter().zip(&ends).all(|(span, end)| span.end.lines >= *end);
         let follows = plan.follows.map(|step| step + u64::from(has_all));
+        if let ([pieces], 1) = (&texts[..], plan.spec.shards)
+            && let [Piece { text, file: stored, .. }] = &pieces[..]
+        {
+            let (shards, stored, dead) = (vec![text.clone()], *stored, Vec::new());
+            return Ok(StepInput { spans, shards, stored, dead, is_last, follows });
+        }
         let spec = plan.spec.clone();
         let Shards { inputs, dead } = blocking(move || split(&spec, &texts)).await?;
         let shards = inputs.into_iter().map(Bytes::from).collect();
-        Ok(StepInput { spans, shards, dead, is_last, follows })
+        Ok(StepInput { spans, shards, stored: None, dead, is_last, follows })
     }
 
     /// The line of each input up to which the step may read, and whether the step is the last one.

@@ -4,6 +4,7 @@ use super::{input::StepInput, plan::StepPlan};
 use crate::{
     api_service::table_block,
     flows::{Fault, FlowHandle, Flows, notices::RENEWAL_ADVICE},
+    home::Files,
 };
 use api::{ApiError, Code};
 use bytes::Bytes;
@@ -73,7 +74,10 @@ impl FlowHandle {
         };
         let shards: Vec<_> = shards.filter(|(_, (stdin, state))| has_work(stdin, state)).collect();
         let texts = shards.iter().map(|(_, (stdin, _))| (*stdin).clone()).collect();
-        let files = self.flows.store(texts).await?;
+        let files = match input.stored {
+            Some(file) => vec![file],
+            None => self.flows.store(texts).await?,
+        };
         let run = |((shard, (_, state)), stdin): ((u16, (_, &Option<_>)), Cid)| ShardRun {
             step: plan.number,
             shard,
@@ -125,7 +129,7 @@ impl FlowHandle {
         let cover = self.read_with_jobs(|_, work| work.job(&job)?.next_cover())?;
         let table = table.clone().with_common(Common { cover, ..table.common().clone() });
         let build = |_| Ok((table.clone(), table_block(&table)?));
-        match self.home().add_tasks(job, None, build).await {
+        match self.home().add_tasks(job, None, Files::Present, build).await {
             Ok(added) => Ok((job, added.first.0)),
             // Another order has taken its place.
             Err(_)

@@ -280,6 +280,24 @@ async fn a_file_is_fetched_with_all_its_blocks() {
 }
 
 #[tokio::test]
+async fn an_unchecked_fetch_completes_a_file_and_keeps_the_limit() {
+    let mesh = Mesh::new();
+    let [a, b] = [1, 2].map(|seed| node(&mesh, seed, Config::default()));
+    let (root, blocks, content) = file(7);
+    a.blobs.put(blocks[1..].to_vec()).await.expect("kept");
+    b.blobs.put(blocks[..1].to_vec()).await.expect("kept");
+    let fetcher = a.fetcher(Config::default());
+    assert!(fetcher.fetch_file_unchecked(root.cid, &[], 3 << 20).await.is_err());
+    for from in [&[key(2)][..], &[]] {
+        let size = fetcher.fetch_file_unchecked(root.cid, from, 3 << 20).await;
+        assert_eq!(size, Ok(root.size_bytes));
+    }
+    assert_eq!(fetcher.read_file(root.cid, &[], 3 << 20).await, Ok(content));
+    let limited = fetcher.fetch_file_unchecked(root.cid, &[], 2 << 20).await;
+    assert!(matches!(limited, Err(FetchError::Content(objects::Error::FileTooLarge { .. }))));
+}
+
+#[tokio::test]
 async fn fetch_all_asks_only_for_what_is_missing() {
     let mesh = Mesh::new();
     let [a, b] = [1, 2].map(|seed| node(&mesh, seed, Config::default()));
