@@ -1,5 +1,6 @@
-//! The bench `streams`: the processor time and the latency of flows on the node in the background.
+//! The bench `streams`: the processor time and the latency of flows, and their pause after a failure.
 
+mod leader_death;
 mod nexmark;
 
 use super::{
@@ -26,6 +27,7 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     figures.push(latency(env, "source to sink, agreed by 2 of 3", false, 250.0)?);
     figures.push(latency(env, "source to sink, early answer", true, 50.0)?);
     figures.push(more_keys(env)?);
+    figures.push(leader_death::run(env)?);
     Ok(figures)
 }
 
