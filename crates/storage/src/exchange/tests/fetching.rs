@@ -283,9 +283,10 @@ async fn a_file_is_fetched_with_all_its_blocks() {
 async fn an_unchecked_fetch_completes_a_file_and_keeps_the_limit() {
     let mesh = Mesh::new();
     let [a, b] = [1, 2].map(|seed| node(&mesh, seed, Config::default()));
-    let (root, blocks, content) = file(7);
-    a.blobs.put(blocks[1..].to_vec()).await.expect("kept");
-    b.blobs.put(blocks[..1].to_vec()).await.expect("kept");
+    let (root, mut blocks, content) = file(7);
+    let last_chunk = blocks.remove(2);
+    a.blobs.put(blocks).await.expect("kept");
+    b.blobs.put(vec![last_chunk]).await.expect("kept");
     let fetcher = a.fetcher(Config::default());
     assert!(fetcher.fetch_file_unchecked(root.cid, &[], 3 << 20).await.is_err());
     for from in [&[key(2)][..], &[]] {
