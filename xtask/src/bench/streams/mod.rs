@@ -23,11 +23,11 @@ const LIMIT: Duration = Duration::from_secs(300);
 const LINES_PER_S: u64 = 10_000;
 
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    let mut figures = nexmark::run(env, steps)?;
+    let mut figures = vec![leader_death::run(env)?];
+    figures.extend(nexmark::run(env, steps)?);
     figures.push(latency(env, "source to sink, agreed by 2 of 3", false, 250.0)?);
     figures.push(latency(env, "source to sink, early answer", true, 50.0)?);
     figures.push(more_keys(env)?);
-    figures.push(leader_death::run(env)?);
     Ok(figures)
 }
 
