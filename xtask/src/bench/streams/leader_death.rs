@@ -12,13 +12,13 @@ use crate::bench::{
 use anyhow::{Context as _, ensure};
 use std::{fs, time::Instant};
 
-/// Kills the leader several times. Measures until a line that was sent after the kill is in the sink.
+/// Kills the leader several times. Measures until a client reads the result of a later line.
 pub(super) fn run(env: &BenchEnv) -> anyhow::Result<Figure> {
     let mut cluster = OwnerCluster::start(env, 2, 3)?;
-    let (line, sink) = (env.unused_path("line"), env.unused_path("result"));
+    let line = env.unused_path("line");
     fs::write(&line, "{}\n")?;
     let stages = [stage("result", "aggregate", "\"events\"", r#"compute = ["count"]"#)];
-    let flow = write_flow(env, ("http", &sink.to_string_lossy()), &stages, "verify = \"single\"")?;
+    let flow = write_flow(env, ("http", "api"), &stages, "verify = \"single\"")?;
     let name = flow.file_stem().context("the flow has no name")?;
     let mut start = cluster.machines[0].polity(&["stream", "run", "--detach"]);
     start.arg(&flow);
@@ -38,9 +38,10 @@ pub(super) fn run(env: &BenchEnv) -> anyhow::Result<Figure> {
             LIMIT,
         )?;
         expected = format!("{expected}{{\"count\":{}}}\n", expected.lines().count() + 1);
-        until("a line in the sink", LIMIT, || {
-            let found = if sink.exists() { fs::read_to_string(&sink)? } else { String::new() };
-            ensure!(expected.starts_with(&found), "the sink has {found:?}, not {expected:?}");
+        until("a result", LIMIT, || {
+            let mut read = machine.polity(&["stream", "read"]);
+            let found = process::run(&env.scratch, read.arg(name), LIMIT)?.stdout;
+            ensure!(expected.starts_with(&found), "the stream has {found:?}, not {expected:?}");
             Ok((found == expected).then_some(()))
         })
     };
@@ -54,6 +55,6 @@ pub(super) fn run(env: &BenchEnv) -> anyhow::Result<Figure> {
         took.push(killed_at.elapsed());
         cluster.start_again(dead)?;
     }
-    let figure = Figure::new("leader killed: to the next line in the sink");
+    let figure = Figure::new("leader killed: to the result of the next line");
     Ok(figure.with_times(&Sample::of_times(&took)?).goal("p95", Goal::AtMost(3_000.0)))
 }
