@@ -138,6 +138,7 @@ impl NodeEngine {
             env: Vec::new(),
             seed: Digest([7; 32]),
             limits: Limits::default(),
+            host: None,
         };
         let start = Instant::now();
         let result = self.runtime.block_on(self.engine.run(request));

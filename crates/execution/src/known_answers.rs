@@ -121,6 +121,7 @@ fn request(program: &'static [u8]) -> RunRequest {
             output_bytes: 1 << 20,
             wall_ms: 60_000,
         },
+        host: None,
     }
 }
 

@@ -3,7 +3,8 @@
 //! A program is a WASI command: a module (preview 1) or a component (0.2). Everything it sees
 //! depends on its request alone: a virtual filesystem, a virtual clock, and randomness from the
 //! request's seed. So two engines with equal [`Engine::fingerprint`]s give equal [`RunOutput`]s, on
-//! any machine.
+//! any machine. The exception is a request with files or devices of its machine
+//! ([`RunRequest::host`]).
 //!
 //! Read in this order: [`RunRequest`] and [`RunResult`] (input and output), [`Engine`], `settings`
 //! (the configuration that results depend on), `task` (one run), `wasi` (the system interface of

@@ -51,9 +51,10 @@ pub(crate) fn run(
     stop: &StopCondition,
 ) -> (RunResult, UsedStore) {
     let limits = request.limits;
-    let Some(context) = WasiContext::new(interface, request, &program.carried) else {
+    let Some(mut context) = WasiContext::new(interface, request, &program.carried) else {
         return (RunResult::NoResult(NoResult::Refused), None);
     };
+    context.devices.stop = Some(stop.clone());
     let mut store =
         Store::new(engine, StoreData::new(context, MemoryLimiter::new(limits.memory_bytes)));
     store.limiter(|data| &mut data.limiter);

@@ -39,6 +39,7 @@ fn request(guest_name: &str, args: &[&str], inputs: Vec<(String, Bytes)>) -> Run
         seed: Digest::plain(b"seed"),
         env: Vec::new(),
         limits: Limits::default(),
+        host: None,
     }
 }
 

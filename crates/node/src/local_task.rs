@@ -47,6 +47,7 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         env: order.env,
         seed: order.seed,
         limits: order.limits,
+        host: None,
     };
     match engine.run(request).await {
         RunResult::Done(done) => {

@@ -80,6 +80,7 @@ impl Installation {
             env: Vec::new(),
             seed: Digest::default(),
             limits: Limits { memory_bytes: 1 << 20, ..Limits::default() },
+            host: None,
         };
         let engine = self.engine(interface);
         let prepared = engine.prepared(self.cid()).await?;

@@ -44,6 +44,7 @@ impl StartedLibrary {
             env: library.environment.clone(),
             seed: Digest::default(),
             limits: LIMITS,
+            host: None,
         };
         let context = WasiContext::new(INTERFACE, request, &library.files)
             .ok_or_else(|| Error::Library("its files have invalid paths".into()))?;

@@ -8,6 +8,7 @@ use super::{
     errno::Errno,
     file_tree::FileTree,
     fuel_meter::FuelMeter,
+    host_devices::HostDevices,
     output_budget::{OutputBudget, reserve},
 };
 use crate::{RunOutput, RunRequest, stop_reason::StopReason};
@@ -38,6 +39,7 @@ pub(crate) struct WasiContext {
     pub(crate) stdin: Bytes,
     pub(crate) stdout: Vec<u8>,
     pub(crate) stderr: Vec<u8>,
+    pub(crate) devices: HostDevices,
     fuel: u64,
     slept_ns: u64,
     random: Random,
@@ -61,7 +63,9 @@ impl WasiContext {
         let mut args = vec![PROGRAM.to_owned()];
         args.extend(request.args);
         let key = Digest::of("polity guest randomness", &[request.seed.as_bytes()]);
-        let mut tree = FileTree::new(interface, request.inputs, carried)?;
+        let mut tree =
+            FileTree::with_host(interface, request.inputs, carried, request.host.as_ref())?;
+        let host = request.host.unwrap_or_default();
         interface.preopens().iter().for_each(|preopen| tree.hold(preopen.node));
         Some(Self {
             interface,
@@ -75,7 +79,9 @@ impl WasiContext {
             stdout: Vec::new(),
             stderr: Vec::new(),
             fuel: request.limits.fuel,
-            slept_ns: 0,
+            devices: HostDevices { files: host.devices.into_values().collect(), stop: None },
+            // The machine's files have real times, so the guest needs the real date beside them.
+            slept_ns: host.now_ns.saturating_sub(START_NS),
             random: Random::new(key),
         })
     }
@@ -90,10 +96,18 @@ impl WasiContext {
         START_NS.saturating_add(self.used_ns(meter)).saturating_add(self.slept_ns)
     }
 
-    /// Advances the virtual time to `at_ns`, if that is later.
-    pub(crate) fn sleep_until(&mut self, at_ns: u64, meter: &FuelMeter) {
-        let wait_ns = at_ns.saturating_sub(self.now_ns(meter));
-        self.slept_ns = self.slept_ns.saturating_add(wait_ns);
+    /// Advances the virtual time to `at_ns`, if that is later. A guest with devices of the machine
+    /// waits for real, because they need the time.
+    pub(crate) fn sleep_until(&mut self, at_ns: u64, meter: &FuelMeter) -> Result<(), StopReason> {
+        while let wait_ns @ 1.. = at_ns.saturating_sub(self.now_ns(meter)) {
+            let is_virtual = self.devices.files.is_empty();
+            self.advance_clock(if is_virtual { wait_ns } else { self.devices.pause(wait_ns)? });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn advance_clock(&mut self, ns: u64) {
+        self.slept_ns = self.slept_ns.saturating_add(ns);
     }
 
     /// Lets files that the current host call changes get its time.
@@ -131,12 +145,13 @@ impl WasiContext {
     }
 
     /// The output of the run.
-    pub(crate) fn into_output(self, end: End, fuel_used: u64) -> RunOutput {
+    pub(crate) fn into_output(mut self, end: End, fuel_used: u64) -> RunOutput {
         RunOutput {
             end,
             fuel_used,
             stdout: self.stdout.into(),
             stderr: self.stderr.into(),
+            host_changes: self.tree.take_host_changes(),
             outputs: self.tree.into_outputs(),
         }
     }

@@ -10,6 +10,8 @@ pub(crate) enum Device {
     Stdin,
     Stdout,
     Stderr,
+    /// A device file of the machine, by its position among those of the request.
+    Host(usize),
 }
 
 /// The directory of the devices, below the root.

@@ -5,6 +5,7 @@
 //! Only files have several names, so every directory has one parent and `..` is never ambiguous.
 
 mod contents;
+mod host;
 mod initial;
 mod names;
 mod node;
@@ -49,6 +50,7 @@ pub(crate) struct FileTree {
     given: usize,
     /// The time that changed nodes get.
     now_ns: u64,
+    host: host::HostFiles,
 }
 
 impl FileTree {

@@ -2,7 +2,8 @@
 //! randomness.
 //!
 //! Modules use preview 1 and components use WASI 0.2 (`components`); both act on one
-//! [`WasiContext`]. Nothing depends on the host machine, and every call costs fuel ([`cost`]).
+//! [`WasiContext`]. Nothing depends on the host machine unless the request has a view of it
+//! (`file_tree::host`, `host_devices`), and every call costs fuel ([`cost`]).
 //!
 //! Source of preview 1: `wasi_snapshot_preview1.witx` of the WASI repository (`legacy/preview1`).
 //! Each of its functions is a method of [`call::Call`], which has access to the guest's memory and
@@ -21,6 +22,7 @@ mod file_operations;
 mod file_tree;
 mod fuel_meter;
 mod guest_interface;
+mod host_devices;
 mod listing;
 mod memory;
 mod output_budget;

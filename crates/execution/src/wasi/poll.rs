@@ -1,5 +1,5 @@
-//! The preview 1 call that waits for events. It never blocks: it advances the virtual clock
-//! instead.
+//! The preview 1 call that waits for events. It advances the virtual clock, and blocks only for a
+//! guest with devices of the machine.
 
 use super::{
     call::Call,
@@ -23,7 +23,7 @@ enum Wait {
 
 impl Call<'_> {
     /// Files and streams are always ready. If the guest waits for clocks only, the virtual time
-    /// advances to the earliest of them.
+    /// advances to the earliest of them. A device of the machine is ready once it has bytes.
     pub(crate) fn poll_oneoff(
         &mut self,
         from: u32,
@@ -48,8 +48,16 @@ impl Call<'_> {
             _ => None,
         });
         let all_clocks = waits.iter().all(|(_, wait)| matches!(wait, Wait::Until(_)));
-        if let (true, Some(at_ns)) = (all_clocks, earliest_ns.min()) {
-            self.context.sleep_until(at_ns, &self.meter);
+        let earliest_ns = earliest_ns.min();
+        if let (true, Some(at_ns)) = (all_clocks, earliest_ns) {
+            self.context.sleep_until(at_ns, &self.meter)?;
+        }
+        // Without such a device an event is ready at this point.
+        while waits.iter().all(|(userdata, wait)| self.event_of(*userdata, wait).is_none()) {
+            let now_ns = self.context.now_ns(&self.meter);
+            let left_ns = earliest_ns.unwrap_or(u64::MAX).saturating_sub(now_ns);
+            let paused_ns = self.context.devices.pause(left_ns)?;
+            self.context.advance_clock(paused_ns);
         }
         let mut at = to;
         let mut events = 0;
@@ -68,6 +76,7 @@ impl Call<'_> {
         let (kind, ready) = match wait {
             Wait::Until(at_ns) if *at_ns <= self.context.now_ns(&self.meter) => (0, Ok(0)),
             Wait::Until(_) => return None,
+            Wait::Read(fd) if self.would_block(*fd) => return None,
             Wait::Read(fd) => (1, self.readable(*fd)),
             Wait::Write(fd) => (2, self.context.descriptors.get(*fd).map(|_| 1)),
         };
@@ -81,6 +90,11 @@ impl Call<'_> {
         event[10] = kind;
         event[16..24].copy_from_slice(&size.to_le_bytes());
         Some(event)
+    }
+
+    fn would_block(&self, fd: u32) -> bool {
+        let node = self.context.descriptors.get(fd).ok().and_then(Descriptor::node);
+        node.is_some_and(|node| self.context.would_block(node))
     }
 
     fn readable(&self, fd: u32) -> Result<u64, Errno> {

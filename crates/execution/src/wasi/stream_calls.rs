@@ -11,6 +11,9 @@ use super::{
 };
 use bytes::Buf;
 
+/// Maximum number of bytes in one write to a device of the machine.
+const JOINED_BYTES: usize = 1 << 16;
+
 impl Call<'_> {
     pub(crate) fn fd_read(&mut self, fd: u32, at: u32, count: u32, result: u32) -> CallResult {
         let buffers = self.memory.buffers(at, count)?;
@@ -53,8 +56,14 @@ impl Call<'_> {
         Ok(moved)
     }
 
-    fn read_device(&mut self, device: Device, buffers: &Buffers) -> CallResult<usize> {
+    fn read_device(&mut self, device: Device, buffers: &Buffers, offset: u64) -> CallResult<usize> {
         match device {
+            Device::Host(index) => {
+                let most = buffers.total as u64;
+                let bytes = self.context.read_host_device(index, most, offset, &mut self.meter)?;
+                scatter(&mut self.memory, buffers, &bytes);
+                Ok(bytes.len())
+            }
             Device::Null | Device::Stdout | Device::Stderr => Ok(0),
             Device::Stdin => self.read_stdin(buffers),
             Device::Random => {
@@ -74,7 +83,7 @@ impl Call<'_> {
         }
         let node = file.node;
         if let Some(device) = self.context.tree.device(node) {
-            return self.read_device(device, buffers);
+            return self.read_device(device, buffers, offset);
         }
         let size = self.context.tree.bytes(node).len();
         let start = usize::try_from(offset).map_or(size, |offset| offset.min(size));
@@ -123,7 +132,7 @@ impl Call<'_> {
         let mut at = offset;
         let end = offset.checked_add(buffers.total as u64).ok_or(Errno::Fbig)?;
         if let Some(device) = self.context.tree.device(node) {
-            self.write_device(device, buffers)?;
+            self.write_device(device, buffers, offset)?;
             return Ok(end);
         }
         if buffers.total > 0 {
@@ -138,13 +147,29 @@ impl Call<'_> {
         Ok(end)
     }
 
-    fn write_device(&mut self, device: Device, buffers: &Buffers) -> CallResult {
+    fn write_device(&mut self, device: Device, buffers: &Buffers, offset: u64) -> CallResult {
         match device {
+            Device::Host(index) => self.write_host_device(index, buffers, offset),
             Device::Null | Device::Random => self.charge(buffers.total, 1),
             Device::Stdin => Err(Errno::Badf.into()),
             Device::Stdout => self.print(false, buffers),
             Device::Stderr => self.print(true, buffers),
         }
+    }
+
+    /// Joins small buffers, because a file in `/sys` takes a value only in one piece.
+    fn write_host_device(&mut self, index: usize, buffers: &Buffers, offset: u64) -> CallResult {
+        let (mut joined, mut at) = (Vec::new(), offset);
+        let pieces = buffers.ranges.iter().map(|range| self.memory.bytes(*range));
+        for piece in pieces.flat_map(|bytes| bytes.chunks(JOINED_BYTES)) {
+            if joined.len() + piece.len() > JOINED_BYTES {
+                self.context.write_host_device(index, &joined, at, &mut self.meter)?;
+                at += joined.len() as u64;
+                joined.clear();
+            }
+            joined.extend_from_slice(piece);
+        }
+        self.context.write_host_device(index, &joined, at, &mut self.meter)
     }
 
     fn print(&mut self, error: bool, buffers: &Buffers) -> CallResult {

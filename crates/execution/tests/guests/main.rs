@@ -9,6 +9,7 @@ mod environment;
 mod exceptions;
 mod file_system;
 mod files;
+mod host;
 mod inspection;
 mod outcomes;
 mod python;

@@ -34,6 +34,7 @@ async fn run(engine: &Engine, program: Cid, source: &'static str) -> RunOutput {
         env: Vec::new(),
         seed: Digest::plain(b"seed"),
         limits: Limits { fuel: 1 << 40, memory_bytes: 1 << 30, ..LIMITS },
+        host: None,
     };
     let prepared = engine.prepared(program).await.expect("it was compiled ahead");
     match prepared(request).await {

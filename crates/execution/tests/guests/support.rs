@@ -115,6 +115,7 @@ pub(crate) fn request(program: &Bytes) -> RunRequest {
         seed: Digest::plain(b"seed"),
         env: Vec::new(),
         limits: LIMITS,
+        host: None,
     }
 }
 

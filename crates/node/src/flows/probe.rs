@@ -36,6 +36,7 @@ impl Flows {
             env: table.env_of(&task),
             seed: Digest::default(),
             limits: Limits { fuel: limits.fuel.min(FUEL), ..limits },
+            host: None,
         };
         let result = match self.runtime.prepared(code.program).await {
             Some(run) => run(request).await,

@@ -6,6 +6,7 @@
 mod blobs;
 mod clock;
 mod gossip;
+mod host;
 mod log;
 mod parallel;
 mod providers;
@@ -15,6 +16,7 @@ mod streams;
 pub use blobs::{BlobError, Blobs};
 pub use clock::Clock;
 pub use gossip::{Gossip, GossipError, Message, Topic};
+pub use host::{DeviceError, HostChange, HostContent, HostDevice, HostEntry, HostView};
 pub use log::{Log, LogError};
 pub use parallel::{Parallel, Sequential};
 pub use providers::{ProvideError, Providers};

@@ -1,15 +1,16 @@
 //! The port for whatever runs programs.
 
-use super::{Answer, Events};
+use super::{Answer, Events, HostChange, HostView};
 use crate::{End, Limits, NoResult};
 use bytes::Bytes;
 use identity::Digest;
 use objects::Cid;
+use std::collections::BTreeMap;
 
 /// Runs programs under limits. Cheap to share.
 pub trait Runtime: Send + Sync + 'static {
     /// A digest of everything in the runtime that results depend on. Equal fingerprints and equal
-    /// requests give equal results on any machine.
+    /// requests give equal results on any machine, unless the program touches the machine itself.
     fn fingerprint(&self) -> Digest;
 
     /// Checks whether bytes are a program of this runtime, without running or preparing it.
@@ -74,6 +75,8 @@ pub struct RunRequest {
     /// The seed of the program's randomness.
     pub seed: Digest,
     pub limits: Limits,
+    /// Files and devices of this machine; `None` for every run that nodes compare.
+    pub host: Option<HostView>,
 }
 
 /// The result of a run.
@@ -98,4 +101,6 @@ pub struct RunOutput {
     /// The files that the program left under `/out`, sorted by their path relative to it. Empty
     /// directories are not included.
     pub outputs: Vec<(String, Bytes)>,
+    /// The changes to the writable paths of [`RunRequest::host`], which the caller applies.
+    pub host_changes: BTreeMap<String, HostChange>,
 }

@@ -10,4 +10,4 @@ mod runtime;
 
 pub use blobs::blobs;
 pub use log::log;
-pub use runtime::{Programs, runtime};
+pub use runtime::{Programs, any_runtime, runtime};

@@ -35,6 +35,7 @@ fn request(program: &Bytes) -> RunRequest {
         env: Vec::new(),
         seed: Digest::default(),
         limits: Limits::default(),
+        host: None,
     }
 }
 
@@ -45,16 +46,26 @@ async fn output(runtime: &dyn Runtime, request: RunRequest) -> RunOutput {
     }
 }
 
-/// Checks that a runtime fulfils the contract. It must be able to run at least two programs at once.
+/// Checks that a runtime that counts fuel fulfils the contract.
 ///
 /// # Panics
 /// If it does not.
 pub async fn runtime(runtime: &dyn Runtime, programs: &Programs) {
+    any_runtime(runtime, programs).await;
+    fuel_is_counted_and_ends_a_program(runtime, programs).await;
+}
+
+/// Checks the part of the contract that holds with and without fuel. The runtime must be able to
+/// run at least two programs at once.
+///
+/// # Panics
+/// If it does not fulfil it.
+pub async fn any_runtime(runtime: &dyn Runtime, programs: &Programs) {
     inspection_tells_programs_from_other_bytes(runtime, programs);
     preparation_ends_with_ready_or_a_reason(runtime, programs).await;
     input_arrives_and_output_returns_the_same_each_time(runtime, programs).await;
     a_prepared_program_runs_without_its_content(runtime, programs).await;
-    limits_end_a_program(runtime, programs).await;
+    wall_time_ends_a_program(runtime, programs).await;
     a_dropped_run_stops_and_leaves_room(runtime, programs).await;
 }
 
@@ -89,7 +100,6 @@ async fn input_arrives_and_output_returns_the_same_each_time(
     let first = output(runtime, copy()).await;
     assert_eq!((first.end, &first.stdout[..]), (End::Exit(0), &b"onetwo and stdin"[..]));
     assert_eq!(first.outputs, std::slice::from_ref(&file));
-    assert!(first.fuel_used > 0);
     assert_eq!(output(runtime, copy()).await, first);
     assert_eq!(output(runtime, request(&programs.exit_3)).await.end, End::Exit(3));
     let refused = runtime.run(request(&programs.invalid)).await;
@@ -108,25 +118,26 @@ async fn a_prepared_program_runs_without_its_content(runtime: &dyn Runtime, prog
     }
 }
 
-async fn limits_end_a_program(runtime: &dyn Runtime, programs: &Programs) {
-    let with = |fuel, wall_ms| {
-        let limits = Limits { fuel, wall_ms, ..Limits::default() };
-        RunRequest { limits, ..request(&programs.endless) }
-    };
-    let ended = output(runtime, with(5_000_000, 60_000)).await;
+fn endless(programs: &Programs, fuel: u64, wall_ms: u64) -> RunRequest {
+    let limits = Limits { fuel, wall_ms, ..Limits::default() };
+    RunRequest { limits, ..request(&programs.endless) }
+}
+
+async fn fuel_is_counted_and_ends_a_program(runtime: &dyn Runtime, programs: &Programs) {
+    assert!(output(runtime, request(&programs.copy)).await.fuel_used > 0);
+    let ended = output(runtime, endless(programs, 5_000_000, 60_000)).await;
     assert_eq!((ended.end, ended.fuel_used), (End::OutOfFuel, 5_000_000));
-    let late = runtime.run(with(u64::MAX / 2, 20)).await;
+}
+
+async fn wall_time_ends_a_program(runtime: &dyn Runtime, programs: &Programs) {
+    let late = runtime.run(endless(programs, u64::MAX / 2, 20)).await;
     assert_eq!(late, RunResult::NoResult(NoResult::WallTime), "time is no result to compare");
 }
 
 async fn a_dropped_run_stops_and_leaves_room(runtime: &dyn Runtime, programs: &Programs) {
-    let endless = || {
-        let limits = Limits { fuel: u64::MAX / 2, wall_ms: 3_600_000, ..Limits::default() };
-        RunRequest { limits, ..request(&programs.endless) }
-    };
     // More than run at once: without the stop the last program would wait for an hour.
     for _ in 0..8 {
-        let mut run = runtime.run(endless());
+        let mut run = runtime.run(endless(programs, u64::MAX / 2, 3_600_000));
         assert!((&mut run).now_or_never().is_none(), "it cannot have ended");
     }
     loop {

@@ -39,6 +39,7 @@ impl Call<'_> {
         match self.context.tree.device(node) {
             Some(Device::Stdin) => return Ok(self.push(InputStream::Stdin)?),
             Some(Device::Random) => return Ok(self.push(InputStream::Random)?),
+            Some(Device::Host(index)) => return Ok(self.push(InputStream::Host { index, offset })?),
             _ => {}
         }
         self.context.tree.hold(node);
@@ -138,6 +139,11 @@ impl Call<'_> {
             // Only a stream remembers what was read.
             Some(Device::Stdin) => return Err(Errno::Spipe.into()),
             Some(Device::Random) => return Ok((self.random_bytes(len.min(READ_BYTES))?, false)),
+            Some(Device::Host(index)) => {
+                let bytes = self.context.read_host_device(index, len, offset, &mut self.meter)?;
+                let is_at_end = bytes.is_empty() && len > 0;
+                return Ok((bytes, is_at_end));
+            }
             _ => {}
         }
         let size = self.context.tree.bytes(node).len();

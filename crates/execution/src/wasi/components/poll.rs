@@ -53,8 +53,7 @@ impl Call<'_> {
 
     fn block(&mut self, pollable: Resource<Pollable>) -> Result<(), StopReason> {
         let at_ns = self.get(&pollable).at_ns();
-        self.context.sleep_until(at_ns, &self.meter);
-        Ok(())
+        self.context.sleep_until(at_ns, &self.meter)
     }
 
     /// Files and streams are always ready. If the guest waits for clocks only, the virtual time
@@ -73,7 +72,7 @@ impl Call<'_> {
             waits_ns.push(pollable.at_ns());
         }
         let earliest_ns = waits_ns.iter().copied().min().unwrap_or(0);
-        self.context.sleep_until(earliest_ns, &self.meter);
+        self.context.sleep_until(earliest_ns, &self.meter)?;
         let now_ns = self.context.now_ns(&self.meter);
         let ready = (0..).zip(&waits_ns).filter(|(_, at_ns)| **at_ns <= now_ns);
         Ok(ready.map(|(index, _)| index).collect())

@@ -1,4 +1,5 @@
-//! `wasi:io/streams`: stdin, stdout, stderr and files as streams. No operation ever blocks.
+//! `wasi:io/streams`: stdin, stdout, stderr and files as streams. Only a device of the machine
+//! blocks.
 
 use super::{
     call::{Call, HostResource, StreamFailure},
@@ -56,6 +57,11 @@ interface! { STREAMS = "wasi:io/streams" {
 pub(crate) enum InputStream {
     Stdin,
     Random,
+    /// A device of the machine, from an offset on.
+    Host {
+        index: usize,
+        offset: u64,
+    },
     /// A held file, from an offset on.
     File {
         node: NodeId,
@@ -98,6 +104,15 @@ impl Call<'_> {
         if matches!(self.get(&from), InputStream::Random) {
             return Ok(self.random_bytes(len.min(READ_BYTES))?);
         }
+        if let InputStream::Host { index, offset } = *self.get(&from) {
+            let bytes = self.context.read_host_device(index, len, offset, &mut self.meter)?;
+            self.advance(&from, bytes.len());
+            return if bytes.is_empty() && len > 0 {
+                Err(StreamFailure::Closed)
+            } else {
+                Ok(bytes)
+            };
+        }
         let rest = self.rest(&from)?;
         let len = len.min(READ_BYTES).min(rest.len() as u64) as usize;
         self.meter.charge(len as u64)?;
@@ -107,8 +122,8 @@ impl Call<'_> {
     }
 
     fn skip(&mut self, from: Resource<InputStream>, len: u64) -> Result<u64, StreamFailure> {
-        if matches!(self.get(&from), InputStream::Random) {
-            return Ok(self.random_bytes(len.min(READ_BYTES))?.len() as u64);
+        if matches!(self.get(&from), InputStream::Random | InputStream::Host { .. }) {
+            return Ok(self.read(from, len)?.len() as u64);
         }
         let len = len.min(self.rest(&from)?.len() as u64);
         self.advance(&from, len as usize);
@@ -119,7 +134,7 @@ impl Call<'_> {
     fn rest(&self, from: &Resource<InputStream>) -> Result<&[u8], StreamFailure> {
         let rest = match *self.get(from) {
             InputStream::Stdin => &self.context.stdin[..],
-            InputStream::Random => &[],
+            InputStream::Random | InputStream::Host { .. } => &[],
             InputStream::File { node, offset } => {
                 let bytes = self.context.tree.bytes(node);
                 usize::try_from(offset).ok().and_then(|offset| bytes.get(offset..)).unwrap_or(&[])
@@ -132,7 +147,9 @@ impl Call<'_> {
         match self.get_mut(from) {
             InputStream::Stdin => self.context.stdin.advance(len),
             InputStream::Random => {}
-            InputStream::File { offset, .. } => *offset += len as u64,
+            InputStream::File { offset, .. } | InputStream::Host { offset, .. } => {
+                *offset = offset.saturating_add(len as u64);
+            }
         }
     }
 
@@ -262,6 +279,10 @@ pub(super) fn write_at(
         None => {}
         Some(Device::Null | Device::Random) => {
             meter.charge(bytes.len() as u64)?;
+            return Ok(end);
+        }
+        Some(Device::Host(index)) => {
+            context.write_host_device(index, bytes, offset, meter)?;
             return Ok(end);
         }
         Some(Device::Stdin) => return Err(Errno::Badf.into()),

@@ -296,6 +296,7 @@ impl From<Errno> for ErrorCode {
             Errno::Fault | Errno::Inval | Errno::Notsock => Self::Invalid,
             Errno::Fbig => Self::FileTooLarge,
             Errno::Ilseq => Self::IllegalByteSequence,
+            Errno::Io => Self::Io,
             Errno::Isdir => Self::IsDirectory,
             Errno::Loop => Self::Loop,
             Errno::Mfile | Errno::Nomem => Self::InsufficientMemory,

@@ -5,6 +5,7 @@ use super::{
 };
 use crate::wasi::{device, paths};
 use bytes::Bytes;
+use protocol::port::HostView;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -15,20 +16,34 @@ use std::{
 const NODES: usize = 65_536;
 
 impl FileTree {
+    /// A tree without files of the machine.
+    #[cfg(test)]
+    pub(crate) fn new(
+        interface: GuestInterface,
+        inputs: Vec<(String, Bytes)>,
+        carried: &[(String, Bytes)],
+    ) -> Option<Self> {
+        Self::with_host(interface, inputs, carried, None)
+    }
+
     /// A tree with `inputs` under `/in` and in `/`, and the files that the program carries at their
     /// absolute paths, read-only. An input in `/` whose path begins with a name that is taken there,
     /// such as `out`, is only under `/in`. `None` if a path is invalid or occurs twice, or if the
-    /// tree is too large.
-    pub(crate) fn new(
+    /// tree is too large. Files of the machine need version 4, and take their names in `/` first.
+    pub(crate) fn with_host(
         interface: GuestInterface,
         mut inputs: Vec<(String, Bytes)>,
         carried: &[(String, Bytes)],
+        host: Option<&HostView>,
     ) -> Option<Self> {
         // The numbers of the nodes must not depend on the order of the inputs.
         inputs.sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut tree = Self::empty(interface);
         for (path, bytes) in carried {
             tree.place(ROOT, path.strip_prefix('/')?, bytes, false)?;
+        }
+        if let Some(view) = host {
+            tree.place_host(view).filter(|()| interface != GuestInterface::V3)?;
         }
         let limit = tree.nodes.len() + NODES;
         for (path, bytes) in &inputs {
@@ -48,7 +63,7 @@ impl FileTree {
                 tree.place(ROOT, path, bytes, true).filter(|()| tree.nodes.len() <= limit)?;
             }
         }
-        tree.given = tree.nodes.len() - read_only;
+        tree.given += tree.nodes.len() - read_only;
         Some(tree)
     }
 
@@ -60,6 +75,7 @@ impl FileTree {
             created: 0,
             given: 0,
             now_ns: START_NS,
+            host: Default::default(),
         };
         for (id, name, writable) in
             [(ROOT, "", true), (IN, "in", false), (OUT, "out", true), (TMP, "tmp", true)]
@@ -108,7 +124,7 @@ impl FileTree {
         self.add(directory, name, Content::Shared(bytes.clone()), writable).map(drop)
     }
 
-    fn add(
+    pub(super) fn add(
         &mut self,
         directory: NodeId,
         name: &str,

@@ -180,7 +180,7 @@ impl FileTree {
         if parent.links == 0 {
             return Err(Errno::Noent.into());
         }
-        if !parent.writable {
+        if !parent.writable && !self.host.is_root(directory, name) {
             return Err(Errno::Rofs.into());
         }
         paths::check_name(name)?;
