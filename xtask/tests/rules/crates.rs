@@ -22,7 +22,7 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 19] = [
+pub(crate) const CRATES: [(&str, Layer); 20] = [
     ("disk", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
@@ -37,6 +37,7 @@ pub(crate) const CRATES: [(&str, Layer); 19] = [
     ("storage", Layer::Adapters),
     ("execution", Layer::Adapters),
     ("dataflow", Layer::Adapters),
+    ("native", Layer::Adapters),
     ("gateway", Layer::Interfaces),
     ("client", Layer::Interfaces),
     ("cli", Layer::Interfaces),

@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// Libraries by the start of their names, and the crates that may use them.
-const OWNERS: [(&str, &[&str]); 18] = [
+const OWNERS: [(&str, &[&str]); 19] = [
     ("libp2p", &["network"]),
     ("commonware-", &["consensus"]),
     ("openraft", &["cluster"]),
@@ -18,6 +18,7 @@ const OWNERS: [(&str, &[&str]); 18] = [
     ("rumqttc", &["dataflow"]),
     ("rusty-s3", &["dataflow"]),
     ("tokio-postgres", &["dataflow"]),
+    ("landlock", &["native"]),
     ("axum", &["gateway"]),
     ("hyper", &["gateway"]),
     ("tonic", &["gateway"]),
