@@ -1,18 +1,28 @@
 //! Fetches blobs from other nodes into the store.
 
-use super::{Config, session::Session, wire::MAX_WANTS};
+use super::{Config, session::Session, wire::MAX_WANTS, within};
 use crate::lock::lock;
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt, Shared, WeakShared};
+use futures::{
+    AsyncReadExt,
+    future::{BoxFuture, FutureExt, Shared, WeakShared},
+};
 use identity::PublicKey;
 use objects::Cid;
-use protocol::port::{BlobError, Blobs, Clock, Stream, StreamError, Streams};
+use protocol::{
+    Time,
+    port::{BlobError, Blobs, Clock, Stream, StreamError, Streams},
+};
 use std::{
     collections::HashMap,
     fmt,
     sync::{Arc, Mutex},
 };
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::{
+    runtime::Handle,
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::JoinSet,
+};
 
 /// Number of peers with a counter of streams from which on unused counters are removed.
 const MAX_COUNTED_PEERS: usize = 1024;
@@ -109,6 +119,11 @@ pub(super) struct Inner {
     idle: Mutex<HashMap<PublicKey, Stream>>,
     /// Blobs that are being fetched now.
     transfers: Mutex<HashMap<Cid, WeakShared<Transfer>>>,
+    /// Peers that were asked first and answered later than another, each with the time until which
+    /// it is asked last.
+    overtaken: Mutex<HashMap<PublicKey, Time>>,
+    /// One task for each stream whose answers no session needs. The permits limit their number.
+    abandoned: Mutex<JoinSet<()>>,
 }
 
 impl Fetcher {
@@ -122,7 +137,9 @@ impl Fetcher {
         config.fetch_window = config.fetch_window.clamp(1, MAX_WANTS);
         config.fetch_streams_per_peer = config.fetch_streams_per_peer.max(1);
         let (permits, idle, transfers) = (Mutex::default(), Mutex::default(), Mutex::default());
-        let inner = Inner { blobs, streams, clock, config, permits, idle, transfers };
+        let (overtaken, abandoned) = (Mutex::default(), Mutex::default());
+        let inner =
+            Inner { blobs, streams, clock, config, permits, idle, transfers, overtaken, abandoned };
         Self { inner: Arc::new(inner) }
     }
 
@@ -204,6 +221,40 @@ impl Inner {
         if idle.len() < MAX_IDLE_STREAMS {
             idle.entry(peer).or_insert(stream);
         }
+    }
+
+    /// Closes a stream as soon as the peer answers on it. Until then the stream keeps its permit: a
+    /// server that waits for its disk still counts the stream, and too many streams are an offence.
+    pub(super) fn abandon(&self, mut stream: Stream, permit: OwnedSemaphorePermit) {
+        let Ok(runtime) = Handle::try_current() else { return };
+        let (clock, limit_ms) = (self.clock.clone(), self.config.fetch_answer_ms);
+        let close = async move {
+            // An answer, an error and the timeout all end the stream alike.
+            let _ended = within(&*clock, limit_ms, stream.read(&mut [0])).await;
+            drop((stream, permit));
+        };
+        let mut abandoned = lock(&self.abandoned);
+        while abandoned.try_join_next().is_some() {}
+        abandoned.spawn_on(close, &runtime);
+    }
+
+    /// Records that `winner` has answered before the peers that were asked earlier.
+    pub(super) fn record_overtaking<'a>(
+        &self,
+        winner: PublicKey,
+        slow: impl Iterator<Item = &'a PublicKey>,
+    ) {
+        let now = self.clock.now();
+        let mut overtaken = lock(&self.overtaken);
+        overtaken.retain(|peer, until| *peer != winner && now < *until);
+        overtaken.extend(slow.map(|peer| (*peer, now.after_ms(self.config.fetch_answer_ms))));
+    }
+
+    /// Moves the peers that were overtaken lately to the end, so that only the first of many fetches
+    /// waits for a dead peer.
+    pub(super) fn move_overtaken_last(&self, peers: &mut [PublicKey]) {
+        let (now, overtaken) = (self.clock.now(), lock(&self.overtaken));
+        peers.sort_by_key(|peer| overtaken.get(peer).copied().filter(|until| now < *until));
     }
 
     /// Waits until one more stream to the peer may be opened.

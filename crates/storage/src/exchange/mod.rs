@@ -10,6 +10,7 @@ mod config;
 mod fetcher;
 mod file;
 mod gate;
+mod request;
 mod server;
 mod session;
 mod wire;

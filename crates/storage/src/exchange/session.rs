@@ -1,37 +1,41 @@
-//! One fetch: asks peers in turn, over one stream at a time.
+//! One fetch: asks peers in turn, and the next one as well while the earlier ones are silent.
+//!
+//! The connection to a dead peer stays open for seconds, and a fetch cannot tell that peer from a slow
+//! one. So a request to a silent peer goes on beside the next request, and the first answer counts.
 
 use super::{
-    PROTOCOL, Refusal,
+    Refusal,
     fetcher::{FetchError, Inner, read_all},
-    wire::{ANSWER_HEADER_BYTES, decode_answer, encode_request},
-    within,
+    request::{OpenStream, Reply, request},
 };
 use bytes::Bytes;
+use futures::{FutureExt, StreamExt, future, stream::FuturesUnordered};
 use identity::PublicKey;
-use objects::{Checked, Cid};
-use protocol::port::{Offence, Stream, read_frame, write_frame};
-use std::{collections::HashMap, io, sync::Arc};
-use tokio::sync::OwnedSemaphorePermit;
+use objects::Cid;
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
-/// An open stream and its permit.
-struct OpenStream {
-    peer: PublicKey,
-    stream: Stream,
-    _permit: OwnedSemaphorePermit,
-    /// Whether an earlier session used the stream. The peer may have closed it in the meantime.
-    is_reused: bool,
-    /// Whether all requested answers were read.
-    is_clean: bool,
-}
+/// Silence after which a session asks one more peer. It doubles each time, so that a session on a
+/// slow network soon stops asking twice.
+const FIRST_HEDGE_MS: u64 = 200;
+/// Requests of one session that run at once.
+const MAX_REQUESTS: usize = 4;
 
-/// A fetch with its list of peers, which are asked in that order. A peer that fails is not asked
-/// again. Only one stream is open at a time, so sessions cannot wait for each other in a circle.
+/// A fetch with its list of peers. A peer that fails is not asked again. No request waits for a stream
+/// while it holds one, so sessions cannot wait for each other in a circle.
 pub(super) struct Session {
     inner: Arc<Inner>,
     peers: Vec<PublicKey>,
+    /// The stream that completed the previous load.
     open: Option<OpenStream>,
     /// The last refusal of each peer.
     refused: HashMap<PublicKey, Refusal>,
+    hedge_ms: u64,
 }
 
 impl Session {
@@ -43,7 +47,7 @@ impl Session {
                 peers.push(*peer);
             }
         }
-        Self { inner, peers, open: None, refused: HashMap::new() }
+        Self { inner, peers, open: None, refused: HashMap::new(), hedge_ms: FIRST_HEDGE_MS }
     }
 
     /// The bytes of distinct blobs, from the store or from peers. Blobs from peers are checked and
@@ -56,7 +60,9 @@ impl Session {
             }
         }
         let wants: Vec<_> = cids.iter().filter(|cid| !found.contains_key(cid)).copied().collect();
-        self.ask_peers(wants, &mut found).await?;
+        if !wants.is_empty() {
+            self.ask_peers(wants, &mut found).await?;
+        }
         Ok(found)
     }
 
@@ -65,127 +71,67 @@ impl Session {
         mut wants: Vec<Cid>,
         found: &mut HashMap<Cid, Bytes>,
     ) -> Result<(), FetchError> {
-        for peer in self.peers.clone() {
-            if wants.is_empty() {
-                return Ok(());
+        let (inner, has_received) = (self.inner.clone(), AtomicBool::new(false));
+        let mut unasked = self.peers_to_ask().into_iter();
+        // The peers of the running requests, the oldest first.
+        let (mut requests, mut asked) = (FuturesUnordered::new(), Vec::new());
+        let mut asks_next = true;
+        while let Some(cid) = wants.first().copied() {
+            if asks_next && let Some(peer) = unasked.next() {
+                let open = self.open.take().filter(|open| open.peer() == peer);
+                requests.push(request(&inner, (peer, open), wants.clone(), &has_received));
+                asked.push(peer);
             }
-            if self.refused.get(&peer).is_some_and(Refusal::is_final) {
-                continue;
-            }
-            let mut news = Vec::new();
-            let mut refusal = self.request_from(peer, &wants, &mut news).await.err();
-            let is_stale = self.open.as_ref().is_some_and(|open| open.is_reused && !open.is_clean);
-            if is_stale && news.is_empty() && matches!(refusal, Some(Refusal::Broken(_))) {
-                // The peer may have closed the stream while it was unused.
-                self.open = None;
-                refusal = self.request_from(peer, &wants, &mut news).await.err();
-            }
-            if refusal.is_some() {
-                self.open = None;
-            }
-            wants.retain(|cid| news.iter().all(|new| new.block().cid != *cid));
-            if let Some(refusal) = refusal.or((!wants.is_empty()).then_some(Refusal::Missing)) {
-                self.refused.insert(peer, refusal);
-            }
-            if !news.is_empty() {
-                found.extend(news.iter().map(|new| (new.block().cid, new.block().bytes.clone())));
-                self.inner.blobs.put_checked(news).await?;
-            }
-        }
-        match wants.first() {
-            None => Ok(()),
-            Some(cid) => {
-                let tried = self.peers.iter();
-                let tried = tried.filter_map(|peer| Some((*peer, self.refused.get(peer)?.clone())));
-                Err(FetchError::NotFound { cid: *cid, tried: tried.collect() })
-            }
-        }
-    }
-
-    /// Requests blobs from one peer and adds the ones that it sends to `news`.
-    async fn request_from(
-        &mut self,
-        peer: PublicKey,
-        wants: &[Cid],
-        news: &mut Vec<Checked>,
-    ) -> Result<(), Refusal> {
-        let inner = self.inner.clone();
-        let open = self.stream(peer).await?;
-        open.is_clean = false;
-        for wants in wants.chunks(inner.config.fetch_window) {
-            let request = encode_request(wants);
-            let sent = write_frame(&mut open.stream, &request);
-            within(&*inner.clock, inner.config.fetch_answer_ms, sent).await.map_err(broken)?;
-            for cid in wants {
-                if let Some(bytes) = read_answer(&inner, peer, &mut open.stream).await? {
-                    let Ok(block) = Checked::check(*cid, bytes) else {
-                        inner.streams.penalise(peer, Offence::BadContent);
-                        return Err(Refusal::BadContent);
-                    };
-                    news.push(block);
+            let hedge = match unasked.len() > 0 && asked.len() < MAX_REQUESTS {
+                true => inner.clock.pause(self.hedge_ms),
+                false => future::pending().boxed(),
+            };
+            let reply = match future::select(requests.next(), hedge).await {
+                future::Either::Left((reply, _)) => reply,
+                future::Either::Right(_) => {
+                    asks_next = !has_received.swap(false, Ordering::Relaxed);
+                    self.hedge_ms = self.hedge_ms.saturating_mul(if asks_next { 2 } else { 1 });
+                    continue;
                 }
+            };
+            let Some(Reply { peer, mut blocks, end }) = reply else {
+                return Err(self.not_found(cid));
+            };
+            blocks.retain(|new| !found.contains_key(&new.block().cid));
+            found.extend(blocks.iter().map(|new| (new.block().cid, new.block().bytes.clone())));
+            wants.retain(|cid| !found.contains_key(cid));
+            match end {
+                Ok(open) if wants.is_empty() => {
+                    self.open = Some(open);
+                    inner.record_overtaking(peer, asked.iter().take_while(|slow| **slow != peer));
+                }
+                Ok(_) => drop(self.refused.insert(peer, Refusal::Missing)),
+                Err(refusal) => drop(self.refused.insert(peer, refusal)),
             }
+            asked.retain(|other| *other != peer);
+            if wants.is_empty() {
+                requests.clear();
+            }
+            if !blocks.is_empty() {
+                inner.blobs.put_checked(blocks).await?;
+            }
+            // The bytes of this reply say nothing about the requests that still run.
+            has_received.store(false, Ordering::Relaxed);
+            asks_next = true;
         }
-        open.is_clean = true;
         Ok(())
     }
 
-    /// The stream to the peer: the open one, one that an earlier session left, or a new one.
-    /// Returns a stream to another peer first.
-    async fn stream(&mut self, peer: PublicKey) -> Result<&mut OpenStream, Refusal> {
-        if self.open.as_ref().is_none_or(|open| open.peer != peer) {
-            self.return_stream();
-            let permit = self.inner.permit(peer).await;
-            let idle = self.inner.take_idle(peer);
-            let is_reused = idle.is_some();
-            let stream = match idle {
-                Some(stream) => stream,
-                None => self.inner.streams.open(peer, PROTOCOL).await?,
-            };
-            self.open =
-                Some(OpenStream { peer, stream, _permit: permit, is_reused, is_clean: true });
-        }
-        Ok(self.open.as_mut().expect("it was opened above"))
+    /// The peers that have not failed, in the caller's order, but those that were silent lately last.
+    fn peers_to_ask(&self) -> Vec<PublicKey> {
+        let has_failed = |peer: &PublicKey| self.refused.get(peer).is_some_and(Refusal::is_final);
+        let mut peers: Vec<_> = self.peers.iter().copied().filter(|p| !has_failed(p)).collect();
+        self.inner.move_overtaken_last(&mut peers);
+        peers
     }
 
-    fn return_stream(&mut self) {
-        if let Some(open) = self.open.take()
-            && open.is_clean
-        {
-            self.inner.store_idle(open.peer, open.stream);
-        }
+    fn not_found(&self, cid: Cid) -> FetchError {
+        let refusal = |peer: &PublicKey| Some((*peer, self.refused.get(peer)?.clone()));
+        FetchError::NotFound { cid, tried: self.peers.iter().filter_map(refusal).collect() }
     }
-}
-
-impl Drop for Session {
-    fn drop(&mut self) {
-        self.return_stream();
-    }
-}
-
-async fn read_answer(
-    inner: &Inner,
-    peer: PublicKey,
-    stream: &mut Stream,
-) -> Result<Option<Bytes>, Refusal> {
-    let limit_bytes = ANSWER_HEADER_BYTES + inner.config.fetch_blob_bytes;
-    let answer = read_frame(stream, limit_bytes);
-    let frame = match within(&*inner.clock, inner.config.fetch_answer_ms, answer).await {
-        Ok(Some(frame)) => frame,
-        Ok(None) => return Err(Refusal::Broken("it closed the stream".into())),
-        Err(error) => {
-            if error.kind() == io::ErrorKind::InvalidData {
-                inner.streams.penalise(peer, Offence::Oversized);
-            }
-            return Err(broken(error));
-        }
-    };
-    decode_answer(frame).map_err(|()| {
-        inner.streams.penalise(peer, Offence::Malformed);
-        Refusal::Broken("it sent no answer that can be read".into())
-    })
-}
-
-fn broken(error: io::Error) -> Refusal {
-    Refusal::Broken(error.to_string())
 }

@@ -2,6 +2,7 @@
 
 mod fetching;
 mod serving;
+mod silent_peers;
 
 use super::*;
 use bytes::Bytes;
