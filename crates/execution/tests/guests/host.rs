@@ -2,7 +2,7 @@
 
 use crate::{
     rust_std::compile,
-    support::{LIMITS, engine, engine_of, request},
+    support::{LIMITS, command, engine, engine_of, request},
 };
 use bytes::Bytes;
 use execution::{Engine, GuestInterface, RunOutput, RunRequest, RunResult};
@@ -28,7 +28,6 @@ fn main() {
         "write" => write(),
         "nothing" => {}
         "sleep" => std::thread::sleep(Duration::from_secs(3600)),
-        "select" => select(),
         _ => talk(),
     }
 }
@@ -72,33 +71,35 @@ fn talk() {
     port.read_exact(&mut answer).unwrap();
     print!("{}", String::from_utf8_lossy(&answer));
 }
+"#;
 
-#[cfg(target_env = "p2")]
-fn select() {}
-
-/// Waits for the device for 20 ms before it asks, and for an hour afterwards.
-#[cfg(target_env = "p1")]
-fn select() {
-    use std::os::fd::AsRawFd;
-    unsafe extern "C" { fn poll(fds: *mut [i32; 2], count: u32, timeout_ms: i32) -> i32; }
-    let mut port = fs::OpenOptions::new().read(true).write(true).open("/dev/ttyS0").unwrap();
-    let fd = port.as_raw_fd();
-    let ready = |timeout_ms| unsafe { poll(&mut [fd, 1], 1, timeout_ms) };
-    print!("{}", ready(20));
-    port.write_all(b"ping").unwrap();
-    print!("{}", ready(3_600_000));
-}
+/// Waits for the device or a clock: for 20 ms before it asks, and for an hour afterwards. Prints
+/// the name of each first event.
+const POLL: &str = r#"
+(data (i32.const 0) "d") (data (i32.const 48) "c")
+(data (i32.const 400) "dev/ttyS0") (data (i32.const 420) "ping")
+(data (i32.const 440) "\a4\01\00\00\04\00\00\00")
+(func $wait (param $ns i64)
+  (i32.store8 (i32.const 8) (i32.const 1))
+  (i64.store (i32.const 72) (local.get $ns))
+  (drop (call $poll_oneoff (i32.const 0) (i32.const 200) (i32.const 2) (i32.const 300)))
+  (call $print (i32.const 200) (i32.const 1)))
+(func (export "_start")
+  (drop (call $path_open (i32.const 5) (i32.const 0) (i32.const 400) (i32.const 9) (i32.const 0)
+    (i64.const 0x8000042) (i64.const 0) (i32.const 0) (i32.const 16)))
+  (call $wait (i64.const 20000000))
+  (drop (call $fd_write (i32.load (i32.const 16)) (i32.const 440) (i32.const 1) (i32.const 300)))
+  (call $wait (i64.const 3600000000000)))
 "#;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// There are only two tests, because compiling the guest takes most of their time.
+/// One test for each form of the guest, because compiling it takes most of the time.
 #[tokio::test]
 async fn a_module_uses_files_and_devices_of_its_machine() {
     let guest = Guest::new("wasm32-wasip1");
     guest.check_files().await;
     guest.check_device().await;
-    assert_eq!(guest.converse("select").await.stdout, "01");
     let refused = RunResult::NoResult(NoResult::Refused);
     assert_eq!(engine_of(GuestInterface::V3).run(guest.request("read", files())).await, refused);
     for path in ["/out", "/in/x", "relative", "/a/../b"] {
@@ -112,6 +113,12 @@ async fn a_component_uses_files_and_devices_of_its_machine() {
     let guest = Guest::new("wasm32-wasip2");
     guest.check_files().await;
     guest.check_device().await;
+}
+
+#[tokio::test]
+async fn a_poll_waits_for_a_device_or_a_clock() {
+    let guest = Guest { engine: engine(), program: command(POLL) };
+    assert_eq!(guest.converse("").await.stdout, "cd");
 }
 
 fn file(text: &'static str) -> HostContent {
@@ -158,7 +165,7 @@ fn port() -> (HostView, tokio::net::UnixStream) {
 }
 
 impl HostDevice for Port {
-    /// Takes the byte that it finds, which the guest that asks does not read.
+    /// Takes the byte that it finds. The guest that polls reads none, and the answer has four.
     fn is_readable(&self) -> bool {
         self.read(&mut [0], 0, 1).is_ok()
     }
