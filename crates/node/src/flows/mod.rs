@@ -20,6 +20,7 @@ mod roots;
 mod sink;
 mod source;
 mod stage;
+mod standby;
 mod start;
 mod supervisor;
 mod trace;

@@ -15,7 +15,7 @@ use std::{
 use tokio::task::{AbortHandle, JoinSet};
 use work::{
     Work,
-    flow::{Flow, FlowUpdate, HISTORY_PART, ORDERS_PART},
+    flow::{Flow, FlowUpdate, HISTORY_PART, ORDERS_PART, RunState},
 };
 
 /// The pause between two looks for batches whose time is over.
@@ -33,6 +33,7 @@ enum Role {
     ApiSink(String),
     Orders,
     Retention,
+    Standby,
     Abandonment,
 }
 
@@ -59,6 +60,8 @@ fn roles(flow: &Flow, me: PublicKey, leads: bool) -> Vec<Role> {
                 .flat_map(|name| [Role::Stage, Role::Confirmation].map(|role| role(name.clone()))),
         );
         roles.push(Role::Retention);
+    } else if flow.state == RunState::Running && flow.streams.values().any(|stream| !stream.ended) {
+        roles.push(Role::Standby);
     }
     roles.extend((flow.spec.temporary && flow.machine == me).then_some(Role::Abandonment));
     roles
@@ -133,6 +136,7 @@ impl FlowHandle {
                 self.keep_trying(ORDERS_PART, || self.renew_orders(node.as_ref())).await
             }
             Role::Retention => self.keep_trying(HISTORY_PART, || self.seal_and_trim()).await,
+            Role::Standby => self.prepare_programs().await,
             Role::Abandonment => {
                 self.keep_trying(HISTORY_PART, || self.remove_when_abandoned()).await
             }

@@ -1,0 +1,62 @@
+//! Keeps a follower ready to take a flow over.
+//!
+//! Steps stay on the nodes that have run their program. When such a node dies, another one would have
+//! to fetch and compile the program first, and the flow would stand still for seconds.
+
+use super::{Fault, FlowHandle};
+use futures::StreamExt;
+use objects::Cid;
+use std::collections::BTreeSet;
+use work::flow::Flow;
+
+/// Pause before a machine looks again whether it votes, or can fetch a program.
+const RETRY_MS: u64 = 2_000;
+
+impl FlowHandle {
+    /// Prepares each program of the flow once, if this machine votes. Ends with the flow.
+    pub(super) async fn prepare_programs(&self) {
+        let mut done = BTreeSet::new();
+        loop {
+            let next = |flow: &Flow| {
+                let programs: BTreeSet<Cid> =
+                    flow.stages.values().map(|stage| stage.current.code.program).collect();
+                done.retain(|program| programs.contains(program));
+                programs.difference(&done).next().copied()
+            };
+            let Ok(program) = self.until(next).await else { return };
+            if self.votes() {
+                match self.prepare(program).await {
+                    Ok(()) => {
+                        done.insert(program);
+                        continue;
+                    }
+                    Err(fault) => {
+                        tracing::debug!(%program, ?fault, "a program is not prepared yet")
+                    }
+                }
+            }
+            self.home().clock.pause(RETRY_MS).await;
+        }
+    }
+
+    /// Only voters can lead, and a cluster has few of them.
+    fn votes(&self) -> bool {
+        let (me, status) = (self.home().key.public(), self.home().cluster.status());
+        status.members.iter().any(|member| member.node == me && member.votes)
+    }
+
+    async fn prepare(&self, program: Cid) -> Result<(), Fault> {
+        let runtime = &self.flows.runtime;
+        if runtime.prepared(program).await.is_some() {
+            return Ok(());
+        }
+        let mut progress = runtime.prepare(program, self.flows.load(program).await?);
+        while let Some(next) = progress.next().await {
+            if let Err(reason) = next {
+                // A step that comes to this machine tries again, and reports its failure.
+                tracing::debug!(%program, %reason, "a program cannot be prepared in advance");
+            }
+        }
+        Ok(())
+    }
+}
