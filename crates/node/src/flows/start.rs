@@ -39,7 +39,7 @@ impl Flows {
             return Err(refused(format!("an order lasts {longest} at most in this network"))
                 .next("leave 'order' out; the node renews orders by itself"));
         }
-        self.home.check_members()
+        Ok(())
     }
 
     /// The description that a flow of this name has now.
@@ -50,6 +50,7 @@ impl Flows {
 
     /// Starts a flow that has passed [`Self::check`], or lets the same one go on.
     pub(crate) async fn start(&self, name: &str, spec: FlowSpec) -> Result<FlowInfo, ApiError> {
+        self.home.wait_for_members().await?;
         if self.spec_of(name).await?.is_some() {
             let flow = self.find(name).await?;
             flow.tune(spec).await?;

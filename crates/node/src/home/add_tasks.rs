@@ -10,6 +10,10 @@ use work::Work;
 
 /// How often the home tries to add tasks at the end while other clients add theirs there.
 const TRIES: usize = 64;
+/// How long the home waits for members to say what they can read.
+const MEMBERS_WAIT_MS: u64 = 10_000;
+/// Pause between two looks at their answers.
+const MEMBERS_LOOK_MS: u64 = 50;
 
 /// What the caller knows about the files of the tasks that it adds.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -121,6 +125,17 @@ impl Home {
             "this order takes no more tasks, because its executors were drawn {age_blocks} blocks ago"
         );
         Err(ApiError::new(Code::Refused, message).next("close it and open another one"))
+    }
+
+    /// As [`Self::check_members`], but gives a machine that has just joined or started time to answer.
+    pub(crate) async fn wait_for_members(&self) -> Result<(), ApiError> {
+        for _ in 0..MEMBERS_WAIT_MS / MEMBERS_LOOK_MS {
+            if self.check_members().is_ok() {
+                return Ok(());
+            }
+            self.clock.pause(MEMBERS_LOOK_MS).await;
+        }
+        self.check_members()
     }
 
     /// Checks that every other machine of the cluster can read what standing orders put into the

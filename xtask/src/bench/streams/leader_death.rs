@@ -21,14 +21,7 @@ pub(super) fn run(env: &BenchEnv) -> anyhow::Result<Figure> {
     let flow = write_flow(env, ("http", "api"), &stages, "verify = \"single\"")?;
     let name = flow.file_stem().context("the flow has no name")?;
     let mut start = cluster.machines[0].polity(&["stream", "run", "--detach"]);
-    start.arg(&flow);
-    // The cluster refuses flows until each new machine has told it what it can read.
-    until("the start of the flow", LIMIT, || {
-        match process::run(&env.scratch, &mut start, LIMIT) {
-            Err(error) if error.to_string().contains("have not said") => Ok(None),
-            started => started.map(Some),
-        }
-    })?;
+    process::run(&env.scratch, start.arg(&flow), LIMIT)?;
 
     let mut expected = String::new();
     let mut pass_line = |machine: &Node| {
