@@ -21,7 +21,8 @@ const MAX_ROOTS: usize = 4_096;
 const REQUEST_BYTES: usize = 512 << 10;
 /// The largest reply.
 const REPLY_BYTES: usize = 4 << 10;
-/// The most requests that are served at once.
+/// The most requests of one member that are served at once. Members do not share this limit: the
+/// requests of a dead leader last for seconds, and must not delay those of the next one.
 const REQUESTS_AT_ONCE: usize = 16;
 /// How long a member may take for one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -133,7 +134,7 @@ pub(super) async fn serve(
     fetcher: Fetcher,
 ) -> Result<(), StreamError> {
     let mut incoming = streams.accept(MIRROR)?;
-    let permits = Arc::new(Semaphore::new(REQUESTS_AT_ONCE));
+    let mut permits_of: BTreeMap<PublicKey, Arc<Semaphore>> = BTreeMap::new();
     let mut serving = JoinSet::new();
     loop {
         tokio::select! {
@@ -144,7 +145,9 @@ pub(super) async fn serve(
                     continue;
                 }
                 let (streams, fetcher) = (streams.clone(), fetcher.clone());
-                let permits = permits.clone();
+                permits_of.retain(|_, permits| Arc::strong_count(permits) > 1);
+                let new_permits = || Arc::new(Semaphore::new(REQUESTS_AT_ONCE));
+                let permits = permits_of.entry(next.peer).or_insert_with(new_permits).clone();
                 serving.spawn(async move {
                     let Ok(_permit) = permits.acquire().await else { return };
                     let answer = answer(next, streams.as_ref(), &fetcher);

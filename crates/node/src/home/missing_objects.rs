@@ -6,7 +6,7 @@ use super::{Home, HomeError};
 use crate::sources::sources;
 use futures::{StreamExt, future, stream};
 use identity::PublicKey;
-use objects::Cid;
+use objects::{Cid, Codec};
 use protocol::{JobId, TaskTable, port::Blobs};
 use std::{collections::BTreeSet, time::Duration};
 
@@ -25,7 +25,7 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_TASKS: usize = 64;
 
 /// The objects that a job names, and nodes that were assigned tasks of the job.
-struct JobObjects {
+pub(super) struct JobObjects {
     job: JobId,
     program: Cid,
     /// The table of the order, and those that were added to it.
@@ -71,7 +71,7 @@ impl Home {
         Some(job_objects)
     }
 
-    async fn fetch_job_objects(&self, job_objects: &JobObjects) -> Result<(), String> {
+    pub(super) async fn fetch_job_objects(&self, job_objects: &JobObjects) -> Result<(), String> {
         let JobObjects { program, tables, .. } = job_objects;
         self.fetch_missing(job_objects, tables.iter().chain([program]).copied()).await?;
         for table in tables {
@@ -99,14 +99,18 @@ impl Home {
         let from = sources(me, connected.collect(), &preferred, MAX_PEERS);
         for root in roots.iter().zip(present).filter(|(_, present)| !present).map(|(root, _)| *root)
         {
-            let fetched = self.fetcher.fetch_file(root, &from, FILE_BYTES).await;
+            let fetched = match root.codec() {
+                Codec::DagPb => self.fetcher.fetch_file(root, &from, FILE_BYTES).await.map(drop),
+                // One block, which need not be a file: a task table is none.
+                _ => self.fetcher.fetch_all(&[root], &from).await,
+            };
             fetched.map_err(|error| format!("{root}: {error}"))?;
         }
         Ok(())
     }
 }
 
-fn live_job_objects(work: &work::Work) -> Vec<JobObjects> {
+pub(super) fn live_job_objects(work: &work::Work) -> Vec<JobObjects> {
     let job_objects = |(job, record): (&JobId, &work::JobRecord)| {
         let order = &record.order().payload;
         let replicas =
