@@ -229,9 +229,8 @@ async fn nodes_are_reported_as_connected_only_once_they_are_admitted() {
     drop((world.messages, world.effects));
 }
 
-#[tokio::test]
-async fn missing_objects_of_one_job_do_not_delay_another() {
-    let world = world(cluster::Config::default().input_bytes).await;
+/// Lets node 102 serve a program and a task table, and gives their CIDs.
+async fn serve_job_objects(world: &World) -> (Cid, Cid, impl Sized + use<>) {
     let dir = tempfile::tempdir().unwrap();
     let store = storage::open(dir.path(), storage::Config::default()).unwrap();
     let program = bytes::Bytes::from_static(b"a program");
@@ -248,6 +247,24 @@ async fn missing_objects_of_one_job_do_not_delay_another() {
         Arc::new(crate::worker::UnrevealedOutputs::default()),
         Default::default(),
     );
+    (had, table_cid, (serving.unwrap(), dir))
+}
+
+#[tokio::test]
+async fn a_new_leader_fetches_a_missing_task_table_at_the_first_try() {
+    let world = world(cluster::Config::default().input_bytes).await;
+    let (program, table, _serving) = serve_job_objects(&world).await;
+    world.submit(world.order(program, table, 1)).await;
+    let (jobs, _) = world.home.cluster.read_local(missing_objects::live_job_objects);
+    assert_eq!(world.home.fetch_job_objects(&jobs[0]).await, Ok(()));
+    assert_eq!(world.home.store.has(vec![program, table]).await.unwrap(), [true, true]);
+    drop((world.messages, world.effects));
+}
+
+#[tokio::test]
+async fn missing_objects_of_one_job_do_not_delay_another() {
+    let world = world(cluster::Config::default().input_bytes).await;
+    let (had, table_cid, serving) = serve_job_objects(&world).await;
     let gone = world.order(Cid::of(Codec::Raw, b"gone"), table_cid, 1);
     // The second job has a higher id and comes later in the order of jobs.
     let mut orders = (2..=u8::MAX).map(|nonce| world.order(had, table_cid, nonce));
