@@ -5,6 +5,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod broker_link;
 mod csv;
 mod dead_line;
 mod decode;
@@ -20,6 +21,7 @@ mod source;
 mod tls;
 mod undo;
 
+pub use broker_link::{BrokerAddress, BrokerLink, BrokerMessage};
 pub use dead_line::DeadLine;
 pub use decode::{Decoded, decode_message};
 pub use error::Error;

@@ -12,6 +12,7 @@ use rumqttc::v5::mqttbytes::{
 use rustls::pki_types::ServerName;
 use std::{
     io,
+    net::IpAddr,
     os::{fd::AsFd, linux::net::TcpStreamExt},
     sync::Arc,
     time::Duration,
@@ -111,20 +112,27 @@ impl Connection {
         part: &Part,
         properties: ConnectProperties,
     ) -> Result<(Self, ConnAck), Error> {
+        let name_hash = crc32fast::hash(part.name.as_bytes()) >> 8;
+        let client_id = format!("p{}{name_hash:06x}", part.flow_id);
+        let password = part.secret.as_ref().map_or("", |secret| secret.as_str());
+        Self::open_as(address, client_id, password, properties).await
+    }
+
+    /// Every broker accepts a `client_id` of 23 letters and digits.
+    pub(crate) async fn open_as(
+        address: &Address,
+        client_id: String,
+        password: &str,
+        properties: ConnectProperties,
+    ) -> Result<(Self, ConnAck), Error> {
         let (socket, mut transport) =
             timeout(ANSWER_TIME, connect(address)).await.map_err(silent)??;
         let connect = Connect {
             keep_alive: KEEP_ALIVE_SECONDS,
-            // Every broker accepts 23 letters and digits.
-            client_id: format!(
-                "p{}{:06x}",
-                part.flow_id,
-                crc32fast::hash(part.name.as_bytes()) >> 8
-            ),
+            client_id,
             clean_start: properties.session_expiry_interval.is_none(),
             properties: Some(properties),
         };
-        let password = part.secret.as_ref().map_or("", |secret| secret.as_str());
         let login = Some(Login::new(&address.user, password));
         let bytes = encode(&[Packet::Connect(connect, None, login)], None)?;
         transport.write_all(&bytes).await.map_err(broken)?;
@@ -147,6 +155,11 @@ impl Connection {
         let seconds = seconds.unwrap_or(KEEP_ALIVE_SECONDS).min(KEEP_ALIVE_SECONDS);
         connection.writer.spawn(write(writer, requests, Duration::from_secs(seconds.into()) / 3));
         Ok((connection, answer))
+    }
+
+    /// The address of this machine on the way to the broker.
+    pub(crate) fn local_ip(&self) -> Result<IpAddr, Error> {
+        Ok(self.socket.local_addr().map_err(broken)?.ip())
     }
 
     /// Returns the number of pings so far. Only the last of the packets may be a ping.
