@@ -30,6 +30,8 @@ pub struct NodeOptions {
     pub bootstrap: Vec<String>,
     /// Where the local API listens. If `None`, the settings decide.
     pub api: Option<SocketAddr>,
+    /// The URL of the MQTT broker of the node's edge devices. If `None`, the settings decide.
+    pub mqtt: Option<String>,
 }
 
 impl NodeOptions {
@@ -46,6 +48,7 @@ impl NodeOptions {
             announce: Vec::new(),
             bootstrap: Vec::new(),
             api: None,
+            mqtt: None,
         }
     }
 }

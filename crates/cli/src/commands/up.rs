@@ -28,7 +28,7 @@ use zeroize::Zeroizing;
 const AFTER: &str = "\
 On the first start, a founder gives --genesis FILE, and everybody else --join
 LINE. Later starts need neither, and remember the first values of --listen,
---announce, --bootstrap and --name (in settings.json).
+--announce, --bootstrap, --mqtt and --name (in settings.json).
 
 A join line contains a secret that works once. Other users of this machine can
 see what you type, so pass the line with --join - (stdin) or --join @FILE.
@@ -41,6 +41,7 @@ Examples:
   polity up --genesis genesis.polity
   polity up --join - --name 'Lab B' < line.txt
   polity up --listen 4871 --data /srv/polity
+  polity up --mqtt mqtt://broker.example.org
   polity up --genesis genesis.polity --owner-key /media/stick/owner.key";
 
 /// `polity up`
@@ -74,6 +75,9 @@ pub(super) struct Args {
     /// Address of the local API. Default: that in config.toml, else any free port
     #[arg(long, value_name = "IP:PORT")]
     api: Option<SocketAddr>,
+    /// MQTT broker of this node's edge devices: mqtt://USER@HOST:PORT, or mqtts:// for TLS
+    #[arg(long, value_name = "URL")]
+    mqtt: Option<String>,
     /// Stop when stdin closes, so that the node ends with the program that started it
     #[arg(long)]
     exit_with_stdin: bool,
@@ -124,10 +128,12 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         announce: or(args.announce, settings.announce),
         bootstrap: or(args.bootstrap, settings.bootstrap),
         api: args.api,
+        mqtt: args.mqtt.or(settings.mqtt),
     };
     // Invalid settings have their own exit code, because another start would fail in the same way.
     // Service managers look at it.
     context.launch.check(&node).map_err(|error| Failure::usage(format!("{error:#}")))?;
+    remember_broker(&node, context)?;
     let exit_with_stdin = args.exit_with_stdin;
     match context.launch.up(UpOptions { node, exit_with_stdin, background }) {
         Ok(()) => Ok(Exit::Success),
@@ -162,12 +168,7 @@ fn update_settings(
         if stored.is_empty() || has_moved {
             *stored = given;
         } else if !given.is_empty() && *stored != given {
-            let stored = stored.join(" ");
-            let path = data.root().join("settings.json");
-            context.out.print_message(text::wrap_sentences(&format!(
-                "{option} applies to this start only; later starts use {stored} from {}",
-                text::path(&path)
-            )));
+            print_not_stored(option, &stored.join(" "), data, context);
         }
     }
     settings.name = settings.name.or_else(|| args.name.clone());
@@ -175,6 +176,25 @@ fn update_settings(
         data.set_settings(&settings)?;
     }
     Ok(settings)
+}
+
+/// Stores the first broker. The node has checked its URL, so it has no password.
+fn remember_broker(node: &NodeOptions, context: &Context<'_>) -> Result<(), Failure> {
+    let settings = node.data.settings()?;
+    match &settings.mqtt {
+        _ if settings.mqtt == node.mqtt => {}
+        Some(stored) => print_not_stored("--mqtt", stored, &node.data, context),
+        None => node.data.set_settings(&Settings { mqtt: node.mqtt.clone(), ..settings })?,
+    }
+    Ok(())
+}
+
+fn print_not_stored(option: &str, stored: &str, data: &DataDir, context: &Context<'_>) {
+    let path = data.root().join("settings.json");
+    context.out.print_message(text::wrap_sentences(&format!(
+        "{option} applies to this start only; later starts use {stored} from {}",
+        text::path(&path)
+    )));
 }
 
 /// Whether this machine no longer has an IP address on which the node should listen.

@@ -14,6 +14,9 @@ pub struct Settings {
     pub announce: Vec<String>,
     /// Peers to stay connected to: multiaddr texts that end in `/p2p/…`. Default: none.
     pub bootstrap: Vec<String>,
+    /// The URL of the MQTT broker of the node's edge devices. Default: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mqtt: Option<String>,
 }
 
 impl Settings {
