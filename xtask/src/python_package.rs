@@ -20,8 +20,13 @@ const PACKAGES: &str = "python3 python3-venv";
 /// Files beside the package that belong into its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Directories with scripts that follow the rules of the package, from its directory.
-const SCRIPTS: [&str; 3] =
-    ["../examples/streams/blocks", "../examples/streams/flights", "../xtask/src/bench/streams"];
+const SCRIPTS: [&str; 5] = [
+    "../examples/edge",
+    "../examples/streams/blocks",
+    "../examples/streams/flights",
+    "../xtask/src/bench/fleet",
+    "../xtask/src/bench/streams",
+];
 /// Libraries that every Linux with glibc has (PEP 600).
 const LIBRARIES: [&str; 8] = [
     "ld-linux-x86-64.so.2",
@@ -170,7 +175,7 @@ fn glibc(symbols: &str) -> Option<u32> {
 }
 
 /// Installs the package's tools into a virtual environment, and returns the directory with them.
-fn install(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> {
+pub(crate) fn install(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> {
     let directory = project.target.join("python-tools");
     let requirements = project.root.join("python/requirements.txt");
     let versions =

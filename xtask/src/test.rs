@@ -22,7 +22,8 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     guests::test(project, steps)?;
     helia::set_up(project, steps)?;
 
-    python_package::find_or_install_python(steps)?;
+    // The tests of edge devices run the client with the Python of these tools.
+    python_package::install(project, steps)?;
     let mut environment =
         vec![("POLITY_GUESTS", project.guests()), ("POLITY_HELIA", project.helia())];
     environment.extend(small_interpreters::set_up(project, steps)?);

@@ -7,25 +7,23 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// The interpreter of an environment with `package` (`name==version`).
+/// The interpreter of an environment with `package` (`name==version`), or several with spaces between.
 pub(in crate::bench) fn interpreter_with(
     env: &BenchEnv,
     steps: &Steps,
     package: &str,
 ) -> anyhow::Result<PathBuf> {
     // A virtual environment contains its own path, so it is created in its final place.
-    let venv = env.cache.join(package.replace("==", "-"));
+    let venv = env.cache.join(package.replace("==", "-").replace(' ', "_"));
     let interpreter = venv.join("bin/python");
     install_once(&venv, package, || {
         run_quietly(steps.command("python3").args(["-m", "venv"]).arg(&venv))?;
-        run_quietly(steps.command(&interpreter).args([
-            "-m",
-            "pip",
-            "install",
-            "--quiet",
-            "--disable-pip-version-check",
-            package,
-        ]))
+        run_quietly(
+            steps
+                .command(&interpreter)
+                .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"])
+                .args(package.split(' ')),
+        )
     })?;
     Ok(interpreter)
 }
