@@ -8,6 +8,6 @@ mod failures;
 mod flow_client;
 mod lifetime;
 #[path = "../../../dataflow/tests/connectors/servers/mosquitto.rs"]
-mod mosquitto;
+pub(crate) mod mosquitto;
 #[path = "../../../dataflow/tests/connectors/servers/postgres.rs"]
 mod postgres;

@@ -84,6 +84,13 @@ impl ApiClient {
         root.cid
     }
 
+    /// Stores a value in the node as one block of DAG-CBOR.
+    pub(crate) fn put_value(&self, value: &impl serde::Serialize) -> Cid {
+        let block = (Cid::of_value(value), identity::canonical::encode(value).into());
+        self.wait_for(self.client.put(api::blobs_of(vec![block])));
+        Cid::of_value(value)
+    }
+
     /// Height of the last final block of the node.
     pub(crate) fn head(&self) -> Height {
         self.wait_for(self.client.head()).height
