@@ -22,7 +22,8 @@ pub enum Tx {
     Second(Signed<Endorsement>),
     /// Replicas of some tasks of a job gave equal outcomes.
     Agree(Box<Agreements>),
-    /// A sealed job, whose executors are drawn with the beacon of the next block.
+    /// A sealed job, whose executors are drawn with the beacon of the next block; or a command to
+    /// devices.
     Order(Box<Signed<Job>>),
     /// Replicas of a task gave different outcomes.
     Dispute(Box<Signed<Dispute>>),
@@ -43,6 +44,8 @@ pub enum Tx {
     /// The validators that take over after a [`crate::Recovery`]. Only the block of a recovery holds
     /// this, and nothing else.
     Recover(Vec<PublicKey>),
+    /// A statement about a command, a device or a grant.
+    Fleet(Box<crate::fleet::FleetTx>),
 }
 
 impl Tx {

@@ -160,6 +160,9 @@ pub struct Job {
     /// The owner, if it signs with another key than its first one ([`crate::KeyChange`]).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<PublicKey>,
+    /// Only in an order of the kind `fleet`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<Box<crate::fleet::Command>>,
 }
 
 impl Sign for Job {
@@ -264,6 +267,11 @@ impl Job {
             if limit > most {
                 return wrong(format!("a limit over {what}, which is the most for one task"));
             }
+        }
+        match (&job.command, job.kind.names_devices()) {
+            (Some(command), true) => command.check(job)?,
+            (None, false) => {}
+            _ => return wrong("orders of the kind fleet name devices, and no others do".into()),
         }
         job.terms.check(job.issued, job.expires)
     }

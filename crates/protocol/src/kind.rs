@@ -19,6 +19,8 @@ pub enum Kind {
     /// An order that is signed once, and to which its home adds tasks until it is closed or expires.
     /// Each task runs as in a sweep.
     Standing,
+    /// A command: each device that the order names runs its one task once.
+    Fleet,
 }
 
 /// Everything in which kinds differ.
@@ -37,6 +39,8 @@ struct Answers {
     ordered_first: bool,
     /// Whether the home may add tasks after the submitter signed the order.
     grows: bool,
+    /// Whether the order names the devices that run it. If not, a lot chooses nodes.
+    names_devices: bool,
 }
 
 impl Kind {
@@ -50,6 +54,7 @@ impl Kind {
                 reusable: true,
                 ordered_first: false,
                 grows: false,
+                names_devices: false,
             },
             Self::Trial => Answers {
                 rules: 2,
@@ -59,6 +64,7 @@ impl Kind {
                 reusable: false,
                 ordered_first: true,
                 grows: false,
+                names_devices: false,
             },
             Self::Standing => Answers {
                 rules: 3,
@@ -68,6 +74,17 @@ impl Kind {
                 reusable: true,
                 ordered_first: false,
                 grows: true,
+                names_devices: false,
+            },
+            Self::Fleet => Answers {
+                rules: crate::fleet::FLEET_RULES,
+                only_in_demonstrations: false,
+                own_nodes: false,
+                compared: false,
+                reusable: false,
+                ordered_first: true,
+                grows: false,
+                names_devices: true,
             },
         }
     }
@@ -91,6 +108,12 @@ impl Kind {
     /// its tasks again. If not, a task has one replica.
     pub fn is_compared(self) -> bool {
         self.answers().compared
+    }
+
+    /// Whether the order has a [`crate::fleet::Command`], which names the devices that run it. Such a job
+    /// lives on the ledger, and not in the queue of its home.
+    pub fn names_devices(self) -> bool {
+        self.answers().names_devices
     }
 
     pub fn is_reusable(self) -> bool {

@@ -8,7 +8,7 @@
 //! [`Commits`] and [`Reveals`] are their results, and [`Agreements`] put these on the ledger.
 //! [`Dispute`] and [`Contradiction`] deal with false results. [`Block`] and [`Certificate`] make
 //! transactions final. [`Receipt`] and [`Evidence`] are the files that a third party verifies.
-//! [`durability`] spreads objects over nodes, so that they survive the loss of some.
+//! [`fleet`] has commands to devices. [`durability`] spreads objects over nodes, so that they survive the loss of some.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -31,6 +31,7 @@ pub mod durability;
 mod error;
 mod event;
 mod evidence;
+pub mod fleet;
 pub mod flow;
 mod genesis;
 mod ids;

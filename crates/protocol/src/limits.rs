@@ -92,3 +92,15 @@ pub const SHOWN: usize = 256;
 pub const KEEP_SOURCES: usize = 128;
 /// Manifests of an object in one answer.
 pub const FOUND: usize = 8;
+/// Devices that one command names.
+pub const COMMAND_DEVICES: usize = 16_000;
+/// Paths and variables that one command wants on a device.
+pub const ACCESS_ENTRIES: usize = 64;
+/// A path on a device.
+pub const DEVICE_PATH_BYTES: usize = 1024;
+/// Characters of the line of text in the record of a device.
+pub const RECORD_LINE_CHARS: usize = 200;
+/// Grants in one chain, from the owner to the last holder.
+pub const CHAIN_GRANTS: usize = 8;
+/// Grants in all chains of one order.
+pub const ORDER_GRANTS: usize = 64;

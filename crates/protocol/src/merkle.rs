@@ -98,6 +98,27 @@ impl Inclusion {
         Some(Self { index: index as u64, size: leaves.len() as u64, path })
     }
 
+    /// The proofs for all leaves, which cost about as much as one.
+    pub fn of_all<L: AsRef<[u8]>>(leaves: &[L]) -> Vec<Self> {
+        /// Extends the paths of some leaves up to their common root, and returns that root.
+        fn extend<L: AsRef<[u8]>>(leaves: &[L], proofs: &mut [Inclusion]) -> Digest {
+            if leaves.len() <= 1 {
+                return root(leaves);
+            }
+            let at = split(leaves.len());
+            let (left, right) = proofs.split_at_mut(at);
+            let roots = (extend(&leaves[..at], left), extend(&leaves[at..], right));
+            left.iter_mut().for_each(|proof| proof.path.push(roots.1));
+            right.iter_mut().for_each(|proof| proof.path.push(roots.0));
+            node_hash(&roots.0, &roots.1)
+        }
+        let size = leaves.len() as u64;
+        let mut proofs: Vec<_> =
+            (0..size).map(|index| Self { index, size, path: Vec::new() }).collect();
+        extend(leaves, &mut proofs);
+        proofs
+    }
+
     /// Checks that the tree with this root has `leaf` at the index of the proof (RFC 9162, section
     /// 2.1.3.2).
     ///

@@ -127,6 +127,29 @@ pub struct Output {
     pub size_bytes: u64,
 }
 
+impl Output {
+    /// The checks of [`Outcome::check`].
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] with the first thing that is wrong.
+    pub fn check_all(outputs: &[Self]) -> Result<(), Error> {
+        let wrong = |reason: String| Err(Error::invalid("outcome", reason));
+        if outputs.len() > limits::OUTPUTS {
+            return wrong(format!("{} files", outputs.len()));
+        }
+        if outputs.windows(2).any(|pair| pair[0].path >= pair[1].path) {
+            return wrong("files repeat, or are out of order".into());
+        }
+        for output in outputs {
+            if output.path.len() > 4096 {
+                return wrong("a path of more than 4096 bytes".into());
+            }
+            output.path.split('/').try_for_each(check_file_name)?;
+        }
+        Ok(())
+    }
+}
+
 /// The outcome of a task. Two honest replicas with the same engine fingerprint have equal outcomes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -161,20 +184,7 @@ impl Outcome {
     /// # Errors
     /// [`Error::Invalid`] with the first thing that is wrong.
     pub fn check(&self) -> Result<(), Error> {
-        let wrong = |reason: String| Err(Error::invalid("outcome", reason));
-        if self.outputs.len() > limits::OUTPUTS {
-            return wrong(format!("{} files", self.outputs.len()));
-        }
-        if self.outputs.windows(2).any(|pair| pair[0].path >= pair[1].path) {
-            return wrong("files repeat, or are out of order".into());
-        }
-        for output in &self.outputs {
-            if output.path.len() > 4096 {
-                return wrong("a path of more than 4096 bytes".into());
-            }
-            output.path.split('/').try_for_each(check_file_name)?;
-        }
-        Ok(())
+        Output::check_all(&self.outputs)
     }
 
     /// The CIDs of all output files, of stdout and of stderr.

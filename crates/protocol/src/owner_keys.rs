@@ -110,6 +110,11 @@ impl ProvenKeys {
         Ok(proven)
     }
 
+    /// The owner of a later key; any other key stands for itself.
+    pub(crate) fn owner_of(&self, key: PublicKey) -> PublicKey {
+        self.0.iter().find(|(_, later)| *later == key).map_or(key, |(owner, _)| *owner)
+    }
+
     /// Checks that `key` is a key of `owner`, or was one.
     pub(crate) fn check(&self, owner: PublicKey, key: PublicKey) -> Result<(), Error> {
         if key == owner || self.0.contains(&(owner, key)) {

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+#[path = "decoders/command.rs"]
+mod command;
 mod fixture;
 #[path = "decoders/protected_object.rs"]
 mod protected_object;
@@ -23,7 +25,9 @@ use protocol::{
     NoResult, NotAgreed, PeerInfo, PeerReport, PeerStatus, Profile, ProgressReply, ProgressRequest,
     Proof, Range, Recovery, RecoveryReport, Removal, ReplicaProgress, Ruled, RulesAdoption,
     RulesVote, Speed, Step, TaskIndex, TaskSpec, TaskTable, Time, ToHome, ToWorker, Tx,
-    ValidatorChange, ValidatorsVote, validators_digest,
+    ValidatorChange, ValidatorsVote,
+    fleet::{Action, DeviceEnd, FleetTx, Follows, Halt, PauseCause, Threshold},
+    validators_digest,
 };
 use serde::Serialize;
 use std::fmt::Write;
@@ -124,6 +128,7 @@ fn encodings() -> String {
     disputed(t);
     durability_messages(t);
     standing_orders(t);
+    commands(t);
     text
 }
 
@@ -272,6 +277,30 @@ fn standing_orders(t: &mut String) {
     line(t, "dispute about an added task", &dispute);
     line(t, "event added", &JobEvent::Added { first: TaskIndex(3), tasks: 2 });
     line(t, "event closed", &JobEvent::Closed);
+}
+
+/// Encodings of everything about commands to devices.
+fn commands(t: &mut String) {
+    let job = command::job();
+    line(t, "command", &command::order());
+    line(t, "command follows", &[Follows::Reruns(job), Follows::Undoes(job)]);
+    line(t, "command threshold", &[Threshold::Devices(2), Threshold::PerMille(20)]);
+    line(t, "grant chain", &command::chain());
+    line(t, "grant id", &command::chain().id());
+    line(t, "holder proof", &command::holder_proof());
+    line(t, "tx start", &command::start(101));
+    line(t, "tx record", &command::record(101, command::completion()));
+    let ends = [DeviceEnd::TimedOut, DeviceEnd::Refused, DeviceEnd::Failed, DeviceEnd::Unknown];
+    line(t, "device ends", &ends);
+    line(t, "tx control", &command::control(Action::OpenNextWave));
+    line(t, "actions", &[Action::Pause(PauseCause::Asked), Action::Resume, Action::Abort]);
+    let paused = [PauseCause::Failures, PauseCause::Silence].map(Halt::Paused);
+    line(t, "halts", &(paused, Halt::Aborted));
+    line(t, "tx labels", &command::node_labels());
+    line(t, "tx edge", &Tx::from(FleetTx::Edge(command::edge_voucher(11))));
+    line(t, "tx revoke", &command::revocation());
+    command::journal().iter().for_each(|entry| line(t, "journal entry", entry));
+    line(t, "command receipt", &command::receipt());
 }
 
 /// Encodings of everything about protected objects.

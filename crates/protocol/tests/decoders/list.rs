@@ -4,7 +4,7 @@
 //! same bytes again, and can be checked without a panic.
 
 use bytes::Bytes;
-use identity::{Digest, NetworkId, PublicKey, Signed, canonical};
+use identity::{Digest, Immediate, NetworkId, PublicKey, Signed, canonical};
 use objects::{Cid, Codec, DagLimits, DagWalker, DirectoryWalker, FileWalker, Node, Resolver, car};
 use protocol::{
     Accusation, Admission, Agreements, Audit, Batched, Block, Certificate, ChainReply,
@@ -14,6 +14,7 @@ use protocol::{
     RecoveryReport, Reveal, RevealBatch, Reveals, TaskTable, ToHome, ToWorker, Tx, Verdicts,
     Verification, VotePair,
     durability::{KeepReply, KeepRequest, Placement, slot_of},
+    fleet::{CommandReceipt, GrantChain, HolderProof, JournalEntry},
     limits,
     merkle::Inclusion,
     port::read_frame,
@@ -39,22 +40,31 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("checkpoint_head", decodes::<CheckpointHead>),
     ("checkpoint_request", decodes::<CheckpointRequest>),
     ("cid", cid),
+    ("command", job),
+    ("command_receipt", command_receipt),
+    ("command_receipt_content", command_receipt_content),
     ("commit_batch", decodes::<CommitBatch>),
     ("commit_quote", proven_leaf::<Commits, Commitment>),
     ("directory", unixfs),
     ("dispute", dispute),
+    ("edge_message", edge_message),
     ("evidence", evidence),
     ("evidence_content", evidence_content),
     ("file", unixfs),
     ("finality", decodes::<Finality>),
+    ("fleet_record", fleet_tx),
+    ("fleet_revocation", fleet_tx),
     ("frame", frame),
     ("genesis", genesis),
+    ("grant_chain", grant_chain),
     ("groups", groups),
     ("hamt_shard", hamt_shard),
+    ("holder_proof", decodes::<Signed<HolderProof>>),
     ("inclusion", inclusion),
     ("introduction", introduction),
     ("job", job),
     ("job_event", job_event),
+    ("journal_entry", decodes::<JournalEntry>),
     ("keep_reply", decodes::<KeepReply>),
     ("keep_request", decodes::<KeepRequest>),
     ("key_change", decodes::<Signed<KeyChange>>),
@@ -123,6 +133,12 @@ fn agreements(bytes: &[u8]) -> bool {
     // Its own network, so that the check continues with the content.
     let settled = agreements.check(agreements.order.payload.network);
     assert!(settled.is_err() || settled.is_ok_and(|tasks| tasks.len() == agreements.tasks.len()));
+    true
+}
+
+fn edge_message(bytes: &[u8]) -> bool {
+    let Ok(message) = protocol::fleet::edge::DeviceMessage::decode(bytes) else { return false };
+    assert_eq!(canonical::encode(&message), bytes);
     true
 }
 
@@ -195,6 +211,31 @@ fn cid(bytes: &[u8]) -> bool {
     let Ok(cid) = Cid::try_from(bytes) else { return false };
     assert_eq!(cid.to_bytes(), bytes);
     assert_eq!(cid.to_string().parse(), Ok(cid));
+    true
+}
+
+fn command_receipt(bytes: &[u8]) -> bool {
+    let Ok(receipt) = CommandReceipt::decode(bytes) else { return false };
+    assert_eq!(receipt.encode(), bytes);
+    assert!(receipt.verify(Some(NETWORK)).is_err(), "not of the pinned network");
+    receipt.verify(None).is_ok()
+}
+
+/// The content without the file's checksum, which would refuse most damage.
+fn command_receipt_content(bytes: &[u8]) -> bool {
+    read::<CommandReceipt>(bytes).is_some_and(|content| command_receipt(&content.encode()))
+}
+
+fn fleet_tx(bytes: &[u8]) -> bool {
+    let Some(Tx::Fleet(tx)) = read::<Tx>(bytes) else { return false };
+    assert!(tx.check_by(NETWORK, &mut Immediate).is_err(), "signed for another network");
+    true
+}
+
+fn grant_chain(bytes: &[u8]) -> bool {
+    let Some(chain) = read::<GrantChain>(bytes) else { return false };
+    assert!(chain.check(NETWORK).is_err(), "signed for another network");
+    assert_eq!(chain.grants().last(), Some(chain.last()));
     true
 }
 

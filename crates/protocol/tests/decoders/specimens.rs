@@ -1,5 +1,7 @@
 //! One valid input for each decoder, all from a small network with one job and its receipt.
 
+#[path = "command.rs"]
+mod command;
 #[path = "disputed.rs"]
 mod disputed;
 #[path = "protected_object.rs"]
@@ -44,18 +46,26 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         "chain_reply" => canonical::encode(&sample.chain_reply()),
         "chain_request" => canonical::encode(&ChainRequest::Blocks { from: Height(300) }),
         "cid" => sample.order.payload.table.to_bytes(),
+        "command" => canonical::encode(&command::order()),
+        "command_receipt" => command::receipt().encode(),
+        "command_receipt_content" => canonical::encode(&command::receipt()),
         "commit_batch" => canonical::encode(&sample.batches(TaskIndex(0), 0).0),
         "commit_quote" => canonical::encode(&sample.claim(1).commit),
         "directory" => small_directory(),
         "dispute" => canonical::encode(&sample.dispute()),
+        "edge_message" => canonical::encode(&command::edge_message()),
         "evidence" => sample.evidence().encode(),
         "evidence_content" => canonical::encode(&sample.evidence()),
         "file" => large_file(),
         "finality" => canonical::encode(&sample.finality()),
+        "fleet_record" => command::record(101, command::completion()).encode(),
+        "fleet_revocation" => command::revocation().encode(),
         "frame" => b"\x00\x00\x00\x03abc\x00\x00\x00\x00\x00\x00\x00\x01d".to_vec(),
         "genesis" => sample.genesis.encode(),
+        "grant_chain" => canonical::encode(&command::chain()),
         "groups" => canonical::encode(&protected_object::groups()),
         "hamt_shard" => shard(),
+        "holder_proof" => canonical::encode(&command::holder_proof()),
         "inclusion" => {
             canonical::encode(&Inclusion::of(&[b"a", b"b", b"c"], 1).expect("it is in the tree"))
         }
@@ -84,6 +94,7 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         }),
         "job" => canonical::encode(&sample.order),
         "job_event" => sample.job_event(),
+        "journal_entry" => canonical::encode(&command::journal()[2]),
         "keep_reply" => canonical::encode(&protected_object::replies()[4]),
         "keep_request" => canonical::encode(&protected_object::requests()[0]),
         "links" => canonical::encode(&vec![sample.order.payload.table; 3]),
@@ -167,6 +178,7 @@ impl Sample {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         let id = job.id();
         Self { genesis, network, order: Signed::new(job, network, &key(1)), id }

@@ -1,0 +1,200 @@
+//! Rights that an owner gives to other keys, and that their holders narrow and pass on offline.
+//!
+//! Every grant names the key of its holder, so a chain is no secret and can stand on the ledger.
+
+use super::{Labels, has_labels};
+use crate::{Error, Time, check_labels, limits};
+use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed, canonical};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, fmt, str::FromStr};
+
+/// What the holder of a grant may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Permission {
+    /// Read from the API of the owner's nodes. Labels do not narrow this.
+    Read,
+    /// Give commands to the owner's devices. It includes `Read`.
+    Run,
+}
+
+impl fmt::Display for Permission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Read => "read",
+            Self::Run => "run",
+        })
+    }
+}
+
+impl FromStr for Permission {
+    type Err = Error;
+    fn from_str(text: &str) -> Result<Self, Error> {
+        match text {
+            "read" => Ok(Self::Read),
+            "run" => Ok(Self::Run),
+            _ => Err(Error::invalid("right", format!("'{text}' is neither 'run' nor 'read'"))),
+        }
+    }
+}
+
+/// A right for one key. Signed by an owner, or by the holder of the grant before it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Grant {
+    pub holder: PublicKey,
+    pub may: BTreeSet<Permission>,
+    /// The grant covers the owner's devices that have all these labels.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
+    pub issued: Time,
+    /// The block time until which it holds.
+    pub until: Time,
+    /// The id of the grant from which this one is derived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Digest>,
+}
+
+impl Sign for Grant {
+    const DOMAIN: &'static str = "grant";
+}
+
+impl Grant {
+    /// The id of a grant. The signature is no part of it, because a signer can make many.
+    pub fn id(grant: &Signed<Self>) -> Digest {
+        Digest::of("polity grant", &[&grant.by.0, &canonical::encode(&grant.payload)])
+    }
+
+    pub fn allows(&self, permission: Permission) -> bool {
+        self.may.contains(&permission)
+            || (permission == Permission::Read && self.may.contains(&Permission::Run))
+    }
+
+    /// Checks that this grant gives no more than `parent`.
+    fn check_within(&self, parent: &Self) -> Result<(), Error> {
+        let wider = |what: String| {
+            Err(Error::invalid("grant", format!("it is wider than the one before it: {what}")))
+        };
+        if let Some(permission) = self.may.iter().find(|may| !parent.allows(**may)) {
+            return wider(format!("that one does not allow '{permission}'"));
+        }
+        if !has_labels(&self.labels, &parent.labels) {
+            let labels = parent.labels.iter().map(|(name, value)| format!("{name}={value}"));
+            return wider(format!(
+                "that one is only for {}",
+                labels.collect::<Vec<_>>().join(", ")
+            ));
+        }
+        if self.until > parent.until {
+            return wider(format!("that one ends at {}", parent.until));
+        }
+        Ok(())
+    }
+}
+
+/// The grants that lead from an owner to a holder. It is never empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(try_from = "Vec<Signed<Grant>>")]
+pub struct GrantChain(
+    #[cfg_attr(feature = "schema", schemars(length(min = 1, max = 8)))] Vec<Signed<Grant>>,
+);
+
+impl TryFrom<Vec<Signed<Grant>>> for GrantChain {
+    type Error = Error;
+    fn try_from(grants: Vec<Signed<Grant>>) -> Result<Self, Error> {
+        if (1..=limits::CHAIN_GRANTS).contains(&grants.len()) {
+            return Ok(Self(grants));
+        }
+        let reason = format!("a chain has 1 to {} grants", limits::CHAIN_GRANTS);
+        Err(Error::invalid("grant", reason))
+    }
+}
+
+impl GrantChain {
+    /// Signs a grant: as its owner, or as the holder of `parent`.
+    ///
+    /// # Errors
+    /// If the grant is invalid or wider than `parent`, or the chain becomes too long.
+    pub fn sign(
+        parent: Option<&Self>,
+        grant: Grant,
+        network: NetworkId,
+        key: &SecretKey,
+    ) -> Result<Self, Error> {
+        let grant = Grant { parent: parent.map(Self::id), ..grant };
+        let mut grants = parent.map(|chain| chain.0.clone()).unwrap_or_default();
+        grants.push(Signed::new(grant, network, key));
+        let chain = Self::try_from(grants)?;
+        chain.check(network).map(|()| chain)
+    }
+
+    pub fn grants(&self) -> &[Signed<Grant>] {
+        &self.0
+    }
+
+    /// The key with which the owner signed the first grant.
+    pub fn root_key(&self) -> PublicKey {
+        self.0[0].by
+    }
+
+    /// The last grant, which is the narrowest.
+    pub fn last(&self) -> &Signed<Grant> {
+        &self.0[self.0.len() - 1]
+    }
+
+    /// The id of the last grant.
+    pub fn id(&self) -> Digest {
+        Grant::id(self.last())
+    }
+
+    /// Checks the signatures, and that each grant narrows the one before it. Only the ledger knows
+    /// whether each signer is the holder before it, because owners change their keys.
+    ///
+    /// # Errors
+    /// The first check that fails.
+    pub fn check(&self, network: NetworkId) -> Result<(), Error> {
+        let wrong = |reason: &str| Err(Error::invalid("grant", reason));
+        let mut parent = None;
+        for signed in &self.0 {
+            let grant = &signed.payload;
+            if signed.check(network).is_err() {
+                return wrong("it was signed for another network, or changed afterwards");
+            }
+            check_labels(&grant.labels)?;
+            if grant.may.is_empty() || grant.parent != parent.map(Grant::id) {
+                return wrong("it allows nothing, or belongs to another chain");
+            }
+            parent.map_or(Ok(()), |parent| grant.check_within(&parent.payload))?;
+            parent = Some(signed);
+        }
+        Ok(())
+    }
+}
+
+/// Ends the last grant of a chain, with all that are derived from it. Signed by the signer of any
+/// grant in the chain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Revocation {
+    pub chain: GrantChain,
+}
+
+impl Sign for Revocation {
+    const DOMAIN: &'static str = "revocation";
+}
+
+/// Shows a node's API that the caller is the holder of a chain. Signed by the holder; a secret.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HolderProof {
+    pub chain: GrantChain,
+    pub issued: Time,
+}
+
+impl Sign for HolderProof {
+    const DOMAIN: &'static str = "holder of a grant";
+}

@@ -1,0 +1,39 @@
+//! Commands to devices: jobs of the kind [`crate::Kind::Fleet`].
+//!
+//! A device is a node, or an edge device that reaches a node through an MQTT broker. The order of a
+//! [`Command`] names its devices and goes on the ledger. Each device asks the ledger for its turn with
+//! a [`Start`], runs the program, and signs a [`DeviceRecord`]. The home opens further waves with a
+//! [`Control`]. [`Grant`]s let other keys than the owner's give commands.
+
+mod access;
+mod command;
+pub mod edge;
+mod grant;
+mod journal;
+mod receipt;
+mod statement;
+mod status;
+mod waves;
+
+pub use access::{Access, check_device_path, is_within};
+pub use command::{Command, Follows, Launch, Threshold, Undo};
+pub use grant::{Grant, GrantChain, HolderProof, Permission, Revocation};
+pub use journal::{DeviceStep, JournalEntry};
+pub use receipt::{CommandReceipt, CommandReport, ProvenBlock, ProvenDevice};
+pub use statement::{
+    Action, Control, DeviceEnd, DeviceRecord, EdgeVoucher, FleetTx, NodeLabels, Start,
+};
+pub use status::{
+    CommandStatus, DeviceInfo, DeviceStatus, Halt, Hold, PauseCause, Recorded, Rollout, Started,
+};
+
+/// The first rules of the ledger with commands to devices.
+pub const FLEET_RULES: u32 = 5;
+
+/// The labels of a device, or those that an order or a grant asks for.
+pub type Labels = std::collections::BTreeMap<String, String>;
+
+/// Whether `labels` has each of the `wanted` labels with the same value.
+pub fn has_labels(labels: &Labels, wanted: &Labels) -> bool {
+    wanted.iter().all(|(name, value)| labels.get(name) == Some(value))
+}
