@@ -67,7 +67,15 @@ impl Ledger {
     /// # Errors
     /// Why the transaction does not apply.
     pub fn check_tx(&self, tx: &CheckedTx, now: Time) -> Result<(), Refusal> {
-        let (height, time) = (self.tip.height.next(), self.next_time(now.min(self.tip.time)));
+        self.check_tx_at(tx, now.min(self.tip.time))
+    }
+
+    /// Checks whether a transaction applies in a block that is proposed at `now`.
+    ///
+    /// # Errors
+    /// Why the transaction does not apply.
+    pub fn check_tx_at(&self, tx: &CheckedTx, now: Time) -> Result<(), Refusal> {
+        let (height, time) = (self.tip.height.next(), self.next_time(now));
         let mut next = self.clone();
         next.rules.start_block(height);
         handle::tx(&mut next, height, time, tx, &mut Vec::new())
@@ -210,6 +218,7 @@ impl Ledger {
         self.jobs.prune(time);
         self.orders.prune(time);
         self.audits.prune(time);
+        self.fleet.prune(time);
         if self.standing.is_stale(time) {
             self.standing.prune(time);
         }

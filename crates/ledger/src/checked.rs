@@ -82,6 +82,7 @@ impl CheckedTx {
                 Job::check_by(order, network, verifier)?;
                 result = CheckResult::Ordered(order.payload.id());
             }
+            Tx::Fleet(tx) => tx.check_by(network, verifier)?,
             Tx::Verdict(verdicts) => Verdicts::check(verdicts, network)?,
             Tx::Audit(audit) => audit.check(network)?,
             Tx::Rules(adoption) => adoption.check(network)?,

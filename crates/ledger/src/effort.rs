@@ -1,6 +1,9 @@
 //! The cost of checking transactions. It limits the work for a block, in addition to its size.
 
-use protocol::{Agreements, Dispute, Tx};
+use protocol::{
+    Agreements, Dispute, Tx,
+    fleet::{Command, FleetTx},
+};
 
 /// Maximum total cost of the transactions of a block: about 200 ms of one core if none was checked
 /// before.
@@ -14,11 +17,19 @@ const TASK: u64 = 5;
 const LEAVES: u64 = 4;
 /// A change of the roster, which is copied and hashed again.
 const ROSTER: u64 = 50;
+/// A pass over all commands on the ledger.
+const COMMAND: u64 = 100;
 
 /// The cost of a transaction.
 pub(crate) fn of(tx: &Tx) -> u64 {
     match tx {
-        Tx::Order(_) | Tx::Audit(_) | Tx::Validators(_) | Tx::Recover(_) => SIGNATURE,
+        Tx::Order(order) => SIGNATURE + order.payload.command.as_deref().map_or(0, commanded),
+        Tx::Fleet(tx) => match tx.as_ref() {
+            FleetTx::Revoke(signed) => (1 + count(signed.payload.chain.grants().len())) * SIGNATURE,
+            // The grants of the order are looked up again.
+            _ => 2 * SIGNATURE,
+        },
+        Tx::Audit(_) | Tx::Validators(_) | Tx::Recover(_) => SIGNATURE,
         Tx::Admit(_) => 3 * SIGNATURE + ROSTER,
         Tx::Key(_) => 2 * SIGNATURE + ROSTER,
         Tx::Second(_) | Tx::Remove(_) => SIGNATURE + ROSTER,
@@ -33,6 +44,11 @@ pub(crate) fn of(tx: &Tx) -> u64 {
 
 fn count(len: usize) -> u64 {
     len as u64
+}
+
+fn commanded(command: &Command) -> u64 {
+    let grants: usize = command.grants.iter().map(|chain| chain.grants().len()).sum();
+    COMMAND + count(grants) * SIGNATURE + count(command.devices.len())
 }
 
 fn agreed(agreements: &Agreements) -> u64 {

@@ -1,7 +1,10 @@
 //! Errors: why a transaction or a block does not apply.
 
 use identity::{Digest, PublicKey};
-use protocol::{Height, JobId, Kind, TaskIndex, Time};
+use protocol::{
+    Height, JobId, Kind, TaskIndex, Time,
+    fleet::{Hold, Permission},
+};
 
 /// Why a transaction does not apply to a state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -173,6 +176,49 @@ pub enum Refusal {
     /// The auditor found another outcome, which must be filed as a dispute.
     #[error("the audit of task {task} of {job} found another outcome: file a dispute")]
     Differs { job: JobId, task: TaskIndex },
+    #[error("{0} is neither a node nor an edge device")]
+    NotADevice(PublicKey),
+    #[error("{0} lacks a label that the command asks for")]
+    OtherLabels(PublicKey),
+    #[error("{0} is not the submitter's own, and no grant covers it")]
+    NoRight(PublicKey),
+    #[error("the grant comes from {0}, which is no owner in this network")]
+    GrantOfStranger(PublicKey),
+    #[error("the grant was not given to {0}")]
+    NotTheHolder(PublicKey),
+    #[error("{0} has given neither this grant nor one from which it is derived")]
+    NotTheIssuer(PublicKey),
+    #[error("the grant {grant} expired at {until}")]
+    GrantExpired { grant: Digest, until: Time },
+    #[error("the grant {0} was revoked")]
+    GrantRevoked(Digest),
+    #[error("the grant {0} does not allow '{1}'")]
+    GrantDoesNotAllow(Digest, Permission),
+    #[error(
+        "the commands of this owner name more than {0} devices together; each counts until a day \
+         after its --timeout"
+    )]
+    TooManyCommands(u64),
+    #[error("job {original} cannot be run again or rolled back: {reason}")]
+    CannotFollow { original: JobId, reason: &'static str },
+    #[error("{0} has not completed the command, so there is nothing to undo")]
+    NothingToUndo(PublicKey),
+    #[error("the ledger has no command {0}")]
+    UnknownCommand(JobId),
+    #[error("the command does not name {0}")]
+    NotNamed(PublicKey),
+    #[error("{0} may not begin: {1}")]
+    Held(PublicKey, Hold),
+    #[error("{0} has begun the command already")]
+    Begun(PublicKey),
+    #[error("{0} has not asked for its turn")]
+    NotBegun(PublicKey),
+    #[error("{0} has a record of the command already")]
+    Recorded(PublicKey),
+    #[error("{0} is neither the home of the command nor its owner")]
+    NotInCharge(PublicKey),
+    #[error("a later statement has replaced it")]
+    Outdated,
     /// The transaction was checked as another kind.
     #[error("the transaction was not checked as what it is")]
     Unchecked,

@@ -110,14 +110,23 @@ impl Ledger {
         if self.roster.removed_node(&order.payload.home).is_some() {
             return Err(Refusal::Removed(order.payload.home));
         }
-        let owner = Job::submitter(order);
-        let was_present = |(key, until): &(PublicKey, Time)| {
-            *key == order.by && order.payload.issued <= until.after_ms(self.params.clock_drift_ms)
+        self.check_key_at(&Job::submitter(order), &order.by, order.payload.issued)
+    }
+
+    /// Checks that `key` is the owner's present key, or was that at `issued` and is not revoked.
+    pub(crate) fn check_key_at(
+        &self,
+        owner: &PublicKey,
+        key: &PublicKey,
+        issued: Time,
+    ) -> Result<(), Refusal> {
+        let was_present = |(retired, until): &(PublicKey, Time)| {
+            retired == key && issued <= until.after_ms(self.params.clock_drift_ms)
         };
-        if self.keys.0.get(&owner).is_some_and(|keys| keys.retired.iter().any(was_present)) {
+        if self.keys.0.get(owner).is_some_and(|keys| keys.retired.iter().any(was_present)) {
             return Ok(());
         }
-        self.check_present_key(&owner, &order.by)
+        self.check_present_key(owner, key)
     }
 
     /// The changes that lead from the first keys of their owners to these keys, in the order in which

@@ -7,6 +7,7 @@ use crate::{
     checkpoint::CheckpointTracking,
     disputes::Disputes,
     election::{Election, PastEpoch},
+    fleet::Fleet,
     hashed::Hashed,
     jobs::Jobs,
     keys::Keys,
@@ -62,6 +63,8 @@ pub struct Ledger {
     pub(crate) keys: Hashed<Keys>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) checkpoints: Option<CheckpointTracking>,
+    #[serde(default, skip_serializing_if = "Fleet::is_empty")]
+    pub(crate) fleet: Fleet,
 }
 
 fn is_default(election: &Election) -> bool {
@@ -103,6 +106,7 @@ impl Ledger {
             election: Hashed::default(),
             keys: Hashed::default(),
             checkpoints: None,
+            fleet: Fleet::default(),
         };
         ledger.tip.state_root = ledger.root();
         ledger
@@ -379,6 +383,14 @@ impl Ledger {
     /// The state root in the header. The beacon, the height and the validators are separate fields
     /// of the header.
     pub(crate) fn root(&self) -> Digest {
+        let root = self.root_without_fleet();
+        if self.fleet.is_empty() {
+            return root;
+        }
+        Digest::of("polity state and fleet", &[root.as_bytes(), self.fleet.root().as_bytes()])
+    }
+
+    fn root_without_fleet(&self) -> Digest {
         let root = Digest::of(
             "polity state",
             &[

@@ -18,6 +18,11 @@ const CHILDREN: usize = 16;
 pub(crate) trait Expires: Clone + Serialize {
     /// When the value expires.
     fn expires(&self) -> Time;
+
+    /// The bytes that stand for the value in the root.
+    fn hashed_bytes(&self) -> Vec<u8> {
+        canonical::encode(self)
+    }
 }
 
 impl Expires for Time {
@@ -59,6 +64,10 @@ impl<V> Default for Trie<V> {
 }
 
 impl<V: Expires> Trie<V> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.root_node.is_none()
+    }
+
     /// The value of a key.
     pub(crate) fn get(&self, key: &Digest) -> Option<&V> {
         let mut node = self.root_node.as_ref()?;
@@ -208,7 +217,7 @@ impl<V: Expires> Node<V> {
     fn root(&self) -> Digest {
         match self {
             Self::Leaf(leaf) => *leaf.root.get_or_init(|| {
-                Digest::of("polity leaf", &[leaf.key.as_bytes(), &canonical::encode(&leaf.value)])
+                Digest::of("polity leaf", &[leaf.key.as_bytes(), &leaf.value.hashed_bytes()])
             }),
             Self::Branch(branch) => *branch.root.get_or_init(|| branch.digest()),
         }

@@ -149,6 +149,7 @@ impl Home {
             terms: Scheduling { priority, ..Scheduling::default() },
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         let submitter = &self.submitters[self.jobs as usize % self.submitters.len()];
         Signed::new(job, NETWORK, submitter)

@@ -9,11 +9,11 @@ mod change_key;
 mod dispute;
 mod elect;
 mod endorse;
-mod order;
+pub(crate) mod order;
 mod remove;
 pub(crate) mod verdict;
 
-use crate::{CheckedTx, Effect, Ledger, Refusal, checked::CheckResult};
+use crate::{CheckedTx, Effect, Ledger, Refusal, checked::CheckResult, fleet};
 use protocol::{Height, Time, Tx};
 
 /// Applies one transaction of the block at `height`. If it is refused, the state is unchanged.
@@ -29,9 +29,11 @@ pub(crate) fn tx(
         (Tx::Admit(admission), _) => admit::apply(ledger, height, time, admission, effects),
         (Tx::Second(endorsement), _) => endorse::apply(ledger, height, endorsement, effects),
         (Tx::Remove(removal), _) => remove::apply(ledger, at, removal, effects),
-        (Tx::Order(order), CheckResult::Ordered(id)) => {
-            order::apply(ledger, at, (id, order), effects)
-        }
+        (Tx::Order(order), CheckResult::Ordered(id)) => match &order.payload.command {
+            Some(command) => fleet::apply_order(ledger, at, (id, order), command),
+            None => order::apply(ledger, at, (id, order), effects),
+        },
+        (Tx::Fleet(tx), _) => fleet::apply(ledger, at, tx),
         (Tx::Key(change), _) => change_key::apply(ledger, time, change),
         (Tx::Recover(_), _) => Err(Refusal::RecoveryInOrdinaryBlock),
         (Tx::Audit(audit), _) => audit::apply(ledger, audit, effects),

@@ -28,11 +28,18 @@ pub(crate) fn apply(
 /// the order must be valid now.
 pub(crate) fn check(ledger: &Ledger, order: &Signed<Job>, time: Time) -> Result<(), Refusal> {
     let job = &order.payload;
-    if job.kind.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) {
-        return Err(Refusal::UnknownKind(job.kind));
+    if job.kind.names_devices() {
+        return Err(Refusal::NotCompared(job.id()));
     }
     ledger.check_any_key(&Job::submitter(order), &order.by)?;
     ledger.owner_ever(&job.home)?;
+    check_kind_and_times(ledger, job, time)
+}
+
+pub(crate) fn check_kind_and_times(ledger: &Ledger, job: &Job, time: Time) -> Result<(), Refusal> {
+    if job.kind.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) {
+        return Err(Refusal::UnknownKind(job.kind));
+    }
     let expires = job.expires;
     if expires < time {
         return Err(Refusal::Expired { expires, time });

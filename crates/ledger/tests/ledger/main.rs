@@ -12,6 +12,7 @@ mod disputed_tasks;
 mod disputes;
 mod first_replica;
 mod fixture;
+mod fleet;
 mod keys;
 mod random;
 mod recoveries;

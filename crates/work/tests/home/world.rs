@@ -163,6 +163,7 @@ impl World {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         Signed::new(job, self.network, &self.submitter)
     }

@@ -117,6 +117,7 @@ impl TestPolity {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         Tx::Order(Box::new(Signed::new(job, network, &self.owners[0])))
     }

@@ -1,0 +1,155 @@
+//! Which device may begin which command, and why not.
+
+use super::{command::CommandRecord, rights::Authority};
+use crate::Ledger;
+use identity::PublicKey;
+use protocol::{
+    JobId, Time,
+    fleet::{CommandStatus, DeviceStatus, Halt, Hold, has_labels},
+};
+
+/// What the ledger demands of the devices of one command at one time.
+pub(super) struct StartRules<'a> {
+    ledger: &'a Ledger,
+    record: &'a CommandRecord,
+    time: Time,
+    authority: Authority<'a>,
+    /// The other members of its family.
+    relatives: Vec<&'a CommandRecord>,
+}
+
+impl<'a> StartRules<'a> {
+    pub(super) fn new(ledger: &'a Ledger, record: &'a CommandRecord, time: Time) -> Self {
+        let original = record.command().follows.map_or(record.job, |follows| follows.original());
+        let relatives = ledger.family(&original).filter(|other| other.job != record.job).collect();
+        Self { ledger, record, time, authority: ledger.authority(&record.order, time), relatives }
+    }
+
+    /// Why a device of this wave may not begin. Reasons that are final come first.
+    pub(super) fn hold(&self, device: &PublicKey, wave: u32) -> Option<Hold> {
+        let CommandRecord { order, rollout, .. } = self.record;
+        let is_rollback = self.record.command().is_rollback();
+        let completed = |rollbacks: bool| {
+            let mut all = self.relatives.iter();
+            all.find(|it| it.command().is_rollback() == rollbacks && it.has_completed(device))
+        };
+        if let Some(other) = completed(is_rollback) {
+            return Some(Hold::DoneIn(other.job));
+        }
+        if rollout.halt == Some(Halt::Aborted) {
+            return Some(Hold::Aborted);
+        }
+        if order.payload.expires < self.time {
+            return Some(Hold::Expired);
+        }
+        let known = self.ledger.owner_and_labels(device);
+        match known.filter(|(_, labels)| has_labels(labels, &order.payload.terms.needs.labels)) {
+            None => return Some(Hold::NoMatch),
+            Some((owner, labels)) if !self.authority.covers(&owner, labels) => {
+                return Some(Hold::NoRight);
+            }
+            Some(_) => {}
+        }
+        let running = self.relatives.iter().find(|other| other.is_running_on(device));
+        let knows_original = self.relatives.iter().any(|other| other.command().follows.is_none());
+        if is_rollback && knows_original && running.is_none() && completed(false).is_none() {
+            return Some(Hold::NothingToUndo);
+        }
+        match () {
+            () if rollout.halt.is_some() => Some(Hold::Paused),
+            () if wave > rollout.open_waves => Some(Hold::Wave),
+            () => running.map(|other| Hold::After(other.job)),
+        }
+    }
+
+    /// Whether the device is running the command, or may begin it later.
+    fn is_pending_on(&self, device: &PublicKey) -> bool {
+        self.record.progress(device).is_some_and(|progress| {
+            let may_begin = || !self.hold(device, progress.wave).is_some_and(Hold::is_final);
+            progress.recorded.is_none() && (progress.started.is_some() || may_begin())
+        })
+    }
+}
+
+impl Ledger {
+    /// A command, until a day after its expiry.
+    pub fn command(&self, job: &JobId) -> Option<&CommandRecord> {
+        self.fleet.command(job)
+    }
+
+    /// All commands that the ledger keeps, in no order.
+    pub fn commands(&self) -> impl Iterator<Item = &CommandRecord> {
+        self.fleet.commands.iter().map(|(_, record)| record)
+    }
+
+    /// The commands for which some device has no record, in the order of the ledger.
+    pub fn open_commands(&self) -> Vec<&CommandRecord> {
+        let mut open: Vec<_> = self.commands().filter(|record| !record.has_all_records()).collect();
+        open.sort_by_key(|record| record.sequence);
+        open
+    }
+
+    /// A command with its reruns and rollbacks.
+    pub(super) fn family(
+        &self,
+        original: &JobId,
+    ) -> impl Iterator<Item = &CommandRecord> + use<'_> {
+        let original = self.command(original);
+        let followers = original.into_iter().flat_map(|original| &original.followers);
+        original.into_iter().chain(followers.filter_map(|job| self.command(job)))
+    }
+
+    /// The state of a command at `time`.
+    pub fn command_status(&self, record: &CommandRecord, time: Time) -> CommandStatus {
+        CommandStatus {
+            job: record.job,
+            order: record.order.clone(),
+            ordered: record.ordered,
+            rollout: record.rollout,
+            devices: self.device_statuses(record, &record.command().devices, time),
+        }
+    }
+
+    /// The state of those of `devices` that a command names.
+    ///
+    /// A device also waits for earlier commands that change the same things, so that all devices end
+    /// with the same result. Validators leave this check to the device, which alone would suffer.
+    pub fn device_statuses(
+        &self,
+        record: &CommandRecord,
+        devices: &[PublicKey],
+        time: Time,
+    ) -> Vec<DeviceStatus> {
+        let rules = StartRules::new(self, record, time);
+        let earlier = std::cell::LazyCell::new(|| self.earlier_conflicts(record, time));
+        let status = |device: &PublicKey| {
+            let progress = record.progress(device)?;
+            let conflict = || {
+                let other = earlier.iter().find(|other| other.is_pending_on(device))?;
+                Some(Hold::After(other.record.job))
+            };
+            let hold = || rules.hold(device, progress.wave).or_else(conflict);
+            Some(DeviceStatus {
+                device: *device,
+                wave: progress.wave,
+                started: progress.started,
+                recorded: progress.recorded.clone(),
+                hold: progress.recorded.is_none().then(hold).flatten(),
+                online: None,
+            })
+        };
+        devices.iter().filter_map(status).collect()
+    }
+
+    fn earlier_conflicts(&self, record: &CommandRecord, time: Time) -> Vec<StartRules<'_>> {
+        let command = record.command();
+        if !command.conflicts_with(command) {
+            return Vec::new();
+        }
+        let conflicts = |other: &&CommandRecord| {
+            other.sequence < record.sequence && other.command().conflicts_with(command)
+        };
+        let earlier = self.open_commands().into_iter().filter(conflicts);
+        earlier.map(|other| StartRules::new(self, other, time)).collect()
+    }
+}

@@ -1,0 +1,241 @@
+//! Takes the order of a command.
+
+use super::{
+    COMMAND_GRACE_MS,
+    command::{CommandRecord, DeviceProgress},
+};
+use crate::{Ledger, Refusal, handle::order::check_kind_and_times, jobs::key, trie::Trie};
+use identity::{Digest, PublicKey, Signed};
+use protocol::{
+    Height, Job, JobId, Time,
+    fleet::{Command, Follows, Halt, Rollout, has_labels},
+};
+use std::sync::Arc;
+
+/// Devices in all commands that the ledger keeps for the homes of one owner.
+const DEVICES_PER_OWNER: u64 = 300_000;
+/// The same for the holders of its grants together, who so cannot take the owner's room.
+const DEVICES_OF_HOLDERS: u64 = 100_000;
+/// Each command counts as so many devices more.
+const DEVICES_PER_COMMAND: u64 = 50;
+/// Reruns and rollbacks of one command. The second half is for the owner of its home.
+const FOLLOWERS: usize = 64;
+
+pub(crate) fn apply(
+    ledger: &mut Ledger,
+    (height, time): (Height, Time),
+    (job, order): (&JobId, &Signed<Job>),
+    command: &Command,
+) -> Result<(), Refusal> {
+    if ledger.fleet.command(job).is_some() {
+        return Err(Refusal::Ordered(*job));
+    }
+    check_kind_and_times(ledger, &order.payload, time)?;
+    check_rights(ledger, order, command, time)?;
+    check_room(ledger, order, command)?;
+    let mut kept_until = order.payload.expires.after_ms(COMMAND_GRACE_MS);
+    // A command whose original is dropped already is like any other.
+    if let Some(original) = command.follows.and_then(|it| ledger.fleet.command(&it.original())) {
+        check_follower(ledger, original, order, command)?;
+        kept_until = kept_until.max(original.kept_until);
+        let original = original.job;
+        join_family(ledger, (&original, job), command, kept_until);
+    }
+    let mut devices = Trie::default();
+    for (device, wave) in command.devices_by_wave() {
+        devices.insert(Digest(device.0), DeviceProgress { wave, started: None, recorded: None });
+    }
+    let rollout = Rollout {
+        open_waves: 1,
+        halt: None,
+        controlled: height,
+        since: time,
+        recorded: 0,
+        failed: 0,
+        tolerated: 0,
+        resumed: None,
+        version: 1,
+    };
+    let record = CommandRecord {
+        job: *job,
+        order: Arc::new(order.clone()),
+        ordered: height,
+        sequence: ledger.fleet.ordered,
+        rollout,
+        kept_until,
+        followers: Vec::new(),
+        devices,
+    };
+    ledger.fleet.ordered += 1;
+    ledger.fleet.commands.insert(key(job), record);
+    Ok(())
+}
+
+fn check_rights(
+    ledger: &Ledger,
+    order: &Signed<Job>,
+    command: &Command,
+    time: Time,
+) -> Result<(), Refusal> {
+    ledger.check_submitter(order)?;
+    for chain in &command.grants {
+        ledger.check_may_run(order, chain, time)?;
+    }
+    let authority = ledger.authority(order, time);
+    let check = |device: &PublicKey| {
+        let (owner, labels) =
+            ledger.owner_and_labels(device).ok_or(Refusal::NotADevice(*device))?;
+        if !has_labels(labels, &order.payload.terms.needs.labels) {
+            return Err(Refusal::OtherLabels(*device));
+        }
+        if authority.covers(&owner, labels) { Ok(()) } else { Err(Refusal::NoRight(*device)) }
+    };
+    command.devices.iter().try_for_each(check)?;
+    // The home works for the command, and the command counts against the home's owner.
+    let home = order.payload.home;
+    if authority.comes_from(&ledger.owner_of(&home)?) {
+        Ok(())
+    } else {
+        Err(Refusal::NoRight(home))
+    }
+}
+
+fn check_room(ledger: &Ledger, order: &Signed<Job>, command: &Command) -> Result<(), Refusal> {
+    let size = |command: &Command| u64::from(command.device_count()) + DEVICES_PER_COMMAND;
+    let account = |order: &Signed<Job>| {
+        let owner = ledger.owner_ever(&order.payload.home).ok();
+        (owner, owner == Some(Job::submitter(order)))
+    };
+    let own @ (_, is_owner) = account(order);
+    let others = ledger.commands().filter(|record| account(&record.order) == own);
+    let used: u64 = others.map(|record| size(record.command())).sum();
+    let most = if is_owner { DEVICES_PER_OWNER } else { DEVICES_OF_HOLDERS };
+    if used + size(command) > most { Err(Refusal::TooManyCommands(most)) } else { Ok(()) }
+}
+
+fn check_follower(
+    ledger: &Ledger,
+    original: &CommandRecord,
+    order: &Signed<Job>,
+    command: &Command,
+) -> Result<(), Refusal> {
+    let refuse = |reason| Err(Refusal::CannotFollow { original: original.job, reason });
+    let (first, submitter) = (&original.order.payload, Job::submitter(order));
+    let is_owner = ledger.owner_ever(&first.home) == Ok(submitter);
+    if !is_owner && submitter != Job::submitter(&original.order) {
+        return refuse("only its submitter and the owner of its home may do that");
+    }
+    if original.command().follows.is_some() {
+        return refuse("it follows another command itself");
+    }
+    if original.followers.len() >= if is_owner { FOLLOWERS } else { FOLLOWERS / 2 } {
+        return refuse("it has too many reruns and rollbacks; give a new command");
+    }
+    let program = (order.payload.program, order.payload.table, &command.launch);
+    let family: Vec<_> = ledger.family(&original.job).collect();
+    if matches!(command.follows, Some(Follows::Reruns(_))) {
+        if family.iter().any(|member| member.command().is_rollback()) {
+            return refuse("it was rolled back");
+        }
+        let is_same = program == (first.program, first.table, &original.command().launch);
+        return if is_same { Ok(()) } else { refuse("it has another program") };
+    }
+    let undo = original.command().undo.as_ref();
+    if undo.map(|undo| (undo.program, undo.table, &undo.launch)) != Some(program) {
+        return refuse("it does not name this undo program");
+    }
+    let may_have_completed = |device: &PublicKey| {
+        let mut runs = family.iter().filter(|member| !member.command().is_rollback());
+        runs.any(|run| run.has_completed(device) || run.is_running_on(device))
+    };
+    match command.devices.iter().find(|device| !may_have_completed(device)) {
+        Some(device) => Err(Refusal::NothingToUndo(*device)),
+        None => Ok(()),
+    }
+}
+
+/// Adds a follower. All members of a family stay equally long, because they depend on each other's
+/// records. A rollback ends the command and its reruns.
+fn join_family(
+    ledger: &mut Ledger,
+    (original, follower): (&JobId, &JobId),
+    command: &Command,
+    kept_until: Time,
+) {
+    let members: Vec<_> = ledger.family(original).map(|member| member.job).collect();
+    for member in members {
+        ledger.fleet.change(&member, |record| {
+            record.kept_until = kept_until;
+            if command.is_rollback() && !record.command().is_rollback() && !record.has_all_records()
+            {
+                record.rollout.halt = Some(Halt::Aborted);
+            }
+            if member == *original {
+                record.followers.push(*follower);
+            }
+        });
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use identity::{NetworkId, SecretKey};
+    use objects::{Cid, Codec};
+    use protocol::{Founder, Genesis, Kind, Params, Placement, RULES, Verification};
+
+    fn key_of(n: u8) -> SecretKey {
+        SecretKey::from_seed([n; 32])
+    }
+
+    /// Owner `n` commands its node, which has the key `100 + n`.
+    fn give(ledger: &mut Ledger, n: u8, nonce: u8) -> Result<JobId, Refusal> {
+        let (home, program) = (key_of(100 + n).public(), Cid::of(Codec::Raw, b"program"));
+        let command = Command { devices: vec![home], ..Command::default() };
+        let job = Job {
+            network: ledger.network(),
+            home,
+            program,
+            table: program,
+            tasks: 1,
+            engine: Digest::default(),
+            seed: Digest::default(),
+            limits: Default::default(),
+            placement: Placement::Fast,
+            verification: Verification::SINGLE,
+            issued: Time(0),
+            expires: Time(1_000),
+            nonce: Digest([nonce; 32]),
+            terms: Default::default(),
+            kind: Kind::Fleet,
+            owner: None,
+            command: Some(command.clone().into()),
+        };
+        let (id, order) = (job.id(), Signed::new(job, ledger.network(), &key_of(n)));
+        apply(ledger, (Height(1), Time(1)), (&id, &order), &command).map(|()| id)
+    }
+
+    #[test]
+    fn the_devices_in_the_commands_of_one_owner_are_bounded() {
+        let founder = |n: u8| {
+            let (node, name) = (key_of(100 + n).public(), format!("owner {n}"));
+            let founder = Founder { node, name, addresses: Vec::new() };
+            Signed::new(founder, NetworkId::FOUNDING, &key_of(n))
+        };
+        let (founders, params) =
+            ([1, 2].map(founder), Params { rules: RULES, ..Params::default() });
+        let genesis = Genesis::found("test".into(), Time(0), founders.into(), 1, params).unwrap();
+        let mut ledger = Ledger::genesis(&genesis);
+        let first = give(&mut ledger, 1, 0).unwrap();
+        // Real orders for so many devices would take ten seconds. This leaves room for one more.
+        let devices = DEVICES_PER_OWNER - 2 * DEVICES_PER_COMMAND - 1;
+        ledger.fleet.change(&first, |record| {
+            let command = Arc::make_mut(&mut record.order).payload.command.as_mut().unwrap();
+            command.devices = vec![PublicKey([0; 32]); devices as usize];
+        });
+        give(&mut ledger, 1, 1).unwrap();
+        assert_eq!(give(&mut ledger, 1, 2), Err(Refusal::TooManyCommands(DEVICES_PER_OWNER)));
+        give(&mut ledger, 2, 2).unwrap();
+    }
+}
