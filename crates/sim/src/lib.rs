@@ -4,6 +4,7 @@ pub mod blobs;
 pub mod bound;
 pub mod contract;
 pub mod disk;
+pub mod fleet;
 pub mod history;
 pub mod liars;
 pub mod log;

@@ -3,5 +3,6 @@
 
 mod bound;
 mod contracts;
+mod fleet;
 mod hostile;
 mod world;

@@ -92,6 +92,7 @@ fn about_nothing(context: &NodeContext<'_>, other: &SecretKey, height: u64) -> T
         terms: protocol::Scheduling::default(),
         kind: protocol::Kind::Sweep,
         owner: None,
+        command: None,
     };
     let id = job.id();
     let mut claims = vec![

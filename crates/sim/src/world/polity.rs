@@ -90,6 +90,7 @@ impl Polity {
             terms: plan.terms.clone(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         (Signed::new(job, self.network(), &self.owners[plan.home]), table)
     }
