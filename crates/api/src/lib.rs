@@ -16,6 +16,7 @@ pub mod defaults;
 mod disputes;
 mod error;
 pub mod event_line;
+mod fleet;
 mod flow;
 pub mod frame;
 mod job;
@@ -44,6 +45,7 @@ pub use disputes::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, LostRight, SanctionInfo, evidence_id,
 };
 pub use error::{ApiError, Code};
+pub use fleet::{CommandChange, CommandInfo, CommandSummary, GrantStatus};
 pub use flow::{
     AppendedLines, FlowChange, FlowInfo, FlowNotice, FlowOrderInfo, FlowState, LineRange,
     LineTrace, NoticeLevel, SinkInfo, StageInfo, StepDifference, StreamInfo, StreamLines,
@@ -57,7 +59,7 @@ pub use job::{
 pub use job_order::{
     AddedTasks, JobOrder, JobPaths, LimitsOrder, OrderedJob, TaskOrder, table_of_added,
 };
-pub use line::{FoundingLine, JoinLine, KnownPeer, LineError, RecoveryLine};
+pub use line::{FoundingLine, GrantLine, GrantToken, JoinLine, KnownPeer, LineError, RecoveryLine};
 pub use node_api::{JobEvents, NodeApi, Reply};
 pub use owner_keys::OwnerKeysInfo;
 pub use program_name::{InterpreterName, ProgramName};

@@ -1,4 +1,5 @@
-//! Encodes the lines of text with which people found or join a network, or recover their key.
+//! Encodes the lines of text with which people found or join a network, recover their key, or pass on
+//! a right.
 //!
 //! A line consists of a word for its kind, `1` for the version, and base32 text (RFC 4648, lower
 //! case, no padding). The text encodes canonical DAG-CBOR and the first four bytes of its SHA-256,
@@ -6,7 +7,11 @@
 
 use data_encoding::BASE32_NOPAD;
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed, canonical};
-use protocol::{Founder, Genesis, Invitation, limits};
+use protocol::{
+    Founder, Genesis, Invitation,
+    fleet::{GrantChain, HolderProof},
+    limits,
+};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};
 use std::{fmt, str::FromStr};
 use zeroize::{Zeroize, Zeroizing};
@@ -45,6 +50,8 @@ struct LineKind {
 const FOUNDING: LineKind = LineKind { noun: "founding line", prefix: "polityfound1" };
 const JOIN: LineKind = LineKind { noun: "join line", prefix: "polityjoin1" };
 const RECOVERY: LineKind = LineKind { noun: "recovery line", prefix: "polityrecover1" };
+const GRANT: LineKind = LineKind { noun: "grant", prefix: "politygrant1" };
+const TOKEN: LineKind = LineKind { noun: "token of a grant", prefix: "politytoken1" };
 
 impl LineKind {
     fn write<T: Serialize>(&self, value: &T) -> String {
@@ -123,6 +130,51 @@ impl FromStr for RecoveryLine {
         let key = SecretKey::from_seed(seed.0);
         seed.0.zeroize();
         Ok(Self(key))
+    }
+}
+
+/// A grant as its holder receives it. It contains no secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct GrantLine {
+    /// For a holder without a node.
+    pub genesis: Genesis,
+    pub chain: GrantChain,
+}
+
+impl fmt::Display for GrantLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&GRANT.write(self))
+    }
+}
+
+impl FromStr for GrantLine {
+    type Err = LineError;
+
+    fn from_str(text: &str) -> Result<Self, LineError> {
+        let line: Self = GRANT.read(text)?;
+        let genesis = Genesis::decode(&line.genesis.encode()).map_err(|e| GRANT.wrong(e))?;
+        line.chain.check(genesis.network()).map_err(|e| GRANT.wrong(e))?;
+        Ok(line)
+    }
+}
+
+/// The token with which the holder of a grant calls a node's API. It is a secret.
+#[derive(Clone)]
+pub struct GrantToken(pub Signed<HolderProof>);
+
+impl fmt::Display for GrantToken {
+    /// Writes the whole token.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&Zeroizing::new(TOKEN.write(&self.0)))
+    }
+}
+
+impl FromStr for GrantToken {
+    type Err = LineError;
+
+    fn from_str(text: &str) -> Result<Self, LineError> {
+        TOKEN.read(text).map(Self)
     }
 }
 
@@ -263,6 +315,7 @@ pub(crate) mod tests {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         Signed::new(job, network, &key)
     }

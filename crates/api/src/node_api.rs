@@ -2,7 +2,7 @@
 //! the ledger.
 
 use crate::request::{
-    call,
+    Caller, call,
     list::{
         CancelJob, EndorseOwner, FindResults, GetBlock, GetBlocks, GetEvidence, GetFinalBlock,
         GetHead, GetJob, GetMetrics, GetReceipt, GetStatus, GetTx, HasBlocks, Invite, ListDisputes,
@@ -11,8 +11,8 @@ use crate::request::{
     unsupported,
 };
 use crate::{
-    ApiError, ClusterApi, DisputeInfo, EvidenceInfo, FinalBlock, JobDetail, JobSummary, JoinLine,
-    KnownTask, NodeInfo, PlacedTx, SanctionInfo, Status, StorageApi, Submission,
+    ApiError, ClusterApi, DisputeInfo, EvidenceInfo, FinalBlock, GrantToken, JobDetail, JobSummary,
+    JoinLine, KnownTask, NodeInfo, PlacedTx, SanctionInfo, Status, StorageApi, Submission,
 };
 use bytes::Bytes;
 use identity::{Digest, PublicKey};
@@ -42,6 +42,14 @@ pub trait NodeApi: StorageApi + ClusterApi {
     /// The past events of a job since its admission, followed by new events as they happen.
     fn events(&self, _job: JobId) -> Reply<'_, JobEvents> {
         unsupported()
+    }
+
+    /// The rights of a caller whose token comes from a grant.
+    ///
+    /// # Errors
+    /// [`crate::Code::Unauthorized`] with the reason.
+    fn authenticate(&self, _token: &GrantToken) -> Result<Caller, ApiError> {
+        Err(ApiError::new(crate::Code::Unauthorized, "this node takes no grants"))
     }
 
     fn jobs(&self) -> Reply<'_, Vec<JobSummary>> {

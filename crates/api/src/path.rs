@@ -45,6 +45,12 @@ pub const CLUSTER_PATH: &str = "/v1/cluster";
 pub const BACKUP_PATH: &str = "/v1/cluster/backup";
 /// Flows. Append `/{flow}` for a single one.
 pub const FLOWS_PATH: &str = "/v1/flows";
+/// Commands to devices. Append `/{job}` for a single one.
+pub const COMMANDS_PATH: &str = "/v1/commands";
+/// Nodes and edge devices. Append `/{device}` for a single one.
+pub const DEVICES_PATH: &str = "/v1/devices";
+/// Checks and revokes grants.
+pub const GRANTS_PATH: &str = "/v1/grants";
 /// Finds results of tasks that ran before.
 pub const KNOWN_PATH: &str = "/v1/known";
 /// The status of the node.
@@ -111,6 +117,8 @@ pub const SANCTIONS: usize = 1_000;
 pub const EVIDENCE: usize = 1_000;
 /// Maximum size in bytes of the blocks in one answer, unless the first block alone is larger.
 pub const BLOBS_BYTES: usize = 4 << 20;
+/// Maximum number of edge devices that one request adds, and of grants that one request checks.
+pub const FLEET_ITEMS: usize = 1_000;
 /// Maximum number of CIDs in one request.
 pub const CIDS: usize = 4_096;
 /// Maximum number of peers that a request may name as preferred sources.
@@ -129,7 +137,7 @@ pub const IDEMPOTENCY_KEY_CHARS: usize = 255;
 pub const ORDER_BYTES: usize = 16 << 20;
 /// Maximum size in bytes of a request with lines for a source: the longest line in Base64, and more.
 pub const LINES_BYTES: usize = 32 << 20;
-/// How long a node lets a reader of a stream wait for a line.
+/// How long a node lets a client wait for a line of a stream, or for a change of a command.
 pub const STREAM_WAIT_MS: u64 = 20_000;
 /// Maximum size in bytes of an answer that is not a stream; receipts are the largest.
 pub const ANSWER_BYTES: usize = limits::RECEIPT_BYTES;

@@ -5,22 +5,24 @@
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
-        AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster, ChangeFlow, ChangeKey,
-        CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks,
-        GetCluster, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics, GetOwnerKeys,
-        GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite,
+        AddEdgeDevices, AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster,
+        ChangeCommand, ChangeFlow, ChangeKey, CheckGrants, CloseJob, CompareTrial, ElectValidators,
+        EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster, GetCommand, GetEvidence,
+        GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt, GetStatus,
+        GetStoreStats, GetTx, GetValidators, HasBlocks, Invite, ListCommands, ListDevices,
         ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins,
-        ListRecoveries, ListResults, ListSanctions, LocateObject, OrderJob, PauseJob,
-        ProposeRecovery, ReadStream, RemoveFlow, RemoveNode, RemovePin, ResumeJob, StartFlow,
-        TraceLine,
+        ListRecoveries, ListResults, ListSanctions, LocateObject, OrderCommand, OrderJob, PauseJob,
+        ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveNode, RemovePin,
+        ResumeJob, RevokeGrant, StartFlow, TraceLine,
     },
     visit_requests,
 };
-use api::{ClusterChange, Code, FlowChange, JobOrder, TaskOrder};
+use api::{ClusterChange, Code, CommandChange, FlowChange, JobOrder, TaskOrder};
 use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
     Height, InvitationKind, JobId, KeyChange, KeyPurpose, NewKey, TaskIndex, TaskKey, Time,
+    fleet::{Grant, GrantChain, Permission, Revocation},
     flow::{FlowSpec, SourceAddress, SourceSpec},
 };
 
@@ -137,6 +139,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         ),
     ];
     forms.extend(flow_forms());
+    forms.extend(fleet_forms());
     forms
 }
 
@@ -206,6 +209,70 @@ fn flow_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     ]
 }
 
+fn signed<T>(payload: T) -> Signed<T> {
+    Signed { payload, by: PublicKey([3; 32]), signature: identity::Signature([5; 64]) }
+}
+
+fn order() -> Signed<protocol::Job> {
+    let (key, digest) = (PublicKey([3; 32]), Digest([7; 32]));
+    let job = serde_json::json!({
+        "network": digest, "home": key, "program": cid(), "table": cid(), "tasks": 1, "engine": digest,
+        "seed": digest, "limits": protocol::Limits::default(), "placement": "fast", "issued": 1,
+        "verification": { "k": 1, "n": 1 }, "expires": 2, "nonce": digest, "kind": "fleet",
+        "command": { "devices": [key], "launch": { "script": "check.py" } },
+    });
+    signed(serde_json::from_str(&job.to_string()).unwrap())
+}
+
+/// `ORDER` stands for [`order`].
+fn fleet_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
+    let (job, device) = (JobId(cid()), PublicKey([3; 32]));
+    let (may, labels) = ([Permission::Run].into(), Default::default());
+    let grant =
+        Grant { holder: device, may, labels, issued: Time(1), until: Time(2), parent: None };
+    let chain = GrantChain::try_from(vec![signed(grant)]).unwrap();
+    vec![
+        (
+            OrderCommand { order: order().into(), dry_run: true }.into_any(),
+            "POST /v1/commands",
+            r#"{"order":ORDER,"dry_run":true}"#,
+        ),
+        (ListCommands { all: true }.into_any(), "GET /v1/commands?all=true", ""),
+        (
+            GetCommand { job, after: Some(2), wait_ms: Some(5) }.into_any(),
+            "GET /v1/commands/CID?after=2&wait_ms=5",
+            "",
+        ),
+        (
+            ChangeCommand { job, change: CommandChange::Abort }.into_any(),
+            "POST /v1/commands/CID/changes",
+            r#"{"change":"abort"}"#,
+        ),
+        (ListDevices {}.into_any(), "GET /v1/devices", ""),
+        (
+            AddEdgeDevices { devices: vec![device], labels: [("a".into(), "b".into())].into() }
+                .into_any(),
+            "POST /v1/devices",
+            r#"{"devices":["KEY"],"labels":{"a":"b"}}"#,
+        ),
+        (RemoveEdgeDevice { device }.into_any(), "DELETE /v1/devices/KEY", ""),
+        (
+            CheckGrants { chains: Vec::new() }.into_any(),
+            "POST /v1/grants/checks",
+            r#"{"chains":[]}"#,
+        ),
+        (
+            RevokeGrant { revocation: signed(Revocation { chain }) }.into_any(),
+            "POST /v1/grants/revocations",
+            concat!(
+                r#"{"revocation":{"payload":{"chain":[{"payload":{"holder":"KEY","may":["run"],"#,
+                r#""issued":1,"until":2},"by":"KEY","signature":SIGNATURE}]},"#,
+                r#""by":"KEY","signature":SIGNATURE}}"#
+            ),
+        ),
+    ]
+}
+
 #[test]
 fn every_request_keeps_its_released_method_path_and_body() {
     let named = |text: &str| {
@@ -213,6 +280,7 @@ fn every_request_keeps_its_released_method_path_and_body() {
             .replace("KEY", &PublicKey([3; 32]).to_string())
             .replace("DIGEST", &Digest([7; 32]).to_string())
             .replace("SIGNATURE", &serde_json::json!(identity::Signature([5; 64])).to_string())
+            .replace("ORDER", &serde_json::to_string(&order()).unwrap())
     };
     for (request, line, body) in forms() {
         let HttpRequest { method, path, body: sent } = request.encode().unwrap();
@@ -268,7 +336,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 50);
+    assert_eq!(decoder.types, 59);
 }
 
 #[test]

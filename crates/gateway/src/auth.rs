@@ -1,7 +1,7 @@
 //! Authorizes API requests: checks the bearer token and the `Host` header.
 
 use crate::error_response::ErrorResponse;
-use api::{ApiError, Code, path, request::Caller};
+use api::{ApiError, Code, NodeApi, path, request::Caller};
 use axum::{
     extract::{Request, State},
     http::{HeaderMap, header},
@@ -15,11 +15,15 @@ use tracing::{Instrument, Span};
 /// Checks the API token. It holds and compares digests, because comparing digests takes the same
 /// time wherever two tokens differ.
 #[derive(Clone)]
-pub(crate) struct TokenAuth(Arc<Digest>);
+pub(crate) struct TokenAuth {
+    owner_token: Digest,
+    /// Checks the tokens of grants.
+    api: Arc<dyn NodeApi>,
+}
 
 impl TokenAuth {
-    pub(crate) fn new(token: &str) -> Self {
-        Self(Arc::new(digest(token)))
+    pub(crate) fn new(token: &str, api: Arc<dyn NodeApi>) -> Self {
+        Self { owner_token: digest(token), api }
     }
 
     /// The rights of the caller; none for the description of the API, which anybody may read.
@@ -34,12 +38,13 @@ impl TokenAuth {
         if [path::OPENAPI_PATH, path::DOCS_PATH].contains(&request.uri().path()) {
             return Ok(None);
         }
-        match bearer_token(headers) {
-            Some(token) if digest(token) == *self.0 => {
-                // The token is the owner's.
-                Ok(Some(Caller::owner()))
-            }
-            _ => Err(ApiError::new(Code::Unauthorized, "the token is missing or wrong")
+        let token = bearer_token(headers);
+        if token.is_some_and(|token| digest(token) == self.owner_token) {
+            return Ok(Some(Caller::owner()));
+        }
+        match token.and_then(|token| token.parse().ok()) {
+            Some(token) => self.api.authenticate(&token).map(Some),
+            None => Err(ApiError::new(Code::Unauthorized, "the token is missing or wrong")
                 .next("send 'Authorization: Bearer' with the content of api.token")),
         }
     }

@@ -55,6 +55,8 @@ async fn answer_with<R: Request>(
     values: Vec<(String, String)>,
     request: extract::Request,
 ) -> HandlerResult {
+    // A caller without the right must not make the node read a large body.
+    caller.check(R::SCOPE)?;
     let query = request.uri().query().unwrap_or_default().to_string();
     let body = match R::METHOD {
         "POST" => read_whole(request, R::BODY_BYTES, state.idle_timeout).await?,

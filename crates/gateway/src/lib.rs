@@ -8,6 +8,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod auth;
+mod block_server;
 mod body;
 mod cluster;
 mod config;
@@ -24,6 +25,7 @@ mod submit;
 mod upload;
 mod write_timeout;
 
+pub use block_server::{BlockServer, BlockSource};
 pub use config::Config;
 pub use error::Error;
 pub use server::{ServerHandle, serve};

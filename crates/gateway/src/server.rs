@@ -86,7 +86,8 @@ pub async fn serve(
     }
     let idle_timeout = Duration::from_millis(config.silence_ms);
     let files = Arc::new(Semaphore::new(MAX_FILE_RESPONSES));
-    let router = router(ApiState { api, idle_timeout, files }, TokenAuth::new(token));
+    let auth = TokenAuth::new(token, api.clone());
+    let router = router(ApiState { api, idle_timeout, files }, auth);
     let connection_limits = ConnectionLimits {
         connections: config.connections,
         head_timeout: Duration::from_millis(config.head_ms),
@@ -119,7 +120,17 @@ pub(crate) async fn listen(
 ) -> Result<ServerHandle, Error> {
     let failed = |source| Error::Listen { addr, source };
     let listener = TcpListener::bind(addr).await.map_err(failed)?;
-    let addr = listener.local_addr().map_err(failed)?;
+    serve_on(listener, router, connection_limits, stop).map_err(failed)
+}
+
+/// As [`listen`], with a socket that listens already.
+pub(crate) fn serve_on(
+    listener: TcpListener,
+    router: Router,
+    connection_limits: ConnectionLimits,
+    stop: oneshot::Receiver<()>,
+) -> std::io::Result<ServerHandle> {
+    let addr = listener.local_addr()?;
     let (open_count, open) = watch::channel(0);
     let task = tokio::spawn(accept(listener, router, connection_limits, open_count, stop));
     Ok(ServerHandle { addr, task, open })

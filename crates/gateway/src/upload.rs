@@ -18,7 +18,7 @@ pub(crate) async fn file(
     Extension(caller): Extension<Caller>,
     body: Body,
 ) -> HandlerResult {
-    caller.check(Scope::Submit)?;
+    caller.check(Scope::Command)?;
     let root = Arc::new(Mutex::new(None));
     let upload = Upload {
         body: BodyChunks::new(body, state.idle_timeout),

@@ -1,12 +1,15 @@
 //! Who makes a request, and with which rights.
 
 use crate::{ApiError, Code};
+use identity::PublicKey;
 
 /// What a request may do. Each right includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// See jobs, content, nodes and the ledger.
     Read,
+    /// Upload files, and order commands that the caller has signed itself.
+    Command,
     /// Run jobs, and store or remove content.
     Submit,
     /// Change the cluster, and speak for the owner: invite and endorse.
@@ -17,6 +20,7 @@ pub enum Scope {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
     scope: Scope,
+    holder: Option<PublicKey>,
 }
 
 impl Caller {
@@ -26,7 +30,17 @@ impl Caller {
     }
 
     pub fn with(scope: Scope) -> Self {
-        Self { scope }
+        Self { scope, holder: None }
+    }
+
+    /// A caller whose rights come from a grant.
+    pub fn of_grant(holder: PublicKey, scope: Scope) -> Self {
+        Self { scope, holder: Some(holder) }
+    }
+
+    /// The holder of the caller's grant; `None` if the caller speaks for the node's owner.
+    pub fn holder(self) -> Option<PublicKey> {
+        self.holder
     }
 
     /// # Errors

@@ -6,17 +6,19 @@
 use super::{AnswerSchema, RequestSchemas};
 use super::{DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, decode_answer};
 use crate::{
-    AddedTasks, ApiError, AppendedLines, ClusterChange, ClusterInfo, Code, DisputeInfo,
-    EvidenceInfo, FinalBlock, FlowChange, FlowInfo, FlowOrderInfo, JobDetail, JobOrder, JobSummary,
-    JoinLine, KnownTask, LineTrace, NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx,
-    ProtectedObjectInfo, RecoveryInfo, SanctionInfo, Status, StoreStats, StreamPage, TaskOrder,
-    TaskResult, TrialComparison, ValidatorsInfo,
+    AddedTasks, ApiError, AppendedLines, ClusterChange, ClusterInfo, Code, CommandChange,
+    CommandInfo, CommandSummary, DisputeInfo, EvidenceInfo, FinalBlock, FlowChange, FlowInfo,
+    FlowOrderInfo, GrantStatus, JobDetail, JobOrder, JobSummary, JoinLine, KnownTask, LineTrace,
+    NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, RecoveryInfo,
+    SanctionInfo, Status, StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison,
+    ValidatorsInfo,
     error::malformed_answer,
     path::{
-        self, BLOBS_PATH, BLOCKS_PATH, CLUSTER_PATH, DISPUTES_PATH, EVIDENCE_PATH, FLOWS_PATH,
-        HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH, METRICS_PATH,
-        NODES_PATH, PINS_PATH, RECOVERIES_PATH, SANCTIONS_PATH, SECONDINGS_PATH, STATUS_PATH,
-        STOCK_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
+        self, BLOBS_PATH, BLOCKS_PATH, CLUSTER_PATH, COMMANDS_PATH, DEVICES_PATH, DISPUTES_PATH,
+        EVIDENCE_PATH, FLOWS_PATH, GRANTS_PATH, HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH,
+        KEYS_PATH, KNOWN_PATH, METRICS_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH,
+        SANCTIONS_PATH, SECONDINGS_PATH, STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH,
+        WHERE_PATH,
     },
     request::AnyAnswer,
 };
@@ -24,7 +26,9 @@ use bytes::Bytes;
 use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
 use protocol::{
-    Header, Height, InvitationKind, JobId, KeyChange, TaskIndex, TaskKey, Time, flow::FlowSpec,
+    Header, Height, InvitationKind, Job, JobId, KeyChange, TaskIndex, TaskKey, Time,
+    fleet::{DeviceInfo, GrantChain, Labels, Revocation},
+    flow::FlowSpec,
 };
 use serde::{Deserialize, Serialize};
 
@@ -169,7 +173,8 @@ requests! {
     /// Lets a paused job go on.
     ResumeJob { job: JobId } -> () as Json, Submit, "DELETE", JOBS_PATH "/{job}/pause";
 
-    /// Gets the receipt file of a finished job; [`Code::NotFinished`] before that.
+    /// Gets the receipt file of a finished job; [`Code::NotFinished`] before that. A command to
+    /// devices has one at any time, with the records so far.
     GetReceipt { job: JobId } -> Bytes as Raw, Read, "GET", JOBS_PATH "/{job}/receipt";
 
     /// Gets one block of content, from the node's store or from a peer. A file over 1 MiB has
@@ -411,6 +416,58 @@ requests! {
     /// Lists the standing orders of a flow, the oldest first.
     ListFlowOrders { flow: String }
         -> Vec<FlowOrderInfo> as Json, Read, "GET", FLOWS_PATH "/{flow}/orders";
+
+    /// Puts the signed order of a command to devices on the ledger, and waits until it is final. The
+    /// node must have its program, table and inputs. Repeating the request changes nothing.
+    OrderCommand {
+        order: Box<Signed<Job>>,
+        /// Only checks the order, without its files.
+        #[serde(default)]
+        dry_run: bool,
+    } -> () as Json, Command, "POST", COMMANDS_PATH "", body_bytes ORDER_BYTES;
+
+    /// Lists the commands of the caller, latest first, at most [`path::JOBS`]. With `all` also those of
+    /// others that were submitted to a node of this owner, or that name this node.
+    #[derive(Copy, Default)]
+    ListCommands { #[serde(default)] all: bool }
+        -> Vec<CommandSummary> as Json, Read, "GET", COMMANDS_PATH "";
+
+    /// Describes a command with all its devices.
+    GetCommand {
+        job: JobId,
+        /// The version of the previous answer. The node waits for another one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after: Option<u64>,
+        /// How long it waits, up to [`path::STREAM_WAIT_MS`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        wait_ms: Option<u64>,
+    } -> CommandInfo as Json, Read, "GET", COMMANDS_PATH "/{job}";
+
+    /// Pauses, resumes or aborts a command, and waits until that is final. The holder of a grant may
+    /// change only its own commands.
+    ChangeCommand { job: JobId, change: CommandChange }
+        -> () as Json, Command, "POST", COMMANDS_PATH "/{job}/changes";
+
+    /// Lists all nodes and edge devices of the network, with their labels.
+    #[derive(Copy, Default)]
+    ListDevices {} -> Vec<DeviceInfo> as Json, Read, "GET", DEVICES_PATH "";
+
+    /// Makes these keys edge devices of this node, with these labels, and waits until that is final. At
+    /// most [`path::FLEET_ITEMS`]. [`Code::NotAdmitted`] if this node lacks the owner's key.
+    AddEdgeDevices { devices: Vec<PublicKey>, #[serde(default)] labels: Labels }
+        -> () as Json, Manage, "POST", DEVICES_PATH "", check few_devices;
+
+    /// Removes an edge device of this owner, and waits until that is final.
+    RemoveEdgeDevice { device: PublicKey } -> () as Json, Manage, "DELETE", DEVICES_PATH "/{device}";
+
+    /// Tells for each chain of grants whether it holds now; at most [`path::FLEET_ITEMS`].
+    CheckGrants { chains: Vec<GrantChain> }
+        -> Vec<GrantStatus> as Json, Read, "POST", GRANTS_PATH "/checks",
+        check few_chains, body_bytes ORDER_BYTES;
+
+    /// Puts a signed revocation on the ledger, and waits until it is final.
+    RevokeGrant { revocation: Signed<Revocation> }
+        -> () as Json, Read, "POST", GRANTS_PATH "/revocations";
 }
 
 fn at_most(count: usize, most: usize, what: &str) -> Result<(), ApiError> {
@@ -447,6 +504,14 @@ fn few_cids(request: &HasBlocks) -> Result<(), ApiError> {
 
 fn few_keys(request: &FindResults) -> Result<(), ApiError> {
     at_most(request.keys.len(), path::KEYS, "keys")
+}
+
+fn few_devices(request: &AddEdgeDevices) -> Result<(), ApiError> {
+    at_most(request.devices.len(), path::FLEET_ITEMS, "devices")
+}
+
+fn few_chains(request: &CheckGrants) -> Result<(), ApiError> {
+    at_most(request.chains.len(), path::FLEET_ITEMS, "grants")
 }
 
 fn whole_position(request: &ListPins) -> Result<(), ApiError> {

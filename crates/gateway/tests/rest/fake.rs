@@ -3,14 +3,14 @@
 use crate::{
     flows,
     ledger_samples::{dispute, owner_keys, proven, recovery, sanction, validators},
+    node_samples::{info, status},
     storage::Recorded,
 };
 use api::{
     AddedTasks, ApiError, AppendedLines, AuditCount, Client, Code, DisputeInfo, EvidenceInfo,
     FinalBlock, JobDetail, JobError, JobEvents, JobOrder, JobPaths, JobState, JobSummary, JobTimes,
-    JoinLine, KnownPeer, KnownTask, LostRight, NodeApi, NodeInfo, OrderedJob, PeerStatusInfo,
-    PlacedTx, ReplicaDetail, ReplicaState, Reply, SanctionInfo, Status, Step, Submission,
-    TaskDetail, TaskResult, TaskState,
+    JoinLine, KnownPeer, KnownTask, NodeApi, NodeInfo, OrderedJob, PlacedTx, ReplicaDetail,
+    ReplicaState, Reply, SanctionInfo, Status, Step, Submission, TaskDetail, TaskResult, TaskState,
     client::Connect,
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
@@ -32,9 +32,9 @@ use gateway::{Config, ServerHandle, serve};
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
-    Attempt, Block, Distinct, End, Endorsement, Founder, Genesis, Header, Height, Invitation,
-    InvitationKind, Job, JobEvent, JobId, Limits, NoResult, Output, Params, Placement, Right,
-    TaskIndex, TaskKey, Time, Tx, Verification,
+    Attempt, Block, End, Endorsement, Founder, Genesis, Header, Height, Invitation, InvitationKind,
+    Job, JobEvent, JobId, Limits, NoResult, Output, Params, Placement, TaskIndex, TaskKey, Time,
+    Tx, Verification,
     port::{Answer, Stream},
 };
 use std::{
@@ -94,6 +94,7 @@ pub(crate) fn order() -> Signed<Job> {
         terms: protocol::Scheduling::default(),
         kind: protocol::Kind::Sweep,
         owner: None,
+        command: None,
     };
     Signed::new(job, network, &key)
 }
@@ -219,67 +220,6 @@ pub(crate) fn detail(from: TaskIndex) -> JobDetail {
     }
 }
 
-pub(crate) fn status() -> Status {
-    Status {
-        node: PublicKey([1; 32]),
-        owner: PublicKey([2; 32]),
-        network: genesis().network(),
-        network_name: "net".into(),
-        version: "0.1.0".into(),
-        addresses: vec!["/ip4/127.0.0.1/udp/1/quic-v1".into()],
-        validator: true,
-        admitted: true,
-        validators: 4,
-        height: Height(9),
-        head_time: Time(10),
-        clock: Time(11),
-        peers: 3,
-        parties: 4,
-        fingerprint: Digest([6; 32]),
-        job_lifetime_ms: 1_000,
-        distinct: Distinct::Nodes,
-        heartbeat_ms: 60_000,
-        reserve_bytes: 1,
-        totals: Default::default(),
-        sync: api::LedgerSync {
-            tip: Height(12),
-            waiting_ms: 4,
-            lagging: [(PublicKey([3; 32]), 40)].into(),
-        },
-        uptime_ms: Some(5),
-        reachability: api::Reachability::default(),
-        owner_keys: None,
-        ledger_recovery: None,
-    }
-}
-
-pub(crate) fn info() -> NodeInfo {
-    NodeInfo {
-        node: PublicKey([1; 32]),
-        owner: PublicKey([2; 32]),
-        owner_name: "lab".into(),
-        party: PublicKey([2; 32]),
-        barred_until: Some(Time(90)),
-        lost: vec![LostRight { right: Right::Execute, until: Time(90) }],
-        validator: false,
-        connected: true,
-        addresses: Vec::new(),
-        profile: None,
-        reach: None,
-        relay: None,
-        rtt_ms: None,
-        load: None,
-        about: Some(PeerStatusInfo {
-            version: "0.1.0".into(),
-            engine: Digest([6; 32]),
-            height: Height(8),
-            ahead_ms: -5,
-            within_ms: 2,
-            at: Time(10),
-        }),
-    }
-}
-
 pub(crate) fn known_key() -> TaskKey {
     TaskKey(Digest([8; 32]))
 }
@@ -396,11 +336,24 @@ impl RequestHandler for FakeNode {
             Any::TraceLine(_) => TraceLine::reply(reply(flows::trace())),
             Any::CompareTrial(_) => CompareTrial::reply(reply(flows::comparison())),
             Any::ListFlowOrders(_) => ListFlowOrders::reply(reply(flows::orders())),
+            Any::OrderCommand(_)
+            | Any::ListCommands(_)
+            | Any::GetCommand(_)
+            | Any::ChangeCommand(_)
+            | Any::ListDevices(_)
+            | Any::AddEdgeDevices(_)
+            | Any::RemoveEdgeDevice(_)
+            | Any::CheckGrants(_)
+            | Any::RevokeGrant(_) => crate::fleet::answer(&request),
         }
     }
 }
 
 impl NodeApi for FakeNode {
+    fn authenticate(&self, token: &api::GrantToken) -> Result<Caller, ApiError> {
+        Ok(Caller::of_grant(token.0.by, api::request::Scope::Command))
+    }
+
     fn submit(&self, submission: Submission) -> Reply<'_, JobEvents> {
         let Submission { order, after, mut blobs } = submission;
         async move {

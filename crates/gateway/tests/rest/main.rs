@@ -5,8 +5,10 @@
 mod cluster;
 mod fake;
 mod files;
+mod fleet;
 mod flows;
 mod ledger_samples;
+mod node_samples;
 mod openapi;
 mod orders;
 mod schema;
@@ -94,9 +96,9 @@ async fn every_request_returns_the_answer_of_the_node() {
     assert_eq!(client.known(many).await, Ok(vec![Some(fake::known_task()); path::KEYS]));
     let error = client.known(vec![fake::known_key(); path::KEYS + 1]).await.unwrap_err();
     assert_eq!(error.code, Code::TooLarge);
-    assert_eq!(client.status().await, Ok(fake::status()));
+    assert_eq!(client.status().await, Ok(node_samples::status()));
     assert_eq!(client.metrics().await, Ok("polity_peers 3\n".into()));
-    assert_eq!(client.nodes().await, Ok(vec![fake::info()]));
+    assert_eq!(client.nodes().await, Ok(vec![node_samples::info()]));
     assert_eq!(client.head().await, Ok(fake::header()));
     assert_eq!(client.block(Height(0)).await.unwrap().block.header, fake::header());
     assert_eq!(client.tx(fake::tx().digest()).await.unwrap().tx, fake::tx());

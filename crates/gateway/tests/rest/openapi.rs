@@ -26,7 +26,7 @@ async fn document(server: &TestServer) -> Value {
 
 /// A request for every operation that answers with JSON: method, path and body. `JOB`, `CID`, `KEY`
 /// and `DIGEST` stand for values.
-const REQUESTS: [(&str, &str, &str); 49] = [
+const REQUESTS: [(&str, &str, &str); 58] = [
     ("POST", "/v1/jobs", r#"{"program":"CID"}"#),
     ("GET", "/v1/jobs", ""),
     ("GET", "/v1/jobs/JOB?from=3", ""),
@@ -80,6 +80,19 @@ const REQUESTS: [(&str, &str, &str); 49] = [
     ("GET", "/v1/flows/f/streams/b/trace?line=1", ""),
     ("GET", "/v1/flows/f/stages/b/comparison", ""),
     ("GET", "/v1/flows/f/orders", ""),
+    ("POST", "/v1/commands", r#"{"order":ORDER}"#),
+    ("GET", "/v1/commands?all=true", ""),
+    ("GET", "/v1/commands/JOB?after=2&wait_ms=5", ""),
+    ("POST", "/v1/commands/JOB/changes", r#"{"change":"pause"}"#),
+    ("GET", "/v1/devices", ""),
+    ("POST", "/v1/devices", r#"{"devices":["KEY"],"labels":{"site":"lab1"}}"#),
+    ("DELETE", "/v1/devices/KEY", ""),
+    ("POST", "/v1/grants/checks", r#"{"chains":[CHAIN]}"#),
+    (
+        "POST",
+        "/v1/grants/revocations",
+        r#"{"revocation":{"payload":{"chain":CHAIN},"by":"KEY","signature":SIGNATURE}}"#,
+    ),
     ("GET", "/v1/openapi.json", ""),
     // Streams of JSON objects.
     ("GET", "/v1/jobs/JOB/events", ""),
@@ -119,6 +132,8 @@ async fn real_answers_match_their_schemas() {
                 .replace("DIGEST", &identity::Digest([8; 32]).to_string())
                 .replace("DIRECTORY", &empty.cid.to_string())
                 .replace("SIGNATURE", &serde_json::json!(identity::Signature([5; 64])).to_string())
+                .replace("CHAIN", &serde_json::json!(crate::fleet::chain()).to_string())
+                .replace("ORDER", &serde_json::json!(crate::fleet::order()).to_string())
         };
         let (path, body) = (named(path), named(body));
         let sent = request(method, &path, body.as_bytes());
