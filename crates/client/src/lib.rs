@@ -3,9 +3,9 @@
 //!
 //! [`data`] is the directory that a node shares with its owner's programs, and [`connect`] reaches
 //! the node that runs there. A [`Session`] submits jobs to it. [`job`] turns files into a signed
-//! order and its results back into files, [`flow`] does the same for streams, [`content`] moves files
-//! into and out of the node's store, and [`verify`] checks receipts and evidence without any node.
-//! Every error is a [`Failure`], which says what to do next.
+//! order and its results back into files, [`flow`] does the same for streams and [`fleet`] for
+//! commands to devices, [`content`] moves files into and out of the node's store, and [`verify`] checks
+//! receipts and evidence without any node. Every error is a [`Failure`], which says what to do next.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -14,6 +14,7 @@ pub mod content;
 pub mod data;
 pub mod exit;
 pub mod failure;
+pub mod fleet;
 pub mod flow;
 pub mod founding;
 pub mod job;

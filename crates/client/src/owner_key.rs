@@ -202,7 +202,7 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
 }
 
 /// The keys of the owner that has this key, or had it.
-async fn keys_of(
+pub(crate) async fn keys_of(
     node: &impl RequestHandler,
     key: PublicKey,
 ) -> Result<Option<OwnerKeysInfo>, ApiError> {

@@ -22,6 +22,7 @@
 //! All other files in it belong to the node.
 
 mod error;
+mod grants;
 mod key_file;
 mod process;
 mod secrets;
@@ -307,12 +308,28 @@ impl DataDir {
     /// # Errors
     /// An error of the file system.
     pub fn set_api(&self, addr: SocketAddr, token: &str) -> Result<(), Error> {
+        let process = Process::current().map_err(|error| Error::io("/proc/self", error))?;
+        let version = env!("CARGO_PKG_VERSION").to_string();
+        self.write_api(addr, token, Some(NodeRun { process, version, since: machine::now() }))
+    }
+
+    /// Lets the commands of a directory without a node use the API of somebody else's node.
+    ///
+    /// # Errors
+    /// An error of the file system.
+    pub fn set_foreign_api(&self, addr: SocketAddr, token: &str) -> Result<(), Error> {
+        self.write_api(addr, token, None)
+    }
+
+    /// Whether a node has ever run in this directory.
+    pub fn has_node(&self) -> bool {
+        LOCKED.iter().any(|name| self.root.join(name).exists())
+    }
+
+    fn write_api(&self, addr: SocketAddr, token: &str, run: Option<NodeRun>) -> Result<(), Error> {
         let path = self.root.join("api.token");
         replace(&path, token.as_bytes(), 0o600).map_err(|error| Error::io(&path, error))?;
         let path = self.root.join(API);
-        let process = Process::current().map_err(|error| Error::io("/proc/self", error))?;
-        let version = env!("CARGO_PKG_VERSION").to_string();
-        let run = Some(NodeRun { process, version, since: machine::now() });
         let bytes = serde_json::to_vec(&ApiFile { addr, run }).expect("it has a JSON form");
         replace(&path, &bytes, 0o644).map_err(|error| Error::io(&path, error))
     }

@@ -153,6 +153,7 @@ mod tests {
             terms: Scheduling { needs, ..Scheduling::default() },
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         }
     }
 

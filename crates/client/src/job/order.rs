@@ -192,12 +192,7 @@ impl Plan {
         let issued = machine::now();
         let longest = home.status.job_lifetime_ms;
         let lifetime_ms = defaults::lifetime_ms(options.timeout.map(text::as_ms), longest);
-        let lifetime_ms = lifetime_ms.ok_or_else(|| {
-            let longest = text::format_duration(Duration::from_millis(longest));
-            Failure::usage(format!(
-                "this network keeps jobs for {longest} at most; --timeout is longer"
-            ))
-        })?;
+        let lifetime_ms = lifetime_ms.ok_or_else(|| too_long(longest))?;
         let expires = issued.after_ms(lifetime_ms);
         let deadline = options.deadline.map(|deadline| deadline.at(issued));
         let scheduling = protocol::Scheduling { deadline, ..options.scheduling.clone() };
@@ -227,8 +222,14 @@ impl Plan {
             terms: scheduling,
             kind: protocol::Kind::Sweep,
             owner: (home.owner() != home.key.public()).then(|| home.owner()),
+            command: None,
         })
     }
+}
+
+pub(crate) fn too_long(longest_ms: u64) -> Failure {
+    let longest = text::format_duration(Duration::from_millis(longest_ms));
+    Failure::usage(format!("this network keeps jobs for {longest} at most; --timeout is longer"))
 }
 
 /// The digest that identifies the results of a program, a task table and a seed.

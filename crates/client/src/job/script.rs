@@ -63,6 +63,11 @@ impl Script {
         Ok(Self { interpreter: program, options: interpreter.options, name: name.into(), files })
     }
 
+    /// The script's name among the inputs.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// The interpreter's arguments. Without arguments of its own, the script gets the name of its
     /// file if each task has one.
     pub fn args(&self, given: Vec<Argument>, each: bool) -> Vec<Argument> {

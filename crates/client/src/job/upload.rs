@@ -30,6 +30,15 @@ pub async fn store(contents: Vec<NamedContent>, node: &impl NodeApi) -> Result<(
     Ok(())
 }
 
+/// Stores the table and the content of a plan on a node without pinning them.
+pub async fn store_plan(plan: Plan, node: &impl NodeApi) -> Result<(), Failure> {
+    let missing = missing(&plan, node).await?;
+    if !missing.is_empty() {
+        node.put(missing_blocks(plan, missing)).await?;
+    }
+    Ok(())
+}
+
 fn blocks_of(contents: &[NamedContent]) -> impl Iterator<Item = Cid> {
     contents.iter().flat_map(|item| item.cids.blocks.iter().copied())
 }

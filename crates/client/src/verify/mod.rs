@@ -2,6 +2,7 @@
 
 mod agreed_steps;
 mod breaks;
+mod command;
 mod evidence;
 mod file_index;
 mod files;
@@ -13,6 +14,7 @@ mod rerun;
 pub mod single_owner;
 mod unsuccessful_tasks;
 
+pub use command::{CommandCheck, ValidCommand};
 pub use evidence::{EvidenceCheck, ValidEvidence, verify_evidence};
 pub use files::{Difference, Files};
 pub use pins::NetworkPins;
@@ -27,7 +29,10 @@ use crate::{
     thread_pool::ThreadPool,
 };
 use identity::NetworkId;
-use protocol::{Certificate, Evidence, Genesis, HandOver, Receipt, ReceiptError, Report, limits};
+use protocol::{
+    Certificate, Evidence, Genesis, HandOver, Receipt, ReceiptError, Report, fleet::CommandReceipt,
+    limits,
+};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -98,6 +103,7 @@ pub struct ValidReceipt {
 /// The result of checking a file or directory.
 #[derive(Debug)]
 pub enum Checked {
+    Command(Box<CommandCheck>),
     Evidence(Box<EvidenceCheck>),
     Receipt(Box<ReceiptCheck>),
     /// A directory whose results have several receipts.
@@ -132,6 +138,9 @@ pub fn check_any(
     pins: &NetworkPins,
 ) -> Result<Checked, Failure> {
     let bytes = read(path)?;
+    if CommandReceipt::has_magic(&bytes) {
+        return Ok(Checked::Command(Box::new(command::check(&bytes, path, outputs, pins)?)));
+    }
     if Evidence::has_magic(&bytes) {
         let result = evidence::verify_evidence(&bytes, pins);
         return Ok(Checked::Evidence(Box::new(EvidenceCheck { path: path.into(), result })));
@@ -148,6 +157,12 @@ impl Checked {
         on_progress: OnProgress<'_>,
     ) -> Result<(), Failure> {
         match self {
+            Self::Command(_) => {
+                return Err(Failure::usage(
+                    "what a command did on a device cannot be repeated here",
+                )
+                .next("leave out --rerun"));
+            }
             Self::Evidence(check) => {
                 if let Ok(valid) = &mut check.result {
                     valid.rerun = Some(rerun::evidence(valid, inputs, run_task, on_progress)?);
@@ -166,6 +181,7 @@ impl Checked {
     /// The exit code of the command.
     pub fn exit(&self) -> Exit {
         match self {
+            Self::Command(check) => check.exit(),
             Self::Evidence(check) => check.exit(),
             Self::Receipt(check) => check.exit(),
             Self::ReceiptSet(receipt_set) => receipt_set.exit(),
@@ -176,6 +192,7 @@ impl Checked {
     /// affect the exit code, because the receipt is genuine all the same.
     pub fn unsuccessful_tasks(&self) -> Option<String> {
         match self {
+            Self::Command(check) => check.unsuccessful_devices(),
             Self::Evidence(_) => None,
             Self::Receipt(check) => check.result.as_ref().ok()?.unsuccessful_tasks().summary(),
             Self::ReceiptSet(receipt_set) => receipt_set.unsuccessful_tasks().summary(),
@@ -184,7 +201,7 @@ impl Checked {
 
     fn valid_receipts(&self) -> Vec<&ValidReceipt> {
         match self {
-            Self::Evidence(_) => Vec::new(),
+            Self::Command(_) | Self::Evidence(_) => Vec::new(),
             Self::Receipt(check) => check.result.iter().collect(),
             Self::ReceiptSet(receipt_set) => receipt_set.valid_receipts().collect(),
         }
@@ -206,6 +223,7 @@ impl Checked {
     /// The result as JSON.
     pub fn json(&self) -> Value {
         match self {
+            Self::Command(check) => check.json(),
             Self::Evidence(check) => check.json(),
             Self::Receipt(check) => check.json(),
             Self::ReceiptSet(receipt_set) => receipt_set.json(),
@@ -215,6 +233,7 @@ impl Checked {
     /// The result as text without colours.
     pub fn text(&self) -> String {
         match self {
+            Self::Command(check) => check.text(),
             Self::Evidence(check) => check.text(),
             Self::Receipt(check) => check.text(),
             Self::ReceiptSet(receipt_set) => receipt_set.text(),

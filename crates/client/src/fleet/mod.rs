@@ -1,0 +1,61 @@
+//! Gives commands to devices, follows them, and stores what came of them.
+
+mod commander;
+mod followers;
+pub mod results;
+mod state;
+mod waves;
+
+pub use commander::{CommandDraft, Commander, Selection, Signer};
+pub use followers::{Family, Remaining};
+pub use state::{DeviceState, exit_of};
+pub use waves::Share;
+
+use crate::failure::Failure;
+use api::{
+    ApiError, Code, CommandInfo, CommandSummary,
+    request::{
+        RequestHandler, call,
+        list::{GetCommand, ListCommands},
+    },
+};
+use protocol::{JobId, fleet::Access};
+
+/// How long the node waits for a transaction before it answers. Devices also come and go without one.
+const WAIT_MS: u64 = 500;
+
+/// The command with this id; `None` for any other job.
+pub async fn find(node: &impl RequestHandler, job: JobId) -> Result<Option<CommandInfo>, Failure> {
+    unless_unknown(call(node, GetCommand { job, after: None, wait_ms: None }).await)
+}
+
+/// The state of a command after its next change, or after a moment.
+pub async fn next(node: &impl RequestHandler, last: &CommandInfo) -> Result<CommandInfo, Failure> {
+    let (job, after) = (last.status.job, Some(last.status.rollout.version));
+    Ok(call(node, GetCommand { job, after, wait_ms: Some(WAIT_MS) }).await?)
+}
+
+/// The user's commands, latest first. With `all` also those of others that concern the node.
+pub async fn list(node: &impl RequestHandler, all: bool) -> Result<Vec<CommandSummary>, Failure> {
+    Ok(unless_unknown(call(node, ListCommands { all }).await)?.unwrap_or_default())
+}
+
+/// Nodes of earlier versions know no commands.
+fn unless_unknown<T>(answer: Result<T, ApiError>) -> Result<Option<T>, Failure> {
+    match answer {
+        Err(error) if matches!(error.code, Code::NotFound | Code::Unsupported) => Ok(None),
+        answer => Ok(Some(answer?)),
+    }
+}
+
+/// What a command may touch on a device, in words.
+pub fn access_text(access: &Access) -> String {
+    let Access { read, write, devices, env } = access;
+    let kinds = [("read", read), ("write", write), ("device", devices), ("variable", env)];
+    let all =
+        kinds.iter().flat_map(|(kind, names)| names.iter().map(move |it| format!("{kind} {it}")));
+    match access.is_empty() {
+        true => "no files, devices or variables of a node".into(),
+        false => all.collect::<Vec<_>>().join(", "),
+    }
+}

@@ -1,0 +1,148 @@
+//! The directory with the receipt of a command, and the outputs of its devices.
+//!
+//! Each device has a directory with `stdout`, `stderr` and `files/`, as far as it has any.
+
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    job::{content::Content, fetch, layout::RECEIPT},
+    text, whole_file,
+};
+use api::{NodeApi, path};
+use identity::PublicKey;
+use objects::{Cid, Codec};
+use protocol::{
+    Genesis, JobId,
+    fleet::{CommandReceipt, CommandReport, ProvenDevice},
+    limits,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+/// Small files that are fetched together.
+const GROUP_FILES: usize = 64;
+
+/// A file that a device has signed.
+pub struct DeviceFile {
+    pub device: PublicKey,
+    /// Below the directory of the results.
+    pub path: PathBuf,
+    pub cid: Cid,
+}
+
+/// All files of a receipt. A device's directory has the end of its key as its name, or the whole key if
+/// two ends differ only in their case.
+pub fn files_of(report: &CommandReport) -> Vec<DeviceFile> {
+    let mut users: BTreeMap<String, usize> = BTreeMap::new();
+    for proven in &report.devices {
+        *users.entry(proven.device.short().to_lowercase()).or_default() += 1;
+    }
+    let of_device = |ProvenDevice { device, record, files, .. }: &ProvenDevice| {
+        let is_unique = users[&device.short().to_lowercase()] == 1;
+        let dir = PathBuf::from(if is_unique { device.short() } else { device.to_string() });
+        let streams =
+            record.iter().flat_map(|(_, it)| [("stdout", it.stdout), ("stderr", it.stderr)]);
+        let streams = streams.filter_map(|(name, cid)| Some((dir.join(name), cid?)));
+        let files = files.iter().map(|file| (dir.join("files").join(&file.path), file.cid));
+        let file = |(path, cid)| DeviceFile { device: *device, path, cid };
+        streams.chain(files).map(file).collect::<Vec<_>>()
+    };
+    report.devices.iter().flat_map(of_device).collect()
+}
+
+/// Checks that a directory is new or empty, or has the results of `job`.
+pub fn check_directory(dir: &Path, job: Option<JobId>) -> Result<(), Failure> {
+    let is_empty = match fs::read_dir(dir) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => true,
+        Err(error) => return Err(Failure::file(dir, &error)),
+    };
+    let job_in_dir = || {
+        let bytes = whole_file::read_bounded(&dir.join(RECEIPT), limits::RECEIPT_BYTES as u64);
+        Some(CommandReceipt::decode(&bytes.ok()?).ok()?.verify(None).ok()?.job)
+    };
+    if is_empty || (job.is_some() && job_in_dir() == job) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("{} has other files", text::path(dir)))
+        .next("name a new or empty directory with: -o DIR"))
+}
+
+/// Gets the receipt with the records so far, and verifies it.
+pub async fn fetch_receipt(
+    node: &impl NodeApi,
+    genesis: &Genesis,
+    job: JobId,
+) -> Result<(bytes::Bytes, CommandReport), Failure> {
+    let bytes = node.receipt(job).await?;
+    let wrong = |reason: String| Failure::new(Exit::Unverified, format!("the receipt: {reason}"));
+    let report = CommandReceipt::decode(&bytes).and_then(|it| it.verify(Some(genesis.network())));
+    let report = report.map_err(|error| wrong(error.to_string()))?;
+    if report.job == job { Ok((bytes, report)) } else { Err(wrong("it is another job's".into())) }
+}
+
+/// Writes the receipt, and the outputs that are not there yet. Returns the devices whose outputs are
+/// incomplete, with the reasons.
+pub async fn store(
+    node: &impl NodeApi,
+    genesis: &Genesis,
+    job: JobId,
+    dir: &Path,
+) -> Result<BTreeMap<PublicKey, String>, Failure> {
+    check_directory(dir, Some(job))?;
+    let (receipt, report) = fetch_receipt(node, genesis, job).await?;
+    fs::create_dir_all(dir).map_err(|error| Failure::file(dir, &error))?;
+    let path = dir.join(RECEIPT);
+    whole_file::write_over(&path, &receipt).map_err(|error| Failure::file(&path, &error))?;
+    let away = || "the node could not fetch it".to_string();
+    let lacks_list = |it: &&ProvenDevice| {
+        it.files.is_empty() && it.record.as_ref().is_some_and(|(_, record)| record.files.is_some())
+    };
+    let mut incomplete: BTreeMap<_, _> =
+        report.devices.iter().filter(lacks_list).map(|it| (it.device, away())).collect();
+    let mut files = files_of(&report);
+    files.retain(|file| {
+        let found = Content::File(dir.join(&file.path)).compute_cids();
+        !found.is_ok_and(|found| found.root.cid == file.cid)
+    });
+    let stored = stored_of(node, files.iter().map(|file| file.cid).collect()).await?;
+    let (files, absent): (Vec<_>, Vec<_>) = files.iter().partition(|it| stored.contains(&it.cid));
+    incomplete.extend(absent.iter().map(|file| (file.device, away())));
+    for group in files.chunks(GROUP_FILES) {
+        let small = group.iter().map(|file| file.cid).filter(|cid| cid.codec() == Codec::Raw);
+        let blocks = fetch::together(node, small.collect()).await;
+        for file in group {
+            let content = match blocks.get(&file.cid) {
+                Some(block) => Ok(block.to_vec()),
+                None => {
+                    fetch::to_memory(node, file.cid, report.order.payload.limits.output_bytes).await
+                }
+            };
+            if let Err(failure) = content.and_then(|content| write(&dir.join(&file.path), &content))
+            {
+                incomplete.insert(file.device, failure.message);
+            }
+        }
+    }
+    Ok(incomplete)
+}
+
+/// Those of these blocks that the node has.
+async fn stored_of(node: &impl NodeApi, cids: Vec<Cid>) -> Result<BTreeSet<Cid>, Failure> {
+    let mut stored = BTreeSet::new();
+    for cids in cids.chunks(path::CIDS) {
+        let is_here = node.has(cids.to_vec()).await?;
+        stored.extend(cids.iter().zip(is_here).filter(|(_, here)| *here).map(|(cid, _)| *cid));
+    }
+    Ok(stored)
+}
+
+/// A file that is there already has been changed by the user, and stays.
+fn write(path: &Path, content: &[u8]) -> Result<(), Failure> {
+    let made = fs::create_dir_all(disk::parent_dir(path));
+    made.and_then(|()| whole_file::write_new(path, content))
+        .map_err(|error| Failure::file(path, &error))
+}
