@@ -15,6 +15,8 @@ pub(crate) const FOUNDING: &str = "polityfound1";
 pub(crate) const JOIN: &str = "polityjoin1";
 /// The prefix of a recovery line.
 pub(crate) const RECOVERY: &str = "polityrecover1";
+/// The prefix of a grant.
+pub(crate) const GRANT: &str = "politygrant1";
 /// The most pieces that one line may be broken into.
 const PIECES: usize = 1024;
 

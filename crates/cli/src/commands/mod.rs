@@ -6,9 +6,12 @@ mod confirm;
 mod demo;
 mod doctor;
 mod down;
+mod edge;
 mod export;
+mod fleet;
 mod found;
 mod get;
+mod grant;
 mod import;
 mod install;
 mod invite;
@@ -56,6 +59,7 @@ const EXAMPLES: &str = "\
 Examples:
   polity run sweep.wasm --each 'data/*.csv'     works at once, without a setup
   polity stream pipe minute.py < trades.csv     for data that keeps coming
+  polity run check.py --all-nodes               once on each of your devices
   polity demo                                   five nodes on this machine
   polity key show --listen 4870                 prints the line of a founder
   polity found LINE1 LINE2 LINE3 LINE4          writes genesis.polity
@@ -102,12 +106,17 @@ enum Command {
     Invite(invite::Args),
     /// Confirm that an owner is independent of the one who invited it
     Vouch(vouch::Args),
-    /// Run a program once, or for each file or parameter
+    /// Run a program once, for each file or parameter, or on each device
     Run(Box<run::Args>),
     /// Install the interpreter that runs scripts in Python or JavaScript
     Install(install::Args),
     /// Run a job again, or only its failed tasks
     Rerun(Box<rerun::Args>),
+    /// Let another key give commands to your devices
+    Grant(grant::Args),
+    /// Manage small devices that get commands by MQTT
+    #[command(subcommand)]
+    Edge(edge::Command),
     /// Run programs over data that keeps coming
     #[command(subcommand)]
     Stream(stream::Command),
@@ -327,6 +336,8 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Down(args) => block_on(down::run(args, context)),
         Command::Doctor(args) => block_on(doctor::run(args, context)),
         Command::Invite(args) => block_on(invite::run(args, context)),
+        Command::Grant(args) => block_on(grant::run(args, context)),
+        Command::Edge(command) => block_on(edge::run(command, context)),
         Command::Vouch(args) => block_on(vouch::run(args, context)),
         Command::Run(args) => run::run(*args, context),
         Command::Rerun(args) => block_on(rerun::run(*args, context)),

@@ -2,6 +2,7 @@
 
 use super::{
     Context, EXIT_CODES,
+    fleet::{self, WaveOptions, rerun::FollowerOptions},
     order_job::{OrderRequest, Source, order},
     run_options::{ExecutionOptions, ResultOptions},
 };
@@ -17,6 +18,7 @@ use api::NodeApi;
 use client::{
     exit::Exit,
     failure::Failure,
+    fleet::Remaining,
     job::{
         order::{self as orders, Plan},
         results,
@@ -41,6 +43,8 @@ pub(super) struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    waves: WaveOptions,
+    #[command(flatten)]
     execution: ExecutionOptions,
     #[command(flatten)]
     result_options: ResultOptions,
@@ -59,6 +63,10 @@ tasks, so that the directory of -o is complete in the end. You can give the
 directory of the old job. If tasks fail again, type the command without a job
 id: only those run once more, and all results stay together.
 
+A device never runs a command again that it has completed. With --failed the new
+job is for the devices that failed or are away. Without it, it is also for those
+whose wave never opened.
+
 {EXIT_CODES}
 
 Examples:
@@ -68,12 +76,23 @@ Examples:
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let Args { job, failed, dry_run, mut execution, result_options } = args;
+    let Args { job, failed, dry_run, waves, mut execution, result_options } = args;
     result_options.check()?;
     let data = context.data()?;
     let node = connect::node(&data)?;
     let genesis = orders::network_genesis(&data, &node.status().await?)?;
     let job = select::job(&node, &job).await?;
+    if let Some(info) = client::fleet::find(&node, job).await? {
+        let remaining = if failed { Remaining::Failed } else { Remaining::All };
+        let options = FollowerOptions {
+            execution: &execution,
+            results: result_options,
+            waves: &waves,
+            dry_run,
+        };
+        return fleet::rerun::rerun(node, &info, (remaining, options), context).await;
+    }
+    waves.refuse_for_sweep()?;
     let history = match failed {
         true => RunHistory::of_run(&node, job, &genesis, &data, context.out).await?,
         false => RunHistory::of_job(&node, job, &genesis).await?,

@@ -2,7 +2,9 @@
 //! parameters.
 
 use super::{
-    Context, EXIT_CODES, block_on, install,
+    Context, EXIT_CODES, block_on,
+    fleet::{self, FleetOptions},
+    install,
     order_job::{OrderRequest, Source, order},
     program_args::ProgramArgs,
     run_options::{ExecutionOptions, ResultOptions, RunOptions, TaskOptions},
@@ -43,6 +45,8 @@ use std::{
 pub(super) struct Args {
     #[command(flatten)]
     options: RunOptions,
+    #[command(flatten)]
+    fleet: FleetOptions,
     #[command(flatten)]
     flags: RunFlags,
 }
@@ -95,6 +99,10 @@ yours, the command keeps that in FILE.before, FILE.before-2 and so on.
 Paths in a job file are relative to that file. Paths in its lists are relative
 to the 'directory' that the job file names.
 
+With --all-nodes each device runs the program once, and DIR has a directory for
+each. The command does not wait for devices that are offline; they run it when
+they return, until --timeout. Exit code 120 says that some have no result yet.
+
 {EXIT_CODES}
 
 Examples:
@@ -111,7 +119,10 @@ Examples:
   polity run fit.wasm --each 'data/*.csv' --save fit.toml --dry-run
   polity run fit.toml --fuel 5G --after last
   polity run sim.wasm --array 5000 --priority low --deadline 12h
-  polity run train.wasm --gpus 1 --label zone=north --class internal"
+  polity run train.wasm --gpus 1 --label zone=north --class internal
+  polity run check.py --all-nodes --label site=lab1 --read /var/log/app
+  polity run update.py --all-nodes --wave 10% --pause-on 2% --undo revert.py
+  polity run --all-nodes --native /usr/bin/systemctl --arg restart --arg app"
     )
 }
 
@@ -135,6 +146,7 @@ impl Args {
                 result_options,
                 ..RunOptions::default()
             },
+            fleet: FleetOptions::default(),
             flags: RunFlags::default(),
         }
     }
@@ -147,6 +159,10 @@ impl Args {
 pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let named = args.options.program.clone();
     args.options = args.options.resolved()?;
+    if args.fleet.all_nodes {
+        return fleet::run::run(args.options, &args.fleet, args.flags.dry_run, context);
+    }
+    args.fleet.waves.refuse_for_sweep()?;
     if job_file::is_job_file(&named) {
         collect::check_inputs_are_kept(&args.options.result_options.collect, [named.as_path()])?;
     }
@@ -182,8 +198,16 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
 
 /// Checks everything that needs no node, and builds the plan.
 pub(super) fn check(args: &Args, launch: &dyn Launch, out: Out) -> Result<Plan, Failure> {
-    let RunOptions { program: path, tasks, execution, result_options, .. } = &args.options;
-    let (program, script) = open_program(path, launch)?;
+    plan_of(&args.options, open_program(&args.options.program, launch)?, out)
+}
+
+/// The plan for the program of these options, which is read already.
+pub(super) fn plan_of(
+    options: &RunOptions,
+    (program, script): (Program, Option<Script>),
+    out: Out,
+) -> Result<Plan, Failure> {
+    let RunOptions { program: path, tasks, execution, result_options, .. } = options;
     result_options.check()?;
     let mut tasks = tasks.clone();
     if let Some(script) = &script {
@@ -291,7 +315,7 @@ pub(super) async fn order_and_wait(
     data: &DataDir,
     out: Out,
 ) -> Result<Exit, Failure> {
-    let Args { options: RunOptions { program, execution, result_options, .. }, flags } = args;
+    let Args { options: RunOptions { program, execution, result_options, .. }, flags, .. } = args;
     let source = if flags.fresh { Source::Fresh } else { Source::Known };
     let name_base = stem(&program);
     order(
@@ -312,7 +336,7 @@ pub(super) async fn order_and_wait(
 }
 
 /// The program's name without special characters, for the name of the output directory.
-fn stem(program: &Path) -> String {
+pub(super) fn stem(program: &Path) -> String {
     let stem = program.file_stem().unwrap_or_default().to_string_lossy();
     let plain: String =
         stem.chars().filter(|c| c.is_ascii_alphanumeric() || "-_".contains(*c)).collect();

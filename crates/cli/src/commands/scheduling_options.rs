@@ -5,7 +5,7 @@ use crate::id_lookup::{ItemNames, NODES, find_id};
 use api::NodeInfo;
 use client::{failure::Failure, job::deadline::Deadline, local_time, text};
 use identity::PublicKey;
-use protocol::{Class, Priority, Scheduling};
+use protocol::{Class, Priority, Scheduling, fleet::Labels};
 use std::collections::BTreeSet;
 
 /// When and where a job runs.
@@ -60,6 +60,17 @@ pub(super) fn label(text: &str) -> Result<(String, String), String> {
         }
         _ => Err(format!("'{text}' is not a label; write NAME=VALUE, such as zone=north")),
     }
+}
+
+/// The labels of several options `--label`.
+pub(super) fn distinct_labels(given: &[(String, String)]) -> Result<Labels, Failure> {
+    let labels: Labels = given.iter().cloned().collect();
+    if let Some((name, _)) = given.iter().find(|(name, value)| labels[name] != *value) {
+        let message = format!("--label gives {} two values; a device has one", text::escape(name));
+        return Err(Failure::usage(message));
+    }
+    protocol::check_labels(&labels).map_err(|error| Failure::usage(error.to_string()))?;
+    Ok(labels)
 }
 
 impl SchedulingOptions {

@@ -1,7 +1,7 @@
 //! Finds the job that the user means: by its id, the beginning or end of its id, or `last`.
 
 use crate::id_lookup::{ItemNames, find_id};
-use api::{JobDetail, NodeApi};
+use api::{Code, JobDetail, NodeApi};
 use client::{failure::Failure, machine};
 use protocol::{JobId, TaskIndex};
 
@@ -12,15 +12,24 @@ pub(crate) async fn job(node: &impl NodeApi, text: &str) -> Result<JobId, Failur
     if let Ok(job) = text.parse() {
         return Ok(job);
     }
-    let jobs = node.jobs().await?;
+    let commands = client::fleet::list(node, text != "last").await?;
+    let jobs = match node.jobs().await {
+        // Commands need no leader of the cluster. The last job could be any, though.
+        Err(error) if error.code == Code::Unavailable && text != "last" => {
+            let ids = commands.iter().map(|command| command.job);
+            return find_id(text, &JOBS, ids).map_err(|_| error.into());
+        }
+        jobs => jobs?,
+    };
     if text == "last" {
         let now = machine::now();
-        let last = jobs.iter().max_by_key(|job| job.recency(now));
-        return last.map(|job| job.job).ok_or_else(|| {
+        let command = commands.first().map(|command| (true, command.issued, command.job));
+        let last = jobs.iter().map(|job| job.recency(now)).chain(command).max();
+        return last.map(|(_, _, job)| job).ok_or_else(|| {
             Failure::usage("your node has no jobs").next("start one with: polity run PROGRAM")
         });
     }
-    find_id(text, &JOBS, jobs.iter().map(|job| job.job))
+    find_id(text, &JOBS, jobs.iter().map(|job| job.job).chain(commands.iter().map(|it| it.job)))
 }
 
 /// Fetches a job with all its tasks, page by page.

@@ -1,6 +1,7 @@
 //! `polity job cancel`: cancels a job.
 
 use super::super::Context;
+use crate::commands::fleet;
 use crate::{connect, job::select};
 use api::{JobState, NodeApi};
 use client::{exit::Exit, failure::Failure, text};
@@ -27,6 +28,9 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let job = select::job(&node, &args.job).await?;
+    if let Some(info) = client::fleet::find(&node, job).await? {
+        return fleet::control::run(&node, &info, api::CommandChange::Abort, context).await;
+    }
     let short = text::short_id(job);
     let before = node.job(job, TaskIndex(0)).await?.summary;
     if before.state == JobState::Finished {

@@ -1,6 +1,7 @@
 //! `polity job explain`: explains why a job or a task is in its current state.
 
 use super::super::Context;
+use crate::commands::fleet;
 use crate::{
     connect,
     job::{
@@ -46,6 +47,9 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let job = select::job(&node, &args.job).await?;
+    if let Some(info) = client::fleet::find(&node, job).await? {
+        return fleet::explain::run(&node, &info, args.task.as_deref(), context).await;
+    }
     let detail = select::detail(&node, job).await?;
     let (nodes, status) = (node.nodes().await?, node.status().await?);
     let facts = JobFacts::new(&detail, &nodes, &status);

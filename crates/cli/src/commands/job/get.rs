@@ -4,6 +4,7 @@ use super::{
     super::{Context, EXIT_CODES},
     RunContext, announce, conclude,
 };
+use crate::commands::fleet;
 use crate::{
     connect,
     job::{select, wait},
@@ -47,6 +48,10 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let node = connect::node(&data)?;
     let genesis = order::network_genesis(&data, &node.status().await?)?;
     let job = select::job(&node, &args.job).await?;
+    if let Some(info) = client::fleet::find(&node, job).await? {
+        let dir = args.output.unwrap_or_else(|| results::default_dir("job", job));
+        return fleet::follow::follow(&node, &genesis, info, &dir, context).await;
+    }
     // This index is past the last task, so the answer contains no tasks.
     let detail = node.job(job, TaskIndex(u32::MAX)).await?;
     let ordered = &detail.order.payload;

@@ -1,14 +1,31 @@
 //! `polity job list`: lists the jobs of the node.
 
-use super::super::Context;
+use super::super::{Context, fleet};
 use crate::{connect, out};
-use api::{JobState, JobSummary, NodeApi};
+use api::{Code, JobState, JobSummary, NodeApi};
 use client::{exit::Exit, failure::Failure, text};
 
 pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
-    let jobs = node.jobs().await?;
-    context.out.data(&jobs, || table(&jobs))?;
+    let commands = client::fleet::list(&node, true).await?;
+    let jobs = match node.jobs().await {
+        // Commands need no leader of the cluster.
+        Err(error) if error.code == Code::Unavailable && !commands.is_empty() => {
+            context.out.print_message(format!("Only commands to devices are listed: {error}."));
+            Vec::new()
+        }
+        jobs => jobs?,
+    };
+    let mut entries: Vec<_> = jobs.iter().map(|job| serde_json::json!(job)).collect();
+    entries.extend(commands.iter().map(fleet::list_entry));
+    if !commands.is_empty() {
+        entries.sort_by_key(|entry| std::cmp::Reverse(entry["issued"].as_u64()));
+    }
+    context.out.data(&entries, || match (jobs.is_empty(), commands.is_empty()) {
+        (_, true) => table(&jobs),
+        (true, false) => fleet::list_table(&commands),
+        (false, false) => table(&jobs) + "\n" + &fleet::list_table(&commands),
+    })?;
     Ok(Exit::Success)
 }
 

@@ -1,6 +1,7 @@
 //! `polity job logs`: prints the output of tasks as soon as replicas agree on it.
 
 use super::super::{Context, order_job::command_line};
+use crate::commands::fleet;
 use crate::{connect, job::select, out::Out};
 use api::{JobDetail, JobEvents, NodeApi, TaskDetail, TaskState};
 use bytes::Bytes;
@@ -64,6 +65,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let data = context.data()?;
     let node = connect::node(&data)?;
     let job = select::job(&node, &args.job).await?;
+    if let Some(info) = client::fleet::find(&node, job).await? {
+        let (stdout, stderr) = (!args.stderr, !args.stdout);
+        let options =
+            fleet::logs::LogOptions { devices: &args.tasks, follow: args.follow, stdout, stderr };
+        return fleet::logs::run(&node, info, options, context).await;
+    }
     let detail = select::detail(&node, job).await?;
     let order = &detail.order.payload;
     let table = standing::table(&node, &detail).await?;
@@ -251,25 +258,27 @@ impl Printer<'_> {
 
     /// Adds the task's name before every line, if necessary.
     fn with_prefix(&self, outcome: &Outcome, bytes: Bytes) -> Vec<u8> {
-        if !self.prefix {
-            return bytes.to_vec();
-        }
-        let name = self.name(outcome.task);
-        let mut marked = Vec::with_capacity(bytes.len() + bytes.len() / 8);
-        for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-            marked.extend_from_slice(name.as_bytes());
-            marked.extend_from_slice(b": ");
-            marked.extend_from_slice(line);
-        }
-        if !marked.is_empty() && !marked.ends_with(b"\n") {
-            marked.push(b'\n');
-        }
-        marked
+        with_prefix(self.prefix.then(|| self.name(outcome.task)).as_deref(), &bytes)
     }
 
     fn name(&self, task: TaskIndex) -> Cow<'_, str> {
         self.table.name(task.0 as usize).unwrap_or("?".into())
     }
+}
+
+/// Adds a name before every line, if there is one.
+pub(in crate::commands) fn with_prefix(name: Option<&str>, bytes: &[u8]) -> Vec<u8> {
+    let Some(name) = name else { return bytes.to_vec() };
+    let mut marked = Vec::with_capacity(bytes.len() + bytes.len() / 8);
+    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+        marked.extend_from_slice(name.as_bytes());
+        marked.extend_from_slice(b": ");
+        marked.extend_from_slice(line);
+    }
+    if !marked.is_empty() && !marked.ends_with(b"\n") {
+        marked.push(b'\n');
+    }
+    marked
 }
 
 /// Prints how many tasks have no output, and why. `follow` is the command that waits for the output.

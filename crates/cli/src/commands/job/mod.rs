@@ -9,14 +9,14 @@ mod failed_tasks;
 mod get;
 mod joined_outputs;
 pub(super) mod list;
-mod logs;
+pub(super) mod logs;
 mod pause;
 mod replaced_results;
 
 pub(super) use conclude::{RunContext, conclude};
 pub(super) use replaced_results::announce;
 
-use super::Context;
+use super::{Context, fleet::rerun};
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\
@@ -51,6 +51,8 @@ pub(super) enum Command {
     Close(close::Args),
     /// Cancel a job
     Cancel(cancel::Args),
+    /// Undo a command on the devices that have completed it
+    Rollback(rerun::RollbackArgs),
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -63,6 +65,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Pause(args) => pause::pause(args, context).await,
         Command::Resume(args) => pause::resume(args, context).await,
         Command::Close(args) => close::run(args, context).await,
+        Command::Rollback(args) => rerun::rollback(args, context).await,
         Command::Cancel(args) => cancel::run(args, context).await,
     }
 }

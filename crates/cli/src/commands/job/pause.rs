@@ -1,11 +1,11 @@
 //! `polity job pause` and `polity job resume`: stops giving out tasks of a job, and continues
 //! later.
 
-use super::super::Context;
+use super::super::{Context, fleet};
 use crate::{connect, job::select};
-use api::{JobState, JobSummary, NodeApi};
+use api::{CommandChange, JobState, NodeApi};
 use client::{exit::Exit, failure::Failure, text};
-use protocol::{JobId, TaskIndex};
+use protocol::TaskIndex;
 use serde_json::json;
 
 const AFTER_PAUSE: &str = "\
@@ -40,30 +40,21 @@ pub(in crate::commands) struct ResumeArgs {
 }
 
 pub(super) async fn pause(args: PauseArgs, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (job, before) = set_paused(&args.job, true, context).await?;
-    let short = text::short_id(job);
-    let left = before.tasks.saturating_sub(before.agreed + before.unsettled + before.running);
-    let left = text::plural(left as usize, "task");
-    context.out.print_message(format!("Job {short} is paused, and {left} wait. Continue it with:"));
-    context.out.print_message(format!("  polity job resume {short}"));
-    Ok(Exit::Success)
+    set_paused(&args.job, true, context).await
 }
 
 pub(super) async fn resume(args: ResumeArgs, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (job, before) = set_paused(&args.job, false, context).await?;
-    let state = if before.paused { "goes on" } else { "was not paused" };
-    context.out.print_message(format!("Job {} {state}.", text::short_id(job)));
-    Ok(Exit::Success)
+    set_paused(&args.job, false, context).await
 }
 
-/// Pauses or resumes a job. Returns its summary from before.
-async fn set_paused(
-    text: &str,
-    on: bool,
-    context: &Context<'_>,
-) -> Result<(JobId, JobSummary), Failure> {
+/// Pauses a job if `on` is set, or else resumes it.
+async fn set_paused(text: &str, on: bool, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let job = select::job(&node, text).await?;
+    if let Some(info) = client::fleet::find(&node, job).await? {
+        let change = if on { CommandChange::Pause } else { CommandChange::Resume };
+        return fleet::control::run(&node, &info, change, context).await;
+    }
     let before = node.job(job, TaskIndex(u32::MAX)).await?.summary;
     let short = text::short_id(job);
     if before.state == JobState::Finished {
@@ -72,5 +63,16 @@ async fn set_paused(
     }
     node.pause(job, on).await?;
     context.out.data(&json!({ "job": job, "paused": on }), String::new)?;
-    Ok((job, before))
+    if on {
+        let left = before.tasks.saturating_sub(before.agreed + before.unsettled + before.running);
+        let left = text::plural(left as usize, "task");
+        context
+            .out
+            .print_message(format!("Job {short} is paused, and {left} wait. Continue it with:"));
+        context.out.print_message(format!("  polity job resume {short}"));
+    } else {
+        let state = if before.paused { "goes on" } else { "was not paused" };
+        context.out.print_message(format!("Job {short} {state}."));
+    }
+    Ok(Exit::Success)
 }

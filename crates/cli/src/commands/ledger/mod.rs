@@ -7,9 +7,12 @@ mod head;
 pub(super) mod sanctions;
 mod tx;
 
-use super::Context;
+use super::{Context, fleet::label_text};
 use client::{exit::Exit, failure::Failure};
-use protocol::{Header, KeyPurpose, Tx, ValidatorChange};
+use protocol::{
+    Header, KeyPurpose, Tx, ValidatorChange,
+    fleet::{Action, FleetTx},
+};
 
 const AFTER: &str = "\
 Examples:
@@ -102,8 +105,15 @@ fn describe_tx(tx: &Tx) -> String {
         }
         Tx::Order(order) => {
             let job = client::text::short_id(order.payload.id());
-            format!("job {job}, whose nodes the next block chooses by lot")
+            match &order.payload.command {
+                Some(command) => {
+                    let devices = client::text::plural(command.devices.len(), "device");
+                    format!("…{} gives command {job} to {devices}", order.by.short())
+                }
+                None => format!("job {job}, whose nodes the next block chooses by lot"),
+            }
         }
+        Tx::Fleet(tx) => format!("…{} {}", tx.signer().short(), describe_fleet_tx(tx)),
         Tx::Dispute(dispute) => {
             let job = client::text::short_id(dispute.payload.order.payload.id());
             let (by, task) = (dispute.by.short(), dispute.payload.task);
@@ -130,6 +140,31 @@ fn describe_tx(tx: &Tx) -> String {
             let votes = client::text::plural(adoption.votes.len(), "validator");
             let blocks = protocol::ADOPTION_BLOCKS;
             format!("{votes} adopt version {} of the rules, in {blocks} blocks", adoption.rules())
+        }
+    }
+}
+
+/// What the signer of a transaction about fleets does.
+fn describe_fleet_tx(tx: &FleetTx) -> String {
+    let job = tx.job().map(client::text::short_id).unwrap_or_default();
+    match tx {
+        FleetTx::Start(_) => format!("begins command {job}"),
+        FleetTx::Record(record) => format!("ends command {job}: {}", record.payload.end),
+        FleetTx::Control(control) => match control.payload.action {
+            Action::OpenNextWave => format!("opens the next wave of command {job}"),
+            Action::Pause(_) => format!("pauses command {job}"),
+            Action::Resume => format!("resumes command {job}"),
+            Action::Abort => format!("cancels command {job}"),
+        },
+        FleetTx::Labels(labels) => {
+            format!("has the labels: {}", label_text(&labels.payload.labels))
+        }
+        FleetTx::Edge(voucher) => {
+            let verb = if voucher.payload.node.is_some() { "vouches for" } else { "removes" };
+            format!("{verb} edge device …{}", voucher.payload.device.short())
+        }
+        FleetTx::Revoke(revocation) => {
+            format!("revokes grant {}", client::text::short_id(revocation.payload.chain.id()))
         }
     }
 }

@@ -93,6 +93,7 @@ fn detail(state: TaskState, dispute: Option<DisputeState>) -> JobDetail {
         terms: protocol::Scheduling::default(),
         kind: protocol::Kind::Sweep,
         owner: None,
+        command: None,
     };
     let task = TaskDetail {
         task: TaskIndex(0),

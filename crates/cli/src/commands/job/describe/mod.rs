@@ -4,6 +4,7 @@ mod executors;
 mod tasks;
 
 use super::super::Context;
+use crate::commands::fleet;
 use crate::{connect, job::select, out};
 use api::{JobDetail, JobState, NodeApi, ReplicaDetail, ReplicaState, Status, TaskDetail};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text, verify::single_owner};
@@ -33,6 +34,9 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let job = select::job(&node, &args.job).await?;
+    if let Some(info) = client::fleet::find(&node, job).await? {
+        return fleet::describe::run(&node, &info, context).await;
+    }
     let detail = select::detail(&node, job).await?;
     let names = OwnerNames::fetch(&node).await?;
     let status = node.status().await?;

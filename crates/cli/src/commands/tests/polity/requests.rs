@@ -63,6 +63,15 @@ impl RequestHandler for FakePolity {
             | Any::ProposeRecovery(_)
             | Any::AgreeToRecovery(_)
             | Any::GetOwnerKeys(_)
+            | Any::OrderCommand(_)
+            | Any::ListCommands(_)
+            | Any::GetCommand(_)
+            | Any::ChangeCommand(_)
+            | Any::ListDevices(_)
+            | Any::AddEdgeDevices(_)
+            | Any::RemoveEdgeDevice(_)
+            | Any::CheckGrants(_)
+            | Any::RevokeGrant(_)
             | Any::ChangeKey(_) => {
                 let error =
                     api::ApiError::new(api::Code::NotFound, "this polity has no such request");

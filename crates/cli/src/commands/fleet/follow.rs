@@ -1,0 +1,117 @@
+//! Shows a command while it runs, then stores its results and prints the table of its devices.
+
+use super::{
+    super::{Context, order_job::path_arg},
+    explain,
+    report::{self, DeviceNames},
+};
+use crate::{content::bar::Bar, out::Out};
+use api::{CommandInfo, NodeApi};
+use client::{
+    content::restore::Observer,
+    exit::Exit,
+    failure::Failure,
+    fleet::{self, DeviceState, results},
+    text,
+};
+use identity::PublicKey;
+use protocol::Genesis;
+use std::{collections::BTreeMap, path::Path};
+
+/// Waits until nothing more happens unless a person acts or a device returns.
+pub(in crate::commands) async fn follow(
+    node: &impl NodeApi,
+    genesis: &Genesis,
+    mut info: CommandInfo,
+    dir: &Path,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let (job, out) = (info.status.job, context.out);
+    results::check_directory(dir, Some(job))?;
+    let again =
+        format!("polity job get {} -o{}", text::short_id(job), text::shell_args(&[path_arg(dir)]));
+    let with_advice = |failure: Failure| match failure.exit {
+        Exit::NoNode => failure.next(format!("the command goes on; follow it with: {again}")),
+        _ => failure,
+    };
+    let names = DeviceNames::fetch(node).await.map_err(with_advice)?;
+    let mut display = Display::new(&names, out);
+    let watching = async {
+        while !info.status.is_idle(info.time) {
+            display.update(&info);
+            info = fleet::next(node, &info).await?;
+        }
+        Ok::<_, Failure>(false)
+    };
+    let is_interrupted = tokio::select! {
+        watched = watching => watched,
+        _ = tokio::signal::ctrl_c() => Ok(true),
+    };
+    display.bar.close();
+    if is_interrupted.map_err(with_advice)? {
+        let cancel = format!("polity job cancel {}", text::short_id(job));
+        let text =
+            format!("The command goes on. Follow it, or end it, with:\n  {again}\n  {cancel}");
+        out.print_message(context.advice(&text));
+        return Ok(Exit::Interrupted);
+    }
+    let stored = tokio::select! {
+        stored = results::store(node, genesis, job, dir) => stored,
+        _ = tokio::signal::ctrl_c() => return Ok(Exit::Interrupted),
+    };
+    let mut whole = report::command_json(&info);
+    whole["dir"] = serde_json::json!(text::path(dir));
+    out.data(&whole, || report::device_table(&info, &names))?;
+    let incomplete = stored.map_err(with_advice)?;
+    out.print_message(format!(
+        "{}; receipt and outputs in {}",
+        report::counts_text(&info),
+        text::path(dir)
+    ));
+    for (device, reason) in &incomplete {
+        out.print_message(format!("the output of {} is incomplete: {reason}", names.of(device)));
+    }
+    let mut advice = explain::advice(&info);
+    if !incomplete.is_empty() || !info.status.is_settled() {
+        advice.push(format!("Fetch what comes later with: {again}"));
+    }
+    advice.iter().for_each(|line| out.print_message(context.advice(line)));
+    Ok(match fleet::exit_of(&info) {
+        Exit::Success if !incomplete.is_empty() => Exit::Unverified,
+        exit => exit,
+    })
+}
+
+/// Prints each wave that opens, and each device that fails or vanishes.
+struct Display<'a> {
+    names: &'a DeviceNames,
+    bar: Bar,
+    open_waves: u32,
+    states: BTreeMap<PublicKey, DeviceState>,
+}
+
+impl<'a> Display<'a> {
+    fn new(names: &'a DeviceNames, out: Out) -> Self {
+        Self { names, bar: Bar::of_tasks(out), open_waves: 1, states: BTreeMap::new() }
+    }
+
+    fn update(&mut self, info: &CommandInfo) {
+        use DeviceState::{Failed, Offline, Refused, Unknown, Vanished};
+        let (status, mut lines) = (&info.status, Vec::new());
+        for device in &status.devices {
+            let state = DeviceState::of(info, device);
+            let is_news = self.states.insert(device.device, state) != Some(state);
+            if is_news && matches!(state, Failed | Refused | Unknown | Vanished | Offline) {
+                let (result, line) = report::result_of(info, device);
+                lines.push(format!("{}: {result}: {line}", self.names.of(&device.device)));
+            }
+        }
+        if status.rollout.open_waves > self.open_waves {
+            self.open_waves = status.rollout.open_waves;
+            let (waves, counts) = (status.command().wave_count(), report::counts_text(info));
+            lines.push(format!("wave {} of {waves}: {counts}", self.open_waves));
+        }
+        lines.iter().for_each(|line| self.bar.message(line));
+        self.bar.set(status.rollout.recorded.into(), Some(status.devices.len() as u64));
+    }
+}

@@ -1,0 +1,103 @@
+//! `polity job logs` for a command: prints what its devices have printed.
+
+use super::{super::Context, submit::DEVICES};
+use crate::id_lookup::find_id;
+use api::{CommandInfo, NodeApi};
+use client::{exit::Exit, failure::Failure, fleet, job::fetch};
+use identity::PublicKey;
+use protocol::fleet::DeviceRecord;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+pub(in crate::commands) struct LogOptions<'a> {
+    /// None stands for all.
+    pub(in crate::commands) devices: &'a [String],
+    pub(in crate::commands) follow: bool,
+    pub(in crate::commands) stdout: bool,
+    pub(in crate::commands) stderr: bool,
+}
+
+pub(in crate::commands) async fn run(
+    node: &impl NodeApi,
+    mut info: CommandInfo,
+    options: LogOptions<'_>,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let all = info.status.command().devices.clone();
+    let named = options.devices.iter().map(|text| find_id(text, &DEVICES, all.iter().copied()));
+    let mut wanted: BTreeSet<_> = named.collect::<Result<_, _>>()?;
+    if wanted.is_empty() {
+        wanted.extend(all);
+    }
+    let limit_bytes = info.status.order.payload.limits.output_bytes;
+    let printer = Printer { options, has_prefix: wanted.len() > 1, limit_bytes, context };
+    let (mut entries, mut exit) = (Vec::new(), Exit::Success);
+    loop {
+        let records =
+            info.status.devices.iter().filter_map(|it| Some((it.device, it.recorded.as_ref()?)));
+        let records: Vec<_> = records.filter(|(device, _)| wanted.remove(device)).collect();
+        if !records.is_empty() {
+            // For the receipt the node fetches all outputs.
+            node.receipt(info.status.job).await?;
+        }
+        for (device, recorded) in records {
+            match printer.print(node, device, &recorded.record).await {
+                Ok(entry) if printer.options.follow => context.out.data(&entry, String::new)?,
+                Ok(entry) => entries.extend(context.out.json.then_some(entry)),
+                Err(failure) => {
+                    context
+                        .out
+                        .print_message(format!("no output of {}: {failure}", device.short()));
+                    exit = failure.exit;
+                }
+            }
+        }
+        if !printer.options.follow {
+            return context.out.data(&entries, String::new).map(|()| exit);
+        }
+        if wanted.is_empty() || info.status.is_idle(info.time) {
+            return Ok(exit);
+        }
+        info = fleet::next(node, &info).await?;
+    }
+}
+
+struct Printer<'a> {
+    options: LogOptions<'a>,
+    has_prefix: bool,
+    limit_bytes: u64,
+    context: &'a Context<'a>,
+}
+
+impl Printer<'_> {
+    /// Prints the output of a device as text, or returns it as JSON.
+    async fn print(
+        &self,
+        node: &impl NodeApi,
+        device: PublicKey,
+        record: &DeviceRecord,
+    ) -> Result<Value, Failure> {
+        let (LogOptions { stdout, stderr, .. }, out) = (&self.options, self.context.out);
+        let mut entry = json!({ "device": device, "end": record.end });
+        let streams = [("stdout", *stdout, record.stdout), ("stderr", *stderr, record.stderr)];
+        for (name, _, cid) in streams.into_iter().filter(|(_, is_wanted, _)| *is_wanted) {
+            let bytes = match cid {
+                Some(cid) => fetch::to_memory(node, cid, self.limit_bytes).await?,
+                None => Vec::new(),
+            };
+            if out.json {
+                entry[name] = String::from_utf8_lossy(&bytes).into();
+                continue;
+            }
+            let prefix = self.has_prefix.then(|| device.short());
+            let bytes = super::super::job::logs::with_prefix(prefix.as_deref(), &bytes);
+            match name == "stderr" && *stdout {
+                true if !bytes.is_empty() => {
+                    out.print_lines(String::from_utf8_lossy(&bytes).trim_end())
+                }
+                _ => out.program_output(&bytes)?,
+            }
+        }
+        Ok(entry)
+    }
+}

@@ -1,0 +1,156 @@
+//! Tables and JSON about commands and their devices.
+
+use crate::out;
+use api::{
+    CommandInfo, CommandSummary, JobState, NodeApi,
+    request::{call, list::ListDevices},
+};
+use client::{failure::Failure, fleet::DeviceState, machine, text};
+use identity::PublicKey;
+use protocol::{
+    End, Kind, Priority,
+    fleet::{DeviceEnd, DeviceStatus, Follows, Halt, Labels},
+};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// Tables show this label beside the key of a device.
+const NAME_LABEL: &str = "name";
+
+/// The names of the devices that have one.
+pub(super) struct DeviceNames(BTreeMap<PublicKey, String>);
+
+impl DeviceNames {
+    pub(super) async fn fetch(node: &impl NodeApi) -> Result<Self, Failure> {
+        let devices = call(node, ListDevices {}).await?.into_iter();
+        Ok(Self(
+            devices.filter_map(|mut it| Some((it.device, it.labels.remove(NAME_LABEL)?))).collect(),
+        ))
+    }
+
+    pub(super) fn of(&self, device: &PublicKey) -> String {
+        match self.0.get(device) {
+            Some(name) => format!("{} {name}", device.short()),
+            None => device.short(),
+        }
+    }
+}
+
+pub(in crate::commands) fn label_text(labels: &Labels) -> String {
+    labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
+}
+
+pub(in crate::commands) fn presence(online: Option<bool>) -> &'static str {
+    match online {
+        Some(true) => "online",
+        Some(false) => "offline",
+        None => "-",
+    }
+}
+
+/// How a command ended on a device, or else its state; and the device's last line, or else the reason.
+pub(super) fn result_of(info: &CommandInfo, device: &DeviceStatus) -> (String, String) {
+    if let Some(recorded) = &device.recorded {
+        return (recorded.record.end.to_string(), recorded.record.line.clone());
+    }
+    let state = DeviceState::of(info, device);
+    let reason = match (state, device.hold) {
+        (DeviceState::Vanished, _) => "it has begun, and has not reported since".into(),
+        (DeviceState::Running, _) => String::new(),
+        (DeviceState::Offline, _) => "it runs the command when it returns".into(),
+        (_, Some(hold)) => hold.to_string(),
+        (_, None) => "it has not begun".into(),
+    };
+    (state.word().into(), reason)
+}
+
+pub(super) fn device_table(info: &CommandInfo, names: &DeviceNames) -> String {
+    let mut devices: Vec<_> = info.status.devices.iter().collect();
+    // What needs attention stands last, where it stays on the screen.
+    devices.sort_by_key(|device| DeviceState::of(info, device) != DeviceState::Completed);
+    let row = |device: &&DeviceStatus| {
+        let (result, line) = result_of(info, device);
+        vec![names.of(&device.device), result, line]
+    };
+    out::table(&["NODE", "RESULT", "LAST LINE"], &devices.iter().map(row).collect::<Vec<_>>())
+}
+
+pub(super) fn counts(info: &CommandInfo) -> BTreeMap<DeviceState, usize> {
+    let mut counts = BTreeMap::new();
+    for device in &info.status.devices {
+        *counts.entry(DeviceState::of(info, device)).or_default() += 1;
+    }
+    counts
+}
+
+/// `4 completed, 1 failed, 2 offline`
+pub(super) fn counts_text(info: &CommandInfo) -> String {
+    let counts = counts(info).into_iter().map(|(state, count)| format!("{count} {}", state.word()));
+    counts.collect::<Vec<_>>().join(", ")
+}
+
+pub(super) fn command_json(info: &CommandInfo) -> Value {
+    let device = |device: &DeviceStatus| {
+        let end = device.recorded.as_ref().map(|recorded| recorded.record.end);
+        let exit = end.and_then(|end| match end {
+            DeviceEnd::Ended(End::Exit(code)) => Some(code),
+            _ => None,
+        });
+        let mut entry = json!(device);
+        entry["state"] = json!(DeviceState::of(info, device));
+        entry["exit"] = json!(exit);
+        entry["line"] = json!(result_of(info, device).1);
+        entry
+    };
+    json!({
+        "job": info.status.job, "kind": Kind::Fleet, "rollout": info.status.rollout,
+        "followers": info.followers, "counts": counts(info),
+        "devices": info.status.devices.iter().map(device).collect::<Vec<_>>(),
+    })
+}
+
+fn state_word(summary: &CommandSummary) -> &'static str {
+    match summary.rollout.halt {
+        _ if summary.rollout.recorded == summary.devices && summary.rollout.failed > 0 => "failed",
+        _ if summary.rollout.recorded == summary.devices => "finished",
+        Some(Halt::Aborted) => "cancelled",
+        _ if summary.expires < machine::now() => "expired",
+        Some(Halt::Paused(_)) => "paused",
+        None => "running",
+    }
+}
+
+/// A command in the JSON of `job list`. It has the fields of every job, with a task for each device.
+pub(in crate::commands) fn list_entry(summary: &CommandSummary) -> Value {
+    let (word, rollout) = (state_word(summary), summary.rollout);
+    let is_open = matches!(word, "running" | "paused");
+    json!({
+        "job": summary.job, "kind": Kind::Fleet, "submitter": summary.submitter,
+        "issued": summary.issued, "follows": summary.follows,
+        "state": if is_open { JobState::Running } else { JobState::Finished },
+        "tasks": summary.devices, "agreed": rollout.recorded, "settled": rollout.recorded,
+        "unsettled": if is_open { 0 } else { summary.devices - rollout.recorded },
+        "failed": rollout.failed, "cancelled": word == "cancelled", "paused": word == "paused",
+        "receipt": null, "priority": Priority::default(), "running": 0,
+    })
+}
+
+pub(in crate::commands) fn list_table(commands: &[CommandSummary]) -> String {
+    let row = |summary: &CommandSummary| {
+        let (recorded, failed) = (summary.rollout.recorded, summary.rollout.failed);
+        let follows = summary.follows.map(|follows| match follows {
+            Follows::Reruns(job) => format!("reruns {}", text::short_id(job)),
+            Follows::Undoes(job) => format!("undoes {}", text::short_id(job)),
+        });
+        vec![
+            text::short_id(summary.job),
+            text::format_time(summary.issued),
+            state_word(summary).into(),
+            format!("{}/{}", recorded - failed, summary.devices),
+            failed.to_string(),
+            follows.unwrap_or_default(),
+        ]
+    };
+    let rows: Vec<_> = commands.iter().map(row).collect();
+    out::table(&["COMMAND", "SIGNED", "STATE", "DONE", "FAILED", ""], &rows)
+}

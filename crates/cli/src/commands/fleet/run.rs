@@ -1,0 +1,105 @@
+//! `polity run --all-nodes`: gives a new command to devices.
+
+use super::{
+    super::{
+        Context, block_on, install,
+        program_args::ProgramArgs,
+        run::{open_program, plan_of, stem},
+        run_options::RunOptions,
+    },
+    FleetOptions,
+    options::check_supported,
+    submit::{Submission, is_selected, submit},
+};
+use crate::connect;
+use bytes::Bytes;
+use client::{
+    exit::Exit,
+    failure::Failure,
+    fleet::{CommandDraft, Commander, results},
+    job::{argument::Argument, order::Plan},
+    text,
+};
+use protocol::fleet::{Command, Launch, Undo, check_device_path};
+
+pub(in crate::commands) fn run(
+    mut options: RunOptions,
+    fleet: &FleetOptions,
+    dry_run: bool,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let tasks = &options.tasks;
+    let of_sweeps = [
+        ("--each", !tasks.each.is_empty()),
+        ("--param", !tasks.param.is_empty() || tasks.param_file.is_some()),
+        ("--array", tasks.array.is_some()),
+        ("--seed", tasks.seed.is_some()),
+        ("--input - with --undo", fleet.undo.is_some() && tasks.input.contains(&"-".into())),
+    ];
+    check_supported(&options.execution, &options.result_options, &of_sweeps)?;
+    let output = options.result_options.output.take();
+    output.iter().try_for_each(|dir| results::check_directory(dir, None))?;
+    let (plan, launch) = prepare(&options, fleet, context)?;
+    let undo = fleet.undo.clone().map(|program| {
+        let mut options = RunOptions { program, ..options.clone() };
+        if !fleet.undo_arg.is_empty() {
+            let args = fleet.undo_arg.iter().cloned().map(Argument::Literal);
+            options.tasks.args = ProgramArgs(args.collect());
+        }
+        prepare(&options, fleet, context)
+    });
+    let (undo_plan, undo_launch) = undo.transpose()?.unzip();
+    let undo = undo_plan.as_ref().zip(undo_launch).map(|(plan, launch)| Undo {
+        program: plan.program,
+        table: plan.table_block.cid,
+        launch,
+    });
+    block_on(async {
+        let data = context.data()?;
+        let commander = Commander::open(connect::node(&data)?, &data).await?;
+        let needs = &options.execution.needs;
+        let (labels, is_selected) = is_selected(needs, &commander).await?;
+        let selection = commander.select(is_selected)?;
+        let mut command = Command {
+            devices: selection.devices.iter().map(|device| device.device).collect(),
+            at_least_once: fleet.at_least_once,
+            launch,
+            access: fleet.access(),
+            undo,
+            ..Command::default()
+        };
+        fleet.waves.apply(&mut command);
+        let (program, table, limits) = (plan.program, plan.table_block.cid, plan.limits);
+        let timeout = options.execution.timeout;
+        let submission = Submission {
+            draft: CommandDraft { program, table, limits, labels, timeout, command },
+            plans: [plan].into_iter().chain(undo_plan).collect(),
+            forbidden: selection.forbidden,
+            name: &stem(&options.program),
+            output,
+            dry_run,
+            detach: options.result_options.detach,
+        };
+        submit(&commander, submission, context).await
+    })
+}
+
+/// Reads and checks a program with its inputs.
+fn prepare(
+    options: &RunOptions,
+    fleet: &FleetOptions,
+    context: &Context<'_>,
+) -> Result<(Plan, Launch), Failure> {
+    let path = &options.program;
+    let (opened, launch) = if fleet.native {
+        let path = text::path(path);
+        check_device_path(&path).map_err(|error| Failure::usage(format!("--native: {error}")))?;
+        ((Bytes::from(path.clone()).into(), None), Launch::Native(path))
+    } else {
+        install::offer(path, context)?;
+        let opened = open_program(path, context.launch)?;
+        let name = opened.1.as_ref().map(|script| script.name().to_string());
+        (opened, name.map_or(Launch::Wasm, Launch::Script))
+    };
+    Ok((plan_of(options, opened, context.out)?, launch))
+}

@@ -1,0 +1,138 @@
+//! Chooses devices by the user's options, and submits a command or shows what it would do.
+
+use super::{
+    super::{
+        Context,
+        scheduling_options::{self, SchedulingOptions},
+    },
+    follow,
+    report::{label_text, presence},
+};
+use crate::{
+    id_lookup::{ItemNames, find_id},
+    out,
+};
+use api::NodeApi;
+use client::{
+    exit::Exit,
+    failure::Failure,
+    fleet::{CommandDraft, Commander, results},
+    job::{order::Plan, results::default_dir, upload},
+    text,
+};
+use protocol::{
+    Job,
+    fleet::{Command, DeviceInfo, Labels, has_labels},
+};
+use serde_json::json;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
+
+pub(in crate::commands) const DEVICES: ItemNames = ItemNames {
+    singular: "device",
+    plural: "devices",
+    list_command: "polity node list, polity edge list",
+};
+
+pub(super) struct Submission<'a> {
+    pub(super) draft: CommandDraft,
+    /// The files that the node may lack.
+    pub(super) plans: Vec<Plan>,
+    /// Devices that are left out because the user has no right over them.
+    pub(super) forbidden: usize,
+    /// The base for the name of the output directory.
+    pub(super) name: &'a str,
+    pub(super) output: Option<PathBuf>,
+    pub(super) dry_run: bool,
+    pub(super) detach: bool,
+}
+
+/// The labels that the options ask for, and whether the options choose a device.
+pub(super) async fn is_selected<N: NodeApi>(
+    options: &SchedulingOptions,
+    commander: &Commander<N>,
+) -> Result<(Labels, impl Fn(&DeviceInfo) -> bool + use<N>), Failure> {
+    let labels = scheduling_options::distinct_labels(&options.label)?;
+    let nodes = if options.owner.is_empty() { Vec::new() } else { commander.node.nodes().await? };
+    let owners = options.owner.iter().map(|text| scheduling_options::owner(text, &nodes));
+    let owners: BTreeSet<_> = owners.collect::<Result<_, _>>()?;
+    let keys = || commander.devices.iter().map(|device| device.device);
+    let named = options.node.iter().map(|text| find_id(text, &DEVICES, keys()));
+    let named: BTreeSet<_> = named.collect::<Result<_, _>>()?;
+    Ok((labels.clone(), move |device: &DeviceInfo| {
+        has_labels(&device.labels, &labels)
+            && (owners.is_empty() || owners.contains(&device.owner))
+            && (named.is_empty() || named.contains(&device.device))
+    }))
+}
+
+pub(super) async fn submit(
+    commander: &Commander<impl NodeApi>,
+    submission: Submission<'_>,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let Submission { draft, plans, forbidden, name, output, dry_run, detach } = submission;
+    output.iter().try_for_each(|dir| results::check_directory(dir, None))?;
+    let (command, out) = (draft.command.clone(), context.out);
+    let order = commander.sign(draft).await?;
+    out.print_message(headline(&command));
+    if forbidden > 0 {
+        let devices = text::plural(forbidden, "matching device");
+        out.print_message(format!("left out: {devices} of others, for which you have no grant"));
+    }
+    if dry_run {
+        return describe(&order.payload, &command, &commander.devices, context);
+    }
+    for plan in plans {
+        upload::store_plan(plan, &commander.node).await?;
+    }
+    let info = commander.submit(order).await?;
+    let job = info.status.job;
+    if detach {
+        out.data(&json!({ "job": job }), || job.to_string())?;
+        let next = format!("Follow it with: polity job get {}", text::short_id(job));
+        out.print_message(context.advice(&next));
+        return Ok(Exit::Success);
+    }
+    out.print_message(format!("job {job}"));
+    let dir = output.unwrap_or_else(|| default_dir(name, job));
+    follow::follow(&commander.node, &commander.genesis, info, &dir, context).await
+}
+
+fn headline(command: &Command) -> String {
+    let devices = text::plural(command.devices.len(), "device");
+    match command.wave_count() {
+        1 => devices,
+        waves => format!("{devices} in {waves} waves"),
+    }
+}
+
+fn describe(
+    job: &Job,
+    command: &Command,
+    all: &[DeviceInfo],
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let all: BTreeMap<_, _> = all.iter().map(|info| (info.device, info)).collect();
+    let devices = command.devices_by_wave().filter_map(|(key, wave)| Some((*all.get(&key)?, wave)));
+    let devices: Vec<_> = devices.collect();
+    let entry = |(info, wave): &(&DeviceInfo, u32)| {
+        let mut entry = json!(info);
+        entry["wave"] = json!(wave);
+        entry
+    };
+    let whole = json!({
+        "program": job.program, "table": job.table, "limits": job.limits, "access": command.access,
+        "devices": devices.iter().map(entry).collect::<Vec<_>>(),
+    });
+    let row = |(info, wave): &(&DeviceInfo, u32)| {
+        let state = presence(info.online).into();
+        vec![info.device.short(), wave.to_string(), state, label_text(&info.labels)]
+    };
+    let rows: Vec<_> = devices.iter().map(row).collect();
+    context.out.data(&whole, || out::table(&["NODE", "WAVE", "STATE", "LABELS"], &rows))?;
+    context.out.print_message("No command was given: this was a dry run.");
+    Ok(Exit::Success)
+}

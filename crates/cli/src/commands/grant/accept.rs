@@ -1,0 +1,95 @@
+//! `polity grant accept` and `polity grant token`: what the holder of a grant does with it.
+
+use super::{super::Context, find, held, own_key, read};
+use api::{GrantLine, GrantToken};
+use client::{data::DataDir, exit::Exit, failure::Failure, fleet::Signer, machine, text};
+use identity::{NetworkId, SecretKey, Signed};
+use protocol::fleet::{GrantChain, HolderProof};
+use serde_json::json;
+use std::net::SocketAddr;
+use zeroize::Zeroizing;
+
+const AFTER: &str = "\
+If you run no node, your commands go through one of the grant's owner. Its API
+listens on loopback only, so work on its machine or forward a port with ssh.
+
+Examples:
+  polity grant accept ana.grant
+  polity grant accept ana.grant --api 127.0.0.1:4871";
+
+/// `polity grant accept`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(super) struct Args {
+    /// The file with the line that 'polity grant' printed; - reads it from stdin
+    #[arg(value_name = "FILE|-")]
+    source: String,
+    /// Use the API of the owner's node at this address, because you have no node
+    #[arg(long, value_name = "IP:PORT")]
+    api: Option<SocketAddr>,
+}
+
+/// `polity grant token`
+#[derive(Debug, clap::Args)]
+pub(super) struct TokenArgs {
+    /// A grant that you hold: the beginning or end of its id
+    #[arg(value_name = "GRANT")]
+    grant: String,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (GrantLine { genesis, chain }, data) = (read(&args.source)?, context.own_data()?);
+    let key = data.owner_key()?.ok_or_else(|| {
+        Failure::usage(format!("{} has no key", text::path(data.root())))
+            .next("make one, and ask for a grant to it: polity key show")
+    })?;
+    let grant = &chain.last().payload;
+    if grant.holder != key.public() && !is_own_id(&data, &chain).await? {
+        return Err(Failure::usage(format!("the grant is for {}, not for you", grant.holder))
+            .next(format!("ask for a grant to {}", key.public())));
+    }
+    if grant.until <= machine::now() {
+        return Err(Failure::usage(format!(
+            "the grant ended at {}",
+            text::format_time(grant.until)
+        ))
+        .next("ask for a new one"));
+    }
+    if args.api.is_some_and(|api| data.has_node() || !api.ip().is_loopback()) {
+        return Err(Failure::usage(
+            "--api is for a directory without a node, and an address on loopback",
+        )
+        .next("with a node of your own, leave it out"));
+    }
+    data.keep_genesis(&genesis)?;
+    data.keep_grant(&chain)?;
+    if let Some(api) = args.api {
+        data.set_foreign_api(api, &token(chain.clone(), genesis.network(), &key))?;
+    }
+    context.out.data(&json!({ "grant": chain.id(), "until": grant.until }), String::new)?;
+    let (id, until) = (text::short_id(chain.id()), text::format_time(grant.until));
+    context.out.print_message(format!("You hold grant {id} until {until}."));
+    Ok(Exit::Success)
+}
+
+/// Whether a grant names the user by an earlier key, which only a running node knows.
+async fn is_own_id(data: &DataDir, chain: &GrantChain) -> Result<bool, Failure> {
+    let Some(node) = client::connect::running(data).ok().filter(|_| data.has_node()) else {
+        return Ok(false);
+    };
+    Ok(Signer::of(&node, data).await?.principal == chain.last().payload.holder)
+}
+
+pub(super) fn print_token(args: &TokenArgs, context: &Context<'_>) -> Result<Exit, Failure> {
+    let data = context.data()?;
+    let chain = find(&args.grant, &held(&data)?)?;
+    let genesis = data.genesis()?.ok_or_else(|| Failure::usage("accept the grant again"))?;
+    let token = token(chain, genesis.network(), &own_key(&data)?);
+    context.out.secret_data(&json!({ "token": *token }), &token)?;
+    Ok(Exit::Success)
+}
+
+fn token(chain: GrantChain, network: NetworkId, key: &SecretKey) -> Zeroizing<String> {
+    let proof = Signed::new(HolderProof { chain, issued: machine::now() }, network, key);
+    Zeroizing::new(GrantToken(proof).to_string())
+}

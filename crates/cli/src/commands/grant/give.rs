@@ -1,0 +1,88 @@
+//! `polity grant KEY`: signs a grant, as an owner or as the holder of a wider one.
+
+use super::{
+    super::{
+        Context,
+        scheduling_options::{distinct_labels, label},
+    },
+    find, held, own_key,
+};
+use api::GrantLine;
+use client::{data::DataDir, exit::Exit, failure::Failure, job::deadline::Deadline, machine, text};
+use identity::PublicKey;
+use protocol::fleet::{Grant, GrantChain, Permission};
+use serde_json::json;
+
+const DEFAULT_LIFETIME_MS: u64 = 30 * 86_400_000;
+
+#[derive(Debug, Default, PartialEq, Eq, clap::Args)]
+#[group(id = "new_grant")]
+pub(super) struct Args {
+    /// The key of the holder
+    #[arg(value_name = "KEY", required = true)]
+    key: Option<PublicKey>,
+    /// run: give commands to devices; read: only read from the API of your nodes, which run includes
+    #[arg(long, value_name = "run|read", required = true)]
+    may: Vec<Permission>,
+    /// Only for devices with this label
+    #[arg(long, value_name = "NAME=VALUE", value_parser = label)]
+    label: Vec<(String, String)>,
+    /// When the grant ends: 12h, 2027-01-31, 2027-01-31T18:00+01:00. A time without a zone is in UTC.
+    /// Default: 30d
+    #[arg(long, value_name = "T")]
+    until: Option<Deadline>,
+    /// Pass on a part of this grant that you hold, instead of a right over your own devices
+    #[arg(long, value_name = "GRANT")]
+    from: Option<String>,
+}
+
+pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let data = context.data()?;
+    let genesis = data.genesis()?.ok_or_else(|| {
+        Failure::usage(format!("{} belongs to no network yet", text::path(data.root())))
+            .next("start a node there, or accept a grant with: polity grant accept FILE")
+    })?;
+    let (key, parent, issued) = (own_key(&data)?, parent(&args, &data)?, machine::now());
+    let holder = args.key.filter(|holder| *holder != key.public()).ok_or_else(|| {
+        Failure::usage("this is your own key")
+            .next("ask the holder for the output of: polity key show")
+    })?;
+    let before = parent.as_ref().map(|chain| &chain.last().payload);
+    let usual = issued.after_ms(DEFAULT_LIFETIME_MS);
+    let usual = before.map_or(usual, |grant| grant.until.min(usual));
+    let until = args.until.map_or(usual, |until| until.at(issued));
+    if until <= issued {
+        return Err(Failure::usage(format!(
+            "the grant would have ended at {}",
+            text::format_time(until)
+        )));
+    }
+    let mut labels = before.map(|grant| grant.labels.clone()).unwrap_or_default();
+    labels.extend(distinct_labels(&args.label)?);
+    let grant =
+        Grant { holder, may: args.may.into_iter().collect(), labels, issued, until, parent: None };
+    let chain = GrantChain::sign(parent.as_ref(), grant, genesis.network(), &key);
+    let chain = chain.map_err(|error| Failure::usage(error.to_string()))?;
+    data.keep_grant(&chain)?;
+    let (id, line) = (chain.id(), GrantLine { genesis, chain }.to_string());
+    let whole = json!({ "grant": id, "holder": holder, "until": until, "line": line });
+    context.out.data(&whole, || line.clone())?;
+    context.out.print_message(format!(
+        "Grant {} holds until {}. Send its line to the holder, who types: polity grant accept FILE",
+        text::short_id(id),
+        text::format_time(until)
+    ));
+    Ok(Exit::Success)
+}
+
+/// The grant to pass on. A directory without a node has no devices of its own.
+fn parent(args: &Args, data: &DataDir) -> Result<Option<GrantChain>, Failure> {
+    let mut held = held(data)?;
+    match (&args.from, held.len()) {
+        (Some(text), _) => find(text, &held).map(Some),
+        (None, _) if data.has_node() => Ok(None),
+        (None, 0 | 1) => Ok(held.pop()),
+        (None, _) => Err(Failure::usage("you hold several grants")
+            .next("name one of 'polity grant list' with: --from GRANT")),
+    }
+}

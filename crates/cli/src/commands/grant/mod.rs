@@ -1,0 +1,100 @@
+//! `polity grant …`: gives rights to other keys, and lists, accepts and revokes them.
+
+mod accept;
+mod give;
+mod list;
+mod revoke;
+
+use super::Context;
+use crate::{
+    id_lookup::{ItemNames, find_id},
+    pasted, secret_line,
+};
+use api::{GrantLine, LineError};
+use client::{data::DataDir, exit::Exit, failure::Failure, owner_key};
+use identity::SecretKey;
+use protocol::fleet::GrantChain;
+
+const GRANTS: ItemNames =
+    ItemNames { singular: "grant", plural: "grants", list_command: "polity grant list" };
+
+const AFTER: &str = "\
+A grant lets another key give commands to your devices. Its holder can pass it
+on, never wider or longer than it is. Giving, passing on and accepting need no
+node and no network. A grant is no secret: it works only with the holder's key,
+which 'polity key show' prints as 'owner'.
+
+Examples:
+  polity grant z6Mk… --may run --label site=lab1 --until 2027-01-31 > ana.grant
+  polity grant accept ana.grant
+  polity grant z6Mk… --may run --from 4fzxk2ua --label role=pump > ben.grant
+  polity grant list
+  polity grant revoke 4fzxk2ua";
+
+/// `polity grant`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER, subcommand_negates_reqs = true)]
+pub(super) struct Args {
+    #[command(flatten)]
+    give: give::Args,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Keep a grant that somebody gave you, so that your commands use it
+    Accept(accept::Args),
+    /// List the grants that you gave or hold
+    List,
+    /// End a grant that you gave, and all that were derived from it
+    Revoke(revoke::Args),
+    /// Print a secret token with which programs use a grant at the API of its owner's nodes
+    Token(accept::TokenArgs),
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    match args.command {
+        None => give::run(args.give, context),
+        Some(_) if args.give != give::Args::default() => {
+            Err(Failure::usage("a key and the options of a new grant go with no subcommand"))
+        }
+        Some(Command::Accept(args)) => accept::run(args, context).await,
+        Some(Command::List) => list::run(context).await,
+        Some(Command::Revoke(args)) => revoke::run(args, context).await,
+        Some(Command::Token(args)) => accept::print_token(&args, context),
+    }
+}
+
+fn own_key(data: &DataDir) -> Result<SecretKey, Failure> {
+    data.owner_key()?.ok_or_else(|| owner_key::missing(data))
+}
+
+/// The grants that others have given to the key of a directory.
+fn held(data: &DataDir) -> Result<Vec<GrantChain>, Failure> {
+    let me = own_key(data)?.public();
+    Ok(data.grants()?.into_iter().filter(|chain| chain.last().by != me).collect())
+}
+
+/// The chain whose id begins or ends with `text`.
+fn find(text: &str, chains: &[GrantChain]) -> Result<GrantChain, Failure> {
+    let id = find_id(text, &GRANTS, chains.iter().map(GrantChain::id))?;
+    let found = chains.iter().find(|chain| chain.id() == id).cloned();
+    found.ok_or_else(|| Failure::internal("the grant is gone"))
+}
+
+/// Reads a grant from a file, or from stdin for `-`.
+fn read(source: &str) -> Result<GrantLine, Failure> {
+    let text = secret_line::read(source, pasted::GRANT)?;
+    let mut lines = pasted::rows(&text, pasted::GRANT).into_iter().flat_map(|row| row.lines);
+    let line = match (lines.next(), lines.next()) {
+        (Some(line), None) => line,
+        (None, _) => Err(LineError::Prefix { noun: "grant", prefix: pasted::GRANT }),
+        (Some(_), Some(_)) => {
+            Err(LineError::Wrong { noun: "grant", reason: "there are several; give one".into() })
+        }
+    };
+    line.map_err(|error| {
+        Failure::usage(format!("{source}: {error}")).next("ask for the output of: polity grant KEY")
+    })
+}

@@ -1,0 +1,56 @@
+//! `polity grant revoke`: ends grants on the ledger.
+
+use super::{super::Context, find, own_key, read};
+use crate::connect;
+use api::request::{call, list::RevokeGrant};
+use client::{data::DataDir, exit::Exit, failure::Failure, text};
+use identity::{PublicKey, Signed};
+use protocol::fleet::{GrantChain, Revocation};
+use serde_json::json;
+
+const AFTER: &str = "\
+From the block with the revocation on, no device begins a command that needs the
+grant, also none that was ordered before. Programs that run are not stopped.
+
+Examples:
+  polity grant revoke 4fzxk2ua
+  polity grant revoke z6Mk…          all grants that you gave to this key
+  polity grant revoke @ana.grant     on another machine of yours";
+
+/// `polity grant revoke`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(super) struct Args {
+    /// The beginning or end of the grant's id, the key of its holder, or a file with its line
+    #[arg(value_name = "GRANT|KEY|@FILE")]
+    grant: String,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let data = context.data()?;
+    let (chains, key) = (named(&args.grant, &data)?, own_key(&data)?);
+    let node = connect::node(&data)?;
+    let network = api::NodeApi::status(&node).await?.network;
+    for chain in &chains {
+        let revocation = Signed::new(Revocation { chain: chain.clone() }, network, &key);
+        call(&node, RevokeGrant { revocation }).await?;
+        context.out.print_message(format!("Grant {} is revoked.", text::short_id(chain.id())));
+    }
+    let ids: Vec<_> = chains.iter().map(GrantChain::id).collect();
+    context.out.data(&json!({ "revoked": ids }), String::new)?;
+    Ok(Exit::Success)
+}
+
+fn named(text: &str, data: &DataDir) -> Result<Vec<GrantChain>, Failure> {
+    if text.starts_with('@') {
+        return Ok(vec![read(text)?.chain]);
+    }
+    let mut chains = data.grants()?;
+    let Ok(holder) = text.parse::<PublicKey>() else { return Ok(vec![find(text, &chains)?]) };
+    chains.retain(|chain| chain.last().payload.holder == holder);
+    if chains.is_empty() {
+        return Err(Failure::usage(format!("this directory has no grant to {holder}"))
+            .next("revoke it where you gave it, or name the file with its line: @FILE"));
+    }
+    Ok(chains)
+}
