@@ -3,7 +3,7 @@
 //! No setting changes what nodes must agree on: that comes from the genesis.
 
 use crate::{
-    chain, home, maintenance,
+    chain, fleet, home, maintenance,
     misbehave::{self, Misbehaviour},
 };
 use anyhow::{Context, anyhow, bail};
@@ -14,14 +14,14 @@ use std::{collections::BTreeMap, path::Path};
 
 pub(crate) const FILE: &str = "config.toml";
 /// The most executors in one process.
-const EXECUTORS: u8 = 16;
+const EXECUTORS: u8 = 32;
 
 /// All settings, with one section for each crate. Every field has a default, and an unknown field
 /// is an error.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Executors in this process, 1 to 16. The ledger counts each as a node of its own, with its
+    /// Executors in this process, 1 to 32. The ledger counts each as a node of its own, with its
     /// own key and the same owner. Their agreement shows that a task is deterministic, not that
     /// anybody is honest, so several executors are only for a polity of one owner.
     pub executors: u8,
@@ -59,6 +59,8 @@ pub struct Config {
     pub ipfs: crate::ipfs::Config,
     /// The engine that runs programs.
     pub execution: execution::Config,
+    /// Commands to this node and its edge devices.
+    pub(crate) fleet: fleet::Config,
     /// The local API.
     pub gateway: gateway::Config,
 }
@@ -83,6 +85,7 @@ impl Default for Config {
             exchange: storage::exchange::Config::default(),
             ipfs: crate::ipfs::Config::default(),
             execution: execution::Config::default(),
+            fleet: fleet::Config::default(),
             gateway: gateway::Config::default(),
         }
     }
@@ -93,7 +96,7 @@ impl Config {
     ///
     /// # Errors
     /// The first setting that is wrong, in one sentence for the owner.
-    pub(crate) fn check(&self, genesis: &Genesis) -> anyhow::Result<()> {
+    pub(crate) fn check(&self, genesis: &Genesis, data_dir: &Path) -> anyhow::Result<()> {
         protocol::check_labels(&self.labels).context("config.toml")?;
         if self.executors == 0 || self.executors > EXECUTORS {
             bail!("config.toml says executors = {}; 1 to {EXECUTORS} are possible", self.executors);
@@ -112,6 +115,8 @@ impl Config {
         self.work.check()?;
         self.storage.check()?;
         self.execution.check()?;
+        native::Permissions::new(&self.fleet.access, data_dir)?;
+        self.fleet.mqtt.iter().try_for_each(fleet::edge::Config::check)?;
         if !self.gateway.addr.ip().is_loopback() {
             bail!(gateway::Error::NotLoopback(self.gateway.addr));
         }

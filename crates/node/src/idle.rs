@@ -1,5 +1,6 @@
 //! Stops a background node that has had no jobs and no requests for a while.
 
+use crate::{chain::Chain, fleet::has_ended};
 use client::data::DataDir;
 use cluster::Cluster;
 use std::{net::SocketAddr, time::Duration};
@@ -15,6 +16,7 @@ const GRACE: Duration = Duration::from_millis(250);
 pub(crate) struct IdleMonitor {
     pub(crate) data: DataDir,
     pub(crate) addr: SocketAddr,
+    pub(crate) chain: Chain,
     pub(crate) cluster: Cluster<Work>,
     /// Open connections to the API.
     pub(crate) connections: watch::Receiver<usize>,
@@ -43,14 +45,17 @@ impl IdleMonitor {
         }
     }
 
-    /// Whether the node got a request since the last check, or has a job or a running flow.
+    /// Whether the node got a request since the last check, or has a job, a command or a running flow.
     async fn was_used(&mut self) -> anyhow::Result<bool> {
         let connected = self.connections.has_changed()? || *self.connections.borrow() > 0;
         self.connections.borrow_and_update();
         let has_work = |work: &Work| {
             work.jobs().next().is_some() || work.flows().any(|(_, flow)| flow.is_active())
         };
-        Ok(connected || self.cluster.read(has_work).await?)
+        let ledger = self.chain.ledger();
+        let mut commands = ledger.commands();
+        let has_command = commands.any(|it| it.rollout.halt.is_none() && !has_ended(it, &ledger));
+        Ok(connected || has_command || self.cluster.read(has_work).await?)
     }
 
     /// Removes the address of the API from the data directory. If a client connects nevertheless,

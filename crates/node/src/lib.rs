@@ -19,6 +19,7 @@ mod config;
 mod durability;
 mod engine_settings;
 mod executors;
+mod fleet;
 mod flows;
 mod home;
 mod idle;

@@ -323,6 +323,7 @@ mod tests {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         let key = identity::SecretKey::from_seed([1; 32]);
         let order = identity::Signed::new(payload, identity::NetworkId::FOUNDING, &key);

@@ -11,6 +11,7 @@ use crate::{
     durability::{self, Members, Pins},
     engine_settings::{engine_fingerprint, with_packaged_programs},
     executors::LoopbackStreams,
+    fleet::Fleet,
     flows::Flows,
     home::{self, Home, ResultCache, Workers},
     idle::IdleMonitor,
@@ -52,6 +53,7 @@ use work::Work;
 pub struct Node {
     data: DataDir,
     tasks: TaskSet,
+    chain: Chain,
     cluster: Cluster<Work>,
     consensus: RunningEngine,
     service: network::Service,
@@ -145,10 +147,11 @@ impl Node {
         let serve_filter = unrevealed.clone();
         let services = Services { store, streams, unrevealed, fetcher, messenger, chain, submit };
         let engine = Arc::new(engine.await.context("the engine")??);
-        let preparing_jobs =
+        let executor =
             start_executors(&startup, &services, engine.clone(), inbound.for_worker, &mut tasks);
         let own_profiles = start_measuring(&startup, &services, engine.clone(), &mut tasks);
         let peer_info = PeerInfoCache::default();
+        let preparing_jobs = executor.preparing_jobs().clone();
         let home = create_home(&startup, (services, preparing_jobs), cluster.clone())?;
         let profiles = (own_profiles.clone(), peer_info.clone());
         let running =
@@ -157,6 +160,7 @@ impl Node {
 
         let flows = Flows::new(home.clone(), startup.options.data.clone(), engine);
 
+        let fleet = Fleet::start(&startup, (home.clone(), network.clone(), executor), &mut tasks)?;
         let peers = Arc::new(network.clone());
         let members = Members {
             chain: home.chain.clone(),
@@ -169,6 +173,7 @@ impl Node {
         let maintenance = Maintenance {
             home: home.clone(),
             flows: flows.clone(),
+            fleet: fleet.clone(),
             peers,
             ipfs,
             shard_manager,
@@ -187,7 +192,7 @@ impl Node {
         let (chain, clock) = (home.chain.clone(), home.clock.clone());
         let counting = metrics::count_blocks(chain, clock, home.metrics.clone());
         tasks.spawn("the statistics of blocks", counting);
-        let ledger = home.chain.ledger();
+        let chain = home.chain.clone();
         let api_service = ApiService {
             home,
             network: network.clone(),
@@ -202,6 +207,7 @@ impl Node {
             checked_programs: CheckedPrograms::default(),
             interpreters: StoredInterpreters::default(),
             maintenance,
+            fleet,
             flows: flows.clone(),
         };
         let api_service: Arc<dyn NodeApi> = Arc::new(api_service);
@@ -215,11 +221,12 @@ impl Node {
         }
         let ipfs_gateway = ipfs_gateway.map(|running| (running, stop_ipfs));
         log_ready(&startup, &network, gateway.addr());
-        polity::remind_of_keys(&startup, &ledger);
+        polity::remind_of_keys(&startup, &chain.ledger());
         let (data, idle_exit_ms) = (startup.options.data, startup.config.idle_exit_ms);
         Ok(Self {
             data,
             tasks,
+            chain,
             cluster,
             consensus,
             service,
@@ -253,6 +260,7 @@ impl Node {
         let idle_monitor = IdleMonitor {
             data: self.data.clone(),
             addr: self.gateway.addr(),
+            chain: self.chain.clone(),
             cluster: self.cluster.clone(),
             connections: self.gateway.connections(),
         };

@@ -57,7 +57,7 @@ impl StartupContext {
             );
         }
         let config = with_options(saved, &options)?;
-        config.check(&genesis)?;
+        config.check(&genesis, data.root())?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
         check_founding_time(&genesis, clock.now())?;
         if genesis.tolerated_faults() == 0 {
@@ -121,6 +121,9 @@ fn with_options(mut config: Config, options: &NodeOptions) -> anyhow::Result<Con
     if let Some(api) = options.api {
         config.gateway.addr = api;
     }
+    if let Some(url) = &options.mqtt {
+        config.fleet.mqtt.get_or_insert_default().url.clone_from(url);
+    }
     Ok(config)
 }
 
@@ -135,7 +138,8 @@ fn is_listen_overridden(config: &Config, given: &[String]) -> bool {
 /// # Errors
 /// The first setting that is wrong.
 pub fn check(options: &NodeOptions) -> anyhow::Result<()> {
-    with_options(Config::load(options.data.root())?, options)?.check(&genesis(options)?)
+    with_options(Config::load(options.data.root())?, options)?
+        .check(&genesis(options)?, options.data.root())
 }
 
 /// What a node in this directory would do. The directory may be missing.
@@ -239,7 +243,7 @@ mod tests {
         check(&options).unwrap();
         for (settings, named) in [
             ("no_setting = 1", "no_setting"),
-            ("executors = 17", "executors"),
+            ("executors = 33", "executors"),
             ("misbehave = \"silent\"", "demonstration"),
             ("[network]\naccept_queue = 0", "accept_queue"),
             ("[storage]\nreaders = 0", "readers"),

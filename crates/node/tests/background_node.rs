@@ -473,7 +473,7 @@ fn a_node_that_cannot_start_says_why() {
     machine.write_config("executors = 99\n");
     let result = CommandOutput::from(machine.sweep("out").output().unwrap());
     assert_eq!(result.code, Some(122), "{result:?}");
-    assert!(result.err.contains("executors = 99; 1 to 16 are possible"), "{}", result.err);
+    assert!(result.err.contains("executors = 99; 1 to 32 are possible"), "{}", result.err);
 }
 
 #[test]

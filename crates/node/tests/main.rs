@@ -5,8 +5,10 @@
 
 mod background_node;
 mod cluster;
+mod edge;
 mod explain;
 mod faults;
+mod fleet;
 mod helia;
 mod json_orders;
 mod liars;

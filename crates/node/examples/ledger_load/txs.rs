@@ -133,6 +133,7 @@ impl Signers {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         Ok(Signed::new(job, self.network, &self.owners[at]))
     }

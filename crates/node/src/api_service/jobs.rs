@@ -26,6 +26,10 @@ pub(super) enum FoundJob {
 
 impl ApiService {
     pub(super) async fn find_job(&self, job: JobId) -> Result<FoundJob, ApiError> {
+        if self.fleet.knows(&job) {
+            return Err(ApiError::new(Code::Refused, format!("{job} is a command to devices"))
+                .next(format!("see it with: polity job describe {job}")));
+        }
         let find = move |work: &work::Work| {
             let live = work.job(&job).map(|_| FoundJob::Live);
             let finished = || work.finished().find(|summary| summary.job == job).cloned();

@@ -2,6 +2,8 @@
 
 mod add_tasks;
 mod cluster;
+mod commands;
+mod devices;
 mod disputes;
 mod evidence;
 mod final_tx;
@@ -30,6 +32,7 @@ pub(crate) use programs::CheckedPrograms;
 
 use crate::{
     chain::RecoveryExchange,
+    fleet::Fleet,
     flows::{Flows, describe},
     home::{Home, blob_error, unavailable},
     job_events::Missed,
@@ -39,19 +42,21 @@ use crate::{
     peer_info_cache::PeerInfoCache,
 };
 use api::{
-    ApiError, Code, FinalBlock, JobEvents, JoinLine, KnownPeer, NodeApi, NodeInfo, PlacedTx, Reply,
-    Status, Submission, Totals, path,
+    ApiError, Code, CommandChange, FinalBlock, GrantToken, JobEvents, JoinLine, KnownPeer, NodeApi,
+    NodeInfo, PlacedTx, Reply, Status, Submission, Totals, path,
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
-            AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster, ChangeFlow,
-            ChangeKey, CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults,
-            GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob,
-            GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators,
-            HasBlocks, Invite, ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs,
-            ListNodes, ListPins, ListRecoveries, ListResults, ListSanctions, LocateObject,
-            OrderJob, PauseJob, ProposeRecovery, ReadStream, RemoveFlow, RemoveNode, RemovePin,
-            ResumeJob, StartFlow, TraceLine,
+            AddEdgeDevices, AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster,
+            ChangeCommand, ChangeFlow, ChangeKey, CheckGrants, CloseJob, CompareTrial,
+            ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster,
+            GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics,
+            GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks,
+            Invite, ListCommands, ListDevices, ListDisputes, ListEvidence, ListFlowOrders,
+            ListFlows, ListJobs, ListNodes, ListPins, ListRecoveries, ListResults, ListSanctions,
+            LocateObject, OrderCommand, OrderJob, PauseJob, ProposeRecovery, ReadStream,
+            RemoveEdgeDevice, RemoveFlow, RemoveNode, RemovePin, ResumeJob, RevokeGrant, StartFlow,
+            TraceLine,
         },
     },
 };
@@ -89,6 +94,7 @@ pub(crate) struct ApiService {
     /// Maintains the object store, and fetches objects that are missing in it.
     pub(crate) maintenance: Maintenance,
     pub(crate) flows: Flows,
+    pub(crate) fleet: Fleet,
 }
 
 impl ApiService {
@@ -331,7 +337,7 @@ fn object_unavailable(error: storage::exchange::FetchError) -> ApiError {
         .next("try again when more nodes are connected: polity node list")
 }
 
-fn internal(error: impl std::fmt::Display) -> ApiError {
+pub(crate) fn internal(error: impl std::fmt::Display) -> ApiError {
     ApiError::new(Code::Internal, error.to_string()).next("look at the node's log")
 }
 
@@ -347,11 +353,15 @@ impl NodeApi for ApiService {
     fn events(&self, job: JobId) -> Reply<'_, JobEvents> {
         self.follow_job(job).boxed()
     }
+
+    fn authenticate(&self, token: &GrantToken) -> Result<Caller, ApiError> {
+        self.caller_of(token)
+    }
 }
 
 impl RequestHandler for ApiService {
     /// Every request of `api::request::list` has its arm here.
-    fn answer(&self, _: Caller, request: AnyRequest) -> Reply<'_, AnyAnswer> {
+    fn answer(&self, caller: Caller, request: AnyRequest) -> Reply<'_, AnyAnswer> {
         use AnyRequest as Any;
         match request {
             Any::ListJobs(ListJobs {}) => ListJobs::reply(self.list_jobs()),
@@ -362,6 +372,18 @@ impl RequestHandler for ApiService {
                 ListResults::reply(self.list_results(job, from))
             }
             Any::GetJob(GetJob { job, from }) => GetJob::reply(self.job_detail(job, from)),
+            Any::CancelJob(CancelJob { job }) if self.fleet.knows(&job) => {
+                CancelJob::reply(self.change_command(caller, job, CommandChange::Abort))
+            }
+            Any::PauseJob(PauseJob { job }) if self.fleet.knows(&job) => {
+                PauseJob::reply(self.change_command(caller, job, CommandChange::Pause))
+            }
+            Any::ResumeJob(ResumeJob { job }) if self.fleet.knows(&job) => {
+                ResumeJob::reply(self.change_command(caller, job, CommandChange::Resume))
+            }
+            Any::GetReceipt(GetReceipt { job }) if self.fleet.knows(&job) => {
+                GetReceipt::reply(async move { self.fleet.receipt(&job).await })
+            }
             Any::CancelJob(CancelJob { job }) => {
                 CancelJob::reply(self.change_job(job, work::Input::Cancel { job }))
             }
@@ -473,6 +495,31 @@ impl RequestHandler for ApiService {
             }),
             Any::ListFlowOrders(ListFlowOrders { flow }) => {
                 ListFlowOrders::reply(async move { self.flows.find(&flow).await?.orders() })
+            }
+            Any::OrderCommand(OrderCommand { order, dry_run }) => {
+                OrderCommand::reply(self.order_command(*order, dry_run))
+            }
+            Any::ListCommands(ListCommands { all }) => {
+                ListCommands::reply(async move { Ok(self.list_commands(caller, all)) })
+            }
+            Any::GetCommand(request) => GetCommand::reply(self.describe_command(request)),
+            Any::ChangeCommand(ChangeCommand { job, change }) => {
+                ChangeCommand::reply(self.change_command(caller, job, change))
+            }
+            Any::ListDevices(ListDevices {}) => {
+                ListDevices::reply(async { Ok(self.list_devices()) })
+            }
+            Any::AddEdgeDevices(AddEdgeDevices { devices, labels }) => {
+                AddEdgeDevices::reply(self.add_edge_devices(devices, labels))
+            }
+            Any::RemoveEdgeDevice(RemoveEdgeDevice { device }) => {
+                RemoveEdgeDevice::reply(self.remove_edge_device(device))
+            }
+            Any::CheckGrants(CheckGrants { chains }) => {
+                CheckGrants::reply(async move { Ok(self.check_grants(&chains)) })
+            }
+            Any::RevokeGrant(RevokeGrant { revocation }) => {
+                RevokeGrant::reply(self.revoke_grant(revocation))
             }
         }
     }

@@ -113,6 +113,7 @@ impl ApiService {
             terms: Scheduling { priority, deadline, needs },
             kind: order.kind,
             owner: None,
+            command: None,
         };
         Ok((job, verify_reason))
     }

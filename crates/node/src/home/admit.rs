@@ -7,9 +7,12 @@ use api::{ApiError, Code, Submission};
 use bytes::Bytes;
 use futures::StreamExt;
 use identity::{PublicKey, Signed};
+use ledger::Refusal;
 use objects::{Cid, FileWalker};
 use protocol::{
-    Job, JobId, TaskTable, Time, limits,
+    Job, JobId, TaskTable, Time, Tx,
+    fleet::Undo,
+    limits,
     port::{BlobError, Blobs, Clock},
 };
 use work::Work;
@@ -65,7 +68,10 @@ impl OrderChecker<'_> {
             .next("submit it to that node"));
         }
         let roster = ledger.roster();
-        ledger.check_present_key(&Job::submitter(&order), &order.by).map_err(refused_key)?;
+        // A command may come from the holder of a grant, who need not be an owner.
+        if job.command.is_none() || ledger.owner_of_key(&order.by).is_some() {
+            ledger.check_present_key(&Job::submitter(&order), &order.by).map_err(refused_key)?;
+        }
         if roster.node(&self.me).is_none() {
             let message = "this node is not admitted yet".to_string();
             return Err(ApiError::new(Code::NotAdmitted, message)
@@ -73,6 +79,9 @@ impl OrderChecker<'_> {
         }
         self.check_kind(job)?;
         self.check_times(job)?;
+        if job.kind.names_devices() {
+            return self.check_command(order);
+        }
         let parties = ledger.roster().parties();
         let needed = usize::from(job.verification.k);
         if parties < needed {
@@ -86,11 +95,34 @@ impl OrderChecker<'_> {
 
     fn check_kind(&self, job: &Job) -> Result<(), Refused> {
         let ledger = self.chain.ledger();
-        let needed = job.kind.rules();
         if !job.kind.is_allowed(ledger.params()) {
             let message = format!("this network accepts no jobs of the kind {:?}", job.kind);
             return Err(ApiError::new(Code::Refused, message));
         }
+        self.check_rules(job.kind.rules())
+    }
+
+    /// Checks rights and devices as the validators will.
+    fn check_command(&self, order: Signed<Job>) -> Result<AdmittedOrder, Refused> {
+        let refused = |reason: String| {
+            ApiError::new(Code::Refused, reason).next("see your rights with: polity grant list")
+        };
+        let tx = self.chain.check(&Tx::Order(Box::new(order.clone())));
+        let tx = tx.map_err(|error| refused(error.to_string()))?;
+        match self.chain.ledger().check_tx_at(&tx, self.clock.now()) {
+            Ok(()) => Ok(AdmittedOrder { order }),
+            Err(
+                refusal @ (Refusal::CannotFollow { .. }
+                | Refusal::NothingToUndo(_)
+                | Refusal::TooManyCommands(_)),
+            ) => Err(ApiError::new(Code::Refused, refusal.to_string())
+                .next("see the commands with: polity job list")),
+            Err(refusal) => Err(refused(refusal.to_string())),
+        }
+    }
+
+    fn check_rules(&self, needed: u32) -> Result<(), Refused> {
+        let ledger = self.chain.ledger();
         if needed > ledger.rules_of_next_block() {
             let message = match ledger.next_rules() {
                 Some((next, from)) if needed <= next => {
@@ -154,22 +186,15 @@ impl Home {
     /// Checks an order, stores its blocks, and puts the job into the log.
     pub(crate) async fn admit(&self, submission: Submission) -> Result<JobId, Refused> {
         let kind = submission.order.payload.kind;
-        if kind.rules() > self.chain.ledger().rules_of_next_block() {
-            self.upgrade.adopt_alone(&self.submit).await.map_err(|reason| {
-                ApiError::new(Code::Unavailable, format!("the new rules wait: {reason}"))
-                    .next("try again")
-            })?;
+        if kind.names_devices() {
+            let message = format!("commands to devices go to {}", api::path::COMMANDS_PATH);
+            return Err(ApiError::new(Code::Refused, message));
         }
+        self.require_rules(kind.rules()).await?;
         if kind.accepts_tasks() {
-            self.check_members()?;
+            self.wait_for_members().await?;
         }
-        let checker = OrderChecker {
-            me: self.key.public(),
-            chain: &self.chain,
-            clock: self.clock.as_ref(),
-            outdated: &|rules| self.upgrade.outdated(rules),
-        };
-        let admitted = checker.check(submission.order)?;
+        let admitted = self.with_checker(|checker| checker.check(submission.order))?;
         let id = admitted.order().payload.id();
         let (tasks, by) = (admitted.order().payload.tasks, Job::submitter(admitted.order()));
         let deadline = admitted.order().payload.terms.deadline;
@@ -205,6 +230,47 @@ impl Home {
         self.copy_to_majority(&objects).await?;
         self.submit_order(admitted, after).await?;
         Ok(id)
+    }
+
+    /// Checks the order of a command, and that this node has its files and those of its undo program.
+    pub(crate) async fn admit_command(
+        &self,
+        order: Signed<Job>,
+        without_files: bool,
+    ) -> Result<AdmittedOrder, Refused> {
+        let Some(command) = order.payload.command.clone() else {
+            return Err(ApiError::new(Code::Refused, "the order names no devices"));
+        };
+        self.require_rules(order.payload.kind.rules()).await?;
+        let admitted = self.with_checker(|checker| checker.check(order))?;
+        if !without_files {
+            let job = &admitted.order.payload;
+            self.check_objects(job).await?;
+            if let Some(Undo { program, table, .. }) = command.undo {
+                self.check_objects(&Job { program, table, ..job.clone() }).await?;
+            }
+        }
+        Ok(admitted)
+    }
+
+    /// Checks that the ledger follows these rules. A polity of one machine adopts them first.
+    pub(crate) async fn require_rules(&self, rules: u32) -> Result<(), Refused> {
+        if rules > self.chain.ledger().rules_of_next_block() {
+            self.upgrade.adopt_alone(&self.submit).await.map_err(|reason| {
+                ApiError::new(Code::Unavailable, format!("the new rules wait: {reason}"))
+                    .next("try again")
+            })?;
+        }
+        self.with_checker(|checker| checker.check_rules(rules))
+    }
+
+    fn with_checker<T>(&self, check: impl FnOnce(&OrderChecker<'_>) -> T) -> T {
+        check(&OrderChecker {
+            me: self.key.public(),
+            chain: &self.chain,
+            clock: self.clock.as_ref(),
+            outdated: &|rules| self.upgrade.outdated(rules),
+        })
     }
 
     /// Copies files of this machine to a majority of the cluster.
@@ -372,9 +438,9 @@ pub(crate) fn blob_error(error: BlobError) -> ApiError {
 }
 
 /// The error for a key that signs for no owner.
-pub(crate) fn refused_key(refusal: ledger::Refusal) -> ApiError {
+pub(crate) fn refused_key(refusal: Refusal) -> ApiError {
     ApiError::new(Code::NotAdmitted, refusal.to_string()).next(match refusal {
-        ledger::Refusal::ReplacedKey(_) => client::owner_key::REPLACED_ADVICE,
+        Refusal::ReplacedKey(_) => client::owner_key::REPLACED_ADVICE,
         _ => "ask an owner of this network to run: polity invite",
     })
 }
@@ -438,6 +504,7 @@ mod tests {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         }
     }
 

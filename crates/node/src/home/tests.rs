@@ -124,6 +124,7 @@ impl World {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         Signed::new(job, home.chain.network(), &key(1))
     }

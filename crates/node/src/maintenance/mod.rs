@@ -69,6 +69,7 @@ impl Config {
 pub(crate) struct Maintenance {
     pub(crate) home: Home,
     pub(crate) flows: Flows,
+    pub(crate) fleet: crate::fleet::Fleet,
     /// Other machines. Further executors of this process are not among them: they share this store.
     pub(crate) peers: Arc<dyn Streams>,
     /// The client for IPFS peers, if the owner enabled it.

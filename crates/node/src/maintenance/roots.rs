@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 impl Maintenance {
     /// The roots to keep: programs, tables and results of the unfinished jobs of this home; the
     /// receipts of its finished jobs with all objects that they name; the objects of the result cache;
-    /// and what flows keep, also of their finished orders. Everything below a root is kept too.
+    /// and what commands and flows keep, also of their finished orders. Everything below a root is kept too.
     pub(crate) async fn gc_roots(&self) -> Result<Vec<Cid>, ApiError> {
         let home = &self.home;
         let of_jobs = |work: &work::Work| {
@@ -27,6 +27,7 @@ impl Maintenance {
         };
         let (mut roots, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
         roots.extend(home.known.objects().await.map_err(internal)?);
+        roots.extend(self.fleet.gc_roots().await?);
         roots.extend(self.flows.gc_roots().await?);
         roots.extend(receipts.iter().map(|(cid, _)| *cid));
         for (cid, _) in receipts.into_iter().filter(|(_, of_flow)| !of_flow) {

@@ -7,7 +7,7 @@ use crate::{
     misbehave, rerun,
     startup::StartupContext,
     task_set::TaskSet,
-    worker::{self, Executor, PreparingJobs, UnrevealedOutputs},
+    worker::{self, Executor, UnrevealedOutputs},
 };
 use execution::Engine;
 use identity::SecretKey;
@@ -28,14 +28,14 @@ pub(super) struct Services {
 }
 
 /// Starts the tasks by which this node, and each further executor, serves others: replicas of their
-/// tasks, verdicts and audits. Returns the jobs whose programs they prepare.
+/// tasks, verdicts and audits. Returns the part that runs their programs.
 pub(super) fn start_executors(
     startup: &StartupContext,
     services: &Services,
     engine: Arc<Engine>,
     messages: mpsc::Receiver<InboundMessage<ToWorker>>,
     tasks: &mut TaskSet,
-) -> PreparingJobs {
+) -> Arc<Executor> {
     let Services { store, streams, unrevealed, fetcher, messenger, chain, submit } = services;
     if startup.config.misbehave == Some(misbehave::Misbehaviour::FalseAccuser) {
         let (chain, submit) = (chain.clone(), submit.clone());
@@ -56,7 +56,7 @@ pub(super) fn start_executors(
         let (messenger, messages) = messenger.for_local_node(key.public());
         start_executor(startup, services, (key, messenger, messages), executor.clone(), tasks);
     }
-    executor.preparing_jobs().clone()
+    executor
 }
 
 /// Starts to measure the speed and the resources of this machine.

@@ -21,7 +21,7 @@ use storage::{
     Store,
     exchange::{FetchError, Fetcher},
 };
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tracing::Instrument;
 
 /// The largest program, input or stdin, in bytes.
@@ -37,6 +37,12 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
 pub(crate) struct Execution {
     pub(crate) outcome: Outcome,
     pub(crate) hidden_blocks: Vec<Cid>,
+}
+
+/// A task with its inputs in memory.
+pub(crate) struct LoadedTask<'a> {
+    pub(crate) request: RunRequest,
+    pub(crate) _memory: SemaphorePermit<'a>,
 }
 
 /// Fetches, runs and stores replicas on this node.
@@ -150,29 +156,50 @@ impl Executor {
         if job.engine != self.runtime.fingerprint() {
             return Err(NoResult::OtherEngine);
         }
-        let table = with_timeout(self.table((id, job), from)).await?;
+        let table = self.fetch_table((id, job), from).await?;
         let spec = table.task_of(task).ok_or(NoResult::MissingObject)?;
         let run = {
             let _waiting = self.preparing_jobs.begin(id);
             self.program(job.program, from).await?
         };
-        let kib = with_timeout(self.fetch_task_objects(&spec, from)).await?;
-        let _memory = self.input_memory.acquire_many(kib).await.map_err(|_| NoResult::Cancelled)?;
-        let (inputs, stdin) = with_timeout(self.read_task_input(&spec, from)).await?;
-        let order = RunRequest {
-            program: job.program,
-            bytes: Bytes::new(),
-            args: table.args_of(&spec),
-            inputs,
-            stdin,
-            env: table.env_of(&spec),
-            seed: table.seed_of(&job.seed, &spec),
-            limits: job.limits,
-        };
-        match run(order).await {
+        let LoadedTask { request, _memory } = self.load_task(job, (&table, &spec), from).await?;
+        match run(request).await {
             RunResult::Done(done) => Ok(done),
             RunResult::NoResult(reason) => Err(reason),
         }
+    }
+
+    /// Fetches the inputs of a task, and reads them into memory.
+    pub(crate) async fn load_task(
+        &self,
+        job: &Job,
+        (table, spec): (&TaskTable, &TaskSpec),
+        from: &[PublicKey],
+    ) -> Result<LoadedTask<'_>, NoResult> {
+        let kib = with_timeout(self.fetch_task_objects(spec, from)).await?;
+        let _memory = self.input_memory.acquire_many(kib).await.map_err(|_| NoResult::Cancelled)?;
+        let (inputs, stdin) = with_timeout(self.read_task_input(spec, from)).await?;
+        let request = RunRequest {
+            program: job.program,
+            bytes: Bytes::new(),
+            args: table.args_of(spec),
+            inputs,
+            stdin,
+            env: table.env_of(spec),
+            seed: table.seed_of(&job.seed, spec),
+            limits: job.limits,
+            host: None,
+        };
+        Ok(LoadedTask { request, _memory })
+    }
+
+    /// As [`Self::table`], within the time for fetching.
+    pub(crate) async fn fetch_table(
+        &self,
+        job: (JobId, &Job),
+        from: &[PublicKey],
+    ) -> Result<Arc<TaskTable>, NoResult> {
+        with_timeout(self.table(job, from)).await
     }
 
     /// The task table of a job, from memory or else fetched.
@@ -194,7 +221,11 @@ impl Executor {
 
     /// A program that is ready to run. The first task that needs it has the runtime prepare it, and
     /// only that task reads its content.
-    async fn program(&self, program: Cid, from: &[PublicKey]) -> Result<PreparedProgram, NoResult> {
+    pub(crate) async fn program(
+        &self,
+        program: Cid,
+        from: &[PublicKey],
+    ) -> Result<PreparedProgram, NoResult> {
         {
             let _turn = self.preparations.turn(program).await;
             if let Some(prepared) = self.runtime.prepared(program).await {

@@ -17,7 +17,7 @@ mod tests;
 mod unrevealed_outputs;
 
 pub(crate) use commitment_log::{CommitmentLog, CommitmentRecord};
-pub(crate) use executor::{Execution, Executor, describe};
+pub(crate) use executor::{Execution, Executor, LoadedTask, describe};
 pub(crate) use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
 pub(crate) use progress::PROGRESS;

@@ -242,6 +242,7 @@ mod tests {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         }
     }
 

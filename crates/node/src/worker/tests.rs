@@ -96,6 +96,7 @@ impl World {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         Signed::new(job, self.parts.chain.network(), &key(2))
     }

@@ -94,6 +94,7 @@ impl<'a> Order<'a> {
             terms: self.terms,
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         let id = job.id();
         ApiClient::of(&home.data).submit_after(

@@ -77,6 +77,7 @@ impl Sweep {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         Self { order, table, blobs }
     }

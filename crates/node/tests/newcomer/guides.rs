@@ -20,6 +20,11 @@ fn the_quickstart_works() {
 }
 
 #[test]
+fn the_fleet_page_works() {
+    Newcomer::new().follow("docs/fleet.md");
+}
+
+#[test]
 fn the_api_page_works() {
     Newcomer::new().follow("docs/api.md");
 }

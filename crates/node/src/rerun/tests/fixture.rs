@@ -188,6 +188,7 @@ impl World {
             terms: protocol::Scheduling::default(),
             kind: protocol::Kind::Sweep,
             owner: None,
+            command: None,
         };
         Signed::new(job, self.chain.network(), &key(1))
     }

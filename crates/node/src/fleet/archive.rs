@@ -1,0 +1,150 @@
+//! Keeps the receipts and outputs of the commands whose home this node is, after the ledger drops them.
+
+use super::{
+    Fleet, has_ended,
+    journal::{read_files, remove_file, write_file},
+    objects_of,
+};
+use crate::{api_service::internal, home::blob_error};
+use api::{ApiError, Code, CommandSummary};
+use bytes::Bytes;
+use identity::canonical;
+use ledger::{CommandRecord, Ledger};
+use objects::{Block, Cid, Codec};
+use protocol::{JobId, fleet::CommandStatus, limits, port::Blobs};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+/// Commands in the archive. The oldest ones go, once the ledger has dropped them.
+const COMMANDS: usize = 10_000;
+/// The shortest time between two passes over the commands.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The same after a failure.
+const RETRY_PAUSE: Duration = Duration::from_secs(60);
+
+/// A small file for each command, which names the large parts in the store.
+pub(super) struct Archive {
+    dir: PathBuf,
+    entries: Mutex<BTreeMap<JobId, ArchivedCommand>>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ArchivedCommand {
+    pub(super) summary: CommandSummary,
+    /// As on the ledger.
+    sequence: u64,
+    /// A file with the canonical bytes of its [`CommandStatus`].
+    status: Cid,
+    receipt: Cid,
+    /// A list of its programs, tables and outputs.
+    objects: Cid,
+}
+
+impl Archive {
+    pub(super) fn open(dir: PathBuf) -> anyhow::Result<Self> {
+        Ok(Self { entries: Mutex::new(read_files(&dir)?), dir })
+    }
+
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<JobId, ArchivedCommand>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn get(&self, job: &JobId) -> Option<ArchivedCommand> {
+        self.entries().get(job).cloned()
+    }
+
+    pub(super) fn latest_first(&self) -> Vec<ArchivedCommand> {
+        let mut all: Vec<_> = self.entries().values().cloned().collect();
+        all.sort_by_key(|entry| std::cmp::Reverse(entry.sequence));
+        all
+    }
+
+    pub(super) fn roots(&self) -> Vec<Cid> {
+        self.entries().values().flat_map(|it| [it.status, it.receipt, it.objects]).collect()
+    }
+}
+
+impl Fleet {
+    pub(super) async fn archive_ended_commands(self) -> anyhow::Result<()> {
+        let (mut head, me) = (self.home.chain.head(), self.home.key.public());
+        loop {
+            head.borrow_and_update();
+            let (ledger, mut pause) = (self.home.chain.ledger(), PAUSE);
+            let is_due = |record: &&CommandRecord| {
+                let archived =
+                    || self.archive.get(&record.job).map(|it| it.summary.rollout.version);
+                record.order.payload.home == me
+                    && has_ended(record, &ledger)
+                    && archived() != Some(record.rollout.version)
+            };
+            let due: Vec<_> = ledger.commands().filter(is_due).collect();
+            for record in due {
+                if let Err(error) = self.archive_command(&ledger, record).await {
+                    tracing::warn!(job = %record.job, %error, "a command is not archived yet");
+                    pause = RETRY_PAUSE;
+                }
+            }
+            tokio::time::sleep(pause).await;
+            head.changed().await?;
+        }
+    }
+
+    async fn archive_command(
+        &self,
+        ledger: &Ledger,
+        record: &CommandRecord,
+    ) -> Result<(), ApiError> {
+        let status = ledger.command_status(record, ledger.tip().time);
+        let (receipt, mut blocks) = objects::file(&self.make_receipt(ledger, record).await?);
+        let (status_file, more) = objects::file(&canonical::encode(&status).into());
+        let objects = canonical::encode(&self.stored(objects_of(&status)).await?);
+        let objects = Block::of(Codec::DagCbor, objects);
+        let entry = ArchivedCommand {
+            summary: CommandSummary::new(record.job, &record.order, record.rollout),
+            sequence: record.sequence,
+            status: status_file.cid,
+            receipt: receipt.cid,
+            objects: objects.cid,
+        };
+        blocks.extend(more.into_iter().chain([objects]));
+        let blocks = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
+        self.home.store.put(blocks).await.map_err(blob_error)?;
+        let archive = &self.archive;
+        write_file(&archive.dir, &record.job, canonical::encode(&entry)).await.map_err(internal)?;
+        archive.entries().insert(record.job, entry);
+        let oldest = archive.latest_first().into_iter().skip(COMMANDS).map(|it| it.summary.job);
+        for job in oldest.filter(|job| ledger.command(job).is_none()).collect::<Vec<_>>() {
+            remove_file(&archive.dir, &job).await;
+            archive.entries().remove(&job);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn archived_status(&self, job: &JobId) -> Result<CommandStatus, ApiError> {
+        let bytes = self.read_archived(job, |entry| entry.status).await?;
+        canonical::decode(&bytes, limits::RECEIPT_BYTES).map_err(internal)
+    }
+
+    pub(super) async fn archived_receipt(&self, job: &JobId) -> Result<Bytes, ApiError> {
+        self.read_archived(job, |entry| entry.receipt).await
+    }
+
+    async fn read_archived(
+        &self,
+        job: &JobId,
+        part: fn(&ArchivedCommand) -> Cid,
+    ) -> Result<Bytes, ApiError> {
+        let entry = self.archive.get(job).ok_or_else(|| {
+            ApiError::new(Code::NotFound, format!("this node knows no command {job}"))
+                .next("see which there are with: polity job list")
+        })?;
+        let read = self.home.fetcher.read_file(part(&entry), &[], limits::RECEIPT_BYTES as u64);
+        read.await.map_err(internal)
+    }
+}

@@ -1,0 +1,138 @@
+//! Loads and runs the program of one command, and makes its record.
+
+use super::device::Device;
+use crate::worker::{LoadedTask, describe};
+use bytes::Bytes;
+use identity::{Digest, canonical};
+use ledger::CommandRecord;
+use native::{Allowed, NativeCall, Submitter};
+use objects::{Block, Codec};
+use protocol::{
+    Job, JobId, NoResult, TaskIndex,
+    fleet::{DeviceEnd, DeviceRecord, Launch, has_labels},
+    limits,
+    port::{Blobs, PreparedProgram, RunOutput, RunResult},
+};
+use storage::Store;
+
+/// Tells a program the key of its device.
+const DEVICE_VARIABLE: &str = "POLITY_DEVICE";
+
+/// A program that the operator allows, with its input.
+pub(super) struct LoadedProgram<'a> {
+    allowed: Allowed,
+    /// `None` for a native program.
+    wasm: Option<PreparedProgram>,
+    task: LoadedTask<'a>,
+}
+
+pub(super) enum NotLoaded {
+    /// Another try may succeed.
+    Later(String),
+    Refused(String),
+}
+
+impl From<NoResult> for NotLoaded {
+    fn from(reason: NoResult) -> Self {
+        match reason {
+            NoResult::MissingObject => Self::Later("no connected node has its files".into()),
+            NoResult::Busy | NoResult::Cancelled => Self::Later(reason.to_string()),
+            NoResult::Refused => Self::Refused("its files are invalid or too large".into()),
+            _ => Self::Refused(reason.to_string()),
+        }
+    }
+}
+
+impl Device {
+    /// Checks the order against this node's settings, and fetches its files by their CIDs. The ledger of
+    /// this node has checked signature and rights.
+    pub(super) async fn load(
+        &self,
+        record: &CommandRecord,
+    ) -> Result<LoadedProgram<'_>, NotLoaded> {
+        let (job, command) = (&record.order.payload, record.command());
+        if !has_labels(&self.labels, &job.terms.needs.labels) {
+            return Err(NotLoaded::Refused("the labels of this node have changed".into()));
+        }
+        let from = self.fleet.sources(job.home);
+        let table = self.executor.fetch_table((record.job, job), &from).await?;
+        let spec = table.task(0).ok_or(NoResult::Refused)?;
+        let args = table.args_of(&spec);
+        let call = match &command.launch {
+            Launch::Native(path) => Some(NativeCall { path, args: &args }),
+            Launch::Wasm | Launch::Script(_) => None,
+        };
+        let (key, ledger) = (Job::submitter(&record.order), self.fleet.home.chain.ledger());
+        let is_owner = ledger.roster().node(&self.key.public()).is_some_and(|it| it.owner == key);
+        let is_native = call.is_some();
+        let allowed = self.permissions.allow(Submitter { key, is_owner }, &command.access, call);
+        let allowed = allowed.map_err(|error| NotLoaded::Refused(error.to_string()))?;
+        let wasm = match is_native {
+            true => None,
+            false => Some(self.executor.program(job.program, &from).await?),
+        };
+        let mut task = self.executor.load_task(job, (&table, &spec), &from).await?;
+        // No other node repeats the run, and a program may make keys from its random numbers.
+        let seed = client::machine::nonce().map_err(|failure| NotLoaded::Later(failure.message))?;
+        task.request.seed = seed;
+        if !is_native {
+            task.request.env.retain(|(name, _)| name != DEVICE_VARIABLE);
+            task.request.env.push((DEVICE_VARIABLE.into(), self.key.public().to_string()));
+        }
+        Ok(LoadedProgram { allowed, wasm, task })
+    }
+}
+
+impl LoadedProgram<'_> {
+    /// Runs the program and stores its outputs. `None` if the engine is too busy to begin.
+    pub(super) async fn run(self, job: JobId, store: &Store) -> Option<DeviceRecord> {
+        let Self { allowed, wasm, task: LoadedTask { request, _memory } } = self;
+        let program_sha256 = allowed.program_sha256().map(Digest);
+        let result = match wasm {
+            Some(program) => allowed.run_sandboxed(program, request).await,
+            None => allowed.run_native(request).await,
+        };
+        let plain = |end, line: &str| DeviceRecord::new(job, end, line);
+        let record = match result {
+            Ok(RunResult::Done(output)) => store_outputs(job, &output, store).await,
+            Ok(RunResult::NoResult(NoResult::Busy)) => return None,
+            Ok(RunResult::NoResult(NoResult::WallTime)) => {
+                plain(DeviceEnd::TimedOut, "it ran for longer than --wall allows")
+            }
+            Ok(RunResult::NoResult(reason)) => plain(DeviceEnd::Failed, &reason.to_string()),
+            Err(native::Error::Failed(reason)) => plain(DeviceEnd::Failed, &reason),
+            Err(refusal) => return Some(plain(DeviceEnd::Refused, &refusal.to_string())),
+        };
+        Some(DeviceRecord { program_sha256, ..record })
+    }
+}
+
+async fn store_outputs(job: JobId, output: &RunOutput, store: &Store) -> DeviceRecord {
+    let (outcome, mut blocks) = describe(job, TaskIndex(0), output, Digest::default());
+    let (first, second) = match output.end.is_success() {
+        true => (&output.stdout, &output.stderr),
+        false => (&output.stderr, &output.stdout),
+    };
+    let line = last_line(first).or_else(|| last_line(second)).unwrap_or_default();
+    let end = DeviceEnd::Ended(output.end);
+    let mut record = DeviceRecord::new(job, end, &line);
+    record.stdout = (!output.stdout.is_empty()).then_some(outcome.stdout);
+    record.stderr = (!output.stderr.is_empty()).then_some(outcome.stderr);
+    if !outcome.outputs.is_empty() {
+        let list = Block::of(Codec::DagCbor, canonical::encode(&outcome.outputs));
+        record.files = Some(list.cid);
+        blocks.push(list);
+    }
+    match store.put(blocks.into_iter().map(|block| (block.cid, block.bytes)).collect()).await {
+        Ok(()) => record,
+        // The program has run, and the record must say how it ended.
+        Err(error) => DeviceRecord::new(job, end, &format!("its output is lost: {error}")),
+    }
+}
+
+/// The start of the last line that is not blank. A carriage return ends a line too, as in a progress bar.
+fn last_line(text: &Bytes) -> Option<String> {
+    let line = text.trim_ascii_end().rsplit(|byte| matches!(byte, b'\n' | b'\r')).next()?;
+    let start = &line[..line.len().min(4 * limits::RECORD_LINE_CHARS)];
+    (!start.is_empty()).then(|| String::from_utf8_lossy(start).into_owned())
+}

@@ -1,0 +1,136 @@
+//! Makes the receipt of a command from the blocks of this node.
+
+use super::Fleet;
+use crate::{api_service::internal, chain::Chain};
+use api::{ApiError, Code};
+use bytes::Bytes;
+use identity::PublicKey;
+use ledger::{CommandRecord, Ledger};
+use protocol::{
+    Finality, Height, Job, JobId, TaskTable, Tx,
+    fleet::{CommandReceipt, CommandStatus, FleetTx, ProvenBlock},
+    merkle::Inclusion,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+/// How long a block without a certificate of its own may wait for that of the next one.
+const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Fleet {
+    /// The receipt with the records so far. This node then has the outputs that it could get.
+    pub(crate) async fn receipt(&self, job: &JobId) -> Result<Bytes, ApiError> {
+        let ledger = self.home.chain.ledger();
+        match ledger.command(job) {
+            Some(record) => self.make_receipt(&ledger, record).await,
+            None => self.archived_receipt(job).await,
+        }
+    }
+
+    pub(super) async fn make_receipt(
+        &self,
+        ledger: &Ledger,
+        record: &CommandRecord,
+    ) -> Result<Bytes, ApiError> {
+        let (chain, order) = (&self.home.chain, &record.order);
+        let status = ledger.command_status(record, ledger.tip().time);
+        self.fetch_outputs(ledger, &status).await;
+        let from = self.sources(order.payload.home);
+        let table = self.home.fetcher.fetch(order.payload.table, &from).await;
+        let table = table.map_err(|error| {
+            ApiError::new(Code::ObjectUnavailable, format!("the command's list of files: {error}"))
+                .next("ask the node to which the command was submitted")
+        })?;
+        let mut files = BTreeMap::new();
+        for recorded in status.devices.iter().filter_map(|device| device.recorded.as_ref()) {
+            let list = recorded.record.files;
+            files.extend(self.file_list(list).await.map(|outputs| (list, outputs)));
+        }
+        let devices: BTreeSet<PublicKey> = record.command().devices.iter().copied().collect();
+        let vouchers = chain.vouchers(&devices, &[]).await.map_err(internal)?;
+        let edge_vouchers: Vec<_> =
+            devices.iter().filter_map(|device| ledger.edge_voucher(device)).cloned().collect();
+        let signers = vouchers.iter().map(|voucher| voucher.payload.invitation.by);
+        let signers = signers.chain(edge_vouchers.iter().map(|voucher| voucher.by));
+        let roots = record.command().grants.iter().map(|grants| grants.root_key());
+        let key_changes = ledger.key_proofs(signers.chain(roots).chain([order.by]));
+        let blocks = proven_blocks(chain, &status).await?;
+        let epoch = blocks.last().map_or(0, |block| block.finality.certificate.epoch);
+        let receipt = CommandReceipt {
+            genesis: chain.genesis().clone(),
+            table: TaskTable::decode(&table).map_err(internal)?,
+            blocks,
+            files: files.into_values().collect(),
+            vouchers,
+            edge_vouchers,
+            key_changes,
+            hand_overs: chain.hand_overs(epoch).await.map_err(internal)?,
+        };
+        Ok(receipt.encode().into())
+    }
+}
+
+/// All blocks with a transaction about the command.
+async fn proven_blocks(
+    chain: &Chain,
+    status: &CommandStatus,
+) -> Result<Vec<ProvenBlock>, ApiError> {
+    let mut heights = BTreeSet::from([status.ordered, status.rollout.controlled]);
+    for device in &status.devices {
+        heights.extend(device.started.map(|started| started.height));
+        heights.extend(device.recorded.as_ref().map(|recorded| recorded.height));
+    }
+    let mut blocks = Vec::new();
+    // Each control names the block of the one before it, so this goes backwards.
+    while let Some(height) = heights.pop_last() {
+        let block = prove(chain, height, (&status.job, &status.order.payload)).await?;
+        for (tx, _) in &block.txs {
+            if let Tx::Fleet(tx) = tx
+                && let FleetTx::Control(control) = tx.as_ref()
+            {
+                heights.insert(control.payload.after);
+            }
+        }
+        blocks.push(block);
+    }
+    blocks.reverse();
+    Ok(blocks)
+}
+
+async fn prove(
+    chain: &Chain,
+    height: Height,
+    (id, job): (&JobId, &Job),
+) -> Result<ProvenBlock, ApiError> {
+    let (block, _) = chain.block(height).await.map_err(internal)?.ok_or_else(|| {
+        ApiError::new(Code::NotFound, format!("this node does not have block {height}"))
+            .next("ask the node to which the command was submitted")
+    })?;
+    let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
+    let is_about_command = |(tx, _): &(Tx, Inclusion)| match tx {
+        Tx::Order(order) => order.payload == *job,
+        Tx::Fleet(tx) => tx.job() == Some(*id),
+        _ => false,
+    };
+    let txs =
+        block.txs.into_iter().zip(Inclusion::of_all(&leaves)).filter(is_about_command).collect();
+    let finality = tokio::time::timeout(CERTIFICATE_TIMEOUT, finality(chain, height)).await;
+    let finality = finality.map_err(|_| {
+        ApiError::new(Code::Unavailable, format!("block {height} has no certificate yet"))
+            .next("try again")
+    })??;
+    Ok(ProvenBlock { header: block.header, finality, txs })
+}
+
+async fn finality(chain: &Chain, height: Height) -> Result<Finality, ApiError> {
+    let mut head = chain.head();
+    loop {
+        head.borrow_and_update();
+        if let Some(finality) = chain.finality(height).await.map_err(internal)? {
+            return Ok(finality);
+        }
+        head.changed().await.map_err(internal)?;
+    }
+}

@@ -1,0 +1,63 @@
+//! Sends transactions to the validators again and again, until their sender no longer asks for it.
+
+use crate::chain::Submit;
+use futures::{StreamExt, stream};
+use identity::Digest;
+use protocol::{Tx, fleet::FleetTx};
+use std::{
+    collections::HashMap,
+    time::{Duration, Instant},
+};
+use tokio::sync::watch;
+
+/// Pause before a transaction is sent again.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Validators check transactions that arrive together in one batch.
+const AT_ONCE: usize = 64;
+
+pub(crate) struct Resender {
+    submit: Submit,
+    sent: HashMap<Digest, Instant>,
+}
+
+impl Resender {
+    pub(crate) fn new(submit: Submit) -> Self {
+        Self { submit, sent: HashMap::new() }
+    }
+
+    /// Takes all transactions that are outstanding, and sends those that are due.
+    pub(crate) async fn send(&mut self, txs: Vec<FleetTx>) {
+        let earlier = std::mem::take(&mut self.sent);
+        let mut due = Vec::new();
+        for tx in txs.into_iter().map(Tx::from) {
+            let digest = tx.digest();
+            match earlier.get(&digest).filter(|at| at.elapsed() < INTERVAL) {
+                Some(at) => drop(self.sent.insert(digest, *at)),
+                None => due.push((digest, tx)),
+            }
+        }
+        let submit = self.submit.clone();
+        let send = move |(digest, tx)| {
+            let sending = submit(tx);
+            async move { (digest, sending.await) }
+        };
+        let mut answers = stream::iter(due).map(send).buffer_unordered(AT_ONCE);
+        while let Some((digest, answer)) = answers.next().await {
+            if let Err(reason) = answer {
+                tracing::debug!(reason, "a statement about a command waits for the ledger");
+            }
+            self.sent.insert(digest, Instant::now());
+        }
+    }
+
+    /// Waits until `news` changes, or a transaction is due again.
+    ///
+    /// # Errors
+    /// If the sender of `news` is gone.
+    pub(crate) async fn wait<T>(&self, news: &mut watch::Receiver<T>) -> anyhow::Result<()> {
+        tokio::select! {
+            changed = news.changed() => Ok(changed?),
+            () = tokio::time::sleep(INTERVAL), if !self.sent.is_empty() => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Waves, pauses, commands that contradict each other, and what is refused before anything runs.
+
+use super::test_fleet::{TestFleet, UNDO, UPDATE, job_of};
+use std::fs;
+
+#[test]
+fn failures_pause_a_command_and_a_later_one_waits_for_it() {
+    let fleet = TestFleet::start(3);
+    let planned = fleet.run(UPDATE, &["--wave", "1", "--dry-run", "--json"]).ok().json();
+    let number = |wave: usize| {
+        fleet.keys.iter().position(|key| planned["devices"][wave]["device"] == *key).unwrap()
+    };
+    let [first, second, home] = [0, 1, 2].map(number);
+    assert_eq!(home, 0, "the node that opens the waves is the last");
+    fs::write(fleet.state(second).join("broken"), "").unwrap();
+
+    let undo = ["--undo", "/bin/sh", "--undo-arg=-c", "--undo-arg", UNDO];
+    let paused =
+        fleet.run(UPDATE, &[&undo[..], &["--wave", "1", "--pause-on", "2%", "--json"]].concat());
+    assert!(paused.err.contains("job resume"), "{paused:?}");
+    let states = fleet.states_in(&paused.json());
+    assert_eq!([first, second, home].map(|n| &states[n]), ["completed", "failed", "waiting"]);
+
+    let later = fleet.run(r#"echo later >> "$STATE/log""#, &["--detach", "--json"]).ok();
+    fleet.wait_for_states(&job_of(&later), &["waiting", "completed", "completed"]);
+    let explained = fleet.polity(&["job", "explain", &job_of(&later)]).ok().out;
+    assert!(explained.contains("it has to finish job"), "{explained}");
+    assert_eq!(fleet.logs()[home], "");
+
+    fleet.polity(&["job", "resume", &job_of(&paused)]).ok();
+    fleet.polity(&["job", "get", &job_of(&later)]).ok();
+    assert_eq!(fleet.logs(), ["update later"; 3]);
+
+    // The device that failed has nothing to undo.
+    fleet.polity(&["job", "rollback", &job_of(&paused), "--wave", "100%"]).ok();
+    let undone = fleet.logs().into_iter().map(|log| log.ends_with("undo")).collect::<Vec<_>>();
+    assert_eq!([first, second, home].map(|n| undone[n]), [true, false, true]);
+
+    let stopped = fleet.run("exit 1", &["--wave", "1", "--pause-on", "1", "--json"]);
+    fleet.polity(&["job", "cancel", "last"]).ok();
+    let mut states = fleet.states_in(&fleet.describe(&job_of(&stopped)));
+    states.sort();
+    assert_eq!(states, ["failed", "not_run", "not_run"]);
+    let listed = fleet.polity(&["job", "list"]).ok().out;
+    assert!(listed.contains("cancelled") && listed.contains("undoes"), "{listed}");
+}
+
+#[test]
+fn bad_commands_are_refused_with_the_reason_before_anything_runs() {
+    let fleet = TestFleet::start(1);
+    for (options, code, reason) in [
+        (&["--label", "site=moon"][..], 125, "no device matches"),
+        (&["--label", "site"], 125, "write NAME=VALUE"),
+        (&["--label", "site=even", "--label", "site=odd"], 125, "two values"),
+        (&["--node", "zzzzzz"], 125, "no device begins or ends"),
+        (&["--wave", "0"], 125, "a number of devices from 1 on"),
+        (&["--verify", "2of3"], 125, "takes no --verify"),
+        (&["--read", "etc/../x"], 125, "no plain absolute path"),
+        (&["--read", "/var"], 121, "/var"),
+        (&["--device-env", "HOME"], 121, "HOME"),
+    ] {
+        let refused = fleet.run(UPDATE, options);
+        assert_eq!(refused.code, Some(code), "{options:?}: {refused:?}");
+        assert!(format!("{}{}", refused.out, refused.err).contains(reason), "{refused:?}");
+    }
+    let other_program = fleet.polity(&["run", "--all-nodes", "--native", "/bin/true", "--json"]);
+    assert_eq!(fleet.states_in(&other_program.json()), ["refused"]);
+    let rollback = fleet.polity(&["job", "rollback", "last"]);
+    assert!(rollback.err.contains("has no undo program"), "{rollback:?}");
+    assert_eq!(fleet.logs(), [""]);
+}
