@@ -11,6 +11,7 @@ pub(crate) mod cluster;
 mod epochs;
 mod execution;
 mod figure;
+mod fleet;
 mod idle;
 mod ledger;
 pub(crate) mod local_network;
@@ -38,7 +39,7 @@ use std::path::PathBuf;
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 15] = [
+const BENCHES: [(&str, Bench); 16] = [
     ("warm", warm::run),
     ("sweep", sweep::run),
     ("ledger", ledger::run),
@@ -47,6 +48,7 @@ const BENCHES: [(&str, Bench); 15] = [
     ("programs", programs::run),
     ("pool", pool::run),
     ("streams", streams::run),
+    ("fleet", fleet::run),
     ("receipt", receipt::run),
     ("idle", idle::run),
     ("storage", storage::run),
@@ -56,7 +58,7 @@ const BENCHES: [(&str, Bench); 15] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 4] = ["build", "programs", "pool", "streams"];
+const ONLY_IF_NAMED: [&str; 5] = ["build", "programs", "pool", "streams", "fleet"];
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
@@ -107,6 +109,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             ("epochs", ledger::EXAMPLE),
             ("execution", execution::EXAMPLE),
             ("queue", queue::EXAMPLE),
+            ("fleet", fleet::EXAMPLE),
         ];
         let examples = examples.iter().filter(|(name, _)| options.includes(name));
         bench_env::build_binaries(steps, examples.map(|(_, example)| *example))?;

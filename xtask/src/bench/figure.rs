@@ -16,6 +16,7 @@ pub(crate) enum Unit {
     BytesPerS,
     Percent,
     Ratio,
+    Count,
     Minutes,
 }
 
@@ -31,6 +32,7 @@ impl Unit {
             Self::Memory => format!("{} MiB", digits(value / f64::from(1 << 20))),
             Self::Percent => format!("{}%", digits(value)),
             Self::Ratio => format!("{value:.3}"),
+            Self::Count => digits(value),
             Self::Minutes => format!("{} min", digits(value)),
         }
     }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::{
     fs::{self, File},
     net::{Ipv4Addr, TcpListener, UdpSocket},
-    os::unix::process::CommandExt as _,
+    os::unix::{fs::DirBuilderExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio, id as process_id},
     time::{Duration, Instant},
@@ -94,7 +94,7 @@ impl LocalNetwork {
     /// Starts another machine of the last owner, which joins the owner's cluster.
     pub(crate) fn start_machine(&self, env: &BenchEnv) -> anyhow::Result<Node> {
         let first = self.nodes.last().context("the network has no nodes")?;
-        let node = Self::join(env, first.polity(&["cluster", "add"]), 2)?;
+        let node = Self::join(env, first.polity(&["cluster", "add"]), 2, None)?;
         // Benches submit jobs on every machine, which needs the owner's key.
         let (from, to) = (first.data.join("owner.key"), node.data.join("owner.key"));
         fs::copy(&from, &to).with_context(|| to.display().to_string())?;
@@ -103,16 +103,53 @@ impl LocalNetwork {
 
     /// Starts the node of a new owner, which the first one invites.
     pub(crate) fn start_guest(&self, env: &BenchEnv) -> anyhow::Result<Node> {
-        Self::join(env, self.home().polity(&["invite"]), self.nodes.len() as u64)
+        Self::join(env, self.home().polity(&["invite"]), self.nodes.len() as u64, None)
+    }
+
+    /// Starts another machine of the first owner, outside of a cluster.
+    pub(crate) fn start_device(&self, env: &BenchEnv) -> anyhow::Result<Node> {
+        Self::join(env, self.home().polity(&["invite", "--mine"]), 1, None)
+    }
+
+    /// Starts a polity of one owner, like that of the node in the background, with so many processes.
+    /// Each has these settings, and the first is the only validator.
+    pub(crate) fn start_alone(env: &BenchEnv, count: usize, config: &str) -> anyhow::Result<Self> {
+        let data_home = env.new_dir("alone")?;
+        for args in [&["node", "describe"][..], &["down"]] {
+            let mut command = Command::new(&env.polity);
+            command.args(args).env("XDG_DATA_HOME", &data_home).env_remove("POLITY_DATA");
+            process::run(&env.scratch, &mut command, MAX_COMMAND)?;
+        }
+        let data = data_home.join("polity-embedded");
+        fs::write(data.join("config.toml"), config)?;
+        let listen = listen_args()?;
+        let mut first = Node::start(&env.polity, &data, &listen.clone(), listen)?;
+        first.wait_until_ready(env, 1)?;
+        let mut network = Self { nodes: vec![first], genesis: data.join("genesis.polity") };
+        for _ in 1..count {
+            let invite = network.home().polity(&["invite", "--mine"]);
+            network.nodes.push(Self::join(env, invite, 1, Some(&data))?);
+        }
+        Ok(network)
     }
 
     /// Starts a node with the line that a command prints, and waits until it sees so many parties.
-    fn join(env: &BenchEnv, mut invite: Command, parties: u64) -> anyhow::Result<Node> {
+    /// The node gets the settings and the owner's key of the data directory `like`.
+    fn join(
+        env: &BenchEnv,
+        mut invite: Command,
+        parties: u64,
+        like: Option<&Path>,
+    ) -> anyhow::Result<Node> {
         let join_line = process::run(&env.scratch, &mut invite, MAX_COMMAND)?.stdout;
         let data = env.new_dir("machine")?.join("node");
-        let port = free_ports(1)?[0];
-        let listen = format!("/ip4/127.0.0.1/udp/{port}/quic-v1");
-        let restart_args = vec!["--listen".to_string(), listen];
+        if let Some(like) = like {
+            fs::DirBuilder::new().mode(0o700).create(&data)?;
+            for name in ["config.toml", "owner.key"] {
+                fs::copy(like.join(name), data.join(name)).context(name)?;
+            }
+        }
+        let restart_args = listen_args()?;
         let file = env.new_dir("line")?.join("line.txt");
         fs::write(&file, join_line).with_context(|| file.display().to_string())?;
         let join = ["--join".to_string(), format!("@{}", file.display())];
@@ -136,6 +173,10 @@ fn founding_line(env: &BenchEnv, data: &Path, port: u16) -> anyhow::Result<Strin
     let shown: Value =
         serde_json::from_str(&process::run(&env.scratch, &mut show, MAX_COMMAND)?.stdout)?;
     Ok(shown["founding_line"].as_str().context("polity key show: no founding_line")?.into())
+}
+
+fn listen_args() -> anyhow::Result<Vec<String>> {
+    Ok(vec!["--listen".into(), format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_ports(1)?[0])])
 }
 
 /// Different free ports. None is in the range that the system uses for outgoing connections: else
@@ -218,7 +259,7 @@ impl Node {
     }
 
     /// Waits until the node is admitted and sees this many parties.
-    fn wait_until_ready(&mut self, env: &BenchEnv, parties: u64) -> anyhow::Result<()> {
+    pub(crate) fn wait_until_ready(&mut self, env: &BenchEnv, parties: u64) -> anyhow::Result<()> {
         let end = Instant::now() + MAX_START;
         until("nodes to find each other", MAX_START, || {
             self.check_running()?;

@@ -1,5 +1,6 @@
 //! A thousand simulated edge devices at one node: the time from `polity run` to the last record.
 
+use super::LIMIT;
 use crate::{
     bench::{
         baselines::interpreter_with,
@@ -23,7 +24,6 @@ use std::{
 const DEVICES: usize = 1_000;
 const VALIDATORS: usize = 4;
 const GOAL_MS: f64 = 10_000.0;
-const LIMIT: Duration = Duration::from_secs(120);
 const PACKAGES: &str = "cbor2==6.3.0 cryptography==51.0.1";
 const SIMULATOR: &str = include_str!("edge_simulator.py");
 /// The usual limit of open files is about as large as the number of devices.
