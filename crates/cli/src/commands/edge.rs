@@ -42,7 +42,7 @@ pub(super) enum Command {
     },
     /// List the edge devices of the network
     List,
-    /// Remove an edge device of yours; the ledger takes no further record from it
+    /// Remove an edge device of yours
     Remove {
         /// Its key, or the beginning or end of it
         #[arg(value_name = "KEY")]

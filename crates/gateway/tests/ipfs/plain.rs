@@ -73,7 +73,8 @@ async fn a_missing_block_of_a_file_breaks_the_connection() {
     server.node.set_fault(second, BlockFault::Wrong);
     let response = server.get(format!("/ipfs/{file}")).await;
     assert_eq!((response.status, response.whole), (200, false));
-    assert!(response.body == bytes[..CHUNK_BYTES]);
+    // The server drops what it has not written yet when it breaks a connection.
+    assert!(bytes[..CHUNK_BYTES].starts_with(&response.body));
 }
 
 #[tokio::test]

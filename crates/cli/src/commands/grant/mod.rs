@@ -43,13 +43,13 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Keep a grant that somebody gave you, so that your commands use it
+    /// Keep a grant that somebody gave you, for your commands
     Accept(accept::Args),
     /// List the grants that you gave or hold
     List,
     /// End a grant that you gave, and all that were derived from it
     Revoke(revoke::Args),
-    /// Print a secret token with which programs use a grant at the API of its owner's nodes
+    /// Print a secret token for the HTTP API, with the rights of a grant
     Token(accept::TokenArgs),
 }
 
