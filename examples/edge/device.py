@@ -11,6 +11,7 @@ import sys
 import time
 from base64 import b32decode, b32encode
 from collections import Counter
+from contextlib import suppress
 from hashlib import sha256
 from http.client import HTTPException
 from pathlib import Path
@@ -27,7 +28,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 from paho.mqtt.enums import CallbackAPIVersion
 
 BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
-TAIL_BYTES, BLOCK_BYTES, JOURNAL_ENTRIES, FETCH_TRIES = 64 << 10, 4 << 20, 256, 4
+TAIL_BYTES, BLOCK_BYTES, JOURNAL_ENTRIES, FETCH_TRIES = 60 << 10, 4 << 20, 256, 4
+PAYLOAD, SIGNATURE = slice(46, -76), slice(-64, None)  # Their places in a signed message.
+PR_SET_PDEATHSIG = 1
 Map = dict[str, Any]
 
 
@@ -50,50 +53,30 @@ def _cid_text(cid: cbor2.CBORTag) -> str:
     return "b" + b32encode(cid.value[1:]).decode().lower().rstrip("=")
 
 
-def _save(path: Path, content: bytes) -> None:  # Private, atomic and durable.
+def _save(path: Path, content: bytes) -> None:
+    """Replaces a private file in one step, durably."""
     (draft := path.with_suffix(".new")).touch(0o600)
     with draft.open("wb") as file:
         file.write(content)
         file.flush()
         os.fsync(file.fileno())
     draft.replace(path)
-    os.fsync(directory)
+    os.fsync(directory := os.open(path.parent, os.O_RDONLY))
+    os.close(directory)
 
 
-def _signing_bytes(domain: bytes, payload: bytes) -> bytes:
-    return b"polity" + bytes([len(domain)]) + domain + b"\x01" + network + payload
+def _tail(path: Path, most: int) -> bytes:
+    with path.open("rb") as file:
+        return os.pread(file.fileno(), most, max(0, path.stat().st_size - most))
 
 
-def _sign(domain: bytes, payload: Map) -> Map:
-    signature = secret.sign(_signing_bytes(domain, cbor2.dumps(payload, canonical=True)))
-    return {"by": me, "payload": payload, "signature": signature}
-
-
-def _presence(online: bool) -> bytes:
-    signed = _sign(b"edge presence", {"node": node, "session": session, "online": online})
-    return cbor2.dumps({"presence": signed}, canonical=True)
-
-
-def _report(job: cbor2.CBORTag, end: Any, line: str, out: bytes = b"", err: bytes = b"") -> Map:
-    outputs = {"stdout": out, "stderr": err}
-    record = {"job": job, "end": end, "line": "".join(filter(str.isprintable, line))[:200]}
-    record |= {name: _cid(content) for name, content in outputs.items() if content}
-    return {"report": {"record": _sign(b"command record", record), **outputs}}
-
-
-def _refusal(command: Map) -> str | None:
-    script = (command["program"] or {}).get("script", {"name": ""})
-    if args.submitter and command["submitter"] not in args.submitter:
-        return f"this device takes no commands from {_key_text(command['submitter'])}"
-    if command["wants_access"]:
-        return "an edge device grants no access to paths or variables"
-    if command["program"] and not script["name"].endswith(".py"):
-        return "this device runs only Python scripts"
-    return None
-
-
-def _fetch(script: Map) -> None:
-    shutil.rmtree(work, ignore_errors=True)
+def _fetch(script: Map, work: Path) -> None:
+    for parent, names, _ in os.walk(work):  # The last script may have left read-only directories.
+        for path in (Path(parent, name) for name in names):
+            if not path.is_symlink():
+                path.chmod(0o700)
+    if work.exists():
+        shutil.rmtree(work)
     (work / "in").mkdir(parents=True)
     files = {f"in/{name}": cids for name, cids in script["files"].items()}
     for name, cids in {**files, "stdin": script["stdin"]}.items():
@@ -108,15 +91,16 @@ def _fetch(script: Map) -> None:
                 file.write(block)
 
 
-def _run(job: cbor2.CBORTag, script: Map) -> Map:
+def _run(script: Map, work: Path, device: str) -> tuple[Any, str, bytes, bytes]:
+    """Returns how the script ended, its last line, and the ends of stdout and stderr."""
     prctl, deadline = ctypes.CDLL(None).prctl, time.monotonic() + script["wall_ms"] / 1000
     out, err, end = work / "stdout", work / "stderr", cast(Any, None)
+    env = {"PATH": os.environ.get("PATH", os.defpath), **script["env"], "POLITY_DEVICE": device}
     with (work / "stdin").open() as stdin, out.open("w") as stdout, err.open("w") as stderr:
         process = subprocess.Popen(
             [sys.executable, "-u", f"./{script['name']}", *script["args"]],
             stdin=stdin, stdout=stdout, stderr=stderr, cwd=work / "in", start_new_session=True,
-            env={"PATH": os.environ.get("PATH", os.defpath), **script["env"]},
-            preexec_fn=lambda: prctl(1, SIGKILL),  # PR_SET_PDEATHSIG: end with this client.
+            env=env, preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, SIGKILL),
         )  # fmt: skip
     while not end:
         time.sleep(0.02)
@@ -126,118 +110,160 @@ def _run(job: cbor2.CBORTag, script: Map) -> Map:
             end = "timed_out"
         if out.stat().st_size + err.stat().st_size > script["output_bytes"]:
             end = {"ended": "output_limit"}
-    if code is None:
+    with suppress(ProcessLookupError):
         os.killpg(process.pid, SIGKILL)
-        process.wait()
-    tails = [_tail(out), _tail(err)]
-    text = (tails[0] or tails[1]) if code == 0 else (tails[1] or tails[0])
-    return _report(job, end, text.decode(errors="replace").strip().rpartition("\n")[2], *tails)
+    process.wait()
+    errors = _tail(err, min(TAIL_BYTES, script["output_bytes"]))
+    output = _tail(out, min(TAIL_BYTES, script["output_bytes"] - len(errors)))
+    text = (output or errors) if code == 0 else (errors or output)
+    return end, text.decode(errors="replace").strip().rpartition("\n")[2], output, errors
 
 
-def _tail(path: Path) -> bytes:
-    with path.open("rb") as file:
-        return os.pread(file.fileno(), TAIL_BYTES, max(0, path.stat().st_size - TAIL_BYTES))
+class _Device:
+    def __init__(self, args: argparse.Namespace, secret: Ed25519PrivateKey) -> None:
+        self.args, self.secret, self.me = args, secret, secret.public_key().public_bytes_raw()
+        self.network, self.session = b32decode(args.network + "====", True), os.urandom(32)
+        self.topics = f"{args.broker.path.strip('/') or 'polity'}/{_key_text(args.node)}"
+        self.outbox = f"{self.topics}/from/{_key_text(self.me)}"
+        self.latest: Map = {}
+        self.has_news, self.failures = Event(), Counter[Path]()
 
+    def _signing_bytes(self, domain: bytes, payload: bytes) -> bytes:
+        return b"polity" + bytes([len(domain)]) + domain + b"\x01" + self.network + payload
 
-def _answer(command: Map) -> Map | None:
-    job, started, path = command["job"], command["started"], args.dir / _cid_text(command["job"])
-    entry: Map = cbor2.loads(path.read_bytes()) if path.exists() else {}
-    if not started or ("report" not in entry and entry.get("asked") != started["nonce"]):
-        if command["next"] == "later":
-            return None
+    def _sign(self, domain: bytes, payload: Map) -> Map:
+        signed = self._signing_bytes(domain, cbor2.dumps(payload, canonical=True))
+        return {"by": self.me, "payload": payload, "signature": self.secret.sign(signed)}
+
+    def _presence(self, online: bool) -> bytes:
+        presence = {"node": self.args.node, "session": self.session, "online": online}
+        return cbor2.dumps({"presence": self._sign(b"edge presence", presence)}, canonical=True)
+
+    def _report(self, job: Any, end: Any, line: str, out: bytes = b"", err: bytes = b"") -> Map:
+        """Writes a report into the journal, and returns it."""
+        outputs = {"stdout": out, "stderr": err}
+        record = {"job": job, "end": end, "line": "".join(filter(str.isprintable, line))[:200]}
+        record |= {name: _cid(content) for name, content in outputs.items() if content}
+        report = {"report": {"record": self._sign(b"command record", record), **outputs}}
+        _save(self.args.dir / _cid_text(job), cbor2.dumps(report))
+        return report
+
+    def _refusal(self, command: Map) -> str | None:
+        script = (command["program"] or {}).get("script", {"name": ""})
+        if self.args.submitter and command["submitter"] not in self.args.submitter:
+            return f"this device takes no commands from {_key_text(command['submitter'])}"
+        if command["wants_access"]:
+            return "an edge device grants no access to paths or variables"
+        if command["program"] and not script["name"].endswith(".py"):
+            return "this device runs only Python scripts"
+        return None
+
+    def _answer(self, command: Map) -> Map | None:
+        """Follows the table "What a device does" of docs/edge.md."""
+        job, started = command["job"], command["started"]
+        path = self.args.dir / _cid_text(job)
+        entry: Map = cbor2.loads(path.read_bytes()) if path.exists() else {}
+        if started and "report" in entry:
+            return entry
+        if started and entry.get("asked") == started["nonce"]:
+            if reason := command["stop"] or self._refusal(command):
+                return self._report(job, "refused" if started["attempt"] == 1 else "unknown", reason)
+            return self._execute(command, path) if command["program"] else None
         if command["next"] == "now":
             if not entry or (started and "asked" not in entry):
-                for old in sorted(args.dir.glob("baf*"), key=os.path.getmtime)[:-JOURNAL_ENTRIES]:
+                entries = self.args.dir.glob("baf*")  # Every CID begins like this.
+                for old in sorted(entries, key=os.path.getmtime)[:-JOURNAL_ENTRIES]:
                     old.unlink()
                 _save(path, cbor2.dumps(entry := {"asked": os.urandom(32)}))
-            attempt, nonce = started["attempt"] + 1 if started else 1, entry.get("asked", session)
-            start = {"job": job, "attempt": attempt, "nonce": nonce}
-            return {"start": _sign(b"command start", start)}
+            attempt = started["attempt"] + 1 if started else 1
+            start = {"job": job, "attempt": attempt, "nonce": entry.get("asked", self.session)}
+            return {"start": self._sign(b"command start", start)}
+        if command["next"] == "later":
+            return None
         lost = "the device has begun this command, and has lost its journal since"
         stopped = "the device stopped while the program ran"
-        entry = _report(job, "unknown", stopped if "running" in entry else lost)
-    elif "report" in entry:
-        return entry
-    elif reason := command["stop"] or _refusal(command):
-        entry = _report(job, "refused" if started["attempt"] == 1 else "unknown", reason)
-    elif not command["program"]:
-        return None
-    else:
+        return self._report(job, "unknown", stopped if "running" in entry else lost)
+
+    def _execute(self, command: Map, path: Path) -> Map | None:
+        script, work, has_begun = command["program"]["script"], self.args.dir / "work", False
         try:
-            _fetch(command["program"]["script"])
-            _save(path, cbor2.dumps(entry := {"running": True}))
-            entry = _run(job, command["program"]["script"])
+            _fetch(script, work)
+            _save(path, cbor2.dumps({"running": (has_begun := True)}))
+            result = _run(script, work, _key_text(self.me))
         except (OSError, ValueError, HTTPException) as error:
             print(reason := f"the device cannot fetch or start the script: {error}", flush=True)
-            failures[path] += 1
-            if "asked" in entry and failures[path] < FETCH_TRIES:
+            self.failures[path] += 1
+            if not has_begun and self.failures[path] < FETCH_TRIES:
                 return None
-            entry = _report(job, "failed", reason)
-    _save(path, cbor2.dumps(entry))
-    return entry
+            result = ("failed", reason, b"", b"")
+        return self._report(command["job"], *result)
+
+    def _on_connect(self, client: mqtt.Client, _data: Any, _flags: Any, *answer: Any) -> None:
+        print(f"the broker answers: {answer[0]}", flush=True)
+        client.subscribe(f"{self.topics}/to/{_key_text(self.me)}")
+        client.publish(self.outbox, self._presence(True))
+
+    def _on_message(self, client: mqtt.Client, _data: Any, message: mqtt.MQTTMessage) -> None:
+        payload = bytes(message.payload[PAYLOAD])
+        try:
+            signed = self._signing_bytes(b"edge instruction", payload)
+            node = Ed25519PublicKey.from_public_bytes(self.args.node)
+            node.verify(message.payload[SIGNATURE], signed)
+        except InvalidSignature:
+            print("ignored a message that is not from this node and network", flush=True)
+            return
+        instruction = cbor2.loads(payload)
+        if instruction["device"] == self.me and instruction["session"] != self.session:
+            client.publish(self.outbox, self._presence(True))
+        elif instruction["device"] == self.me and instruction["command"]:
+            self.latest = instruction["command"]
+            self.has_news.set()
+
+    def serve(self) -> None:
+        """Answers the instructions of the node for ever."""
+        url, password_file = self.args.broker, self.args.password_file
+        client = mqtt.Client(CallbackAPIVersion.VERSION2, _key_text(self.me)[-23:])
+        password = password_file.read_text().rstrip("\r\n") if password_file else None
+        client.username_pw_set(url.username and unquote(url.username), password)
+        if url.scheme == "mqtts":
+            client.tls_set()
+        client.will_set(self.outbox, self._presence(False))
+        client.on_connect, client.on_message = self._on_connect, self._on_message
+        client.on_connect_fail = lambda *_: print("cannot reach the broker; trying again", flush=True)
+        client.reconnect_delay_set(1, 8)
+        client.connect_async(url.hostname, url.port or (8883 if url.scheme == "mqtts" else 1883), 30)
+        client.loop_start()
+        while self.has_news.wait():
+            self.has_news.clear()
+            if reply := self._answer(self.latest):
+                client.publish(self.outbox, cbor2.dumps(reply, canonical=True))
 
 
-def _on_connect(_client: Any, _data: Any, _flags: Any, result: Any, _properties: Any) -> None:
-    print(f"the broker answers: {result}", flush=True)
-    client.subscribe(f"{topics}/to/{_key_text(me)}")
-    client.publish(outbox, _presence(True))
-
-
-def _on_message(_client: Any, _data: Any, message: mqtt.MQTTMessage) -> None:
-    payload, signature = bytes(message.payload[46:-76]), message.payload[-64:]
-    try:
-        node_key.verify(signature, _signing_bytes(b"edge instruction", payload))
-    except InvalidSignature:
-        print("ignored a message that is not from this node and network", flush=True)
+def _main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    option = parser.add_argument
+    option("action", choices=["key", "run"], help="print this device's key, or serve")
+    option("--dir", type=Path, default=Path.home() / ".polity-edge", help="for key and journal")
+    option("--broker", type=urlsplit, help="mqtt://USER@HOST:PORT/TOPIC, or mqtts://")
+    option("--password-file", type=Path, help="a file with the user's password")
+    option("--node", type=_key, help="the key of the node that relays")
+    option("--network", default="", help="the id of the network, 52 characters")
+    option("--submitter", type=_key, action="append", help="obey only these keys")
+    args = parser.parse_args()
+    args.dir.mkdir(0o700, parents=True, exist_ok=True)
+    if not (args.dir / "key").exists():
+        _save(args.dir / "key", os.urandom(32))
+    secret, url = Ed25519PrivateKey.from_private_bytes((args.dir / "key").read_bytes()), args.broker
+    print(_key_text(secret.public_key().public_bytes_raw()), flush=True)
+    if args.action == "key":
         return
-    instruction = cbor2.loads(payload)
-    if instruction["device"] == me and instruction["session"] != session:
-        client.publish(outbox, _presence(True))
-    elif instruction["device"] == me and instruction["command"]:
-        latest[:] = [instruction["command"]]
-        has_news.set()
+    if not (args.node and url and url.hostname and re.fullmatch("[a-z2-7]{52}", args.network)):
+        parser.error("run needs --broker mqtt://HOST, --node KEY and --network with the whole id")
+    if url.scheme not in ("mqtt", "mqtts") or url.password:
+        parser.error("--broker starts with mqtt:// or mqtts://; a password needs --password-file")
+    fcntl.flock(os.open(args.dir, os.O_RDONLY), fcntl.LOCK_EX)  # A second client waits here.
+    _Device(args, secret).serve()
 
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("action", choices=["key", "run"], help="print this device's key, or serve")
-parser.add_argument("--dir", type=Path, default=Path.home() / ".polity-edge", help="key, journal")
-parser.add_argument("--broker", type=urlsplit, help="mqtt://USER@HOST:PORT/TOPIC, or mqtts://")
-parser.add_argument("--password-file", type=Path, help="a file with the user's password")
-parser.add_argument("--node", type=_key, help="the key of the node that relays")
-parser.add_argument("--network", help="the id of the network, 52 characters")
-parser.add_argument("--submitter", type=_key, action="append", help="obey only these keys")
-args = parser.parse_args()
-args.dir.mkdir(0o700, parents=True, exist_ok=True)
-directory, work = os.open(args.dir, os.O_RDONLY), args.dir / "work"
-if not (args.dir / "key").exists():
-    _save(args.dir / "key", os.urandom(32))
-secret = Ed25519PrivateKey.from_private_bytes((args.dir / "key").read_bytes())
-me, session = secret.public_key().public_bytes_raw(), os.urandom(32)
-node, url = args.node, args.broker
-print(_key_text(me), flush=True)
-if args.action == "key":
-    sys.exit()
-if not (node and url and url.hostname and re.fullmatch("[a-z2-7]{52}", args.network or "")):
-    parser.error("run needs --broker mqtt://HOST, --node KEY and --network ID with the whole id")
-if url.scheme not in ("mqtt", "mqtts") or url.password:
-    parser.error("--broker starts with mqtt:// or mqtts://; a password goes into --password-file")
-fcntl.flock(directory, fcntl.LOCK_EX)  # A second client in this directory waits here.
-network, node_key = b32decode(args.network + "====", True), Ed25519PublicKey.from_public_bytes(node)
-topics = f"{url.path.strip('/') or 'polity'}/{_key_text(node)}"
-outbox, has_news, failures = f"{topics}/from/{_key_text(me)}", Event(), Counter[Path]()
-latest: list[Map] = []
-client = mqtt.Client(CallbackAPIVersion.VERSION2, _key_text(me)[-23:])
-password = args.password_file.read_text().rstrip("\r\n") if args.password_file else None
-client.username_pw_set(url.username and unquote(url.username), password)
-if url.scheme == "mqtts":
-    client.tls_set()
-client.will_set(outbox, _presence(False))
-client.on_connect, client.on_message = _on_connect, _on_message
-client.on_connect_fail = lambda *_: print("cannot reach the broker; trying again", flush=True)
-client.reconnect_delay_set(1, 8)
-client.connect_async(url.hostname, url.port or (8883 if url.scheme == "mqtts" else 1883), 30)
-client.loop_start()
-while has_news.wait():
-    has_news.clear()
-    if reply := _answer(latest[0]):
-        client.publish(outbox, cbor2.dumps(reply, canonical=True))
+if __name__ == "__main__":
+    _main()

@@ -1,6 +1,6 @@
 //! Requests and answers about commands to devices, and about grants.
 
-use identity::PublicKey;
+use identity::{PublicKey, Signed};
 use protocol::{
     Job, JobId, Time,
     fleet::{CommandStatus, Follows, Rollout},
@@ -18,16 +18,27 @@ pub struct CommandSummary {
     /// The number of devices that the order names.
     pub devices: u32,
     pub rollout: Rollout,
+    /// Whether every device has a record or will not begin.
+    pub settled: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<Follows>,
 }
 
 impl CommandSummary {
-    pub fn new(job: JobId, order: &identity::Signed<Job>, rollout: Rollout) -> Self {
+    pub fn new(job: JobId, order: &Signed<Job>, rollout: Rollout, settled: bool) -> Self {
         let Job { issued, expires, ref command, .. } = order.payload;
         let devices = command.as_ref().map_or(0, |command| command.device_count());
         let follows = command.as_ref().and_then(|command| command.follows);
-        Self { job, submitter: Job::submitter(order), issued, expires, devices, rollout, follows }
+        Self {
+            job,
+            submitter: Job::submitter(order),
+            issued,
+            expires,
+            devices,
+            rollout,
+            settled,
+            follows,
+        }
     }
 }
 
@@ -39,17 +50,17 @@ pub struct CommandInfo {
     /// The time for which the status holds.
     pub time: Time,
     /// The reruns and rollbacks of the command, the oldest first.
-    pub followers: Vec<JobId>,
+    pub follow_ups: Vec<JobId>,
 }
 
-/// No change stops a program that is running.
+/// What a user can do to a command. No change stops a program that is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CommandChange {
     Pause,
     Resume,
-    Abort,
+    Cancel,
 }
 
 /// Whether a chain of grants holds.
@@ -63,4 +74,6 @@ pub struct GrantStatus {
     /// Why it does not hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
+    /// Whether the reason is a revocation.
+    pub revoked: bool,
 }

@@ -244,9 +244,9 @@ fn fleet_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "",
         ),
         (
-            ChangeCommand { job, change: CommandChange::Abort }.into_any(),
+            ChangeCommand { job, change: CommandChange::Cancel }.into_any(),
             "POST /v1/commands/CID/changes",
-            r#"{"change":"abort"}"#,
+            r#"{"change":"cancel"}"#,
         ),
         (ListDevices {}.into_any(), "GET /v1/devices", ""),
         (

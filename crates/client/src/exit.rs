@@ -34,7 +34,7 @@ Exit codes:
   0        done; every task ended with exit code 0
   1..255   the exit code of your program, from the first task where it is not 0;
            119 stands for its codes 120..127 and those over 255
-  120      not agreed: nodes did not agree on the result of a task
+  120      not agreed: nodes did not agree on a result, or a device has none
   121      refused: the node or the network refused the request
   122      no node: no node answers
   123      unverified: a receipt or a file is wrong or missing

@@ -19,6 +19,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 const BATCH_MESSAGES: usize = 256;
 /// Room in a packet for its topic and properties.
 const HEADER_BYTES: usize = 4 << 10;
+/// The most bytes of a packet besides its topic and payload, if it has no properties.
+const PUBLISH_BYTES: usize = 8;
 const PREFIX_BYTES: usize = 1 << 10;
 const DEFAULT_PREFIX: &str = "polity";
 
@@ -96,6 +98,12 @@ impl BrokerLink {
     /// If the connection has ended.
     pub fn local_ip(&self) -> Result<IpAddr, Error> {
         self.connection.local_ip()
+    }
+
+    /// Whether the broker accepts a message of this size. [`Self::publish`] fails for a larger one.
+    pub fn accepts(&self, BrokerMessage { topic, payload }: &BrokerMessage) -> bool {
+        let size_bytes = PUBLISH_BYTES + self.prefix.len() + topic.len() + payload.len();
+        self.connection.most_packet_bytes.is_none_or(|most| size_bytes <= most as usize)
     }
 
     /// # Errors

@@ -100,7 +100,7 @@ pub(crate) struct Connection {
     received: BytesMut,
     writes: mpsc::Sender<WriteRequest>,
     writer: JoinSet<()>,
-    most_packet_bytes: Option<u32>,
+    pub(crate) most_packet_bytes: Option<u32>,
     /// Pings that the broker has answered. It has handled all that was sent before them.
     pub(crate) answered_pings: u64,
 }

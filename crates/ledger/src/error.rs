@@ -198,7 +198,7 @@ pub enum Refusal {
         "the commands of this owner name more than {0} devices together; each counts until a day \
          after its --timeout"
     )]
-    TooManyCommands(u64),
+    TooManyDevices(u64),
     #[error("job {original} cannot be run again or rolled back: {reason}")]
     CannotFollow { original: JobId, reason: &'static str },
     #[error("{0} has not completed the command, so there is nothing to undo")]
@@ -210,9 +210,9 @@ pub enum Refusal {
     #[error("{0} may not begin: {1}")]
     Held(PublicKey, Hold),
     #[error("{0} has begun the command already")]
-    Begun(PublicKey),
-    #[error("{0} has not asked for its turn")]
-    NotBegun(PublicKey),
+    AlreadyStarted(PublicKey),
+    #[error("{0} has no start on the ledger")]
+    NotStarted(PublicKey),
     #[error("{0} has a record of the command already")]
     Recorded(PublicKey),
     #[error("{0} is neither the home of the command nor its owner")]

@@ -34,5 +34,5 @@ pub use disputes::{DisputeRecord, DisputeStatus};
 pub use effect::Effect;
 pub use election::PastEpoch;
 pub use error::{Error, Refusal};
-pub use fleet::{COMMAND_GRACE_MS, CommandRecord};
+pub use fleet::{COMMAND_GRACE_MS, LedgerCommand};
 pub use state::Ledger;

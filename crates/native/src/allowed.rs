@@ -10,7 +10,7 @@ use crate::{
 use protocol::port::{PreparedProgram, RunRequest, RunResult};
 use std::{collections::BTreeSet, env, mem, path::PathBuf};
 
-/// What one command may touch. Only [`crate::Permissions::allow`] makes one.
+/// What one command may touch. Only [`crate::AccessRules::allow`] makes one.
 #[derive(Debug)]
 pub struct Allowed {
     pub(crate) read: Vec<WantedPath>,
@@ -69,8 +69,8 @@ impl Allowed {
     /// standard input, wall time and output limit count. Dropping the future kills the program.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the program did not start, and [`Error::Failed`] if the node lost
-    /// track of it or cannot read its results.
+    /// [`Error::Refused`] if the program did not start, [`Error::TimedOut`], and [`Error::Failed`]
+    /// if the node lost track of it or cannot read its results.
     pub async fn run_native(self, request: RunRequest) -> Result<RunResult, Error> {
         let program = self.program.as_ref().ok_or_else(|| {
             Error::Refused("the command names no native program; name one with --native".into())

@@ -22,7 +22,7 @@ pub(crate) struct DeviceFile {
 
 impl DeviceFile {
     pub(crate) fn open(path: &str, location: &Location) -> Result<Self, Error> {
-        let has_positions = check_device(path, location)?;
+        let has_positions = check_device_file(path, location)?;
         let open = |access| location.open(access | OFlags::NONBLOCK | OFlags::NOCTTY);
         // Sensors can only be read, and some switches only be written.
         let or_else = |opened: std::io::Result<OwnedFd>, access| match opened {
@@ -57,17 +57,21 @@ impl HostDevice for DeviceFile {
     }
 
     fn write(&self, bytes: &[u8], offset: u64, wait_ms: u64) -> Result<usize, DeviceError> {
-        self.wait(PollFlags::OUT, wait_ms)?;
-        match self.has_positions {
+        let write = || match self.has_positions {
             true => io::pwrite(&self.file, bytes, offset),
             false => io::write(&self.file, bytes),
+        };
+        // Some devices, such as `/dev/kmsg`, take bytes but never say that they are ready.
+        match write().map_err(device_error) {
+            Err(DeviceError::NotReady) => self.wait(PollFlags::OUT, wait_ms)?,
+            written => return written,
         }
-        .map_err(device_error)
+        write().map_err(device_error)
     }
 }
 
 /// Checks that a path is a device, and returns whether it has positions.
-pub(crate) fn check_device(path: &str, location: &Location) -> Result<bool, Error> {
+pub(crate) fn check_device_file(path: &str, location: &Location) -> Result<bool, Error> {
     let stamp = Stamp::at(&location.parent, &location.name);
     let is_of_kernel = ["/sys", "/proc"].iter().any(|top| location.real.starts_with(top));
     match stamp.map_err(|error| cannot_open(path, error))?.kind() {

@@ -1,5 +1,6 @@
 //! The errors of this crate, and the short forms of paths and causes that their sentences contain.
 
+use bytes::Bytes;
 use std::io;
 
 /// Each error is a sentence of under 200 characters. It may go on the ledger, so it contains
@@ -15,6 +16,9 @@ pub enum Error {
     /// The program ran. The sentence says what may have changed.
     #[error("{0}")]
     Failed(String),
+    /// The node has killed a native program at its wall time, after it had printed this.
+    #[error("it ran for longer than --wall allows")]
+    TimedOut { stdout: Bytes, stderr: Bytes },
 }
 
 const SHOWN_CHARS: usize = 64;

@@ -4,7 +4,7 @@ use crate::{
     Allowed, Error,
     allowed::AllowedProgram,
     confinement::Confinement,
-    device::check_device,
+    device::check_device_file,
     error::{cannot_open, cause, shown},
     location::WantedPath,
     work_directory::WorkDirectory,
@@ -72,15 +72,14 @@ pub(crate) fn run(
         let (path, cause) = (shown(path), cause(&error));
         Error::Refused(format!("cannot start {path}: {cause}; check its mode and its interpreter"))
     })?;
-    supervise(ProcessGroup { child, status: None }, &directory, request.limits, is_dropped).map_err(
-        |error| {
+    supervise(ProcessGroup { child, status: None }, &directory, request.limits, is_dropped)
+        .map_err(|error| {
             let (path, cause) = (shown(path), cause(&error));
             Error::Failed(format!(
                 "{path} ran and may have changed files, but its result is lost: {cause}; check \
                  the device"
             ))
-        },
-    )
+        })?
 }
 
 /// `None` for a program that runs unconfined. Its paths must be sound all the same.
@@ -103,7 +102,7 @@ fn confinement(
         devices: locate(&allowed.devices)?,
     };
     for (path, location) in &confinement.devices {
-        check_device(path, location)?;
+        check_device_file(path, location)?;
     }
     Ok((!program.unconfined).then_some(confinement))
 }
@@ -135,21 +134,25 @@ fn sha256_of(path: &str) -> io::Result<[u8; 32]> {
     Ok(hash.finalize().into())
 }
 
+/// The outer error is one of the system.
 fn supervise(
     mut group: ProcessGroup,
     directory: &WorkDirectory,
     limits: Limits,
     is_dropped: &dyn Fn() -> bool,
-) -> io::Result<RunResult> {
+) -> io::Result<Result<RunResult, Error>> {
     let mut streams = OutputStreams::new(&mut group.child, limits.output_bytes)?;
     let (start, mut measured) = (Instant::now(), Instant::now());
     let mut is_too_large = false;
     while !is_too_large && !group.has_ended()? {
         if is_dropped() {
-            return Ok(RunResult::NoResult(NoResult::Cancelled));
+            return Ok(Ok(RunResult::NoResult(NoResult::Cancelled)));
         }
         if start.elapsed() >= Duration::from_millis(limits.wall_ms) {
-            return Ok(RunResult::NoResult(NoResult::WallTime));
+            group.kill()?;
+            streams.read()?;
+            let [stdout, stderr] = streams.bytes.map(Into::into);
+            return Ok(Err(Error::TimedOut { stdout, stderr }));
         }
         streams.wait()?;
         is_too_large = !streams.read()?;
@@ -165,14 +168,14 @@ fn supervise(
     // Shells report a signal as 128 and its number, too.
     let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
     let [stdout, stderr] = streams.bytes.map(Into::into);
-    Ok(RunResult::Done(RunOutput {
+    Ok(Ok(RunResult::Done(RunOutput {
         end: if outputs.is_some() { End::Exit(code.cast_unsigned()) } else { End::OutputLimit },
         fuel_used: 0,
         stdout,
         stderr,
         outputs: outputs.unwrap_or_default(),
         host_changes: BTreeMap::new(),
-    }))
+    })))
 }
 
 /// A program and the processes that it has started. Dropping it kills them.

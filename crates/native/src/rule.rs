@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AccessRule {
-    pub keys: Vec<Grantee>,
+    pub keys: Vec<RuleKey>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub read: Vec<String>,
     /// These paths may be read, too.
@@ -55,13 +55,13 @@ impl ProgramRule {
 /// The submitter to whom a rule applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub enum Grantee {
+pub enum RuleKey {
     /// The owner of this node.
     Owner,
     Key(PublicKey),
 }
 
-impl Grantee {
+impl RuleKey {
     pub(crate) fn is(self, submitter: Submitter) -> bool {
         match self {
             Self::Owner => submitter.is_owner,
@@ -70,7 +70,7 @@ impl Grantee {
     }
 }
 
-impl TryFrom<String> for Grantee {
+impl TryFrom<String> for RuleKey {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
@@ -83,11 +83,11 @@ impl TryFrom<String> for Grantee {
     }
 }
 
-impl From<Grantee> for String {
-    fn from(grantee: Grantee) -> Self {
+impl From<RuleKey> for String {
+    fn from(grantee: RuleKey) -> Self {
         match grantee {
-            Grantee::Owner => "owner".into(),
-            Grantee::Key(key) => key.to_string(),
+            RuleKey::Owner => "owner".into(),
+            RuleKey::Key(key) => key.to_string(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The runtime whose programs are files of this machine.
+//! The adapter of the port [`Runtime`] whose programs are files of this machine.
 
 use crate::{
     Allowed, Error,
@@ -105,6 +105,7 @@ fn without_sentence(result: Result<RunResult, Error>) -> RunResult {
         RunResult::NoResult(match error {
             Error::Settings(_) | Error::Refused(_) => NoResult::Refused,
             Error::Failed(_) => NoResult::HostFailure,
+            Error::TimedOut { .. } => NoResult::WallTime,
         })
     })
 }

@@ -2,6 +2,7 @@
 
 use crate::{
     Error,
+    acl::Acl,
     error::{cause, shown},
     location::{descend, open_in},
     snapshot::{COPIED_ENTRIES, Originals, Root},
@@ -32,6 +33,14 @@ struct WriteBack<'a> {
     changes: &'a BTreeMap<String, HostChange>,
     /// By the path that each draft will get.
     drafts: BTreeMap<&'a str, Draft<'a>>,
+    /// Of the directories that are renamed, by their new paths.
+    directory_models: BTreeMap<&'a str, Model<'a>>,
+}
+
+/// The entry whose owner and rights a new one gets.
+struct Model<'a> {
+    entry: &'a CopiedEntry,
+    acl: Acl,
 }
 
 struct Draft<'a> {
@@ -59,7 +68,12 @@ pub(crate) fn write_back(
     mut changes: BTreeMap<String, HostChange>,
 ) -> Result<(), Error> {
     changes.retain(|path, change| differs(path, originals.entries.get(path), change));
-    let mut write = WriteBack { originals, changes: &changes, drafts: BTreeMap::new() };
+    let mut write = WriteBack {
+        originals,
+        changes: &changes,
+        drafts: BTreeMap::new(),
+        directory_models: BTreeMap::new(),
+    };
     write.check_all()?;
     for (path, change) in &changes {
         write.write_draft(path, change).map_err(|error| nothing_written(path, error.into()))?;
@@ -156,21 +170,25 @@ impl<'a> WriteBack<'a> {
         let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
         let name = format!("{DRAFT_PREFIX}{random:016x}");
         match content {
-            HostContent::Directory => Ok(()),
+            HostContent::Directory => {
+                let model = self.model(path, origin.as_deref(), FileType::Directory)?;
+                self.directory_models.extend(model.map(|model| (path, model)));
+                Ok(())
+            }
             HostContent::Symlink(target) => {
                 symlinkat(target, &directory, &name)?;
                 self.drafts.insert(path, Draft { beside, name });
                 Ok(())
             }
             HostContent::File(bytes) => {
-                let model = self.model(path, origin.as_deref(), FileType::RegularFile);
+                let model = self.model(path, origin.as_deref(), FileType::RegularFile)?;
                 let mode = Mode::from_raw_mode(if model.is_some() { 0o600 } else { 0o666 });
                 let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
                 let mut file = File::from(openat(&directory, &name, flags, mode)?);
                 self.drafts.insert(path, Draft { beside, name });
                 file.write_all(bytes)?;
                 if let Some(model) = model {
-                    copy_metadata(&file, model, model.content == *content)?;
+                    copy_metadata(&file, &model, model.entry.content == *content)?;
                 }
                 file.sync_all()
             }
@@ -222,14 +240,14 @@ impl<'a> WriteBack<'a> {
     }
 
     fn put(&mut self, path: &str, change: &HostChange) -> io::Result<()> {
-        let HostChange::Written { origin, .. } = change else { return Ok(()) };
+        let HostChange::Written { .. } = change else { return Ok(()) };
         let (directory, name) = self.open_parent(path)?;
         if let Some(draft) = self.drafts.get(path) {
             renameat(self.open_parent(draft.beside)?.0, &draft.name, directory, name)?;
             self.drafts.remove(path);
             return Ok(());
         }
-        let model = self.model(path, origin.as_deref(), FileType::Directory);
+        let model = self.directory_models.get(path);
         let mode = Mode::from_raw_mode(if model.is_some() { 0o700 } else { 0o777 });
         mkdirat(&directory, name, mode)?;
         let Some(model) = model else { return Ok(()) };
@@ -258,12 +276,22 @@ impl<'a> WriteBack<'a> {
         Ok(())
     }
 
-    /// The entry whose mode and owner a path gets: the one that was renamed to it, or else the one
-    /// that it replaces.
-    fn model(&self, path: &str, origin: Option<&str>, kind: FileType) -> Option<&'a CopiedEntry> {
+    /// The entry that was renamed to a path, or else the one that it replaces.
+    fn model(
+        &self,
+        path: &str,
+        origin: Option<&str>,
+        kind: FileType,
+    ) -> io::Result<Option<Model<'a>>> {
         let entries = &self.originals.entries;
-        let mut candidates = origin.into_iter().chain([path]).filter_map(|path| entries.get(path));
-        candidates.find(|entry| entry.stamp.kind() == kind)
+        let mut candidates =
+            origin.into_iter().chain([path]).filter_map(|path| entries.get_key_value(path));
+        let Some((path, entry)) = candidates.find(|(_, entry)| entry.stamp.kind() == kind) else {
+            return Ok(None);
+        };
+        let (directory, name) = self.open_parent(path)?;
+        let acl = Acl::of(open_in(directory, name, OFlags::RDONLY | OFlags::NONBLOCK)?)?;
+        Ok(Some(Model { entry, acl }))
     }
 
     fn was_directory(&self, path: &str) -> bool {
@@ -309,11 +337,12 @@ fn parent_of(path: &str) -> &str {
 }
 
 /// Only unchanged content keeps its time, and the right to run as its owner or group.
-fn copy_metadata(file: &File, model: &CopiedEntry, is_unchanged: bool) -> io::Result<()> {
-    let Stamp { owner: (user, group), mode, modified_ns, .. } = model.stamp;
+fn copy_metadata(file: &File, model: &Model<'_>, is_unchanged: bool) -> io::Result<()> {
+    let Stamp { owner: (user, group), mode, modified_ns, .. } = model.entry.stamp;
     if Stamp::of(&fstat(file)?).owner != (user, group) {
         fchown(file, Some(user), Some(group))?;
     }
+    model.acl.put_on(file)?;
     let mut mode = Mode::from_raw_mode(mode);
     if is_unchanged {
         file.set_modified(UNIX_EPOCH + Duration::from_nanos(modified_ns))?;

@@ -142,6 +142,12 @@ impl Default for Config {
 }
 
 impl Config {
+    /// The node dials peers by itself until it has so many connections. A quarter stays free for peers
+    /// that it requests and for incoming ones.
+    pub(crate) fn dialed_connections(&self) -> usize {
+        self.max_connections as usize * 3 / 4
+    }
+
     /// Refuses settings with which the network could not work.
     ///
     /// # Errors

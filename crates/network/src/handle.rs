@@ -199,6 +199,12 @@ impl Network {
         Ok(())
     }
 
+    /// Whether the node dials every peer that it knows. Otherwise a peer without a connection may be
+    /// there all the same.
+    pub fn dials_all_peers(&self) -> bool {
+        self.sessions.borrow().len() < self.shared.config.dialed_connections()
+    }
+
     /// The connected guests. [`Streams::peers`] does not include them.
     pub fn guests(&self) -> Vec<PublicKey> {
         lock(&self.shared.guests).present().iter().copied().collect()

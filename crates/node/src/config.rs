@@ -115,7 +115,7 @@ impl Config {
         self.work.check()?;
         self.storage.check()?;
         self.execution.check()?;
-        native::Permissions::new(&self.fleet.access, data_dir)?;
+        native::AccessRules::new(&self.fleet.access, data_dir)?;
         self.fleet.mqtt.iter().try_for_each(fleet::edge::Config::check)?;
         if !self.gateway.addr.ip().is_loopback() {
             bail!(gateway::Error::NotLoopback(self.gateway.addr));

@@ -213,7 +213,7 @@ fn devices_run_a_script_with_its_files_and_the_node_keeps_their_output() {
     write("data.bin", &[vec![1; objects::CHUNK_BYTES], vec![2; 5]].concat());
     write(
         "check.py",
-        b"import os, sys, unit\nprint('first')\n\
+        b"import os, sys, unit\nprint(os.environ['POLITY_DEVICE'])\n\
           print(sys.argv[1], os.environ['WHERE'], sum(open('data.bin', 'rb').read()), unit.NAME)\n",
     );
     let line = "run check.py --all-nodes --label site=lab1 --input data.bin --arg sum --env WHERE=lab \
@@ -225,7 +225,8 @@ fn devices_run_a_script_with_its_files_and_the_node_keeps_their_output() {
     assert_eq!(lines, [expected; 2], "{result}");
     let record = site.record(result["job"].as_str().unwrap().parse().unwrap());
     assert_eq!((record.end, record.stderr), (COMPLETED, None));
-    assert_eq!(site.api().blob(record.stdout.unwrap()), format!("first\n{expected}\n"));
+    let first = result["devices"][0]["device"].as_str().unwrap();
+    assert_eq!(site.api().blob(record.stdout.unwrap()), format!("{first}\n{expected}\n"));
 }
 
 #[test]

@@ -26,7 +26,7 @@ use protocol::{
     Proof, Range, Recovery, RecoveryReport, Removal, ReplicaProgress, Ruled, RulesAdoption,
     RulesVote, Speed, Step, TaskIndex, TaskSpec, TaskTable, Time, ToHome, ToWorker, Tx,
     ValidatorChange, ValidatorsVote,
-    fleet::{Action, DeviceEnd, FleetTx, Follows, Halt, PauseCause, Threshold},
+    fleet::{Action, DeviceCount, DeviceEnd, FleetTx, Follows, Halt, PauseCause},
     validators_digest,
 };
 use serde::Serialize;
@@ -284,7 +284,7 @@ fn commands(t: &mut String) {
     let job = command::job();
     line(t, "command", &command::order());
     line(t, "command follows", &[Follows::Reruns(job), Follows::Undoes(job)]);
-    line(t, "command threshold", &[Threshold::Devices(2), Threshold::PerMille(20)]);
+    line(t, "command threshold", &[DeviceCount::Devices(2), DeviceCount::PerMille(20)]);
     line(t, "grant chain", &command::chain());
     line(t, "grant id", &command::chain().id());
     line(t, "holder proof", &command::holder_proof());
@@ -293,9 +293,9 @@ fn commands(t: &mut String) {
     let ends = [DeviceEnd::TimedOut, DeviceEnd::Refused, DeviceEnd::Failed, DeviceEnd::Unknown];
     line(t, "device ends", &ends);
     line(t, "tx control", &command::control(Action::OpenNextWave));
-    line(t, "actions", &[Action::Pause(PauseCause::Asked), Action::Resume, Action::Abort]);
-    let paused = [PauseCause::Failures, PauseCause::Silence].map(Halt::Paused);
-    line(t, "halts", &(paused, Halt::Aborted));
+    line(t, "actions", &[Action::Pause(PauseCause::Requested), Action::Resume, Action::Cancel]);
+    let paused = [PauseCause::Failures, PauseCause::Overdue].map(Halt::Paused);
+    line(t, "halts", &(paused, Halt::Cancelled));
     line(t, "tx labels", &command::node_labels());
     line(t, "tx edge", &Tx::from(FleetTx::Edge(command::edge_voucher(11))));
     line(t, "tx revoke", &command::revocation());

@@ -2,7 +2,7 @@
 
 use super::{
     Context, EXIT_CODES,
-    fleet::{self, WaveOptions, rerun::FollowerOptions},
+    fleet::{self, WaveOptions, rerun::FollowUpOptions},
     order_job::{OrderRequest, Source, order},
     run_options::{ExecutionOptions, ResultOptions},
 };
@@ -84,7 +84,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let job = select::job(&node, &job).await?;
     if let Some(info) = client::fleet::find(&node, job).await? {
         let remaining = if failed { Remaining::Failed } else { Remaining::All };
-        let options = FollowerOptions {
+        let options = FollowUpOptions {
             execution: &execution,
             results: result_options,
             waves: &waves,

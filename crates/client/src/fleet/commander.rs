@@ -32,19 +32,19 @@ impl Signer {
         let keys = owner_key::keys_of(node, key.public()).await?;
         Ok(Self { principal: keys.map_or(key.public(), |keys| keys.owner), key })
     }
+}
 
-    /// The grants in a data directory, each with what the ledger says about it.
-    pub async fn grants(
-        node: &impl NodeApi,
-        data: &DataDir,
-    ) -> Result<Vec<(GrantChain, GrantStatus)>, Failure> {
-        let mut all = Vec::new();
-        for chains in data.grants()?.chunks(path::FLEET_ITEMS) {
-            let statuses = call(node, CheckGrants { chains: chains.to_vec() }).await?;
-            all.extend(chains.iter().cloned().zip(statuses));
-        }
-        Ok(all)
+/// The grants in a data directory, each with what the ledger says about it.
+pub async fn checked_grants(
+    node: &impl NodeApi,
+    data: &DataDir,
+) -> Result<Vec<(GrantChain, GrantStatus)>, Failure> {
+    let mut all = Vec::new();
+    for chains in data.grants()?.chunks(path::FLEET_ITEMS) {
+        let statuses = call(node, CheckGrants { chains: chains.to_vec() }).await?;
+        all.extend(chains.iter().cloned().zip(statuses));
     }
+    Ok(all)
 }
 
 /// A user who gives commands through a node: its owner, or the holder of a grant.
@@ -82,7 +82,7 @@ impl<N: NodeApi> Commander<N> {
         let status = node.status().await?;
         let genesis = network_genesis(data, &status)?;
         let signer = Signer::of(&node, data).await?;
-        let mut grants = Signer::grants(&node, data).await?;
+        let mut grants = checked_grants(&node, data).await?;
         grants.retain(|(chain, status)| {
             status.holder == signer.principal && chain.last().payload.allows(Permission::Run)
         });

@@ -1,13 +1,13 @@
 //! Gives commands to devices, follows them, and stores what came of them.
 
 mod commander;
-mod followers;
+mod family;
 pub mod results;
 mod state;
 mod waves;
 
-pub use commander::{CommandDraft, Commander, Selection, Signer};
-pub use followers::{Family, Remaining};
+pub use commander::{CommandDraft, Commander, Selection, Signer, checked_grants};
+pub use family::{Family, Remaining};
 pub use state::{DeviceState, exit_of};
 pub use waves::Share;
 

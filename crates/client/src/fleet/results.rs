@@ -26,7 +26,7 @@ use std::{
 const GROUP_FILES: usize = 64;
 
 /// A file that a device has signed.
-pub struct DeviceFile {
+pub struct OutputFile {
     pub device: PublicKey,
     /// Below the directory of the results.
     pub path: PathBuf,
@@ -35,7 +35,7 @@ pub struct DeviceFile {
 
 /// All files of a receipt. A device's directory has the end of its key as its name, or the whole key if
 /// two ends differ only in their case.
-pub fn files_of(report: &CommandReport) -> Vec<DeviceFile> {
+pub fn files_of(report: &CommandReport) -> Vec<OutputFile> {
     let mut users: BTreeMap<String, usize> = BTreeMap::new();
     for proven in &report.devices {
         *users.entry(proven.device.short().to_lowercase()).or_default() += 1;
@@ -47,7 +47,7 @@ pub fn files_of(report: &CommandReport) -> Vec<DeviceFile> {
             record.iter().flat_map(|(_, it)| [("stdout", it.stdout), ("stderr", it.stderr)]);
         let streams = streams.filter_map(|(name, cid)| Some((dir.join(name), cid?)));
         let files = files.iter().map(|file| (dir.join("files").join(&file.path), file.cid));
-        let file = |(path, cid)| DeviceFile { device: *device, path, cid };
+        let file = |(path, cid)| OutputFile { device: *device, path, cid };
         streams.chain(files).map(file).collect::<Vec<_>>()
     };
     report.devices.iter().flat_map(of_device).collect()

@@ -35,9 +35,9 @@ impl DeviceState {
                 Self::Vanished
             }
             _ if device.is_running() => Self::Running,
-            (None, Some(Hold::DoneIn(_))) => Self::Completed,
-            (None, Some(hold)) if hold.is_final() => Self::NotRun,
-            (None, None | Some(Hold::After(_))) if is_away => Self::Offline,
+            (None, Some(Hold::CompletedIn(_))) => Self::Completed,
+            (None, Some(hold)) if hold.is_permanent() => Self::NotRun,
+            (None, None | Some(Hold::WaitsFor(_))) if is_away => Self::Offline,
             (None, _) => Self::Waiting,
         }
     }
@@ -74,7 +74,7 @@ pub fn exit_of(info: &CommandInfo) -> Exit {
         DeviceState::of(info, device) == DeviceState::Completed
             || device.hold == Some(Hold::NothingToUndo)
     };
-    match ends.find(|end| !end.is_completed()) {
+    match ends.find(|end| !end.is_completed() && *end != DeviceEnd::Unknown) {
         Some(DeviceEnd::Ended(End::Exit(code))) => Exit::Program(code),
         Some(DeviceEnd::Ended(_) | DeviceEnd::TimedOut | DeviceEnd::Failed) => Exit::Stopped,
         Some(DeviceEnd::Refused) => Exit::Refused,

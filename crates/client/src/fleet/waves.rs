@@ -1,18 +1,18 @@
 //! Parses the sizes of waves, and the failures at which a command pauses.
 
-use protocol::fleet::Threshold;
+use protocol::fleet::DeviceCount;
 use std::str::FromStr;
 
 /// Some of the devices, as users write it: `5` or `2.5%`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Share(pub Threshold);
+pub struct Share(pub DeviceCount);
 
 impl Share {
     /// The number of devices out of `all`, rounded up.
     pub fn of(self, all: usize) -> u32 {
         match self.0 {
-            Threshold::Devices(count) => count,
-            Threshold::PerMille(share) => {
+            DeviceCount::Devices(count) => count,
+            DeviceCount::PerMille(share) => {
                 u32::try_from((all * usize::from(share)).div_ceil(1_000)).unwrap_or(u32::MAX)
             }
         }
@@ -24,8 +24,8 @@ impl FromStr for Share {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let parsed = match text.trim().strip_suffix('%') {
-            Some(percent) => per_mille(percent.trim_end()).map(Threshold::PerMille),
-            None => text.trim().parse().ok().filter(|count| *count > 0).map(Threshold::Devices),
+            Some(percent) => per_mille(percent.trim_end()).map(DeviceCount::PerMille),
+            None => text.trim().parse().ok().filter(|count| *count > 0).map(DeviceCount::Devices),
         };
         parsed.map(Self).ok_or_else(|| {
             "write a number of devices from 1 on, or a share from 0.1% to 100%".to_string()

@@ -1,6 +1,8 @@
 //! Checks the receipt of a command to devices, and reports what it proves.
 
-use super::{Files, NetworkPins, deciding_validators, item, network_lines, row};
+use super::{
+    Files, NetworkPins, deciding_validators, item, network_lines, owners::OwnerNames, row,
+};
 use crate::{
     exit::Exit,
     failure::Failure,
@@ -9,14 +11,13 @@ use crate::{
     text,
 };
 use data_encoding::HEXLOWER;
-use identity::PublicKey;
 use protocol::{
     Job, ReceiptError, Warning,
     fleet::{Command, CommandReceipt, CommandReport, Follows, Launch, ProvenDevice},
 };
 use serde_json::{Value, json};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     path::{Path, PathBuf},
 };
 
@@ -151,7 +152,7 @@ impl ValidCommand {
         lines.push(row("Ledger", &format!("{validators} {checked}")));
         lines.extend(self.file_lines());
         lines.push(String::new());
-        let names = self.owner_names();
+        let names = OwnerNames::of(&receipt.genesis, &receipt.vouchers);
         lines.extend(report.devices.iter().map(|device| device_line(device, &names)));
         let mut text = lines.join("\n") + "\n\nNot proven:\n";
         text += &item("What happened on a device: its record is its own word.");
@@ -168,13 +169,6 @@ impl ValidCommand {
                 &item("That the ledger is whole: its validators once changed without a quorum.");
         }
         text
-    }
-
-    /// The names that owners gave themselves.
-    fn owner_names(&self) -> BTreeMap<PublicKey, &str> {
-        let vouchers = self.receipt.vouchers.iter().map(|it| &it.payload.voucher.payload);
-        let founders = self.receipt.genesis.founders.iter().map(|it| (it.by, &*it.payload.name));
-        vouchers.map(|voucher| (voucher.owner, &*voucher.name)).chain(founders).collect()
     }
 
     fn order_lines(&self) -> Vec<String> {
@@ -211,7 +205,7 @@ impl ValidCommand {
         lines.extend(
             inputs.map(|it| row("Input", &format!("{} {}", text::escape(&it.name), it.cid))),
         );
-        lines.push(row("Granted", &text::escape(&crate::fleet::access_text(&command.access))));
+        lines.push(row("Access", &text::escape(&crate::fleet::access_text(&command.access))));
         lines
     }
 
@@ -231,11 +225,8 @@ impl ValidCommand {
     }
 }
 
-fn device_line(device: &ProvenDevice, names: &BTreeMap<PublicKey, &str>) -> String {
-    let name = |owner: PublicKey| match names.get(&owner) {
-        Some(name) => format!("of {} ({}), ", text::escape(name), owner.short()),
-        None => format!("of {}, ", owner.short()),
-    };
+fn device_line(device: &ProvenDevice, names: &OwnerNames) -> String {
+    let name = |owner| format!("of {}, ", text::escape(&names.owner(&owner)));
     let what = match (&device.record, device.started) {
         (Some((time, record)), _) => {
             let line =

@@ -15,9 +15,9 @@ use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed};
 use protocol::{
     End, Height, Job, Kind, Time,
     fleet::{
-        Command, CommandStatus, DeviceEnd, DeviceInfo, DeviceRecord, DeviceStatus, Follows, Grant,
-        GrantChain, Halt, Hold, HolderProof, Launch, PauseCause, Permission, Recorded, Rollout,
-        Started, Threshold,
+        Command, CommandStatus, DeviceCount, DeviceEnd, DeviceInfo, DeviceRecord, DeviceStatus,
+        Follows, Grant, GrantChain, Halt, Hold, HolderProof, Launch, PauseCause, Permission,
+        Recorded, Rollout, Started,
     },
 };
 
@@ -35,7 +35,7 @@ pub(crate) fn order() -> Signed<Job> {
     let command = Command {
         devices: vec![DEVICE],
         waves: vec![1],
-        pause_on: Some(Threshold::PerMille(20)),
+        pause_on: Some(DeviceCount::PerMille(20)),
         launch: Launch::Script("check.py".into()),
         follows: Some(Follows::Reruns(job())),
         grants: vec![chain()],
@@ -50,12 +50,12 @@ fn info() -> CommandInfo {
     let rollout = Rollout {
         open_waves: 1,
         halt: Some(Halt::Paused(PauseCause::Failures)),
-        controlled: height,
-        since: time,
+        last_control: height,
+        last_control_time: time,
         recorded: 1,
         failed: 1,
-        tolerated: 0,
-        resumed: None,
+        failed_before_resume: 0,
+        resumed_at: None,
         version: 3,
     };
     let record = DeviceRecord::new(job(), DeviceEnd::Ended(End::Exit(3)), "no space").into();
@@ -64,19 +64,19 @@ fn info() -> CommandInfo {
         wave: 1,
         started: Some(Started { attempt: 1, nonce: Digest([7; 32]), height, time }),
         recorded: Some(Recorded { record, height, time, position: 0 }),
-        hold: Some(Hold::After(job())),
+        hold: Some(Hold::WaitsFor(job())),
         online: Some(true),
     };
     let (order, devices) = (order().into(), vec![device]);
     let status = CommandStatus { job: job(), order, ordered: height, rollout, devices };
-    CommandInfo { status, time, followers: vec![job()] }
+    CommandInfo { status, time, follow_ups: vec![job()] }
 }
 
 /// Answers a request about commands, devices or grants.
 pub(crate) fn answer(request: &Any) -> Reply<'static, AnyAnswer> {
     match request {
         Any::ListCommands(_) => ListCommands::reply(async {
-            Ok(vec![CommandSummary::new(job(), &order(), info().status.rollout)])
+            Ok(vec![CommandSummary::new(job(), &order(), info().status.rollout, false)])
         }),
         Any::GetCommand(_) => GetCommand::reply(async { Ok(info()) }),
         Any::ListDevices(_) => ListDevices::reply(async {
@@ -84,7 +84,12 @@ pub(crate) fn answer(request: &Any) -> Reply<'static, AnyAnswer> {
             Ok(vec![DeviceInfo { device: DEVICE, owner: DEVICE, labels, via, online: None }])
         }),
         Any::CheckGrants(_) => CheckGrants::reply(async {
-            Ok(vec![GrantStatus { owner: DEVICE, holder: DEVICE, refusal: Some("revoked".into()) }])
+            Ok(vec![GrantStatus {
+                owner: DEVICE,
+                holder: DEVICE,
+                refusal: Some("revoked".into()),
+                revoked: true,
+            }])
         }),
         _ => OrderCommand::reply(async { Ok(()) }),
     }

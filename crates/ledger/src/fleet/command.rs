@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// A command on the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CommandRecord {
+pub struct LedgerCommand {
     pub job: JobId,
     pub order: Arc<Signed<Job>>,
     /// The block with the order.
@@ -23,7 +23,7 @@ pub struct CommandRecord {
     /// The block time after which the ledger drops the command.
     pub kept_until: Time,
     /// The reruns and rollbacks of this command.
-    pub(super) followers: Vec<JobId>,
+    pub(super) follow_ups: Vec<JobId>,
     pub(super) devices: Trie<DeviceProgress>,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct DeviceProgress {
     pub(super) recorded: Option<Recorded>,
 }
 
-impl CommandRecord {
+impl LedgerCommand {
     pub fn command(&self) -> &Command {
         self.order.payload.command.as_deref().expect("the ledger has checked the kind of the order")
     }
@@ -66,7 +66,7 @@ impl CommandRecord {
     }
 }
 
-impl Expires for CommandRecord {
+impl Expires for LedgerCommand {
     fn expires(&self) -> Time {
         self.kept_until
     }
@@ -74,9 +74,9 @@ impl Expires for CommandRecord {
     /// The id stands for the order, and the root for the devices, so a change costs the same however
     /// many devices there are.
     fn hashed_bytes(&self) -> Vec<u8> {
-        let Self { job, order, ordered, sequence, rollout, kept_until, followers, devices } = self;
+        let Self { job, order, ordered, sequence, rollout, kept_until, follow_ups, devices } = self;
         let all =
-            (job, order.by, ordered, sequence, rollout, kept_until, followers, devices.root());
+            (job, order.by, ordered, sequence, rollout, kept_until, follow_ups, devices.root());
         canonical::encode(&all)
     }
 }

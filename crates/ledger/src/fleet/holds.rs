@@ -1,6 +1,6 @@
 //! Which device may begin which command, and why not.
 
-use super::{command::CommandRecord, rights::Authority};
+use super::{command::LedgerCommand, rights::Authority};
 use crate::Ledger;
 use identity::PublicKey;
 use protocol::{
@@ -11,15 +11,15 @@ use protocol::{
 /// What the ledger demands of the devices of one command at one time.
 pub(super) struct StartRules<'a> {
     ledger: &'a Ledger,
-    record: &'a CommandRecord,
+    record: &'a LedgerCommand,
     time: Time,
     authority: Authority<'a>,
     /// The other members of its family.
-    relatives: Vec<&'a CommandRecord>,
+    relatives: Vec<&'a LedgerCommand>,
 }
 
 impl<'a> StartRules<'a> {
-    pub(super) fn new(ledger: &'a Ledger, record: &'a CommandRecord, time: Time) -> Self {
+    pub(super) fn new(ledger: &'a Ledger, record: &'a LedgerCommand, time: Time) -> Self {
         let original = record.command().follows.map_or(record.job, |follows| follows.original());
         let relatives = ledger.family(&original).filter(|other| other.job != record.job).collect();
         Self { ledger, record, time, authority: ledger.authority(&record.order, time), relatives }
@@ -27,17 +27,17 @@ impl<'a> StartRules<'a> {
 
     /// Why a device of this wave may not begin. Reasons that are final come first.
     pub(super) fn hold(&self, device: &PublicKey, wave: u32) -> Option<Hold> {
-        let CommandRecord { order, rollout, .. } = self.record;
+        let LedgerCommand { order, rollout, .. } = self.record;
         let is_rollback = self.record.command().is_rollback();
         let completed = |rollbacks: bool| {
             let mut all = self.relatives.iter();
             all.find(|it| it.command().is_rollback() == rollbacks && it.has_completed(device))
         };
         if let Some(other) = completed(is_rollback) {
-            return Some(Hold::DoneIn(other.job));
+            return Some(Hold::CompletedIn(other.job));
         }
-        if rollout.halt == Some(Halt::Aborted) {
-            return Some(Hold::Aborted);
+        if rollout.halt == Some(Halt::Cancelled) {
+            return Some(Hold::Cancelled);
         }
         if order.payload.expires < self.time {
             return Some(Hold::Expired);
@@ -55,17 +55,19 @@ impl<'a> StartRules<'a> {
         if is_rollback && knows_original && running.is_none() && completed(false).is_none() {
             return Some(Hold::NothingToUndo);
         }
-        match () {
-            () if rollout.halt.is_some() => Some(Hold::Paused),
-            () if wave > rollout.open_waves => Some(Hold::Wave),
-            () => running.map(|other| Hold::After(other.job)),
+        if rollout.halt.is_some() {
+            return Some(Hold::Paused);
         }
+        if wave > rollout.open_waves {
+            return Some(Hold::Wave);
+        }
+        running.map(|other| Hold::WaitsFor(other.job))
     }
 
     /// Whether the device is running the command, or may begin it later.
     fn is_pending_on(&self, device: &PublicKey) -> bool {
         self.record.progress(device).is_some_and(|progress| {
-            let may_begin = || !self.hold(device, progress.wave).is_some_and(Hold::is_final);
+            let may_begin = || !self.hold(device, progress.wave).is_some_and(Hold::is_permanent);
             progress.recorded.is_none() && (progress.started.is_some() || may_begin())
         })
     }
@@ -73,17 +75,17 @@ impl<'a> StartRules<'a> {
 
 impl Ledger {
     /// A command, until a day after its expiry.
-    pub fn command(&self, job: &JobId) -> Option<&CommandRecord> {
+    pub fn command(&self, job: &JobId) -> Option<&LedgerCommand> {
         self.fleet.command(job)
     }
 
     /// All commands that the ledger keeps, in no order.
-    pub fn commands(&self) -> impl Iterator<Item = &CommandRecord> {
+    pub fn commands(&self) -> impl Iterator<Item = &LedgerCommand> {
         self.fleet.commands.iter().map(|(_, record)| record)
     }
 
     /// The commands for which some device has no record, in the order of the ledger.
-    pub fn open_commands(&self) -> Vec<&CommandRecord> {
+    pub fn open_commands(&self) -> Vec<&LedgerCommand> {
         let mut open: Vec<_> = self.commands().filter(|record| !record.has_all_records()).collect();
         open.sort_by_key(|record| record.sequence);
         open
@@ -93,14 +95,14 @@ impl Ledger {
     pub(super) fn family(
         &self,
         original: &JobId,
-    ) -> impl Iterator<Item = &CommandRecord> + use<'_> {
+    ) -> impl Iterator<Item = &LedgerCommand> + use<'_> {
         let original = self.command(original);
-        let followers = original.into_iter().flat_map(|original| &original.followers);
-        original.into_iter().chain(followers.filter_map(|job| self.command(job)))
+        let follow_ups = original.into_iter().flat_map(|original| &original.follow_ups);
+        original.into_iter().chain(follow_ups.filter_map(|job| self.command(job)))
     }
 
     /// The state of a command at `time`.
-    pub fn command_status(&self, record: &CommandRecord, time: Time) -> CommandStatus {
+    pub fn command_status(&self, record: &LedgerCommand, time: Time) -> CommandStatus {
         CommandStatus {
             job: record.job,
             order: record.order.clone(),
@@ -116,7 +118,7 @@ impl Ledger {
     /// with the same result. Validators leave this check to the device, which alone would suffer.
     pub fn device_statuses(
         &self,
-        record: &CommandRecord,
+        record: &LedgerCommand,
         devices: &[PublicKey],
         time: Time,
     ) -> Vec<DeviceStatus> {
@@ -126,7 +128,7 @@ impl Ledger {
             let progress = record.progress(device)?;
             let conflict = || {
                 let other = earlier.iter().find(|other| other.is_pending_on(device))?;
-                Some(Hold::After(other.record.job))
+                Some(Hold::WaitsFor(other.record.job))
             };
             let hold = || rules.hold(device, progress.wave).or_else(conflict);
             Some(DeviceStatus {
@@ -141,12 +143,12 @@ impl Ledger {
         devices.iter().filter_map(status).collect()
     }
 
-    fn earlier_conflicts(&self, record: &CommandRecord, time: Time) -> Vec<StartRules<'_>> {
+    fn earlier_conflicts(&self, record: &LedgerCommand, time: Time) -> Vec<StartRules<'_>> {
         let command = record.command();
-        if !command.conflicts_with(command) {
+        if !command.changes_anything() {
             return Vec::new();
         }
-        let conflicts = |other: &&CommandRecord| {
+        let conflicts = |other: &&LedgerCommand| {
             other.sequence < record.sequence && other.command().conflicts_with(command)
         };
         let earlier = self.open_commands().into_iter().filter(conflicts);

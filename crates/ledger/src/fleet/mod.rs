@@ -7,7 +7,7 @@ mod order;
 mod rights;
 mod statements;
 
-pub use command::CommandRecord;
+pub use command::LedgerCommand;
 pub(crate) use order::apply as apply_order;
 pub(crate) use statements::apply;
 
@@ -21,13 +21,13 @@ use serde::{Deserialize, Serialize};
 /// record until then.
 pub const COMMAND_GRACE_MS: u64 = 86_400_000;
 
-/// About 400 bytes for each device of a command.
+/// The state of fleets. Each device of a command takes about 350 bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Fleet {
-    commands: Trie<CommandRecord>,
+    commands: Trie<LedgerCommand>,
     /// The number of commands that were ever ordered.
-    ordered: u64,
+    command_count: u64,
     labels: Trie<NodeLabels>,
     edges: Trie<EdgeRecord>,
     /// The ids of revoked grants, until these would have expired.
@@ -36,7 +36,7 @@ pub(crate) struct Fleet {
 
 impl Fleet {
     pub(crate) fn is_empty(&self) -> bool {
-        self.ordered == 0
+        self.command_count == 0
             && self.labels.is_empty()
             && self.edges.is_empty()
             && self.revoked.is_empty()
@@ -52,14 +52,14 @@ impl Fleet {
     pub(crate) fn root(&self) -> Digest {
         let roots =
             [self.commands.root(), self.labels.root(), self.edges.root(), self.revoked.root()];
-        Digest::of("polity fleet", &[&identity::canonical::encode(&(roots, self.ordered))])
+        Digest::of("polity fleet", &[&identity::canonical::encode(&(roots, self.command_count))])
     }
 
-    fn command(&self, job: &JobId) -> Option<&CommandRecord> {
+    fn command(&self, job: &JobId) -> Option<&LedgerCommand> {
         self.commands.get(&key(job))
     }
 
-    fn change(&mut self, job: &JobId, change: impl FnOnce(&mut CommandRecord)) {
+    fn change(&mut self, job: &JobId, change: impl FnOnce(&mut LedgerCommand)) {
         self.commands.update(&key(job), |record| {
             record.rollout.version += 1;
             change(record);

@@ -2,7 +2,7 @@
 
 use super::{
     COMMAND_GRACE_MS,
-    command::{CommandRecord, DeviceProgress},
+    command::{DeviceProgress, LedgerCommand},
 };
 use crate::{Ledger, Refusal, handle::order::check_kind_and_times, jobs::key, trie::Trie};
 use identity::{Digest, PublicKey, Signed};
@@ -14,12 +14,12 @@ use std::sync::Arc;
 
 /// Devices in all commands that the ledger keeps for the homes of one owner.
 const DEVICES_PER_OWNER: u64 = 300_000;
-/// The same for the holders of its grants together, who so cannot take the owner's room.
+/// A separate quota for all holders of its grants, so that they cannot use up the owner's.
 const DEVICES_OF_HOLDERS: u64 = 100_000;
 /// Each command counts as so many devices more.
-const DEVICES_PER_COMMAND: u64 = 50;
+const COMMAND_OVERHEAD_DEVICES: u64 = 50;
 /// Reruns and rollbacks of one command. The second half is for the owner of its home.
-const FOLLOWERS: usize = 64;
+const FOLLOW_UPS: usize = 64;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
@@ -36,7 +36,7 @@ pub(crate) fn apply(
     let mut kept_until = order.payload.expires.after_ms(COMMAND_GRACE_MS);
     // A command whose original is dropped already is like any other.
     if let Some(original) = command.follows.and_then(|it| ledger.fleet.command(&it.original())) {
-        check_follower(ledger, original, order, command)?;
+        check_follow_up(ledger, original, order, command)?;
         kept_until = kept_until.max(original.kept_until);
         let original = original.job;
         join_family(ledger, (&original, job), command, kept_until);
@@ -48,25 +48,25 @@ pub(crate) fn apply(
     let rollout = Rollout {
         open_waves: 1,
         halt: None,
-        controlled: height,
-        since: time,
+        last_control: height,
+        last_control_time: time,
         recorded: 0,
         failed: 0,
-        tolerated: 0,
-        resumed: None,
+        failed_before_resume: 0,
+        resumed_at: None,
         version: 1,
     };
-    let record = CommandRecord {
+    let record = LedgerCommand {
         job: *job,
         order: Arc::new(order.clone()),
         ordered: height,
-        sequence: ledger.fleet.ordered,
+        sequence: ledger.fleet.command_count,
         rollout,
         kept_until,
-        followers: Vec::new(),
+        follow_ups: Vec::new(),
         devices,
     };
-    ledger.fleet.ordered += 1;
+    ledger.fleet.command_count += 1;
     ledger.fleet.commands.insert(key(job), record);
     Ok(())
 }
@@ -101,7 +101,7 @@ fn check_rights(
 }
 
 fn check_room(ledger: &Ledger, order: &Signed<Job>, command: &Command) -> Result<(), Refusal> {
-    let size = |command: &Command| u64::from(command.device_count()) + DEVICES_PER_COMMAND;
+    let size = |command: &Command| u64::from(command.device_count()) + COMMAND_OVERHEAD_DEVICES;
     let account = |order: &Signed<Job>| {
         let owner = ledger.owner_ever(&order.payload.home).ok();
         (owner, owner == Some(Job::submitter(order)))
@@ -110,12 +110,12 @@ fn check_room(ledger: &Ledger, order: &Signed<Job>, command: &Command) -> Result
     let others = ledger.commands().filter(|record| account(&record.order) == own);
     let used: u64 = others.map(|record| size(record.command())).sum();
     let most = if is_owner { DEVICES_PER_OWNER } else { DEVICES_OF_HOLDERS };
-    if used + size(command) > most { Err(Refusal::TooManyCommands(most)) } else { Ok(()) }
+    if used + size(command) > most { Err(Refusal::TooManyDevices(most)) } else { Ok(()) }
 }
 
-fn check_follower(
+fn check_follow_up(
     ledger: &Ledger,
-    original: &CommandRecord,
+    original: &LedgerCommand,
     order: &Signed<Job>,
     command: &Command,
 ) -> Result<(), Refusal> {
@@ -128,7 +128,7 @@ fn check_follower(
     if original.command().follows.is_some() {
         return refuse("it follows another command itself");
     }
-    if original.followers.len() >= if is_owner { FOLLOWERS } else { FOLLOWERS / 2 } {
+    if original.follow_ups.len() >= if is_owner { FOLLOW_UPS } else { FOLLOW_UPS / 2 } {
         return refuse("it has too many reruns and rollbacks; give a new command");
     }
     let program = (order.payload.program, order.payload.table, &command.launch);
@@ -154,11 +154,11 @@ fn check_follower(
     }
 }
 
-/// Adds a follower. All members of a family stay equally long, because they depend on each other's
+/// Adds a follow-up. All members of a family stay equally long, because they depend on each other's
 /// records. A rollback ends the command and its reruns.
 fn join_family(
     ledger: &mut Ledger,
-    (original, follower): (&JobId, &JobId),
+    (original, follow_up): (&JobId, &JobId),
     command: &Command,
     kept_until: Time,
 ) {
@@ -168,10 +168,10 @@ fn join_family(
             record.kept_until = kept_until;
             if command.is_rollback() && !record.command().is_rollback() && !record.has_all_records()
             {
-                record.rollout.halt = Some(Halt::Aborted);
+                record.rollout.halt = Some(Halt::Cancelled);
             }
             if member == *original {
-                record.followers.push(*follower);
+                record.follow_ups.push(*follow_up);
             }
         });
     }
@@ -229,13 +229,13 @@ mod tests {
         let mut ledger = Ledger::genesis(&genesis);
         let first = give(&mut ledger, 1, 0).unwrap();
         // Real orders for so many devices would take ten seconds. This leaves room for one more.
-        let devices = DEVICES_PER_OWNER - 2 * DEVICES_PER_COMMAND - 1;
+        let devices = DEVICES_PER_OWNER - 2 * COMMAND_OVERHEAD_DEVICES - 1;
         ledger.fleet.change(&first, |record| {
             let command = Arc::make_mut(&mut record.order).payload.command.as_mut().unwrap();
             command.devices = vec![PublicKey([0; 32]); devices as usize];
         });
         give(&mut ledger, 1, 1).unwrap();
-        assert_eq!(give(&mut ledger, 1, 2), Err(Refusal::TooManyCommands(DEVICES_PER_OWNER)));
+        assert_eq!(give(&mut ledger, 1, 2), Err(Refusal::TooManyDevices(DEVICES_PER_OWNER)));
         give(&mut ledger, 2, 2).unwrap();
     }
 }

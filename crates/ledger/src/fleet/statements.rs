@@ -1,7 +1,7 @@
 //! Applies the statements of devices, homes and owners.
 
 use super::{
-    command::{CommandRecord, DeviceProgress},
+    command::{DeviceProgress, LedgerCommand},
     holds::StartRules,
 };
 use crate::{Ledger, Refusal};
@@ -34,7 +34,7 @@ fn unrecorded<'a>(
     ledger: &'a Ledger,
     job: &JobId,
     device: &PublicKey,
-) -> Result<(&'a CommandRecord, &'a DeviceProgress), Refusal> {
+) -> Result<(&'a LedgerCommand, &'a DeviceProgress), Refusal> {
     let command = ledger.command(job).ok_or(Refusal::UnknownCommand(*job))?;
     let progress = command.progress(device).ok_or(Refusal::NotNamed(*device))?;
     if progress.recorded.is_some() {
@@ -53,7 +53,7 @@ fn start(
     let (command, progress) = unrecorded(ledger, &job, &device)?;
     let last = progress.started.map_or(0, |started| started.attempt);
     if attempt != last + 1 || attempt > command.command().attempts() {
-        return Err(Refusal::Begun(device));
+        return Err(Refusal::AlreadyStarted(device));
     }
     if let Some(hold) = StartRules::new(ledger, command, time).hold(&device, progress.wave) {
         return Err(Refusal::Held(device, hold));
@@ -72,7 +72,7 @@ fn record(
 ) -> Result<(), Refusal> {
     let (DeviceRecord { job, end, .. }, device) = (&signed.payload, signed.by);
     let (command, progress) = unrecorded(ledger, job, &device)?;
-    progress.started.ok_or(Refusal::NotBegun(device))?;
+    progress.started.ok_or(Refusal::NotStarted(device))?;
     ledger.owner_and_labels(&device).ok_or(Refusal::NotADevice(device))?;
     let (record, position) = (Arc::new(signed.payload.clone()), command.rollout.recorded);
     let recorded = Some(Recorded { record, height, time, position });
@@ -85,10 +85,10 @@ fn record(
     Ok(())
 }
 
-fn pause_on_failures(record: &mut CommandRecord) {
+fn pause_on_failures(record: &mut LedgerCommand) {
     let (command, rollout) = (record.command(), &record.rollout);
     let (failures, open) =
-        (rollout.failed - rollout.tolerated, command.devices_in(rollout.open_waves));
+        (rollout.failed - rollout.failed_before_resume, command.devices_in(rollout.open_waves));
     let is_reached = command.pause_on.is_some_and(|threshold| threshold.is_reached(failures, open));
     if is_reached && rollout.halt.is_none() && !record.has_all_records() {
         record.rollout.halt = Some(Halt::Paused(PauseCause::Failures));
@@ -108,21 +108,22 @@ fn control(
     } else if ledger.owner_signing_with(&signed.by).ok() != Some(ledger.owner_ever(&home)?) {
         return Err(Refusal::NotInCharge(signed.by));
     }
-    if after != record.rollout.controlled || after >= height {
+    if after != record.rollout.last_control || after >= height {
         return Err(Refusal::Outdated);
     }
     let (command, mut rollout) = (record.command(), record.rollout);
-    let has_next_wave = command.devices_in(rollout.open_waves) < command.device_count();
+    let has_next_wave = command.has_wave_after(rollout.open_waves);
     match (action, rollout.halt) {
         (Action::OpenNextWave, None) if has_next_wave => rollout.open_waves += 1,
         (Action::Pause(cause), None) => rollout.halt = Some(Halt::Paused(cause)),
         (Action::Resume, Some(Halt::Paused(_))) => {
-            (rollout.halt, rollout.tolerated, rollout.resumed) = (None, rollout.failed, Some(time));
+            (rollout.halt, rollout.failed_before_resume, rollout.resumed_at) =
+                (None, rollout.failed, Some(time));
         }
-        (Action::Abort, None | Some(Halt::Paused(_))) => rollout.halt = Some(Halt::Aborted),
+        (Action::Cancel, None | Some(Halt::Paused(_))) => rollout.halt = Some(Halt::Cancelled),
         _ => return Err(Refusal::NothingNew),
     }
-    (rollout.controlled, rollout.since) = (height, time);
+    (rollout.last_control, rollout.last_control_time) = (height, time);
     ledger.fleet.change(&job, |record| {
         record.rollout = Rollout { version: record.rollout.version, ..rollout };
     });

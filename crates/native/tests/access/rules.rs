@@ -2,7 +2,7 @@
 
 use crate::support::{Device, OWNER, assert_error, owner_rule};
 use identity::PublicKey;
-use native::{AccessRule, Error, Grantee, NativeCall, Permissions, ProgramRule, Submitter};
+use native::{AccessRule, AccessRules, Error, NativeCall, ProgramRule, RuleKey, Submitter};
 use protocol::fleet::Access;
 
 const GUEST: Submitter = Submitter { key: PublicKey([2; 32]), is_owner: false };
@@ -18,7 +18,7 @@ fn program(digit: &str, args: &[&str]) -> ProgramRule {
 
 #[test]
 fn nothing_is_granted_by_default() {
-    let nothing = Permissions::default();
+    let nothing = AccessRules::default();
     assert_eq!(nothing.allow(OWNER, &Access::default(), None).unwrap().program_sha256(), None);
     let long = format!("/{}", "x".repeat(1000));
     for (setting, wanted) in [("read", "/a"), ("write", "/a"), ("devices", &long), ("env", "A")] {
@@ -30,8 +30,8 @@ fn nothing_is_granted_by_default() {
 }
 
 #[test]
-fn the_rules_of_a_submitter_add_up_and_all_wishes_must_be_granted() {
-    let both = vec![Grantee::Owner, Grantee::Key(GUEST.key)];
+fn the_rules_of_a_submitter_add_up_and_all_requested_access_must_be_granted() {
+    let both = vec![RuleKey::Owner, RuleKey::Key(GUEST.key)];
     let rules = [
         AccessRule { keys: both, read: vec!["/var/log".into()], ..AccessRule::default() },
         AccessRule { write: vec!["/srv/app".into()], env: vec!["SITE".into()], ..owner_rule() },

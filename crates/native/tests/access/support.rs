@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use identity::{Digest, PublicKey};
-use native::{AccessRule, Allowed, Error, Grantee, Permissions, Submitter};
+use native::{AccessRule, AccessRules, Allowed, Error, RuleKey, Submitter};
 use objects::{Cid, Codec};
 use protocol::{
     End, Limits,
@@ -100,8 +100,8 @@ impl Device {
         view.entries.iter().map(line).collect()
     }
 
-    pub(crate) fn permissions(&self, rules: &[AccessRule]) -> Result<Permissions, Error> {
-        Permissions::new(rules, &self.root.join("data"))
+    pub(crate) fn permissions(&self, rules: &[AccessRule]) -> Result<AccessRules, Error> {
+        AccessRules::new(rules, &self.root.join("data"))
     }
 
     /// A command that wants these paths, where the owner may write the `granted` ones.
@@ -114,7 +114,7 @@ impl Device {
 }
 
 pub(crate) fn owner_rule() -> AccessRule {
-    AccessRule { keys: vec![Grantee::Owner], ..AccessRule::default() }
+    AccessRule { keys: vec![RuleKey::Owner], ..AccessRule::default() }
 }
 
 pub(crate) fn request() -> RunRequest {

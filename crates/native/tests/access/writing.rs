@@ -98,6 +98,31 @@ async fn replaced_and_renamed_files_keep_mode_and_owner() {
 }
 
 #[tokio::test]
+async fn a_replaced_file_keeps_its_access_control_list() {
+    const ATTRIBUTE: &str = "system.posix_acl_access";
+    let device = Device::new();
+    device.write("app/conf", "1");
+    // Tag, rights and id: the owner and user 1234 may read and write, the group and others nothing.
+    let entries = [
+        (1u16, 6u16, u32::MAX),
+        (2, 6, 1234),
+        (4, 0, u32::MAX),
+        (16, 6, u32::MAX),
+        (32, 0, u32::MAX),
+    ];
+    let mut list = 2u32.to_le_bytes().to_vec();
+    for (tag, rights, id) in entries {
+        list.extend([&tag.to_le_bytes()[..], &rights.to_le_bytes(), &id.to_le_bytes()].concat());
+    }
+    let (path, flags) = (device.path("app/conf"), rustix::fs::XattrFlags::empty());
+    rustix::fs::setxattr(&path, ATTRIBUTE, &list, flags).unwrap();
+    apply(&device, "app", &["app/conf=2"]).await.unwrap();
+    let mut kept = vec![0; list.len()];
+    rustix::fs::getxattr(&path, ATTRIBUTE, &mut kept[..]).unwrap();
+    assert_eq!((kept, device.tree("app")), (list, vec!["conf=2".to_string()]));
+}
+
+#[tokio::test]
 async fn a_program_that_fails_changes_nothing() {
     let device = Device::new();
     let changes = changes(&device, &["app/new=1"]);

@@ -19,11 +19,10 @@ use std::time::Instant;
 const MAX_DIALS: usize = 16;
 
 impl Driver {
-    /// Dials the peers that are due. A quarter of the connections stays free for peers that this
-    /// node requests and for incoming ones.
+    /// Dials the peers that are due.
     pub(super) fn dial_missing(&mut self) {
         let connected = self.links.peers().len().saturating_sub(self.links.guest_count());
-        let room = connected < self.shared.config.max_connections as usize * 3 / 4;
+        let room = connected < self.shared.config.dialed_connections();
         let due = lock(&self.shared.book).due(Instant::now(), room, MAX_DIALS);
         for peer in due {
             if !lock(&self.shared.offences).is_banned(&peer) {

@@ -7,7 +7,7 @@ use api::{
     request::{Caller, list::GetCommand},
 };
 use identity::Signed;
-use ledger::{CommandRecord, Ledger};
+use ledger::{Ledger, LedgerCommand};
 use protocol::{
     Job, JobId, Tx,
     fleet::{Action, Halt, PauseCause},
@@ -41,10 +41,10 @@ impl ApiService {
     pub(super) fn list_commands(&self, caller: Caller, all: bool) -> Vec<CommandSummary> {
         let (ledger, me) = (self.home.chain.ledger(), self.me());
         let submitter = caller.holder().or(ledger.roster().node(&me).map(|node| node.owner));
-        let concerns_me = |record: &CommandRecord| {
+        let concerns_me = |record: &LedgerCommand| {
             record.names(&me) || self.home.chain.has_same_owner(&record.order.payload.home, &me)
         };
-        let is_own = |record: &CommandRecord| Some(Job::submitter(&record.order)) == submitter;
+        let is_own = |record: &LedgerCommand| Some(Job::submitter(&record.order)) == submitter;
         let mut found =
             self.fleet.summaries(&ledger, |record| is_own(record) || concerns_me(record));
         found.retain(|summary| all || Some(summary.submitter) == submitter);
@@ -89,16 +89,17 @@ impl ApiService {
             })?;
             let Some(action) = action_for(change, record.rollout.halt)? else { return Ok(()) };
             let tx = Tx::from(sign_control(&ledger, record, action, &key));
-            let before = (record.rollout.controlled, record.rollout.halt);
+            let before = (record.rollout.last_control, record.rollout.halt);
             let has_changed = |ledger: &Ledger| {
                 ledger
                     .command(&job)
-                    .is_none_or(|it| (it.rollout.controlled, it.rollout.halt) != before)
+                    .is_none_or(|it| (it.rollout.last_control, it.rollout.halt) != before)
             };
             self.submit_until_final(&tx, has_changed).await?;
-            // Only a paused command is resumed, so nothing else can have come first. Failures may have
-            // paused it again already.
-            if change == CommandChange::Resume {
+            // Only a cancellation can come before a resumption. Failures may have paused the command
+            // again already.
+            let halt = self.home.chain.ledger().command(&job).and_then(|it| it.rollout.halt);
+            if change == CommandChange::Resume && halt != Some(Halt::Cancelled) {
                 return Ok(());
             }
         }
@@ -109,15 +110,15 @@ impl ApiService {
 /// The action that makes a change; `None` if the command is in that state already.
 fn action_for(change: CommandChange, halt: Option<Halt>) -> Result<Option<Action>, ApiError> {
     Ok(match (change, halt) {
-        (CommandChange::Abort, Some(Halt::Aborted))
+        (CommandChange::Cancel, Some(Halt::Cancelled))
         | (CommandChange::Pause, Some(Halt::Paused(_)))
         | (CommandChange::Resume, None) => None,
-        (_, Some(Halt::Aborted)) => {
+        (_, Some(Halt::Cancelled)) => {
             return Err(ApiError::new(Code::Refused, "the command was cancelled")
                 .next("give it to the remaining devices with: polity rerun JOB"));
         }
-        (CommandChange::Abort, _) => Some(Action::Abort),
-        (CommandChange::Pause, _) => Some(Action::Pause(PauseCause::Asked)),
+        (CommandChange::Cancel, _) => Some(Action::Cancel),
+        (CommandChange::Pause, _) => Some(Action::Pause(PauseCause::Requested)),
         (CommandChange::Resume, _) => Some(Action::Resume),
     })
 }

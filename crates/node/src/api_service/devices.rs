@@ -70,6 +70,10 @@ impl ApiService {
             owner: ledger.principal(&chain.root_key()),
             holder: ledger.principal(&chain.last().payload.holder),
             refusal: self.check_chain(&ledger, chain).err().map(|refusal| refusal.to_string()),
+            revoked: matches!(
+                ledger.check_grants(chain, ledger.tip().time),
+                Err(ledger::Refusal::GrantRevoked(_))
+            ),
         };
         chains.iter().map(status).collect()
     }

@@ -373,7 +373,7 @@ impl RequestHandler for ApiService {
             }
             Any::GetJob(GetJob { job, from }) => GetJob::reply(self.job_detail(job, from)),
             Any::CancelJob(CancelJob { job }) if self.fleet.knows(&job) => {
-                CancelJob::reply(self.change_command(caller, job, CommandChange::Abort))
+                CancelJob::reply(self.change_command(caller, job, CommandChange::Cancel))
             }
             Any::PauseJob(PauseJob { job }) if self.fleet.knows(&job) => {
                 PauseJob::reply(self.change_command(caller, job, CommandChange::Pause))

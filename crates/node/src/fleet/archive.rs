@@ -2,14 +2,14 @@
 
 use super::{
     Fleet, has_ended,
-    journal::{read_files, remove_file, write_file},
-    objects_of,
+    job_files::{read_files, remove_file, write_file},
+    objects_of, summary_of,
 };
 use crate::{api_service::internal, home::blob_error};
 use api::{ApiError, Code, CommandSummary};
 use bytes::Bytes;
 use identity::canonical;
-use ledger::{CommandRecord, Ledger};
+use ledger::{Ledger, LedgerCommand};
 use objects::{Block, Cid, Codec};
 use protocol::{JobId, fleet::CommandStatus, limits, port::Blobs};
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ use std::{
     collections::BTreeMap,
     path::PathBuf,
     sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// Commands in the archive. The oldest ones go, once the ledger has dropped them.
@@ -26,6 +26,8 @@ const COMMANDS: usize = 10_000;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The same after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// How often the node asks again for outputs that it lacks.
+const OUTPUTS_INTERVAL: Duration = Duration::from_secs(600);
 
 /// A small file for each command, which names the large parts in the store.
 pub(super) struct Archive {
@@ -44,6 +46,8 @@ pub(super) struct ArchivedCommand {
     receipt: Cid,
     /// A list of its programs, tables and outputs.
     objects: Cid,
+    /// Whether the node had all outputs. If not, it tries again while the ledger has the command.
+    has_outputs: bool,
 }
 
 impl Archive {
@@ -73,15 +77,22 @@ impl Archive {
 impl Fleet {
     pub(super) async fn archive_ended_commands(self) -> anyhow::Result<()> {
         let (mut head, me) = (self.home.chain.head(), self.home.key.public());
+        let mut asked_at = Instant::now();
         loop {
             head.borrow_and_update();
+            let asks_again = asked_at.elapsed() >= OUTPUTS_INTERVAL;
+            if asks_again {
+                asked_at = Instant::now();
+            }
             let (ledger, mut pause) = (self.home.chain.ledger(), PAUSE);
-            let is_due = |record: &&CommandRecord| {
-                let archived =
-                    || self.archive.get(&record.job).map(|it| it.summary.rollout.version);
+            let is_due = |record: &&LedgerCommand| {
+                let is_current = |it: ArchivedCommand| {
+                    it.summary.rollout.version == record.rollout.version
+                        && (it.has_outputs || !asks_again)
+                };
                 record.order.payload.home == me
                     && has_ended(record, &ledger)
-                    && archived() != Some(record.rollout.version)
+                    && !self.archive.get(&record.job).is_some_and(is_current)
             };
             let due: Vec<_> = ledger.commands().filter(is_due).collect();
             for record in due {
@@ -98,19 +109,21 @@ impl Fleet {
     async fn archive_command(
         &self,
         ledger: &Ledger,
-        record: &CommandRecord,
+        record: &LedgerCommand,
     ) -> Result<(), ApiError> {
         let status = ledger.command_status(record, ledger.tip().time);
-        let (receipt, mut blocks) = objects::file(&self.make_receipt(ledger, record).await?);
+        let has_outputs = self.fetch_outputs(ledger, &status).await;
+        let (receipt, mut blocks) = objects::file(&self.make_receipt(ledger, &status).await?);
         let (status_file, more) = objects::file(&canonical::encode(&status).into());
         let objects = canonical::encode(&self.stored(objects_of(&status)).await?);
         let objects = Block::of(Codec::DagCbor, objects);
         let entry = ArchivedCommand {
-            summary: CommandSummary::new(record.job, &record.order, record.rollout),
+            summary: summary_of(record, ledger),
             sequence: record.sequence,
             status: status_file.cid,
             receipt: receipt.cid,
             objects: objects.cid,
+            has_outputs,
         };
         blocks.extend(more.into_iter().chain([objects]));
         let blocks = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();

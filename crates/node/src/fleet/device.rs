@@ -4,15 +4,15 @@
 
 use super::{
     Fleet,
-    journal::{Journal, State},
+    journal::{Journal, JournalState},
     program::NotLoaded,
     resender::Resender,
 };
 use crate::worker::Executor;
 use anyhow::Context;
 use identity::{SecretKey, Signed};
-use ledger::{CommandRecord, Ledger};
-use native::Permissions;
+use ledger::{Ledger, LedgerCommand};
+use native::AccessRules;
 use protocol::{
     JobId,
     fleet::{DeviceEnd, DeviceRecord, DeviceStep, FleetTx, JournalEntry, Labels, Start},
@@ -31,7 +31,8 @@ pub(super) struct Device {
     pub(super) fleet: Fleet,
     pub(super) key: SecretKey,
     pub(super) labels: Labels,
-    pub(super) permissions: Permissions,
+    /// `None` for the further executors of a process.
+    pub(super) access_rules: Option<AccessRules>,
     pub(super) executor: Arc<Executor>,
     pub(super) journal: Arc<Journal>,
 }
@@ -58,9 +59,9 @@ impl Device {
     }
 
     /// The next step for each command that has one, in the order of the ledger.
-    fn steps(&self, ledger: &Ledger, journal: &State) -> Vec<(CommandRecord, Step)> {
+    fn steps(&self, ledger: &Ledger, journal: &JournalState) -> Vec<(LedgerCommand, Step)> {
         let me = self.key.public();
-        let step = |record: &CommandRecord| {
+        let step = |record: &LedgerCommand| {
             if !record.names(&me) || journal.running == Some(record.job) {
                 return None;
             }
@@ -132,6 +133,7 @@ impl Device {
                 Some((record, Step::Run(start))) if is_current(record.job) => {
                     (record.job, self.run_program(record, *start).await)
                 }
+                // A command that waits for its start holds up the later ones, to keep their order.
                 _ => {
                     let due = retries.values().map(|(at, _)| *at).filter(|at| *at > now).min();
                     tokio::select! {
@@ -150,7 +152,7 @@ impl Device {
     }
 
     /// Fetches and compiles first, so that a device does not count as running while it waits for files.
-    async fn prepare(&self, record: &CommandRecord, attempt: u8) -> anyhow::Result<()> {
+    async fn prepare(&self, record: &LedgerCommand, attempt: u8) -> anyhow::Result<()> {
         if let Err(NotLoaded::Later(reason)) = self.load(record).await {
             anyhow::bail!(reason);
         }
@@ -158,7 +160,7 @@ impl Device {
         self.write(record, JournalEntry::Asked(start)).await
     }
 
-    async fn run_program(&self, record: &CommandRecord, start: Start) -> anyhow::Result<()> {
+    async fn run_program(&self, record: &LedgerCommand, start: Start) -> anyhow::Result<()> {
         let job = record.job;
         let result = match self.load(record).await {
             Err(NotLoaded::Later(reason)) => anyhow::bail!(reason),
@@ -181,7 +183,7 @@ impl Device {
         self.write(record, JournalEntry::Finished(start, result.into())).await
     }
 
-    async fn write(&self, record: &CommandRecord, entry: JournalEntry) -> anyhow::Result<()> {
+    async fn write(&self, record: &LedgerCommand, entry: JournalEntry) -> anyhow::Result<()> {
         let written = self.journal.write(record.job, record.order.payload.expires, entry);
         written.await.context("the journal cannot be written")
     }

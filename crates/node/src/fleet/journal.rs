@@ -1,34 +1,27 @@
 //! What one device has done about each command: a file for each, and a copy in memory.
 
-use anyhow::Context;
-use disk::{Disk, RealDisk};
+use super::job_files::{read_files, remove_file, write_file};
 use identity::canonical;
 use ledger::Ledger;
 use objects::Cid;
 use protocol::{JobId, Time, fleet::JournalEntry};
-use std::{
-    collections::BTreeMap,
-    io,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, io, path::PathBuf};
 use tokio::sync::watch;
-
-const FILE_BYTES: usize = 64 << 10;
 
 pub(super) struct Journal {
     dir: PathBuf,
-    state: watch::Sender<State>,
+    state: watch::Sender<JournalState>,
 }
 
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct JournalState {
     /// With the expiry of the command.
     entries: BTreeMap<JobId, (Time, JournalEntry)>,
     /// The command whose program runs in this process.
     pub(super) running: Option<JobId>,
 }
 
-impl State {
+impl JournalState {
     pub(super) fn entry(&self, job: &JobId) -> Option<&JournalEntry> {
         self.entries.get(job).map(|(_, entry)| entry)
     }
@@ -38,55 +31,14 @@ impl State {
     }
 }
 
-/// Reads the files of a directory that are named after jobs. A damaged file counts as missing.
-pub(super) fn read_files<T: serde::Serialize + serde::de::DeserializeOwned>(
-    dir: &Path,
-) -> anyhow::Result<BTreeMap<JobId, T>> {
-    let names = match RealDisk.names(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        names => names.with_context(|| dir.display().to_string())?,
-    };
-    let mut all = BTreeMap::new();
-    for name in names {
-        let (Ok(job), path) = (name.parse(), dir.join(&name)) else { continue };
-        let bytes = RealDisk.read(&path).with_context(|| path.display().to_string())?;
-        match canonical::decode(&bytes, FILE_BYTES) {
-            Ok(value) => drop(all.insert(job, value)),
-            Err(error) => tracing::warn!(%error, path = %path.display(), "ignored a damaged file"),
-        }
-    }
-    Ok(all)
-}
-
-/// Replaces the file of a job durably.
-pub(super) async fn write_file(dir: &Path, job: &JobId, content: Vec<u8>) -> io::Result<()> {
-    let (dir, name) = (dir.to_path_buf(), job.to_string());
-    let write = move || {
-        if !RealDisk.is_dir(&dir) {
-            RealDisk.make_dir(&dir)?;
-        }
-        RealDisk.replace(&dir, &name, &content)
-    };
-    tokio::task::spawn_blocking(write).await?
-}
-
-pub(super) async fn remove_file(dir: &Path, job: &JobId) {
-    match tokio::fs::remove_file(dir.join(job.to_string())).await {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::warn!(%error, %job, "the file of an old command cannot be removed");
-        }
-        _ => {}
-    }
-}
-
 impl Journal {
     pub(super) fn open(dir: PathBuf) -> anyhow::Result<Self> {
-        let state = State { entries: read_files(&dir)?, running: None };
+        let state = JournalState { entries: read_files(&dir)?, running: None };
         Ok(Self { dir, state: watch::Sender::new(state) })
     }
 
     /// The entries, now and after each change.
-    pub(super) fn watch(&self) -> watch::Receiver<State> {
+    pub(super) fn watch(&self) -> watch::Receiver<JournalState> {
         self.state.subscribe()
     }
 

@@ -8,6 +8,7 @@ mod archive;
 mod config;
 mod device;
 pub(crate) mod edge;
+mod job_files;
 mod journal;
 mod labels;
 mod outputs;
@@ -32,8 +33,8 @@ use client::data::DataDir;
 use device::Device;
 use identity::{PublicKey, SecretKey};
 use journal::Journal;
-use ledger::{CommandRecord, Ledger};
-use native::Permissions;
+use ledger::{Ledger, LedgerCommand};
+use native::AccessRules;
 use network::Network;
 use objects::Cid;
 use protocol::{
@@ -83,7 +84,7 @@ impl Fleet {
             data: data.clone(),
         };
         // Further executors get nothing, or a command would change this machine several times.
-        let mut permissions = Permissions::new(&config.fleet.access, data.root())?;
+        let mut access_rules = Some(AccessRules::new(&config.fleet.access, data.root())?);
         for (key, journal) in keys.into_iter().zip(fleet.journals.iter()) {
             let publishing =
                 labels::publish(fleet.home.clone(), key.clone(), config.labels.clone());
@@ -92,7 +93,7 @@ impl Fleet {
                 fleet: fleet.clone(),
                 key: key.clone(),
                 labels: config.labels.clone(),
-                permissions: std::mem::take(&mut permissions),
+                access_rules: access_rules.take(),
                 executor: executor.clone(),
                 journal: journal.clone(),
             };
@@ -112,14 +113,15 @@ impl Fleet {
     }
 
     /// Whether this node is in touch with each device. It cannot know that of another node's edge
-    /// devices, or of a node whose address it has never learned.
+    /// devices, of a node whose address it has never learned, or of more nodes than it dials.
     pub(crate) fn presence(&self) -> impl Fn(&DeviceInfo) -> Option<bool> + use<'_> {
         let me = self.home.key.public();
         let connected: BTreeSet<_> = self.home.streams.peers().into_iter().chain([me]).collect();
         let edges = self.edges_online.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let dials_all = self.network.dials_all_peers();
         let of_node = move |node: &PublicKey| match connected.contains(node) {
             true => Some(true),
-            false => (!self.network.addresses_of(node).is_empty()).then_some(false),
+            false => (dials_all && !self.network.addresses_of(node).is_empty()).then_some(false),
         };
         move |info| match info.via {
             None => of_node(&info.device),
@@ -129,7 +131,7 @@ impl Fleet {
     }
 
     /// The state of a command, with the presence of its devices.
-    fn status(&self, ledger: &Ledger, record: &CommandRecord, time: Time) -> CommandStatus {
+    fn status(&self, ledger: &Ledger, record: &LedgerCommand, time: Time) -> CommandStatus {
         let (mut status, is_online) = (ledger.command_status(record, time), self.presence());
         for device in &mut status.devices {
             device.online = ledger.device(&device.device).map_or(Some(false), |it| is_online(&it));
@@ -149,7 +151,7 @@ impl Fleet {
             Some(record) => self.status(&ledger, record, time),
             None => self.archived_status(job).await?,
         };
-        // The ledger cannot check the followers of a command that it has dropped.
+        // The ledger cannot check the follow-ups of a command that it has dropped.
         let home = ledger.roster().node(&status.order.payload.home).map(|node| node.owner);
         let may_follow = [Some(Job::submitter(&status.order)), home];
         let follows = |other: &CommandSummary| {
@@ -157,19 +159,19 @@ impl Fleet {
                 && may_follow.contains(&Some(other.submitter))
         };
         let all = self.summaries(&ledger, |_| true).into_iter().rev();
-        let followers = all.filter(follows).map(|other| other.job).collect();
-        Ok(CommandInfo { status, time, followers })
+        let follow_ups = all.filter(follows).map(|other| other.job).collect();
+        Ok(CommandInfo { status, time, follow_ups })
     }
 
     /// The wanted commands of the ledger, and those that only the archive has. The latest is first.
     pub(crate) fn summaries(
         &self,
         ledger: &Ledger,
-        is_wanted: impl Fn(&CommandRecord) -> bool,
+        is_wanted: impl Fn(&LedgerCommand) -> bool,
     ) -> Vec<CommandSummary> {
         let mut live: Vec<_> = ledger.commands().filter(|record| is_wanted(record)).collect();
         live.sort_by_key(|record| std::cmp::Reverse(record.sequence));
-        let summary = |it: &CommandRecord| CommandSummary::new(it.job, &it.order, it.rollout);
+        let summary = |command| summary_of(command, ledger);
         let archived = self.archive.latest_first().into_iter().map(|entry| entry.summary);
         let archived = archived.filter(|summary| ledger.command(&summary.job).is_none());
         live.into_iter().map(summary).chain(archived).collect()
@@ -193,6 +195,12 @@ impl Fleet {
     }
 }
 
+fn summary_of(command: &LedgerCommand, ledger: &Ledger) -> CommandSummary {
+    let status = || ledger.command_status(command, ledger.tip().time);
+    let is_settled = command.has_all_records() || status().is_settled();
+    CommandSummary::new(command.job, &command.order, command.rollout, is_settled)
+}
+
 /// Everything that a command and its records name.
 fn objects_of(status: &CommandStatus) -> BTreeSet<Cid> {
     let order = &status.order.payload;
@@ -203,8 +211,8 @@ fn objects_of(status: &CommandStatus) -> BTreeSet<Cid> {
 }
 
 /// Whether no further device can begin a command.
-pub(crate) fn has_ended(record: &CommandRecord, ledger: &Ledger) -> bool {
+pub(crate) fn has_ended(record: &LedgerCommand, ledger: &Ledger) -> bool {
     record.has_all_records()
-        || record.rollout.halt == Some(protocol::fleet::Halt::Aborted)
+        || record.rollout.halt == Some(protocol::fleet::Halt::Cancelled)
         || record.order.payload.expires < ledger.tip().time
 }

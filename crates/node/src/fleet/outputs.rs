@@ -20,12 +20,14 @@ use storage::exchange::FetchError;
 
 /// Nodes that are asked at the same time.
 const NODES_AT_ONCE: usize = 16;
+/// A request ends at a missing block, and then fetches no further group.
+const ROOTS_AT_ONCE: usize = 16;
 /// Blocks that have arrived by then stay, so the next try goes on from there.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Fleet {
-    /// Fetches the outputs of all devices that can be reached. Readers see for themselves what is missing.
-    pub(super) async fn fetch_outputs(&self, ledger: &Ledger, status: &CommandStatus) {
+    /// Fetches the outputs of all devices that can be reached, and returns whether this node has all.
+    pub(super) async fn fetch_outputs(&self, ledger: &Ledger, status: &CommandStatus) -> bool {
         let mut by_node: BTreeMap<PublicKey, Vec<Arc<DeviceRecord>>> = BTreeMap::new();
         let is_online = self.presence();
         for device in &status.devices {
@@ -39,10 +41,12 @@ impl Fleet {
         }
         let limit_bytes = status.order.payload.limits.output_bytes;
         let fetch = |(node, records)| self.fetch_records(node, records, limit_bytes);
-        let all = stream::iter(by_node).for_each_concurrent(NODES_AT_ONCE, fetch);
-        if tokio::time::timeout(FETCH_TIMEOUT, all).await.is_err() {
+        let all = stream::iter(by_node).map(fetch).buffer_unordered(NODES_AT_ONCE);
+        let all = all.fold(true, async |so_far, has_all| so_far && has_all);
+        tokio::time::timeout(FETCH_TIMEOUT, all).await.unwrap_or_else(|_| {
             tracing::info!(job = %status.job, "some outputs of a command have not arrived yet");
-        }
+            false
+        })
     }
 
     async fn fetch_records(
@@ -50,19 +54,31 @@ impl Fleet {
         node: PublicKey,
         records: Vec<Arc<DeviceRecord>>,
         limit_bytes: u64,
-    ) {
-        let from = self.sources(node);
-        let roots: Vec<_> = records.iter().flat_map(|record| record.objects()).collect();
+    ) -> bool {
+        let mut from = self.sources(node);
+        if node != self.home.key.public() && !from.contains(&node) {
+            // The request dials it.
+            from.insert(0, node);
+        }
+        let (roots, mut failure): (Vec<_>, _) =
+            (records.iter().flat_map(|it| it.objects()).collect(), None);
         // Most outputs are one block, and one request fetches many of them.
-        let mut failure = self.home.fetcher.fetch_all(&roots, &from).await.err();
+        for roots in roots.chunks(ROOTS_AT_ONCE) {
+            failure = self.home.fetcher.fetch_all(roots, &from).await.err().or(failure);
+        }
         let is_here = self.stored(roots.into_iter().collect()).await;
         let is_here: BTreeSet<_> = is_here.into_iter().flatten().collect();
-        for record in records.iter().filter(|it| it.objects().all(|cid| is_here.contains(&cid))) {
-            failure = self.fetch_record(record, &from, limit_bytes).await.err().or(failure);
+        let arrived = records.iter().filter(|it| it.objects().all(|cid| is_here.contains(&cid)));
+        let mut whole = 0;
+        for record in arrived {
+            let fetched = self.fetch_record(record, &from, limit_bytes).await;
+            whole += usize::from(fetched.is_ok());
+            failure = fetched.err().or(failure);
         }
         if let Some(error) = failure {
             tracing::info!(node = %node.short(), %error, "an output of a command is missing");
         }
+        whole == records.len()
     }
 
     /// Fetches no more than a device may have written.

@@ -4,11 +4,11 @@ use super::device::Device;
 use crate::worker::{LoadedTask, describe};
 use bytes::Bytes;
 use identity::{Digest, canonical};
-use ledger::CommandRecord;
-use native::{Allowed, NativeCall, Submitter};
+use ledger::LedgerCommand;
+use native::{AccessRules, Allowed, NativeCall, Submitter};
 use objects::{Block, Codec};
 use protocol::{
-    Job, JobId, NoResult, TaskIndex,
+    End, Job, JobId, NoResult, TaskIndex,
     fleet::{DeviceEnd, DeviceRecord, Launch, has_labels},
     limits,
     port::{Blobs, PreparedProgram, RunOutput, RunResult},
@@ -48,7 +48,7 @@ impl Device {
     /// this node has checked signature and rights.
     pub(super) async fn load(
         &self,
-        record: &CommandRecord,
+        record: &LedgerCommand,
     ) -> Result<LoadedProgram<'_>, NotLoaded> {
         let (job, command) = (&record.order.payload, record.command());
         if !has_labels(&self.labels, &job.terms.needs.labels) {
@@ -65,8 +65,17 @@ impl Device {
         let (key, ledger) = (Job::submitter(&record.order), self.fleet.home.chain.ledger());
         let is_owner = ledger.roster().node(&self.key.public()).is_some_and(|it| it.owner == key);
         let is_native = call.is_some();
-        let allowed = self.permissions.allow(Submitter { key, is_owner }, &command.access, call);
-        let allowed = allowed.map_err(|error| NotLoaded::Refused(error.to_string()))?;
+        let submitter = Submitter { key, is_owner };
+        let allowed = match &self.access_rules {
+            Some(rules) => {
+                rules.allow(submitter, &command.access, call).map_err(|it| it.to_string())
+            }
+            None => AccessRules::default().allow(submitter, &command.access, call).map_err(|_| {
+                let node = self.fleet.home.key.public().short();
+                format!("only the first executor of a process gets access; use --node {node}")
+            }),
+        };
+        let allowed = allowed.map_err(NotLoaded::Refused)?;
         let wasm = match is_native {
             true => None,
             false => Some(self.executor.program(job.program, &from).await?),
@@ -98,6 +107,14 @@ impl LoadedProgram<'_> {
             Ok(RunResult::NoResult(NoResult::Busy)) => return None,
             Ok(RunResult::NoResult(NoResult::WallTime)) => {
                 plain(DeviceEnd::TimedOut, "it ran for longer than --wall allows")
+            }
+            Err(native::Error::TimedOut { stdout, stderr }) => {
+                let (end, outputs, host_changes) = (End::Exit(1), Vec::new(), Default::default());
+                let output = RunOutput { end, fuel_used: 0, stdout, stderr, outputs, host_changes };
+                DeviceRecord {
+                    end: DeviceEnd::TimedOut,
+                    ..store_outputs(job, &output, store).await
+                }
             }
             Ok(RunResult::NoResult(reason)) => plain(DeviceEnd::Failed, &reason.to_string()),
             Err(native::Error::Failed(reason)) => plain(DeviceEnd::Failed, &reason),

@@ -5,11 +5,10 @@ use crate::{api_service::internal, chain::Chain};
 use api::{ApiError, Code};
 use bytes::Bytes;
 use identity::PublicKey;
-use ledger::{CommandRecord, Ledger};
+use ledger::Ledger;
 use protocol::{
-    Finality, Height, Job, JobId, TaskTable, Tx,
+    Finality, Height, JobId, TaskTable, Tx,
     fleet::{CommandReceipt, CommandStatus, FleetTx, ProvenBlock},
-    merkle::Inclusion,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +23,12 @@ impl Fleet {
     pub(crate) async fn receipt(&self, job: &JobId) -> Result<Bytes, ApiError> {
         let ledger = self.home.chain.ledger();
         match ledger.command(job) {
-            Some(record) => self.make_receipt(&ledger, record).await,
+            Some(record) => {
+                let status = ledger.command_status(record, ledger.tip().time);
+                // Readers see for themselves what is missing.
+                self.fetch_outputs(&ledger, &status).await;
+                self.make_receipt(&ledger, &status).await
+            }
             None => self.archived_receipt(job).await,
         }
     }
@@ -32,11 +36,9 @@ impl Fleet {
     pub(super) async fn make_receipt(
         &self,
         ledger: &Ledger,
-        record: &CommandRecord,
+        status: &CommandStatus,
     ) -> Result<Bytes, ApiError> {
-        let (chain, order) = (&self.home.chain, &record.order);
-        let status = ledger.command_status(record, ledger.tip().time);
-        self.fetch_outputs(ledger, &status).await;
+        let (chain, order) = (&self.home.chain, &status.order);
         let from = self.sources(order.payload.home);
         let table = self.home.fetcher.fetch(order.payload.table, &from).await;
         let table = table.map_err(|error| {
@@ -48,15 +50,15 @@ impl Fleet {
             let list = recorded.record.files;
             files.extend(self.file_list(list).await.map(|outputs| (list, outputs)));
         }
-        let devices: BTreeSet<PublicKey> = record.command().devices.iter().copied().collect();
+        let devices: BTreeSet<PublicKey> = status.command().devices.iter().copied().collect();
         let vouchers = chain.vouchers(&devices, &[]).await.map_err(internal)?;
         let edge_vouchers: Vec<_> =
             devices.iter().filter_map(|device| ledger.edge_voucher(device)).cloned().collect();
         let signers = vouchers.iter().map(|voucher| voucher.payload.invitation.by);
         let signers = signers.chain(edge_vouchers.iter().map(|voucher| voucher.by));
-        let roots = record.command().grants.iter().map(|grants| grants.root_key());
+        let roots = status.command().grants.iter().map(|grants| grants.root_key());
         let key_changes = ledger.key_proofs(signers.chain(roots).chain([order.by]));
-        let blocks = proven_blocks(chain, &status).await?;
+        let blocks = proven_blocks(chain, status).await?;
         let epoch = blocks.last().map_or(0, |block| block.finality.certificate.epoch);
         let receipt = CommandReceipt {
             genesis: chain.genesis().clone(),
@@ -77,7 +79,7 @@ async fn proven_blocks(
     chain: &Chain,
     status: &CommandStatus,
 ) -> Result<Vec<ProvenBlock>, ApiError> {
-    let mut heights = BTreeSet::from([status.ordered, status.rollout.controlled]);
+    let mut heights = BTreeSet::from([status.ordered, status.rollout.last_control]);
     for device in &status.devices {
         heights.extend(device.started.map(|started| started.height));
         heights.extend(device.recorded.as_ref().map(|recorded| recorded.height));
@@ -85,7 +87,7 @@ async fn proven_blocks(
     let mut blocks = Vec::new();
     // Each control names the block of the one before it, so this goes backwards.
     while let Some(height) = heights.pop_last() {
-        let block = prove(chain, height, (&status.job, &status.order.payload)).await?;
+        let block = prove(chain, height, status.job).await?;
         for (tx, _) in &block.txs {
             if let Tx::Fleet(tx) = tx
                 && let FleetTx::Control(control) = tx.as_ref()
@@ -99,29 +101,17 @@ async fn proven_blocks(
     Ok(blocks)
 }
 
-async fn prove(
-    chain: &Chain,
-    height: Height,
-    (id, job): (&JobId, &Job),
-) -> Result<ProvenBlock, ApiError> {
+async fn prove(chain: &Chain, height: Height, job: JobId) -> Result<ProvenBlock, ApiError> {
     let (block, _) = chain.block(height).await.map_err(internal)?.ok_or_else(|| {
         ApiError::new(Code::NotFound, format!("this node does not have block {height}"))
             .next("ask the node to which the command was submitted")
     })?;
-    let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
-    let is_about_command = |(tx, _): &(Tx, Inclusion)| match tx {
-        Tx::Order(order) => order.payload == *job,
-        Tx::Fleet(tx) => tx.job() == Some(*id),
-        _ => false,
-    };
-    let txs =
-        block.txs.into_iter().zip(Inclusion::of_all(&leaves)).filter(is_about_command).collect();
     let finality = tokio::time::timeout(CERTIFICATE_TIMEOUT, finality(chain, height)).await;
     let finality = finality.map_err(|_| {
         ApiError::new(Code::Unavailable, format!("block {height} has no certificate yet"))
             .next("try again")
     })??;
-    Ok(ProvenBlock { header: block.header, finality, txs })
+    Ok(ProvenBlock::of(block, finality, job))
 }
 
 async fn finality(chain: &Chain, height: Height) -> Result<Finality, ApiError> {

@@ -2,7 +2,7 @@
 
 use super::{Fleet, has_ended, resender::Resender};
 use identity::{SecretKey, Signed};
-use ledger::{CommandRecord, Ledger};
+use ledger::{Ledger, LedgerCommand};
 use protocol::fleet::{Action, Control, FleetTx};
 use std::time::{Duration, Instant};
 
@@ -21,12 +21,12 @@ impl Fleet {
             let mut waiting = ledger.open_commands();
             waiting.retain(|record| {
                 let (command, rollout) = (record.command(), &record.rollout);
-                command.devices_in(rollout.open_waves) < command.device_count()
+                command.has_wave_after(rollout.open_waves)
                     && rollout.halt.is_none()
                     && !has_ended(record, &ledger)
             });
-            let is_new = started.elapsed() < CONNECT_TIME;
-            let next = |record: &&CommandRecord| self.next_control(&ledger, record, is_new);
+            let is_connecting = started.elapsed() < CONNECT_TIME;
+            let next = |record: &&LedgerCommand| self.next_control(&ledger, record, is_connecting);
             resender.send(waiting.iter().filter_map(next).collect()).await;
             tokio::select! {
                 changed = head.changed() => changed?,
@@ -38,18 +38,20 @@ impl Fleet {
     fn next_control(
         &self,
         ledger: &Ledger,
-        record: &CommandRecord,
-        is_new: bool,
+        record: &LedgerCommand,
+        is_connecting: bool,
     ) -> Option<FleetTx> {
         let home = record.order.payload.home;
         // Another machine with the owner's key stands in while the home is away.
-        if home != self.home.key.public() && (is_new || self.home.streams.peers().contains(&home)) {
+        if home != self.home.key.public()
+            && (is_connecting || self.home.streams.peers().contains(&home))
+        {
             return None;
         }
         let key = self.control_key(ledger, record)?;
         let time = ledger.next_time(self.home.clock.now());
         let mut status = self.status(ledger, record, time);
-        if is_new {
+        if is_connecting {
             status.devices.iter_mut().for_each(|device| device.online = Some(true));
         }
         Some(sign_control(ledger, record, status.next_action(time)?, &key))
@@ -57,7 +59,7 @@ impl Fleet {
 
     /// The key with which this node can steer a command: its own if it is the home, or else that of the
     /// home's owner. Requests that need the owner's key say why it cannot be read.
-    pub(crate) fn control_key(&self, ledger: &Ledger, record: &CommandRecord) -> Option<SecretKey> {
+    pub(crate) fn control_key(&self, ledger: &Ledger, record: &LedgerCommand) -> Option<SecretKey> {
         let (home, me) = (record.order.payload.home, self.home.key.public());
         if home == me {
             return Some(self.home.key.clone());
@@ -70,10 +72,10 @@ impl Fleet {
 
 pub(crate) fn sign_control(
     ledger: &Ledger,
-    record: &CommandRecord,
+    record: &LedgerCommand,
     action: Action,
     key: &SecretKey,
 ) -> FleetTx {
-    let control = Control { job: record.job, after: record.rollout.controlled, action };
+    let control = Control { job: record.job, after: record.rollout.last_control, action };
     FleetTx::Control(Signed::new(control, ledger.network(), key))
 }

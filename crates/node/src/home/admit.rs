@@ -114,7 +114,7 @@ impl OrderChecker<'_> {
             Err(
                 refusal @ (Refusal::CannotFollow { .. }
                 | Refusal::NothingToUndo(_)
-                | Refusal::TooManyCommands(_)),
+                | Refusal::TooManyDevices(_)),
             ) => Err(ApiError::new(Code::Refused, refusal.to_string())
                 .next("see the commands with: polity job list")),
             Err(refusal) => Err(refused(refusal.to_string())),

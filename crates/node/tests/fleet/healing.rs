@@ -38,7 +38,7 @@ fn offline_nodes_catch_up_a_rerun_mends_a_failure_and_a_rollback_undoes_what_com
     fleet.wait_for_states(&job_of(&again), &["-", "-", "-", "-", DONE, "-", DONE]);
     let once = "update";
     assert_eq!(fleet.logs(), [once, once, once, once, "update update", once, once]);
-    fleet.polity(&["job", "get", &job, "-o", "first"]);
+    assert_eq!(fleet.polity(&["job", "get", &job, "-o", "first"]).code, Some(3));
     let stdout = format!("first/{}/stdout", &fleet.keys[6][40..]);
     assert_eq!(fs::read_to_string(fleet.dir.path().join(stdout)).unwrap(), "updated\n");
 

@@ -36,6 +36,9 @@ fn failures_pause_a_command_and_a_later_one_waits_for_it() {
     let undone = fleet.logs().into_iter().map(|log| log.ends_with("undo")).collect::<Vec<_>>();
     assert_eq!([first, second, home].map(|n| undone[n]), [true, false, true]);
 
+    let slow = fleet.run("echo half; exec sleep 600", &["--wall", "2s", "--node", &fleet.keys[0]]);
+    assert!(slow.code == Some(126) && slow.out.contains("timed out  half"), "{slow:?}");
+
     let stopped = fleet.run("exit 1", &["--wave", "1", "--pause-on", "1", "--json"]);
     fleet.polity(&["job", "cancel", "last"]).ok();
     let mut states = fleet.states_in(&fleet.describe(&job_of(&stopped)));

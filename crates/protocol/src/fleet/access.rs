@@ -42,7 +42,7 @@ impl Access {
         if let Some(name) = self.env.iter().find(|name| !is_variable_name(name)) {
             return Err(Error::invalid("access", format!("{name:?} is no name of a variable")));
         }
-        paths().try_for_each(|path| check_device_path(path))
+        paths().try_for_each(|path| check_absolute_path(path))
     }
 
     /// Whether one of the two commands changes something that the other one changes too.
@@ -53,7 +53,7 @@ impl Access {
     }
 }
 
-/// Whether `path` is `directory` or lies below it. Both have passed [`check_device_path`].
+/// Whether `path` is `directory` or lies below it. Both have passed [`check_absolute_path`].
 pub fn is_within(path: &str, directory: &str) -> bool {
     path.strip_prefix(directory).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
@@ -62,7 +62,7 @@ pub fn is_within(path: &str, directory: &str) -> bool {
 ///
 /// # Errors
 /// If it is the root, or has an empty name, `.`, `..` or a control character.
-pub fn check_device_path(path: &str) -> Result<(), Error> {
+pub fn check_absolute_path(path: &str) -> Result<(), Error> {
     let is_plain = |name: &str| !matches!(name, "" | "." | "..");
     let is_valid = path.len() <= limits::DEVICE_PATH_BYTES
         && !path.contains(char::is_control)

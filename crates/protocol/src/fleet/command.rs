@@ -1,6 +1,6 @@
 //! The part of an order that only commands to devices have.
 
-use super::{Access, GrantChain, check_device_path};
+use super::{Access, GrantChain, check_absolute_path};
 use crate::{Error, Job, JobId, NodeRequirements, Placement, Scheduling, limits};
 use crate::{scheduling::is_default, table::check_file_name};
 use identity::PublicKey;
@@ -19,7 +19,7 @@ pub struct Command {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waves: Vec<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pause_on: Option<Threshold>,
+    pub pause_on: Option<DeviceCount>,
     /// Whether a device begins again if it was interrupted.
     #[serde(default, skip_serializing_if = "is_default")]
     pub at_least_once: bool,
@@ -82,13 +82,13 @@ impl Follows {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum Threshold {
+pub enum DeviceCount {
     Devices(u32),
     /// Of the devices in the waves that are open.
     PerMille(u16),
 }
 
-impl Threshold {
+impl DeviceCount {
     pub fn is_reached(self, failures: u32, open_devices: u32) -> bool {
         failures > 0
             && match self {
@@ -139,6 +139,16 @@ impl Command {
         matches!(self.follows, Some(Follows::Undoes(_)))
     }
 
+    /// Whether further devices wait when so many waves are open.
+    pub fn has_wave_after(&self, open_waves: u32) -> bool {
+        self.devices_in(open_waves) < self.device_count()
+    }
+
+    /// Whether the command can change a device.
+    pub fn changes_anything(&self) -> bool {
+        self.conflicts_with(self)
+    }
+
     /// Whether the result on a device can depend on which of the two commands runs first.
     pub fn conflicts_with(&self, other: &Self) -> bool {
         let is_same_program =
@@ -185,7 +195,7 @@ impl Launch {
             Self::Wasm => Ok(()),
             Self::Script(name) => check_file_name(name),
             Self::Native(path) => {
-                check_device_path(path)?;
+                check_absolute_path(path)?;
                 Ok(program.check(path.as_bytes())?)
             }
         }
@@ -212,9 +222,9 @@ mod tests {
 
     #[test]
     fn a_threshold_needs_at_least_one_failure() {
-        assert!(!Threshold::PerMille(0).is_reached(0, 10));
-        assert!(Threshold::PerMille(20).is_reached(2, 100));
-        assert!(!Threshold::PerMille(20).is_reached(2, 101));
-        assert!(!Threshold::Devices(3).is_reached(2, 2));
+        assert!(!DeviceCount::PerMille(0).is_reached(0, 10));
+        assert!(DeviceCount::PerMille(20).is_reached(2, 100));
+        assert!(!DeviceCount::PerMille(20).is_reached(2, 101));
+        assert!(!DeviceCount::Devices(3).is_reached(2, 2));
     }
 }

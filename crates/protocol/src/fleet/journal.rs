@@ -16,8 +16,8 @@ pub enum JournalEntry {
 }
 
 impl JournalEntry {
-    /// The entry that replaces this one before the device publishes `record`, if one does. Without it
-    /// a device could say that it ran nothing, and run the program when its labels have come back.
+    /// The entry to store before the device publishes `record`, so that a device that has published
+    /// "refused" cannot run the program later. `None` if this entry is that already.
     pub fn before_publishing(&self, record: &DeviceRecord) -> Option<Self> {
         match self {
             Self::Asked(start) | Self::Running(start) => {
@@ -65,12 +65,13 @@ impl DeviceStep {
                 ) => Self::Ask(Start { attempt: 1, ..*start }),
             });
         };
-        let stopped = status.hold.filter(|hold| hold.is_final());
+        let stopped = status.hold.filter(|hold| hold.is_permanent());
         let publish =
             |end, line: &str| Some(Self::Publish(DeviceRecord::new(job, end, line).into()));
         let attempt = started.attempt.saturating_add(1);
         match journal {
             Some(JournalEntry::Finished(_, record)) => Some(Self::Publish(record.clone())),
+            // The ledger has this very start, and the program has not begun under it.
             Some(JournalEntry::Asked(start)) if start.nonce == started.nonce => match stopped {
                 None => Some(Self::Run(*start)),
                 Some(hold) if started.attempt == 1 => {
@@ -78,6 +79,7 @@ impl DeviceStep {
                 }
                 Some(_) => publish(DeviceEnd::Unknown, INTERRUPTED),
             },
+            // The device was killed during the run, or has lost its journal, and may not begin again.
             _ if attempt > attempts || stopped.is_some() => match journal {
                 Some(JournalEntry::Running(_)) => publish(DeviceEnd::Unknown, INTERRUPTED),
                 Some(JournalEntry::Asked(start)) if start.attempt == attempt => {
@@ -85,6 +87,7 @@ impl DeviceStep {
                 }
                 _ => publish(DeviceEnd::Unknown, FORGOTTEN),
             },
+            // The same with attempts left: the device makes a new start, and sends it.
             Some(JournalEntry::Asked(start)) => if_free(Self::Ask(Start { attempt, ..*start })),
             _ => if_free(Self::Prepare { attempt }),
         }

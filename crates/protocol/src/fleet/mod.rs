@@ -15,8 +15,8 @@ mod statement;
 mod status;
 mod waves;
 
-pub use access::{Access, check_device_path, is_within};
-pub use command::{Command, Follows, Launch, Threshold, Undo};
+pub use access::{Access, check_absolute_path, is_within};
+pub use command::{Command, DeviceCount, Follows, Launch, Undo};
 pub use grant::{Grant, GrantChain, HolderProof, Permission, Revocation};
 pub use journal::{DeviceStep, JournalEntry};
 pub use receipt::{CommandReceipt, CommandReport, ProvenBlock, ProvenDevice};

@@ -239,3 +239,17 @@ impl CommandReport {
         Ok(())
     }
 }
+
+impl ProvenBlock {
+    /// Proves those transactions of a block that are about a command.
+    pub fn of(block: crate::Block, finality: Finality, job: JobId) -> Self {
+        let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
+        let proven = block.txs.into_iter().zip(Inclusion::of_all(&leaves));
+        let is_about_command = |(tx, _): &(Tx, Inclusion)| match tx {
+            Tx::Order(order) => order.payload.id() == job,
+            Tx::Fleet(tx) => tx.job() == Some(job),
+            _ => false,
+        };
+        Self { header: block.header, finality, txs: proven.filter(is_about_command).collect() }
+    }
+}

@@ -191,7 +191,7 @@ impl Sign for Control {
     const DOMAIN: &'static str = "command control";
 }
 
-/// No action stops a program that is running.
+/// What a [`Control`] does. No action stops a program that is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
@@ -200,7 +200,7 @@ pub enum Action {
     Pause(PauseCause),
     /// Goes on. Failures so far do not count towards another pause.
     Resume,
-    Abort,
+    Cancel,
 }
 
 /// The labels of a node's settings, so that commands find it while it is away. Signed by the node.

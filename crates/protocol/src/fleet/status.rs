@@ -50,18 +50,18 @@ pub struct Rollout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub halt: Option<Halt>,
     /// The block with the last [`super::Control`], or with the order.
-    pub controlled: Height,
+    pub last_control: Height,
     /// The time of that block.
-    pub since: Time,
+    pub last_control_time: Time,
     /// Devices with a record.
     pub recorded: u32,
     /// Devices with a record that is no completion.
     pub failed: u32,
     /// Failures before the command was last resumed.
-    pub tolerated: u32,
+    pub failed_before_resume: u32,
     /// The time of the block in which it was last resumed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub resumed: Option<Time>,
+    pub resumed_at: Option<Time>,
     /// Counts the transactions that changed the command.
     pub version: u64,
 }
@@ -72,18 +72,18 @@ pub struct Rollout {
 #[serde(rename_all = "snake_case")]
 pub enum Halt {
     Paused(PauseCause),
-    Aborted,
+    Cancelled,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PauseCause {
-    Asked,
+    Requested,
     /// The ledger has counted as many failures as the order tolerates.
     Failures,
-    /// The home has added devices that began and gave no record in time.
-    Silence,
+    /// Failures and overdue devices together have reached that number.
+    Overdue,
 }
 
 /// One device of a command.
@@ -117,7 +117,8 @@ impl DeviceStatus {
 
     /// Whether the device has a record, or will not begin.
     pub fn is_settled(&self) -> bool {
-        self.recorded.is_some() || (self.started.is_none() && self.hold.is_some_and(Hold::is_final))
+        self.recorded.is_some()
+            || (self.started.is_none() && self.hold.is_some_and(Hold::is_permanent))
     }
 }
 
@@ -151,23 +152,23 @@ pub enum Hold {
     Wave,
     Paused,
     /// It has to finish this command first.
-    After(JobId),
-    Aborted,
+    WaitsFor(JobId),
+    Cancelled,
     Expired,
     /// The submitter's key or grant has ended.
     NoRight,
     /// The device was removed, or has lost a label that the order asks for.
     NoMatch,
     /// It has completed the same command under this order.
-    DoneIn(JobId),
+    CompletedIn(JobId),
     /// It has not completed the command that this one undoes.
     NothingToUndo,
 }
 
 impl Hold {
     /// Whether waiting does not help.
-    pub fn is_final(self) -> bool {
-        !matches!(self, Self::Wave | Self::Paused | Self::After(_))
+    pub fn is_permanent(self) -> bool {
+        !matches!(self, Self::Wave | Self::Paused | Self::WaitsFor(_))
     }
 }
 
@@ -180,12 +181,12 @@ impl fmt::Display for Hold {
         match self {
             Self::Wave => f.write_str("its wave is not open"),
             Self::Paused => f.write_str("the command is paused"),
-            Self::After(job) => write!(f, "it has to finish job {} first", short(job)),
-            Self::Aborted => f.write_str("the command was cancelled"),
+            Self::WaitsFor(job) => write!(f, "it has to finish job {} first", short(job)),
+            Self::Cancelled => f.write_str("the command was cancelled"),
             Self::Expired => f.write_str("the command has expired"),
             Self::NoRight => f.write_str("the submitter's right has expired or was revoked"),
             Self::NoMatch => f.write_str("it was removed, or its labels have changed"),
-            Self::DoneIn(job) => write!(f, "it has completed this in job {}", short(job)),
+            Self::CompletedIn(job) => write!(f, "it has completed this in job {}", short(job)),
             Self::NothingToUndo => f.write_str("it has not completed the command to undo"),
         }
     }

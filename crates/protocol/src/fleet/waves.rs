@@ -23,15 +23,15 @@ impl CommandStatus {
         }
         // Devices that fell silent before the command was resumed have paused it once already.
         let is_silent = |device: &&DeviceStatus| {
-            self.record_due(device).is_some_and(|due| Some(due) > self.rollout.resumed)
+            self.record_due(device).is_some_and(|due| Some(due) > self.rollout.resumed_at)
         };
         let silent = u32::try_from(self.devices.iter().filter(is_silent).count()).ok()?;
-        let failures = self.rollout.failed - self.rollout.tolerated + silent;
+        let failures = self.rollout.failed - self.rollout.failed_before_resume + silent;
         let open_devices = self.command().devices_in(self.rollout.open_waves);
         let threshold = self.command().pause_on;
         Some(
             match threshold.is_some_and(|threshold| threshold.is_reached(failures, open_devices)) {
-                true => Action::Pause(PauseCause::Silence),
+                true => Action::Pause(PauseCause::Overdue),
                 false => Action::OpenNextWave,
             },
         )
@@ -42,6 +42,10 @@ impl CommandStatus {
         let is_active =
             |device: &DeviceStatus| device.online != Some(false) && self.awaits(device, now);
         !self.has_next_wave() && !self.devices.iter().any(is_active)
+    }
+
+    pub fn has_all_records(&self) -> bool {
+        self.rollout.recorded == self.command().device_count()
     }
 
     /// Whether every device has a record or will not begin.
@@ -70,13 +74,13 @@ impl CommandStatus {
         if let Some(due) = self.record_due(device) {
             return now < due;
         }
-        let waited_ms = now.since_ms(self.rollout.since);
+        let waited_ms = now.since_ms(self.rollout.last_control_time);
         match (device.hold, device.online) {
             _ if device.recorded.is_some() => false,
-            (None | Some(Hold::After(_)), None | Some(false)) => waited_ms < ABSENT_MS,
+            (None | Some(Hold::WaitsFor(_)), None | Some(false)) => waited_ms < ABSENT_MS,
             (None, Some(true)) => waited_ms < PREPARATION_MS + self.order.payload.limits.wall_ms,
             // Waves that opened now would all begin together when the other command ends.
-            (Some(Hold::After(_)), Some(true)) => true,
+            (Some(Hold::WaitsFor(_)), Some(true)) => true,
             (Some(_), _) => false,
         }
     }

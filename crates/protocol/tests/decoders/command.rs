@@ -10,9 +10,9 @@ use protocol::{
     Invitation, InvitationKind, Job, JobId, KeyChange, KeyPurpose, Kind, Limits, Output, Params,
     Placement, Scheduling, TaskSpec, TaskTable, Time, Tx, Verification, Voucher,
     fleet::{
-        Access, Action, Command, CommandReceipt, Control, DeviceEnd, DeviceRecord, EdgeVoucher,
-        FleetTx, Grant, GrantChain, HolderProof, JournalEntry, Labels, Launch, NodeLabels,
-        Permission, ProvenBlock, Revocation, Start, Threshold, Undo,
+        Access, Action, Command, CommandReceipt, Control, DeviceCount, DeviceEnd, DeviceRecord,
+        EdgeVoucher, FleetTx, Grant, GrantChain, HolderProof, JournalEntry, Labels, Launch,
+        NodeLabels, Permission, ProvenBlock, Revocation, Start, Undo,
     },
     merkle::Inclusion,
 };
@@ -77,7 +77,7 @@ pub(crate) fn order() -> Signed<Job> {
     let command = Command {
         devices: [101, 105, 41].map(|n| key(n).public()).into(),
         waves: vec![2, 1],
-        pause_on: Some(Threshold::PerMille(20)),
+        pause_on: Some(DeviceCount::PerMille(20)),
         at_least_once: true,
         launch: Launch::Script("update.py".into()),
         access: Access { read, write, devices, env: one("HOME") },

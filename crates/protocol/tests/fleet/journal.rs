@@ -45,7 +45,7 @@ fn a_device_prepares_asks_runs_and_publishes() {
     assert_eq!(next(1, free(), Some(Asked(own))), Some(Ask(own)));
     assert_eq!(next(1, running(1, 1), Some(Asked(own))), Some(Run(own)));
     let finished = Some(Finished(own, completion().into()));
-    for status in [running(1, 1), held(Hold::Aborted, running(1, 1))] {
+    for status in [running(1, 1), held(Hold::Cancelled, running(1, 1))] {
         assert_eq!(next(1, status, finished.clone()), Some(Publish(completion().into())));
     }
 }
@@ -54,7 +54,8 @@ fn a_device_prepares_asks_runs_and_publishes() {
 fn a_device_with_a_record_or_a_hold_does_nothing() {
     for journal in journals() {
         assert_eq!(next(3, completed(), journal.clone()), None);
-        for hold in [Hold::Wave, Hold::Paused, Hold::After(job()), Hold::Expired, Hold::NoRight] {
+        for hold in [Hold::Wave, Hold::Paused, Hold::WaitsFor(job()), Hold::Expired, Hold::NoRight]
+        {
             assert_eq!(next(3, held(hold, free()), journal.clone()), None);
         }
     }
@@ -93,7 +94,7 @@ fn a_command_that_may_repeat_begins_again_under_a_new_statement() {
     let last = next(3, running(3, 3), Some(Running(start(3, 3))));
     assert_publishes(last, DeviceEnd::Unknown, "stopped while");
     for status in [running(1, 1), running(2, 2)] {
-        let aborted = next(3, held(Hold::Aborted, status), Some(Asked(start(2, 2))));
+        let aborted = next(3, held(Hold::Cancelled, status), Some(Asked(start(2, 2))));
         assert_publishes(aborted, DeviceEnd::Unknown, "stopped while");
     }
 }
@@ -110,7 +111,7 @@ fn a_pause_does_not_take_back_a_turn_and_a_refusal_is_for_ever() {
     let asked = Asked(start(1, 1));
     let with = |hold| next(1, held(hold, running(1, 1)), Some(asked.clone()));
     assert_eq!(with(Hold::Paused), Some(Run(start(1, 1))));
-    assert_publishes(with(Hold::Aborted), DeviceEnd::Refused, "cancelled");
+    assert_publishes(with(Hold::Cancelled), DeviceEnd::Refused, "cancelled");
     let refusal = assert_publishes(with(Hold::NoMatch), DeviceEnd::Refused, "labels");
     let journal = asked.before_publishing(&refusal).unwrap();
     assert_eq!(journal.before_publishing(&refusal), None);

@@ -96,7 +96,7 @@ fn only_final_transactions_count() {
         |it| it.blocks[1].finality.certificate.signatures.clear(),
         |it| it.blocks[1].header.time = Time(1),
         |it| it.blocks[1].txs[0].0 = start(41),
-        |it| it.blocks[1].txs[2].0 = control(Action::Abort),
+        |it| it.blocks[1].txs[2].0 = control(Action::Cancel),
     ];
     for (number, change) in changes.into_iter().enumerate() {
         let mut receipt = receipt();

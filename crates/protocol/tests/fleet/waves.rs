@@ -19,12 +19,12 @@ fn status(devices: &[DeviceStatus]) -> CommandStatus {
     let rollout = Rollout {
         open_waves: 1,
         halt: None,
-        controlled: Height(3),
-        since: Time(0),
+        last_control: Height(3),
+        last_control_time: Time(0),
         recorded: 0,
         failed: 0,
-        tolerated: 0,
-        resumed: None,
+        failed_before_resume: 0,
+        resumed_at: None,
         version: 1,
     };
     let (order, devices) = (order().into(), devices.to_vec());
@@ -48,7 +48,7 @@ fn the_next_wave_opens_when_the_open_ones_are_settled() {
     let mut status = status(&[completed(), held(Hold::NoMatch), later()]);
     assert_eq!(status.next_action(Time(0)), OPEN);
     assert!(!status.is_idle(Time(0)) && !status.is_settled());
-    for halt in [Halt::Paused(PauseCause::Asked), Halt::Aborted] {
+    for halt in [Halt::Paused(PauseCause::Requested), Halt::Cancelled] {
         status.rollout.halt = Some(halt);
         assert_eq!(status.next_action(Time(0)), None);
         assert!(status.is_idle(Time(0)));
@@ -67,13 +67,13 @@ fn a_wave_waits_briefly_for_an_absent_device_and_long_for_one_that_prepares() {
     for (device, wait_ms) in [
         (free(), 5_000),
         (online(false, free()), 5_000),
-        (online(false, held(Hold::After(job()))), 5_000),
+        (online(false, held(Hold::WaitsFor(job()))), 5_000),
         (online(true, free()), 610_000),
     ] {
         let status = status(&[device, later()]);
         assert_eq!([wait_ms - 1, wait_ms].map(|now| status.next_action(Time(now))), [None, OPEN]);
     }
-    let behind_another = status(&[online(true, held(Hold::After(job()))), later()]);
+    let behind_another = status(&[online(true, held(Hold::WaitsFor(job()))), later()]);
     assert_eq!(behind_another.next_action(Time(u64::MAX)), None);
 }
 
@@ -96,11 +96,11 @@ fn a_silent_device_pauses_the_command_once() {
         [false, true]
     );
     assert_eq!(status.next_action(before), None);
-    let pause = Some(Action::Pause(PauseCause::Silence));
+    let pause = Some(Action::Pause(PauseCause::Overdue));
     assert_eq!(status.next_action(RECORD_DUE), pause);
-    status.rollout.resumed = Some(before);
+    status.rollout.resumed_at = Some(before);
     assert_eq!(status.next_action(RECORD_DUE), pause);
-    status.rollout.resumed = Some(RECORD_DUE);
+    status.rollout.resumed_at = Some(RECORD_DUE);
     assert_eq!(status.next_action(RECORD_DUE), OPEN);
 }
 

@@ -7,7 +7,6 @@ use protocol::{
     Admission, Block, Certificate, Consent, Finality, Header, Height, Invitation, InvitationKind,
     JobId, Params, RULES, TaskTable, Time, Tx, Voucher,
     fleet::{CommandReceipt, ProvenBlock},
-    merkle::Inclusion,
 };
 use std::collections::BTreeSet;
 
@@ -122,21 +121,13 @@ impl Chain {
 
     /// The receipt of a command.
     pub fn receipt(&self, job: JobId) -> CommandReceipt {
-        let is_about = |tx: &Tx| match tx {
-            Tx::Order(order) => order.payload.id() == job,
-            Tx::Fleet(tx) => tx.job() == Some(job),
-            _ => false,
-        };
-        let prove = |Block { header, txs }: &Block| {
-            let proofs = Inclusion::of_all(&txs.iter().map(Tx::encode).collect::<Vec<_>>());
-            let txs = txs.iter().cloned().zip(proofs).filter(|(tx, _)| is_about(tx)).collect();
-            ProvenBlock { header: header.clone(), finality: self.finality(header), txs }
-        };
-        let blocks = self.blocks.iter().filter(|block| block.txs.iter().any(is_about));
+        let prove =
+            |block: &Block| ProvenBlock::of(block.clone(), self.finality(&block.header), job);
+        let blocks = self.blocks.iter().map(prove).filter(|block| !block.txs.is_empty());
         CommandReceipt {
             genesis: self.polity.genesis.clone(),
             table: table(),
-            blocks: blocks.map(prove).collect(),
+            blocks: blocks.collect(),
             files: Vec::new(),
             vouchers: self.admissions.clone(),
             edge_vouchers: Vec::new(),

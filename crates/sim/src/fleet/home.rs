@@ -11,8 +11,8 @@ use objects::{Cid, Codec};
 use protocol::{
     Job, JobId, Kind, Limits, Placement, Scheduling, Time, Tx, Verification,
     fleet::{
-        Access, Action, Command, CommandStatus, Control, DeviceStatus, FleetTx, Follows, Grant,
-        GrantChain, Halt, Labels, Launch, Permission, Threshold, Undo,
+        Access, Action, Command, CommandStatus, Control, DeviceCount, DeviceStatus, FleetTx,
+        Follows, Grant, GrantChain, Halt, Labels, Launch, Permission, Undo,
     },
 };
 use std::collections::BTreeMap;
@@ -108,7 +108,7 @@ impl Simulation {
             _ => status.next_action(self.now),
         };
         if let Some(action) = action {
-            let control = Control { job, after: status.rollout.controlled, action };
+            let control = Control { job, after: status.rollout.last_control, action };
             self.submit(FleetTx::Control(self.chain.sign(control, &self.chain.polity.nodes[0])));
         }
         Some(status)
@@ -149,7 +149,7 @@ impl Simulation {
         };
         if follows.is_none() {
             command.waves = self.setting.waves.clone();
-            (command.pause_on, command.undo) = (Some(Threshold::PerMille(50)), Some(undo()));
+            (command.pause_on, command.undo) = (Some(DeviceCount::PerMille(50)), Some(undo()));
         }
         // Without a conflict between them, two reruns race for each device.
         if self.random.chance(50) {

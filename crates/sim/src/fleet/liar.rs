@@ -63,8 +63,8 @@ impl Simulation {
                 txs[self.random.index(txs.len())].clone()
             }
             Lie::ForgedControl => {
-                let action = [Action::OpenNextWave, Action::Resume, Action::Abort];
-                let (after, action) = (command.rollout.controlled, action[self.random.index(3)]);
+                let action = [Action::OpenNextWave, Action::Resume, Action::Cancel];
+                let (after, action) = (command.rollout.last_control, action[self.random.index(3)]);
                 let mut control = chain.sign(Control { job, after, action }, key);
                 if self.random.chance(50) {
                     control.by = command.order.payload.home;

@@ -15,7 +15,7 @@ pub(in crate::commands) async fn run(
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let (job, short) = (info.status.job, text::short_id(info.status.job));
-    if info.status.rollout.recorded == info.status.command().device_count() {
+    if info.status.has_all_records() {
         return Err(Failure::new(Exit::Refused, format!("job {short} has finished already"))
             .next(format!("fetch its results with: polity job get {short}")));
     }
@@ -32,7 +32,7 @@ pub(in crate::commands) async fn run(
         CommandChange::Resume => {
             format!("Job {short} goes on. Follow it with:\n  polity job get {short}")
         }
-        CommandChange::Abort => format!("Job {short} is cancelled. {effect}"),
+        CommandChange::Cancel => format!("Job {short} is cancelled. {effect}"),
     }));
     Ok(Exit::Success)
 }

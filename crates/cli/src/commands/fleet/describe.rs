@@ -49,7 +49,7 @@ pub(in crate::commands) async fn run(
         ("access", access_text(&command.access)),
         ("reruns", reruns),
         ("undoes", undoes),
-        ("followed by", info.followers.iter().map(text::short_id).collect::<Vec<_>>().join(" ")),
+        ("followed by", info.follow_ups.iter().map(text::short_id).collect::<Vec<_>>().join(" ")),
     ];
     fields.retain(|(_, value)| !value.is_empty());
     let mut whole = report::command_json(info);

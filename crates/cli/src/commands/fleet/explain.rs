@@ -68,17 +68,15 @@ pub(super) fn state_text(info: &CommandInfo) -> String {
     };
     let paused = |reason: &str| format!("The command is paused{waves}, because {reason}.");
     match status.rollout.halt {
-        _ if status.rollout.recorded == status.command().device_count() => {
-            "The command has ended.".into()
-        }
-        Some(Halt::Aborted) => format!("The command was cancelled or rolled back{waves}."),
+        _ if status.has_all_records() => "The command has ended.".into(),
+        Some(Halt::Cancelled) => format!("The command was cancelled or rolled back{waves}."),
         _ if expires < info.time => {
             format!("The command expired at {}.", text::format_time(expires))
         }
         _ if status.is_settled() => "The command has ended.".into(),
-        Some(Halt::Paused(PauseCause::Asked)) => paused("somebody asked for that"),
+        Some(Halt::Paused(PauseCause::Requested)) => paused("somebody asked for that"),
         Some(Halt::Paused(PauseCause::Failures)) => paused("too many devices failed"),
-        Some(Halt::Paused(PauseCause::Silence)) => paused("too many devices failed or vanished"),
+        Some(Halt::Paused(PauseCause::Overdue)) => paused("too many devices failed or vanished"),
         None => format!("The command is running{waves}, until {}.", text::format_time(expires)),
     }
 }
@@ -89,9 +87,9 @@ pub(super) fn advice(info: &CommandInfo) -> Vec<String> {
     let (job, mut lines) = (text::short_id(status.job), Vec::new());
     let has = |states: &[DeviceState]| states.iter().any(|state| counts.contains_key(state));
     let has_failures = has(&[DeviceState::Failed, DeviceState::Refused, DeviceState::Unknown]);
-    if let Some(follower) = info.followers.last() {
-        let follower = text::short_id(follower);
-        return vec![format!("A rerun or rollback followed: polity job explain {follower}")];
+    if let Some(follow_up) = info.follow_ups.last() {
+        let follow_up = text::short_id(follow_up);
+        return vec![format!("A rerun or rollback followed: polity job explain {follow_up}")];
     }
     if matches!(status.rollout.halt, Some(Halt::Paused(_))) && !status.is_settled() {
         lines.push(format!("The command is paused. Go on with: polity job resume {job}"));

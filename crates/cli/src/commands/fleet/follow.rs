@@ -35,10 +35,10 @@ pub(in crate::commands) async fn follow(
         _ => failure,
     };
     let names = DeviceNames::fetch(node).await.map_err(with_advice)?;
-    let mut display = Display::new(&names, out);
+    let mut progress = ProgressView::new(&names, out);
     let watching = async {
         while !info.status.is_idle(info.time) {
-            display.update(&info);
+            progress.update(&info);
             info = fleet::next(node, &info).await?;
         }
         Ok::<_, Failure>(false)
@@ -47,7 +47,7 @@ pub(in crate::commands) async fn follow(
         watched = watching => watched,
         _ = tokio::signal::ctrl_c() => Ok(true),
     };
-    display.bar.close();
+    progress.bar.close();
     if is_interrupted.map_err(with_advice)? {
         let cancel = format!("polity job cancel {}", text::short_id(job));
         let text =
@@ -83,14 +83,14 @@ pub(in crate::commands) async fn follow(
 }
 
 /// Prints each wave that opens, and each device that fails or vanishes.
-struct Display<'a> {
+struct ProgressView<'a> {
     names: &'a DeviceNames,
     bar: Bar,
     open_waves: u32,
     states: BTreeMap<PublicKey, DeviceState>,
 }
 
-impl<'a> Display<'a> {
+impl<'a> ProgressView<'a> {
     fn new(names: &'a DeviceNames, out: Out) -> Self {
         Self { names, bar: Bar::of_tasks(out), open_waves: 1, states: BTreeMap::new() }
     }

@@ -36,11 +36,13 @@ pub(in crate::commands) async fn run(
         let records =
             info.status.devices.iter().filter_map(|it| Some((it.device, it.recorded.as_ref()?)));
         let records: Vec<_> = records.filter(|(device, _)| wanted.remove(device)).collect();
-        if !records.is_empty() {
-            // For the receipt the node fetches all outputs.
-            node.receipt(info.status.job).await?;
-        }
+        let mut has_asked = false;
         for (device, recorded) in records {
+            // For the receipt the node fetches all outputs, which is too much work for every record.
+            if !has_asked && !printer.can_read(node, &recorded.record).await {
+                node.receipt(info.status.job).await?;
+                has_asked = true;
+            }
             match printer.print(node, device, &recorded.record).await {
                 Ok(entry) if printer.options.follow => context.out.data(&entry, String::new)?,
                 Ok(entry) => entries.extend(context.out.json.then_some(entry)),
@@ -70,6 +72,15 @@ struct Printer<'a> {
 }
 
 impl Printer<'_> {
+    async fn can_read(&self, node: &impl NodeApi, record: &DeviceRecord) -> bool {
+        for cid in record.stdout.into_iter().chain(record.stderr) {
+            if fetch::to_memory(node, cid, self.limit_bytes).await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Prints the output of a device as text, or returns it as JSON.
     async fn print(
         &self,

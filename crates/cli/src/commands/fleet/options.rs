@@ -29,13 +29,13 @@ pub(in crate::commands) struct FleetOptions {
     /// A file or directory of the node that the program reads. Its operator must have granted it
     #[arg(long, value_name = "PATH", requires = "all_nodes", value_parser = device_path)]
     read: Vec<String>,
-    /// The same for one that the program changes
+    /// A file or directory of the node that the program changes, if granted
     #[arg(long, value_name = "PATH", requires = "all_nodes", value_parser = device_path)]
     write: Vec<String>,
-    /// The same for a device file, such as /dev/ttyUSB0
+    /// A device file that the program uses, such as /dev/ttyUSB0, if granted
     #[arg(long, value_name = "PATH", requires = "all_nodes", value_parser = device_path)]
     device: Vec<String>,
-    /// The same for a variable in the node's environment
+    /// A variable of the node's environment that the program gets, if granted
     #[arg(long, value_name = "NAME", requires = "all_nodes")]
     device_env: Vec<String>,
 }
@@ -53,7 +53,7 @@ pub(in crate::commands) struct WaveOptions {
 /// Shells complete the name of a directory with a slash.
 fn device_path(text: &str) -> Result<String, protocol::Error> {
     let path = text.strip_suffix('/').unwrap_or(text);
-    protocol::fleet::check_device_path(path).map(|()| path.into())
+    protocol::fleet::check_absolute_path(path).map(|()| path.into())
 }
 
 impl FleetOptions {

@@ -72,7 +72,7 @@ pub(super) fn device_table(info: &CommandInfo, names: &DeviceNames) -> String {
         let (result, line) = result_of(info, device);
         vec![names.of(&device.device), result, line]
     };
-    out::table(&["NODE", "RESULT", "LAST LINE"], &devices.iter().map(row).collect::<Vec<_>>())
+    out::table(&["DEVICE", "RESULT", "LAST LINE"], &devices.iter().map(row).collect::<Vec<_>>())
 }
 
 pub(super) fn counts(info: &CommandInfo) -> BTreeMap<DeviceState, usize> {
@@ -104,7 +104,7 @@ pub(super) fn command_json(info: &CommandInfo) -> Value {
     };
     json!({
         "job": info.status.job, "kind": Kind::Fleet, "rollout": info.status.rollout,
-        "followers": info.followers, "counts": counts(info),
+        "follow_ups": info.follow_ups, "counts": counts(info),
         "devices": info.status.devices.iter().map(device).collect::<Vec<_>>(),
     })
 }
@@ -113,8 +113,10 @@ fn state_word(summary: &CommandSummary) -> &'static str {
     match summary.rollout.halt {
         _ if summary.rollout.recorded == summary.devices && summary.rollout.failed > 0 => "failed",
         _ if summary.rollout.recorded == summary.devices => "finished",
-        Some(Halt::Aborted) => "cancelled",
+        Some(Halt::Cancelled) => "cancelled",
         _ if summary.expires < machine::now() => "expired",
+        _ if summary.settled && summary.rollout.failed > 0 => "failed",
+        _ if summary.settled => "finished",
         Some(Halt::Paused(_)) => "paused",
         None => "running",
     }
@@ -152,5 +154,5 @@ pub(in crate::commands) fn list_table(commands: &[CommandSummary]) -> String {
         ]
     };
     let rows: Vec<_> = commands.iter().map(row).collect();
-    out::table(&["COMMAND", "SIGNED", "STATE", "DONE", "FAILED", ""], &rows)
+    out::table(&["COMMAND", "SIGNED", "STATE", "COMPLETED", "FAILED", ""], &rows)
 }

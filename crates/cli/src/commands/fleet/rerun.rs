@@ -7,7 +7,7 @@ use super::{
     },
     WaveOptions,
     options::check_supported,
-    submit::{Submission, is_selected, submit},
+    submit::{CommandRequest, is_selected, submit},
 };
 use crate::{
     connect,
@@ -61,7 +61,7 @@ pub(in crate::commands) struct RollbackArgs {
 }
 
 /// The options for an order that follows an earlier one.
-pub(in crate::commands) struct FollowerOptions<'a> {
+pub(in crate::commands) struct FollowUpOptions<'a> {
     pub(in crate::commands) execution: &'a ExecutionOptions,
     pub(in crate::commands) results: ResultOptions,
     pub(in crate::commands) waves: &'a WaveOptions,
@@ -72,7 +72,7 @@ pub(in crate::commands) struct FollowerOptions<'a> {
 pub(in crate::commands) async fn rerun(
     node: impl NodeApi,
     info: &CommandInfo,
-    (remaining, options): (Remaining, FollowerOptions<'_>),
+    (remaining, options): (Remaining, FollowUpOptions<'_>),
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     check_supported(options.execution, &options.results, &[])?;
@@ -128,7 +128,7 @@ pub(in crate::commands) async fn rollback(
     let order = Job { program: undo.program, table: undo.table, ..original.order.payload.clone() };
     let execution = &ExecutionOptions { timeout, ..ExecutionOptions::default() };
     let results = ResultOptions { output, detach, ..ResultOptions::default() };
-    let options = FollowerOptions { execution, results, waves: &waves, dry_run };
+    let options = FollowUpOptions { execution, results, waves: &waves, dry_run };
     // A device undoes what it did, whichever labels it has now.
     follow_up(node, (&order, Labels::new()), command, options, context).await
 }
@@ -145,7 +145,7 @@ async fn follow_up(
     node: impl NodeApi,
     (order, labels): (&Job, Labels),
     mut command: Command,
-    FollowerOptions { execution, results, waves, dry_run }: FollowerOptions<'_>,
+    FollowUpOptions { execution, results, waves, dry_run }: FollowUpOptions<'_>,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let commander = Commander::open(node, &context.data()?).await?;
@@ -166,7 +166,7 @@ async fn follow_up(
     limit_options::check(&limits)?;
     let name = if command.is_rollback() { "rollback" } else { "rerun" };
     let (program, table, timeout) = (order.program, order.table, execution.timeout);
-    let submission = Submission {
+    let request = CommandRequest {
         draft: CommandDraft { program, table, limits, labels, timeout, command },
         plans: Vec::new(),
         forbidden: selection.forbidden,
@@ -175,5 +175,5 @@ async fn follow_up(
         dry_run,
         detach: results.detach,
     };
-    submit(&commander, submission, context).await
+    submit(&commander, request, context).await
 }

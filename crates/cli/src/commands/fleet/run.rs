@@ -9,7 +9,7 @@ use super::{
     },
     FleetOptions,
     options::check_supported,
-    submit::{Submission, is_selected, submit},
+    submit::{CommandRequest, is_selected, submit},
 };
 use crate::connect;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use client::{
     job::{argument::Argument, order::Plan},
     text,
 };
-use protocol::fleet::{Command, Launch, Undo, check_device_path};
+use protocol::fleet::{Command, Launch, Undo, check_absolute_path};
 
 pub(in crate::commands) fn run(
     mut options: RunOptions,
@@ -71,7 +71,7 @@ pub(in crate::commands) fn run(
         fleet.waves.apply(&mut command);
         let (program, table, limits) = (plan.program, plan.table_block.cid, plan.limits);
         let timeout = options.execution.timeout;
-        let submission = Submission {
+        let request = CommandRequest {
             draft: CommandDraft { program, table, limits, labels, timeout, command },
             plans: [plan].into_iter().chain(undo_plan).collect(),
             forbidden: selection.forbidden,
@@ -80,7 +80,7 @@ pub(in crate::commands) fn run(
             dry_run,
             detach: options.result_options.detach,
         };
-        submit(&commander, submission, context).await
+        submit(&commander, request, context).await
     })
 }
 
@@ -93,7 +93,7 @@ fn prepare(
     let path = &options.program;
     let (opened, launch) = if fleet.native {
         let path = text::path(path);
-        check_device_path(&path).map_err(|error| Failure::usage(format!("--native: {error}")))?;
+        check_absolute_path(&path).map_err(|error| Failure::usage(format!("--native: {error}")))?;
         ((Bytes::from(path.clone()).into(), None), Launch::Native(path))
     } else {
         install::offer(path, context)?;

@@ -36,7 +36,7 @@ pub(in crate::commands) const DEVICES: ItemNames = ItemNames {
     list_command: "polity node list, polity edge list",
 };
 
-pub(super) struct Submission<'a> {
+pub(super) struct CommandRequest<'a> {
     pub(super) draft: CommandDraft,
     /// The files that the node may lack.
     pub(super) plans: Vec<Plan>,
@@ -70,10 +70,10 @@ pub(super) async fn is_selected<N: NodeApi>(
 
 pub(super) async fn submit(
     commander: &Commander<impl NodeApi>,
-    submission: Submission<'_>,
+    request: CommandRequest<'_>,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    let Submission { draft, plans, forbidden, name, output, dry_run, detach } = submission;
+    let CommandRequest { draft, plans, forbidden, name, output, dry_run, detach } = request;
     output.iter().try_for_each(|dir| results::check_directory(dir, None))?;
     let (command, out) = (draft.command.clone(), context.out);
     let order = commander.sign(draft).await?;
@@ -83,7 +83,7 @@ pub(super) async fn submit(
         out.print_message(format!("left out: {devices} of others, for which you have no grant"));
     }
     if dry_run {
-        return describe(&order.payload, &command, &commander.devices, context);
+        return print_dry_run(&order.payload, &command, &commander.devices, context);
     }
     for plan in plans {
         upload::store_plan(plan, &commander.node).await?;
@@ -109,7 +109,7 @@ fn headline(command: &Command) -> String {
     }
 }
 
-fn describe(
+fn print_dry_run(
     job: &Job,
     command: &Command,
     all: &[DeviceInfo],
@@ -132,7 +132,7 @@ fn describe(
         vec![info.device.short(), wave.to_string(), state, label_text(&info.labels)]
     };
     let rows: Vec<_> = devices.iter().map(row).collect();
-    context.out.data(&whole, || out::table(&["NODE", "WAVE", "STATE", "LABELS"], &rows))?;
+    context.out.data(&whole, || out::table(&["DEVICE", "WAVE", "STATE", "LABELS"], &rows))?;
     context.out.print_message("No command was given: this was a dry run.");
     Ok(Exit::Success)
 }

@@ -29,7 +29,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let node = connect::node(&context.data()?)?;
     let job = select::job(&node, &args.job).await?;
     if let Some(info) = client::fleet::find(&node, job).await? {
-        return fleet::control::run(&node, &info, api::CommandChange::Abort, context).await;
+        return fleet::control::run(&node, &info, api::CommandChange::Cancel, context).await;
     }
     let short = text::short_id(job);
     let before = node.job(job, TaskIndex(0)).await?.summary;

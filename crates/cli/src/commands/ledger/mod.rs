@@ -154,7 +154,7 @@ fn describe_fleet_tx(tx: &FleetTx) -> String {
             Action::OpenNextWave => format!("opens the next wave of command {job}"),
             Action::Pause(_) => format!("pauses command {job}"),
             Action::Resume => format!("resumes command {job}"),
-            Action::Abort => format!("cancels command {job}"),
+            Action::Cancel => format!("cancels command {job}"),
         },
         FleetTx::Labels(labels) => {
             format!("has the labels: {}", label_text(&labels.payload.labels))

@@ -294,7 +294,8 @@ fn check_example(words: &str, line: &str) {
         // A real CID or key is too long for a help text.
         let cid = "bafkreibm6jg3ux5qumhcn2b3flc3tyu6dmlb4xa7u5bf44yegnrjhc4yeq";
         let plain = plain.replace(['\'', '"'], "").replace("bafy…", cid);
-        let plain = plain.replace("z6Mk…", &identity::SecretKey::from_seed([1; 32]).public().to_string());
+        let plain =
+            plain.replace("z6Mk…", &identity::SecretKey::from_seed([1; 32]).public().to_string());
         if let Err(error) = Cli::try_parse_from(plain.split_whitespace()) {
             panic!("{words}: {plain}: {error}");
         }

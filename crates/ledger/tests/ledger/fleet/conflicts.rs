@@ -19,12 +19,12 @@ fn a_device_finishes_the_earlier_of_two_conflicting_commands_first() {
     let second = polity.give(writing("/srv/app", &[106, 107]));
     let third = polity.give(writing("/srv/app/a", &[106]));
     assert_eq!((polity.hold(first, 106), polity.hold(second, 107)), (None, None));
-    assert_eq!(polity.hold(second, 106), Some(Hold::After(first)));
+    assert_eq!(polity.hold(second, 106), Some(Hold::WaitsFor(first)));
     polity.take(polity.start(first, 106));
-    assert_eq!(polity.hold(second, 106), Some(Hold::After(first)));
+    assert_eq!(polity.hold(second, 106), Some(Hold::WaitsFor(first)));
     polity.take(polity.record(first, 106, FAILED));
     assert_eq!(polity.hold(second, 106), None);
-    assert_eq!(polity.hold(third, 106), Some(Hold::After(second)));
+    assert_eq!(polity.hold(third, 106), Some(Hold::WaitsFor(second)));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn only_common_written_paths_device_files_and_native_programs_conflict() {
         let changes = command.launch != Launch::Wasm
             || !(command.access.write.is_empty() && command.access.devices.is_empty());
         let second = polity.place(1, Job { nonce: polity.ledger.tip().digest(), ..job });
-        assert_eq!(polity.hold(second, 106), changes.then_some(Hold::After(first)));
+        assert_eq!(polity.hold(second, 106), changes.then_some(Hold::WaitsFor(first)));
     }
 }
 
@@ -65,10 +65,10 @@ fn a_paused_command_holds_later_ones_until_it_is_aborted() {
     let first = polity.give(writing("/srv", &[106, 107]));
     let second = polity.give(writing("/srv", &[106, 107]));
     polity.take(polity.start(first, 107));
-    polity.act(first, Action::Pause(PauseCause::Asked));
-    assert_eq!(polity.hold(second, 106), Some(Hold::After(first)));
-    polity.act(first, Action::Abort);
-    assert_eq!([106, 107].map(|it| polity.hold(second, it)), [None, Some(Hold::After(first))]);
+    polity.act(first, Action::Pause(PauseCause::Requested));
+    assert_eq!(polity.hold(second, 106), Some(Hold::WaitsFor(first)));
+    polity.act(first, Action::Cancel);
+    assert_eq!([106, 107].map(|it| polity.hold(second, it)), [None, Some(Hold::WaitsFor(first))]);
     polity.take(polity.record(first, 107, COMPLETED));
     assert_eq!(polity.hold(second, 107), None);
 }

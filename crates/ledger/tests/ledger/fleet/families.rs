@@ -31,15 +31,15 @@ fn assert_cannot_follow(polity: &Polity, by: u8, job: Job, expected: &str) {
 fn a_rerun_passes_over_devices_that_completed_and_waits_for_those_that_run() {
     let (mut polity, job) = half_done();
     let rerun = polity.place(1, polity.rerun_job(job, &[106, 107, 108, 109]));
-    polity.assert_held(rerun, 106, Hold::DoneIn(job));
-    polity.assert_held(rerun, 108, Hold::After(job));
+    polity.assert_held(rerun, 106, Hold::CompletedIn(job));
+    polity.assert_held(rerun, 108, Hold::WaitsFor(job));
     polity.take(polity.record(job, 108, COMPLETED));
-    polity.assert_held(rerun, 108, Hold::DoneIn(job));
+    polity.assert_held(rerun, 108, Hold::CompletedIn(job));
     polity.run(rerun, 107, COMPLETED);
     polity.take(polity.start(rerun, 109));
-    polity.assert_held(job, 109, Hold::After(rerun));
+    polity.assert_held(job, 109, Hold::WaitsFor(rerun));
     polity.take(polity.record(rerun, 109, COMPLETED));
-    polity.assert_held(job, 109, Hold::DoneIn(rerun));
+    polity.assert_held(job, 109, Hold::CompletedIn(rerun));
     assert!(polity.status(job).is_settled() && polity.status(rerun).is_settled());
 }
 
@@ -48,10 +48,10 @@ fn reruns_of_one_command_exclude_each_other() {
     let (mut polity, job) = half_done();
     let [one, two, three] = [(); 3].map(|()| polity.place(1, polity.rerun_job(job, &[107])));
     polity.take(polity.start(two, 107));
-    polity.assert_held(one, 107, Hold::After(two));
+    polity.assert_held(one, 107, Hold::WaitsFor(two));
     polity.take(polity.record(two, 107, FAILED));
     polity.run(three, 107, COMPLETED);
-    polity.assert_held(one, 107, Hold::DoneIn(three));
+    polity.assert_held(one, 107, Hold::CompletedIn(three));
 }
 
 #[test]
@@ -109,10 +109,10 @@ fn a_rollback_ends_the_command_and_its_reruns() {
     let [done, open] = [107, 109].map(|device| polity.place(1, polity.rerun_job(job, &[device])));
     polity.run(done, 107, COMPLETED);
     let rollback = polity.place(1, polity.rollback_job(job, &[107, 106]));
-    polity.assert_held(job, 109, Hold::Aborted);
-    polity.assert_held(open, 109, Hold::Aborted);
+    polity.assert_held(job, 109, Hold::Cancelled);
+    polity.assert_held(open, 109, Hold::Cancelled);
     let halts = [job, done, rollback].map(|job| polity.status(job).rollout.halt);
-    assert_eq!(halts, [Some(Halt::Aborted), None, None]);
+    assert_eq!(halts, [Some(Halt::Cancelled), None, None]);
     assert_cannot_follow(&polity, 1, polity.rerun_job(job, &[109]), "rolled back");
     polity.run(rollback, 107, COMPLETED);
 }
@@ -122,7 +122,7 @@ fn a_rollback_waits_for_a_running_device_and_undoes_only_a_completion() {
     for (end, hold) in [(COMPLETED, None), (FAILED, Some(Hold::NothingToUndo))] {
         let (mut polity, job) = half_done();
         let rollback = polity.place(1, polity.rollback_job(job, &[108]));
-        polity.assert_held(rollback, 108, Hold::After(job));
+        polity.assert_held(rollback, 108, Hold::WaitsFor(job));
         polity.take(polity.record(job, 108, end));
         let expected = hold.map(|hold| Refusal::Held(public(108), hold));
         assert_eq!(polity.refusal(polity.start(rollback, 108)), expected);
@@ -134,10 +134,10 @@ fn a_device_undoes_a_command_once() {
     let (mut polity, job) = half_done();
     let [one, two, three] = [(); 3].map(|()| polity.place(1, polity.rollback_job(job, &[106])));
     polity.take(polity.start(one, 106));
-    polity.assert_held(two, 106, Hold::After(one));
+    polity.assert_held(two, 106, Hold::WaitsFor(one));
     polity.take(polity.record(one, 106, FAILED));
     polity.run(two, 106, COMPLETED);
-    polity.assert_held(three, 106, Hold::DoneIn(two));
+    polity.assert_held(three, 106, Hold::CompletedIn(two));
 }
 
 #[test]
@@ -148,8 +148,8 @@ fn a_family_stays_as_long_as_its_last_member() {
     let expires = Time(3 * COMMAND_GRACE_MS);
     let long = polity.place(1, Job { expires, ..polity.rerun_job(job, &[106, 107]) });
     polity.block_at(EXPIRES.after_ms(2 * COMMAND_GRACE_MS), vec![]);
-    polity.assert_held(long, 106, Hold::DoneIn(job));
-    polity.assert_held(long, 107, Hold::DoneIn(short));
+    polity.assert_held(long, 106, Hold::CompletedIn(job));
+    polity.assert_held(long, 107, Hold::CompletedIn(short));
     polity.block_at(expires.after_ms(COMMAND_GRACE_MS + 1), vec![]);
     assert_eq!(polity.ledger.commands().count(), 0);
 }

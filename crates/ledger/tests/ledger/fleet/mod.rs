@@ -140,7 +140,7 @@ impl Polity {
     }
 
     fn control(&self, job: JobId, by: u8, action: Action) -> Tx {
-        let after = self.status(job).rollout.controlled;
+        let after = self.status(job).rollout.last_control;
         FleetTx::Control(self.sign(by, Control { job, after, action })).into()
     }
 

@@ -142,7 +142,7 @@ fn rules_4_refuse_everything_about_fleets() {
     let job = polity.fleet_job(command(&[101]));
     let id = job.id();
     assert_eq!(polity.refuse(polity.order_tx(1, job)), Refusal::UnknownKind(Kind::Fleet));
-    let control = Control { job: id, after: polity.height(), action: Action::Abort };
+    let control = Control { job: id, after: polity.height(), action: Action::Cancel };
     for tx in [
         polity.start(id, 101),
         polity.record(id, 101, super::COMPLETED),

@@ -14,12 +14,12 @@ fn a_device_starts_once_and_has_one_record() {
     let mut polity = polity();
     let job = polity.give(command(&[106, 107]));
     let device = public(106);
-    assert_eq!(polity.refuse(polity.record(job, 106, COMPLETED)), Refusal::NotBegun(device));
+    assert_eq!(polity.refuse(polity.record(job, 106, COMPLETED)), Refusal::NotStarted(device));
     polity.take(polity.start(job, 106));
     let other = Start { job, attempt: 1, nonce: Digest([77; 32]) };
     let other = FleetTx::Start(polity.sign(106, other)).into();
     for again in [polity.start(job, 106), other, polity.start_attempt(job, 106, 2)] {
-        assert_eq!(polity.refuse(again), Refusal::Begun(device));
+        assert_eq!(polity.refuse(again), Refusal::AlreadyStarted(device));
     }
     polity.run(job, 107, COMPLETED);
     assert_eq!(polity.ledger.open_commands().len(), 1);
@@ -59,7 +59,7 @@ fn a_command_that_may_repeat_has_three_attempts_in_order() {
     for next in 1..=4 {
         for wrong in [0, 1, 2, 3, 4, u8::MAX].into_iter().filter(|it| *it != next || next == 4) {
             let refusal = polity.refuse(polity.start_attempt(job, 106, wrong));
-            assert_eq!(refusal, Refusal::Begun(public(106)));
+            assert_eq!(refusal, Refusal::AlreadyStarted(public(106)));
         }
         if next <= Command::ATTEMPTS {
             polity.take(polity.start_attempt(job, 106, next));
@@ -135,7 +135,7 @@ fn the_removal_of_its_home_ends_a_command() {
     let job = polity.place(1, at_home(polity.fleet_job(command(&[106]))));
     polity.remove(109);
     polity.assert_held(job, 106, Hold::NoRight);
-    let by_home = polity.control(job, 109, Action::Abort);
+    let by_home = polity.control(job, 109, Action::Cancel);
     assert_eq!(polity.refuse(by_home), Refusal::NotANode(public(109)));
     let order = polity.order_tx(1, at_home(polity.fleet_job(command(&[106]))));
     assert_eq!(polity.refuse(order), Refusal::Removed(public(109)));

@@ -6,7 +6,7 @@ use identity::canonical;
 use ledger::Ledger;
 use protocol::{
     RULES, Tx,
-    fleet::{Action, Command, Halt, PauseCause, Threshold},
+    fleet::{Action, Command, DeviceCount, Halt, PauseCause},
 };
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ fn the_root_covers_every_statement() {
         polity.start(job, 108),
         polity.record(job, 106, COMPLETED),
         polity.record(job, 106, FAILED),
-        polity.control(job, 101, Action::Pause(PauseCause::Asked)),
+        polity.control(job, 101, Action::Pause(PauseCause::Requested)),
         polity.control(job, 101, Action::OpenNextWave),
         polity.labels_tx(106, 1, &[("site", "lab1")]),
         polity.labels_tx(106, 1, &[("site", "lab2")]),
@@ -75,7 +75,7 @@ fn a_node_goes_on_from_a_checkpoint_in_the_middle_of_a_command() {
     let parent = polity.chain(None, 1, grant(31));
     let [revoked, chain] = [32, 33].map(|holder| polity.chain(Some(&parent), 31, grant(holder)));
     polity.block(vec![polity.revocation(1, &revoked), polity.edge(1, 44, None, polity.time())]);
-    let (grants, pause_on) = (vec![chain], Some(Threshold::Devices(1)));
+    let (grants, pause_on) = (vec![chain], Some(DeviceCount::Devices(1)));
     let command = Command { grants, pause_on, undo: Some(undo()), ..command(&[101, 41, 42, 43]) };
     let job = polity.place(33, polity.fleet_job(command));
     polity.run(job, 101, COMPLETED);
@@ -93,7 +93,7 @@ fn a_node_goes_on_from_a_checkpoint_in_the_middle_of_a_command() {
     for polity in [&mut polity, &mut new] {
         polity.take(polity.record(job, 42, COMPLETED));
         polity.place(1, polity.rollback_job(job, &[42, 101]));
-        assert_eq!(polity.status(job).rollout.halt, Some(Halt::Aborted));
+        assert_eq!(polity.status(job).rollout.halt, Some(Halt::Cancelled));
     }
     assert_eq!(new.ledger.tip(), polity.ledger.tip());
 }

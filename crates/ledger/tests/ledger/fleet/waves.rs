@@ -5,12 +5,12 @@ use crate::fixture::{Polity, key, public};
 use ledger::Refusal;
 use protocol::{
     Job, JobId, KeyPurpose, Time,
-    fleet::{Action, Command, Control, DeviceEnd, FleetTx, Halt, Hold, PauseCause, Threshold},
+    fleet::{Action, Command, Control, DeviceCount, DeviceEnd, FleetTx, Halt, Hold, PauseCause},
 };
 
-const PAUSE: Action = Action::Pause(PauseCause::Asked);
+const PAUSE: Action = Action::Pause(PauseCause::Requested);
 
-fn in_waves(polity: &mut Polity, waves: &[u32], pause_on: Option<Threshold>) -> JobId {
+fn in_waves(polity: &mut Polity, waves: &[u32], pause_on: Option<DeviceCount>) -> JobId {
     let command = Command { waves: waves.into(), pause_on, ..command(&[106, 107, 108, 109, 101]) };
     polity.place(1, Job { expires: Time(100_000_000), ..polity.fleet_job(command) })
 }
@@ -36,7 +36,7 @@ fn only_the_home_and_the_present_key_of_its_owner_steer() {
     assert_eq!(polity.refusal(polity.control(job, 1, PAUSE)), None);
     polity.new_key(1, KeyPurpose::Rotation, 11);
     for other in [1, 2, 31, 102, 106] {
-        let refusal = polity.refuse(polity.control(job, other, Action::Abort));
+        let refusal = polity.refuse(polity.control(job, other, Action::Cancel));
         assert_eq!(refusal, Refusal::NotInCharge(public(other)));
     }
     polity.take(polity.control(job, 11, PAUSE));
@@ -83,9 +83,9 @@ fn a_pause_can_end_and_an_abort_cannot() {
     polity.take(polity.record(job, 106, COMPLETED));
     polity.act(job, Action::Resume);
     polity.take(polity.start(job, 107));
-    polity.act(job, Action::Abort);
-    polity.assert_held(job, 108, Hold::Aborted);
-    assert_refused(&polity, &[PAUSE, Action::OpenNextWave, Action::Resume, Action::Abort]);
+    polity.act(job, Action::Cancel);
+    polity.assert_held(job, 108, Hold::Cancelled);
+    assert_refused(&polity, &[PAUSE, Action::OpenNextWave, Action::Resume, Action::Cancel]);
     assert!(!polity.status(job).is_settled());
     polity.take(polity.record(job, 107, COMPLETED));
     assert!(polity.status(job).is_settled());
@@ -94,7 +94,7 @@ fn a_pause_can_end_and_an_abort_cannot() {
 #[test]
 fn the_ledger_pauses_at_the_threshold_and_counts_anew_after_a_resume() {
     let mut polity = polity();
-    let job = in_waves(&mut polity, &[], Some(Threshold::Devices(2)));
+    let job = in_waves(&mut polity, &[], Some(DeviceCount::Devices(2)));
     polity.run(job, 106, FAILED);
     polity.run(job, 107, DeviceEnd::Unknown);
     assert_eq!(polity.status(job).rollout.halt, Some(Halt::Paused(PauseCause::Failures)));
@@ -109,19 +109,19 @@ fn the_ledger_pauses_at_the_threshold_and_counts_anew_after_a_resume() {
 #[test]
 fn a_share_counts_the_open_waves_and_a_late_failure_does_not_undo_an_abort() {
     let mut polity = polity();
-    let job = in_waves(&mut polity, &[2], Some(Threshold::PerMille(500)));
+    let job = in_waves(&mut polity, &[2], Some(DeviceCount::PerMille(500)));
     polity.take(polity.start(job, 107));
     polity.run(job, 106, FAILED);
     assert_eq!(polity.status(job).rollout.halt, Some(Halt::Paused(PauseCause::Failures)));
-    polity.act(job, Action::Abort);
+    polity.act(job, Action::Cancel);
     polity.take(polity.record(job, 107, FAILED));
-    assert_eq!(polity.status(job).rollout.halt, Some(Halt::Aborted));
+    assert_eq!(polity.status(job).rollout.halt, Some(Halt::Cancelled));
 }
 
 #[test]
 fn devices_that_fall_silent_in_different_waves_count_together_until_a_resume() {
     let mut polity = polity();
-    let job = in_waves(&mut polity, &[1], Some(Threshold::Devices(2)));
+    let job = in_waves(&mut polity, &[1], Some(DeviceCount::Devices(2)));
     let after_silence = |polity: &mut Polity, device| {
         polity.take(polity.start(job, device));
         polity.block_at(polity.time().after_ms(1_000_000), vec![]);
@@ -129,7 +129,7 @@ fn devices_that_fall_silent_in_different_waves_count_together_until_a_resume() {
         polity.act(job, action);
         action
     };
-    let pause = Action::Pause(PauseCause::Silence);
+    let pause = Action::Pause(PauseCause::Overdue);
     assert_eq!(after_silence(&mut polity, 106), Action::OpenNextWave);
     assert_eq!(after_silence(&mut polity, 107), pause);
     polity.act(job, Action::Resume);

@@ -32,6 +32,8 @@ use std::{
 };
 use tokio::{sync::watch, time::sleep_until};
 
+/// The longest client id that every MQTT broker must accept.
+const CLIENT_ID_CHARS: usize = 23;
 /// The pause before another connection doubles from the first to the second.
 const RECONNECT_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(8));
 /// A pass over all devices happens at most this often.
@@ -47,8 +49,8 @@ const HTTP_CONNECTIONS: u64 = 4_096;
 /// # Errors
 /// If the settings are wrong, or the node stops.
 pub(crate) async fn run(fleet: Fleet, config: Config, data: DataDir) -> anyhow::Result<()> {
-    let mut directory = Digest([0; 32]);
-    getrandom::fill(&mut directory.0).context("no randomness")?;
+    let mut url_token = Digest([0; 32]);
+    getrandom::fill(&mut url_token.0).context("no randomness")?;
     let (outstanding, txs) = watch::channel(Vec::new());
     let submitting = submit(Resender::new(fleet.home.submit.clone()), txs);
     let service = EdgeService {
@@ -58,7 +60,7 @@ pub(crate) async fn run(fleet: Fleet, config: Config, data: DataDir) -> anyhow::
         unrecorded: HashMap::new(),
         server: None,
         failure: None,
-        directory,
+        url_token,
         outstanding,
         fleet,
         config,
@@ -87,7 +89,7 @@ struct EdgeService {
     data: DataDir,
     broker: BrokerAddress,
     /// The random part of the URLs of blocks.
-    directory: Digest,
+    url_token: Digest,
     /// With the address that it was asked to listen on.
     server: Option<(SocketAddr, BlockServer)>,
     relay: Relay,
@@ -125,7 +127,7 @@ impl EdgeService {
         let mut link = self.connect().await?;
         let url = self.start_server(&link)?;
         tracing::info!(blocks = url, "connected to the broker of the edge devices");
-        self.programs.set_url(format!("{url}/{}/", self.directory));
+        self.programs.set_url(format!("{url}/{}/", self.url_token));
         self.failure = None;
         let mut head = self.fleet.home.chain.head();
         let (mut is_outdated, mut last_pass) = (true, Instant::now());
@@ -165,7 +167,10 @@ impl EdgeService {
         };
         let secret = self.config.secret.as_ref().map(read).transpose()?;
         let me = self.fleet.home.key.public().to_string();
-        let login = (&me[me.len() - 23..], secret.as_ref().map_or("", |secret| secret.as_str()));
+        let login = (
+            &me[me.len() - CLIENT_ID_CHARS..],
+            secret.as_ref().map_or("", |secret| secret.as_str()),
+        );
         Ok(BrokerLink::open(&self.broker, login, &format!("{me}/from/+"), MESSAGE_BYTES).await?)
     }
 
@@ -175,8 +180,8 @@ impl EdgeService {
         let server = match self.server.take().filter(|(asked, _)| *asked == wanted) {
             Some((_, server)) => server,
             None => {
-                let (directory, source) = (self.directory.to_string(), self.programs.source());
-                let started = BlockServer::start(wanted, &directory, http_connections(), source);
+                let (url_token, source) = (self.url_token.to_string(), self.programs.source());
+                let started = BlockServer::start(wanted, &url_token, http_connections(), source);
                 started.with_context(|| {
                     format!("cannot listen on {wanted}; change http_listen in [fleet.mqtt]")
                 })?
@@ -265,14 +270,24 @@ impl EdgeService {
     async fn instruct(&mut self, link: &mut BrokerLink) -> anyhow::Result<()> {
         let (key, network) = (&self.fleet.home.key, self.fleet.home.chain.network());
         let me = key.public().to_string();
+        let message_of = |instruction: &protocol::fleet::edge::Instruction| BrokerMessage {
+            topic: format!("{me}/to/{}", instruction.device),
+            payload: canonical::encode(&Signed::new(instruction.clone(), network, key)).into(),
+        };
         let mut due = self.relay.due_instructions(Instant::now()).into_iter().peekable();
         while due.peek().is_some() {
             let (mut batch, mut size_bytes) = (Vec::new(), 0);
-            while let Some(instruction) = due.next_if(|_| size_bytes < BATCH_BYTES) {
-                let topic = format!("{me}/to/{}", instruction.device);
-                let payload = canonical::encode(&Signed::new(instruction, network, key));
-                size_bytes += payload.len();
-                batch.push(BrokerMessage { topic, payload: payload.into() });
+            while let Some(mut instruction) = due.next_if(|_| size_bytes < BATCH_BYTES) {
+                let mut message = message_of(&instruction);
+                if let Some(command) =
+                    instruction.command.as_mut().filter(|_| !link.accepts(&message))
+                {
+                    let reason = "its arguments and list of files are too large for the broker";
+                    (command.program, command.stop) = (None, Some(reason.into()));
+                    message = message_of(&instruction);
+                }
+                size_bytes += message.payload.len();
+                batch.push(message);
             }
             link.publish(batch).await?;
         }

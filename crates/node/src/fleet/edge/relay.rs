@@ -37,7 +37,7 @@ pub(super) struct OpenCommand {
 pub(super) struct Relay {
     node: PublicKey,
     network: NetworkId,
-    devices: BTreeMap<PublicKey, DeviceState>,
+    devices: BTreeMap<PublicKey, RelayedDevice>,
     /// Reports whose output is not stored yet.
     reports: BTreeMap<(PublicKey, JobId), Report>,
     has_presence_changed: bool,
@@ -45,7 +45,7 @@ pub(super) struct Relay {
 }
 
 #[derive(Default)]
-struct DeviceState {
+struct RelayedDevice {
     /// Present while the device is online.
     session: Option<Digest>,
     /// In the order of the ledger.
@@ -173,14 +173,15 @@ impl Relay {
     }
 }
 
-impl DeviceState {
+impl RelayedDevice {
     fn command(&self) -> Option<&DeviceCommand> {
         self.commands.get(self.current?)
     }
 
     fn set_commands(&mut self, open: &[(&OpenCommand, &DeviceStatus)]) {
         let before = self.command().cloned();
-        self.commands = open.iter().map(|(command, status)| describe(command, status)).collect();
+        self.commands =
+            open.iter().map(|(command, status)| device_command(command, status)).collect();
         self.current = choose(open);
         if self.command() != before.as_ref() {
             self.repeat = None;
@@ -235,7 +236,7 @@ impl DeviceState {
 /// command that is held back comes last, because the device may have to wait for another attempt.
 fn choose(open: &[(&OpenCommand, &DeviceStatus)]) -> Option<usize> {
     let rank = |(command, status): &(&OpenCommand, &DeviceStatus)| {
-        let is_held = status.hold.is_some_and(|hold| !hold.is_final());
+        let is_held = status.hold.is_some_and(|hold| !hold.is_permanent());
         let is_stopped = status.hold.is_some() && !is_held;
         let lacks_files = command.program == ProgramState::Unavailable && !is_stopped;
         match status.started {
@@ -256,15 +257,15 @@ fn next_attempt(command: &OpenCommand, status: &DeviceStatus) -> NextAttempt {
     match status.hold {
         _ if used >= command.attempts => NextAttempt::Never,
         None => NextAttempt::Now,
-        Some(hold) if hold.is_final() => NextAttempt::Never,
+        Some(hold) if hold.is_permanent() => NextAttempt::Never,
         Some(_) => NextAttempt::Later,
     }
 }
 
-fn describe(command: &OpenCommand, status: &DeviceStatus) -> DeviceCommand {
+fn device_command(command: &OpenCommand, status: &DeviceStatus) -> DeviceCommand {
     let OpenCommand { job, submitter, wants_access, .. } = *command;
     let started = status.started.map(|it| Start { job, attempt: it.attempt, nonce: it.nonce });
-    let (stop, program) = match (status.hold.filter(|hold| hold.is_final()), &command.program) {
+    let (stop, program) = match (status.hold.filter(|hold| hold.is_permanent()), &command.program) {
         _ if started.is_none() => (None, None),
         (Some(hold), _) => (Some(hold.to_string()), None),
         (None, ProgramState::Unusable(reason)) => (Some(reason.clone()), None),

@@ -160,8 +160,8 @@ fn a_device_gets_one_command_at_a_time_and_none_blocks_it_for_long() {
 #[test]
 fn a_device_that_has_started_an_aborted_command_gets_the_reason_and_no_program() {
     let mut relay = relay();
-    relay.set_commands(vec![command(1, true, Some(Hold::Aborted))]);
+    relay.set_commands(vec![command(1, true, Some(Hold::Cancelled))]);
     let told = relay.due_instructions(Instant::now()).pop().unwrap().command.unwrap();
-    let expected = (Some(Hold::Aborted.to_string()), None, NextAttempt::Never);
+    let expected = (Some(Hold::Cancelled.to_string()), None, NextAttempt::Never);
     assert_eq!((told.stop, told.program, told.next), expected);
 }

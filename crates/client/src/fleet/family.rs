@@ -39,7 +39,7 @@ impl Family {
         };
         let follows = member.status.command().follows;
         let mut members = vec![get(follows.map_or(member.status.job, |it| it.original())).await?];
-        for job in members[0].followers.clone() {
+        for job in members[0].follow_ups.clone() {
             members.push(get(job).await?);
         }
         Ok(Self { members })

@@ -8,7 +8,7 @@ use crate::{
 };
 use identity::PublicKey;
 use protocol::{
-    fleet::{Access, check_device_path, is_within},
+    fleet::{Access, check_absolute_path, is_within},
     is_variable_name,
 };
 use std::{
@@ -33,13 +33,13 @@ pub struct NativeCall<'a> {
 
 /// All that the operator of a device has granted; by default nothing.
 #[derive(Clone, Debug, Default)]
-pub struct Permissions {
+pub struct AccessRules {
     rules: Vec<AccessRule>,
     /// The node's data directory, without links.
     data_dir: PathBuf,
 }
 
-impl Permissions {
+impl AccessRules {
     /// Checks the rules. Their paths need not exist yet.
     ///
     /// # Errors
@@ -144,7 +144,7 @@ fn allow_program(
         ))
     })?;
     Ok(AllowedProgram {
-        sha256: program.digest().expect("`Permissions::new` has checked the digest"),
+        sha256: program.digest().expect("`AccessRules::new` has checked the digest"),
         rule: program.clone(),
         args: call.args.to_vec(),
         unconfined: rule.unconfined,
@@ -184,7 +184,7 @@ fn check_rule<'a>(
 
 fn check_path(path: &str, data_dirs: &[PathBuf]) -> Result<(), String> {
     let named = shown(path);
-    if check_device_path(path).is_err() {
+    if check_absolute_path(path).is_err() {
         return Err(format!("'{named}' is no plain absolute path; write it like /srv/app"));
     }
     // Every run resolves the path again, and reports it if that fails.
