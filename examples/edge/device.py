@@ -167,7 +167,9 @@ class _Device:
             return entry
         if started and entry.get("asked") == started["nonce"]:
             if reason := command["stop"] or self._refusal(command):
-                return self._report(job, "refused" if started["attempt"] == 1 else "unknown", reason)
+                return self._report(
+                    job, "refused" if started["attempt"] == 1 else "unknown", reason
+                )
             return self._execute(command, path) if command["program"] else None
         if command["next"] == "now":
             if not entry or (started and "asked" not in entry):
@@ -229,9 +231,13 @@ class _Device:
             client.tls_set()
         client.will_set(self.outbox, self._presence(False))
         client.on_connect, client.on_message = self._on_connect, self._on_message
-        client.on_connect_fail = lambda *_: print("cannot reach the broker; trying again", flush=True)
+        client.on_connect_fail = lambda *_: print(
+            "cannot reach the broker; trying again", flush=True
+        )
         client.reconnect_delay_set(1, 8)
-        client.connect_async(url.hostname, url.port or (8883 if url.scheme == "mqtts" else 1883), 30)
+        client.connect_async(
+            url.hostname, url.port or (8883 if url.scheme == "mqtts" else 1883), 30
+        )
         client.loop_start()
         while self.has_news.wait():
             self.has_news.clear()

@@ -1,9 +1,10 @@
 //! Requests and answers about commands to devices, and about grants.
 
+use crate::{JobState, JobSummary};
 use identity::{PublicKey, Signed};
 use protocol::{
-    Job, JobId, Time,
-    fleet::{CommandStatus, Follows, Rollout},
+    Job, JobId, Priority, Time,
+    fleet::{CommandStatus, Follows, Halt, Rollout},
 };
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +39,35 @@ impl CommandSummary {
             rollout,
             settled,
             follows,
+        }
+    }
+
+    /// Whether a device may still begin.
+    pub fn is_open(&self, now: Time) -> bool {
+        !self.settled && self.rollout.halt != Some(Halt::Cancelled) && now <= self.expires
+    }
+
+    /// The command as a job with one task for each device.
+    pub fn as_job(&self, now: Time) -> JobSummary {
+        let Self { job, submitter, issued, devices, rollout, .. } = *self;
+        let is_open = self.is_open(now);
+        JobSummary {
+            job,
+            submitter,
+            issued,
+            state: if is_open { JobState::Running } else { JobState::Finished },
+            tasks: devices,
+            agreed: rollout.recorded,
+            settled: rollout.recorded,
+            unsettled: if is_open { 0 } else { devices - rollout.recorded },
+            failed: rollout.failed,
+            cancelled: rollout.halt == Some(Halt::Cancelled) && rollout.recorded < devices,
+            receipt: None,
+            priority: Priority::default(),
+            deadline: None,
+            paused: is_open && rollout.halt.is_some(),
+            running: 0,
+            open: false,
         }
     }
 }

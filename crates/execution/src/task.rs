@@ -51,6 +51,7 @@ pub(crate) fn run(
     stop: &StopCondition,
 ) -> (RunResult, UsedStore) {
     let limits = request.limits;
+    let printed = request.host.as_ref().map(|host| host.printed_until_timeout.clone());
     let Some(mut context) = WasiContext::new(interface, request, &program.carried) else {
         return (RunResult::NoResult(NoResult::Refused), None);
     };
@@ -65,7 +66,14 @@ pub(crate) fn run(
     let result = match end_of(ended) {
         _ if store.data().limiter.host_failed => RunResult::NoResult(NoResult::HostOutOfMemory),
         Ok(end) => RunResult::Done(output(&mut store, end, limits.fuel)),
-        Err(reason) => RunResult::NoResult(reason),
+        Err(reason) => {
+            if let Some(printed) = printed.filter(|_| reason == NoResult::WallTime) {
+                let RunOutput { stdout, stderr, .. } =
+                    output(&mut store, End::OutOfFuel, limits.fuel);
+                printed.get_or_init(|| (stdout, stderr));
+            }
+            RunResult::NoResult(reason)
+        }
     };
     (result, Some(store))
 }

@@ -40,22 +40,22 @@ impl Allowed {
     /// exit code 0. Dropping the future stops the program, but not a write that has begun.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the files cannot be copied, and [`Error::Failed`] if the changes
-    /// cannot be written.
+    /// [`Error::Refused`] if the files cannot be copied, [`Error::TimedOut`], and [`Error::Failed`] if
+    /// the changes cannot be written.
     pub async fn run_sandboxed(
         self,
         program: PreparedProgram,
         mut request: RunRequest,
     ) -> Result<RunResult, Error> {
-        let has_paths = [&self.read, &self.write, &self.devices].iter().any(|all| !all.is_empty());
-        if !has_paths && self.env.is_empty() {
-            return Ok(program(request).await);
-        }
         request.env.retain(|(name, _)| !self.env.contains(name));
         request.env.extend(self.variables()?);
         let Snapshot { view, originals } = blocking(move || Snapshot::take(&self)).await?;
+        let printed = view.printed_until_timeout.clone();
         request.host = Some(view);
         let mut result = program(request).await;
+        if let Some((stdout, stderr)) = printed.get().cloned() {
+            return Err(Error::TimedOut { stdout, stderr });
+        }
         if let RunResult::Done(output) = &mut result {
             let changes = mem::take(&mut output.host_changes);
             if output.end.is_success() && !changes.is_empty() {

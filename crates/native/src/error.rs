@@ -16,7 +16,7 @@ pub enum Error {
     /// The program ran. The sentence says what may have changed.
     #[error("{0}")]
     Failed(String),
-    /// The node has killed a native program at its wall time, after it had printed this.
+    /// The node has stopped the program at its wall time, after it had printed this.
     #[error("it ran for longer than --wall allows")]
     TimedOut { stdout: Bytes, stderr: Bytes },
 }

@@ -71,7 +71,7 @@ impl Snapshot {
             now_ns: now_ns(),
             entries: copy.entries.iter().map(|(path, one)| (path.clone(), entry(one))).collect(),
             writable: roots.iter().map(|root| root.path.clone()).collect(),
-            devices: BTreeMap::new(),
+            ..HostView::default()
         };
         // Devices come last, because opening a serial port can reset what is connected to it.
         for wanted in &allowed.devices {

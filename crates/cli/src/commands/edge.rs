@@ -2,10 +2,10 @@
 
 use super::{
     Context,
-    fleet::{DEVICES, label_text, presence},
+    fleet::{DeviceNames, label_text, presence},
     scheduling_options::{distinct_labels, label},
 };
-use crate::{connect, id_lookup::find_id, out};
+use crate::{connect, out};
 use api::{
     NodeApi, path,
     request::{
@@ -44,7 +44,7 @@ pub(super) enum Command {
     List,
     /// Remove an edge device of yours
     Remove {
-        /// Its key, or the beginning or end of it
+        /// Its name, its key, or the beginning or end of that
         #[arg(value_name = "KEY")]
         key: String,
     },
@@ -80,7 +80,8 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         }
         Command::Remove { key } => {
             let devices = edge_devices(&node).await?;
-            let device = find_id(&key, &DEVICES, devices.iter().map(|it| it.device))?;
+            let device =
+                DeviceNames::new(&devices).find(&key, devices.iter().map(|it| it.device))?;
             call(&node, RemoveEdgeDevice { device }).await?;
             out.data(&json!({ "device": device }), String::new)?;
             out.print_message(format!("The edge device {} is removed.", device.short()));

@@ -61,7 +61,8 @@ It does not keep the deadline.
 With --failed the command also fetches the results and the receipt of the other
 tasks, so that the directory of -o is complete in the end. You can give the
 directory of the old job. If tasks fail again, type the command without a job
-id: only those run once more, and all results stay together.
+id: only those run once more, and all results stay together. A command to
+devices needs a new directory.
 
 A device never runs a command again that it has completed. With --failed the new
 job is for the devices that failed or are away. Without it, it is also for those

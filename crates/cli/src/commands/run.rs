@@ -53,13 +53,13 @@ pub(super) struct Args {
 
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "This time")]
-struct RunFlags {
+pub(super) struct RunFlags {
     /// Run every task, even if its result is known or the same job is running
     #[arg(long)]
-    fresh: bool,
+    pub(super) fresh: bool,
     /// Check everything, but submit no job
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Also save this command line as a job file, to repeat it with 'polity run JOB.toml'
     #[arg(long, value_name = "JOB.toml")]
     save: Option<PathBuf>,
@@ -160,7 +160,7 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
     let named = args.options.program.clone();
     args.options = args.options.resolved()?;
     if args.fleet.all_nodes {
-        return fleet::run::run(args.options, &args.fleet, args.flags.dry_run, context);
+        return fleet::run::run(args.options, &args.fleet, &args.flags, context);
     }
     args.fleet.waves.refuse_for_sweep()?;
     if job_file::is_job_file(&named) {

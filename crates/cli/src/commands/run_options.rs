@@ -114,7 +114,7 @@ pub(super) struct ExecutionOptions {
 #[command(next_help_heading = "Results")]
 pub(super) struct ResultOptions {
     /// Directory for the results: new, empty, or with results of an earlier run, which the new ones
-    /// replace when they are complete. Default: a new one in the working directory
+    /// replace when they are complete (not for --all-nodes). Default: a new one in the working directory
     #[arg(short, long, value_name = "DIR")]
     pub(super) output: Option<PathBuf>,
     /// What to wait for. Default: final

@@ -42,8 +42,9 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
     let node = client::connect::running(&data)?;
     let run = background::running(&data)?.map(|(_, run)| run);
     let status = node.status().await?;
+    let commands = client::fleet::open_jobs(&node).await?.len();
     let running = match node.jobs().await {
-        Ok(jobs) => Ok(jobs.iter().filter(|job| job.state == JobState::Running).count()),
+        Ok(jobs) => Ok(commands + jobs.iter().filter(|job| job.state == JobState::Running).count()),
         // The node runs, but its cluster has no leader.
         Err(error) if error.code == Code::Unavailable => Err(error.message),
         Err(error) => return Err(error.into()),

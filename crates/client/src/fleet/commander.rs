@@ -19,6 +19,9 @@ use protocol::{
 };
 use std::time::Duration;
 
+/// The latest open commands that a new one is compared with.
+const COMPARED_COMMANDS: usize = 16;
+
 /// The key of a data directory, and whom it stands for.
 pub struct Signer {
     pub key: SecretKey,
@@ -122,7 +125,7 @@ impl<N: NodeApi> Commander<N> {
     fn nothing_selected(&self, forbidden: &[DeviceInfo]) -> Failure {
         if forbidden.is_empty() {
             return Failure::usage("no device matches")
-                .next("see the devices and their labels with: polity node list, polity edge list");
+                .next("see all devices with their labels: leave out --label, and add --dry-run");
         }
         let mut ended = forbidden.iter().flat_map(|device| self.grants_for(device));
         let reason = ended.find_map(|(_, status)| status.refusal.clone());
@@ -190,6 +193,28 @@ impl<N: NodeApi> Commander<N> {
         Job::check(&order, network).map_err(|error| Failure::usage(error.to_string()))?;
         call(&self.node, OrderCommand { order: order.clone().into(), dry_run: true }).await?;
         Ok(order)
+    }
+
+    /// The user's earlier order for the same command, if devices are at work on it or it is paused.
+    pub async fn find_same(&self, order: &Job) -> Result<Option<CommandInfo>, Failure> {
+        let essence = |job: &Job| {
+            let mut command = *job.command.clone()?;
+            // Their order depends on which devices were online.
+            command.devices.sort();
+            command.grants.clear();
+            Some((job.program, job.table, job.limits, command))
+        };
+        let count = order.command.as_ref().map(|command| command.device_count());
+        let mut earlier = super::list(&self.node, false).await?;
+        earlier.retain(|it| it.is_open(machine::now()) && Some(it.devices) == count);
+        for summary in earlier.iter().take(COMPARED_COMMANDS) {
+            let Some(info) = super::find(&self.node, summary.job).await? else { continue };
+            let is_active = info.status.rollout.halt.is_some() || !info.status.is_idle(info.time);
+            if is_active && essence(&info.status.order.payload) == essence(order) {
+                return Ok(Some(info));
+            }
+        }
+        Ok(None)
     }
 
     /// Puts an order on the ledger. The node has its files.

@@ -81,6 +81,15 @@ impl Family {
             .collect()
     }
 
+    /// The number of devices that may have run the command, and have not completed it.
+    pub fn count_failed(&self) -> usize {
+        let has_failed = |(member, device): &(&CommandInfo, &DeviceStatus)| {
+            matches!(DeviceState::of(member, device), DeviceState::Failed | DeviceState::Unknown)
+        };
+        let failed = self.devices(false).filter(has_failed).map(|(_, device)| device.device);
+        failed.collect::<BTreeSet<_>>().difference(&self.completed(false)).count()
+    }
+
     /// The devices that have completed the command and not undone it, the latest first. Devices that
     /// are running it come before all others; they undo it only if they complete it.
     pub fn to_undo(&self) -> Vec<PublicKey> {

@@ -11,14 +11,15 @@ pub use family::{Family, Remaining};
 pub use state::{DeviceState, exit_of};
 pub use waves::Share;
 
-use crate::failure::Failure;
+use crate::{failure::Failure, machine};
 use api::{
-    ApiError, Code, CommandInfo, CommandSummary,
+    ApiError, Code, CommandInfo, CommandSummary, JobSummary,
     request::{
         RequestHandler, call,
         list::{GetCommand, ListCommands},
     },
 };
+use identity::PublicKey;
 use protocol::{JobId, fleet::Access};
 
 /// How long the node waits for a transaction before it answers. Devices also come and go without one.
@@ -38,6 +39,28 @@ pub async fn next(node: &impl RequestHandler, last: &CommandInfo) -> Result<Comm
 /// The user's commands, latest first. With `all` also those of others that concern the node.
 pub async fn list(node: &impl RequestHandler, all: bool) -> Result<Vec<CommandSummary>, Failure> {
     Ok(unless_unknown(call(node, ListCommands { all }).await)?.unwrap_or_default())
+}
+
+/// The number of commands that a device has begun, and for which its record is not overdue.
+pub async fn count_running_on(
+    node: &impl RequestHandler,
+    device: PublicKey,
+) -> Result<usize, Failure> {
+    let mut count = 0;
+    for summary in list(node, true).await?.iter().filter(|summary| !summary.settled) {
+        let Some(info) = find(node, summary.job).await? else { continue };
+        let status = info.status.devices.iter().find(|status| status.device == device);
+        count += usize::from(
+            status.is_some_and(|it| DeviceState::of(&info, it) == DeviceState::Running),
+        );
+    }
+    Ok(count)
+}
+
+/// The user's commands that devices may still begin, as jobs.
+pub async fn open_jobs(node: &impl RequestHandler) -> Result<Vec<JobSummary>, Failure> {
+    let (commands, now) = (list(node, false).await?, machine::now());
+    Ok(commands.iter().filter(|it| it.is_open(now)).map(|it| it.as_job(now)).collect())
 }
 
 /// Nodes of earlier versions know no commands.

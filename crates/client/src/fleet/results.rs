@@ -68,7 +68,7 @@ pub fn check_directory(dir: &Path, job: Option<JobId>) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::usage(format!("{} has other files", text::path(dir)))
-        .next("name a new or empty directory with: -o DIR"))
+        .next("each command needs a new or empty directory; name one with: -o DIR"))
 }
 
 /// Gets the receipt with the records so far, and verifies it.

@@ -1,7 +1,8 @@
 //! Checks the receipt of a command to devices, and reports what it proves.
 
 use super::{
-    Files, NetworkPins, deciding_validators, item, network_lines, owners::OwnerNames, row,
+    Files, NetworkPins, deciding_validators, files::unknown_files, item, network_lines,
+    owners::OwnerNames, receipt_report::path_list, row,
 };
 use crate::{
     exit::Exit,
@@ -59,7 +60,10 @@ pub(super) fn check(
             .map(|file| ResultFile { path: file.path, cid: file.cid, former_path: None })
             .collect();
         let has_files = outputs.is_some() || placed.iter().any(|it| dir.join(&it.path).exists());
-        let files = has_files.then(|| Files::compare(dir, &placed));
+        let files = has_files.then(|| Files::compare(dir, &placed)).map(|files| Files {
+            unknown: unknown_files(dir, path, &files.known_paths()),
+            ..files
+        });
         Ok(ValidCommand { receipt, report, pinned_by, files })
     });
     Ok(CommandCheck { path: path.into(), result })
@@ -138,6 +142,7 @@ impl ValidCommand {
             "devices": self.report.devices.iter().map(device).collect::<Vec<_>>(),
             "actions": actions, "warnings": warnings,
             "checked_files": self.files.as_ref().map(|files| files.signed),
+            "strangers": self.files.as_ref().map(|files| &files.unknown),
             "wrong_files": wrong.collect::<Vec<_>>(),
         })
     }
@@ -221,6 +226,7 @@ impl ValidCommand {
         [row("Files", &format!("{intact} as the devices signed them"))]
             .into_iter()
             .chain(wrong)
+            .chain(path_list("not covered by a receipt", &files.unknown))
             .collect()
     }
 }

@@ -401,7 +401,7 @@ fn invited_note(owners: &BTreeSet<PublicKey>, founders: &BTreeSet<PublicKey>) ->
 }
 
 /// The first of some files, below a line that says what they are. Nothing if there are none.
-fn path_list(what: &str, paths: &[PathBuf]) -> Vec<String> {
+pub(super) fn path_list(what: &str, paths: &[PathBuf]) -> Vec<String> {
     if paths.is_empty() {
         return Vec::new();
     }

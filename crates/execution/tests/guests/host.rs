@@ -11,7 +11,6 @@ use protocol::{
     port::{DeviceError, HostChange, HostContent, HostDevice, HostEntry, HostView},
 };
 use std::{
-    collections::BTreeMap,
     io::{ErrorKind, Read, Write},
     os::unix::net::UnixStream,
     sync::Arc,
@@ -148,7 +147,7 @@ fn files() -> HostView {
         now_ns: 1_800_000_000 * SECOND_NS,
         entries: entries.into_iter().zip(1_700_000_000..).map(entry).collect(),
         writable: ["/etc/app/state", "/srv/app", "/srv/missing"].map(String::from).into(),
-        devices: BTreeMap::new(),
+        ..HostView::default()
     }
 }
 

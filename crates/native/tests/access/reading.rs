@@ -139,5 +139,5 @@ async fn granted_variables_replace_those_of_the_order() {
     assert_eq!(with.env, [env[0].clone(), ("PATH".into(), std::env::var("PATH").unwrap())]);
     let allowed = permissions.allow(OWNER, &Access::default(), None).unwrap();
     let without = passed(allowed, request()).await.unwrap();
-    assert_eq!((&without.env[..], without.host.is_none()), (&env[..], true));
+    assert_eq!((&without.env[..], without.host.unwrap().entries.len()), (&env[..], 0));
 }

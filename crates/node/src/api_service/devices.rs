@@ -104,8 +104,9 @@ impl ApiService {
     /// owner and holds now.
     pub(super) fn caller_of(&self, GrantToken(proof): &GrantToken) -> Result<Caller, ApiError> {
         let refuse = |reason: &dyn std::fmt::Display| {
-            ApiError::new(Code::Unauthorized, format!("the token does not hold: {reason}"))
-                .next("ask the owner of this node for a new grant")
+            ApiError::new(Code::Unauthorized, format!("the token does not hold: {reason}")).next(
+                "accept another grant with --api, or ask the owner of this node for a new one",
+            )
         };
         let (ledger, HolderProof { chain, issued }) = (self.home.chain.ledger(), &proof.payload);
         proof.check(ledger.network()).map_err(|_| refuse(&"it is not signed for this network"))?;

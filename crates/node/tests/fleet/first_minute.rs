@@ -36,9 +36,15 @@ fn a_script_runs_on_each_executor_and_changes_only_what_was_granted() {
     machine.polity(&collect).ok();
     machine.polity(&["job", "get", "-o", "again"]).ok();
     machine.polity(&["verify", "again"]).ok();
+    fs::write(project.join("again/added"), "").unwrap();
+    assert!(machine.polity(&["verify", "again"]).ok().out.contains("not covered by a receipt"));
     fs::write(&file, "another key").unwrap();
     let changed = machine.polity(&["verify", "out"]);
     assert!(changed.code == Some(123) && changed.out.contains("changed"), "{changed:?}");
+
+    fs::write(project.join("hang.py"), "print('so far', flush=True)\nwhile True: pass").unwrap();
+    let hung = machine.polity(&["run", "hang.py", "--all-nodes", "--wall", "5s", "--node", key]);
+    assert!(hung.code == Some(126) && hung.out.contains("timed out  so far"), "{hung:?}");
 
     machine.polity(&["down"]).ok();
     let config = machine.embedded().join("config.toml");

@@ -36,6 +36,8 @@ fn offline_nodes_catch_up_a_rerun_mends_a_failure_and_a_rollback_undoes_what_com
     // Both orders name the last device, which runs the command once.
     fleet.restart(6);
     fleet.wait_for_states(&job_of(&again), &["-", "-", "-", "-", DONE, "-", DONE]);
+    let listed = fleet.polity(&["job", "list"]).ok().out;
+    assert!(!listed.contains("running"), "{listed}");
     let once = "update";
     assert_eq!(fleet.logs(), [once, once, once, once, "update update", once, once]);
     assert_eq!(fleet.polity(&["job", "get", &job, "-o", "first"]).code, Some(3));

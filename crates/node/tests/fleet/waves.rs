@@ -21,6 +21,10 @@ fn failures_pause_a_command_and_a_later_one_waits_for_it() {
     let states = fleet.states_in(&paused.json());
     assert_eq!([first, second, home].map(|n| &states[n]), ["completed", "failed", "waiting"]);
 
+    let options = [&undo[..], &["--wave", "1", "--pause-on", "2%", "--json"]].concat();
+    assert_eq!(job_of(&fleet.run(UPDATE, &options)), job_of(&paused), "it is not given twice");
+    assert_eq!(fleet.polity(&["status", "--json"]).ok().json()["jobs_running"], 1);
+
     let later = fleet.run(r#"echo later >> "$STATE/log""#, &["--detach", "--json"]).ok();
     fleet.wait_for_states(&job_of(&later), &["waiting", "completed", "completed"]);
     let explained = fleet.polity(&["job", "explain", &job_of(&later)]).ok().out;
@@ -32,11 +36,26 @@ fn failures_pause_a_command_and_a_later_one_waits_for_it() {
     assert_eq!(fleet.logs(), ["update later"; 3]);
 
     // The device that failed has nothing to undo.
-    fleet.polity(&["job", "rollback", &job_of(&paused), "--wave", "100%"]).ok();
+    let rollback = fleet.polity(&["job", "rollback", &job_of(&paused), "--wave", "100%"]).ok();
+    assert!(rollback.err.contains("not undone: 1 device"), "{rollback:?}");
     let undone = fleet.logs().into_iter().map(|log| log.ends_with("undo")).collect::<Vec<_>>();
     assert_eq!([first, second, home].map(|n| undone[n]), [true, false, true]);
 
-    let slow = fleet.run("echo half; exec sleep 600", &["--wall", "2s", "--node", &fleet.keys[0]]);
+    let listed = fleet.polity(&["job", "list"]).ok().out;
+    assert!(listed.contains("undoes"), "{listed}");
+}
+
+#[test]
+fn a_command_ends_at_its_time_limit_or_when_it_is_cancelled_and_a_drain_waits_for_it() {
+    let fleet = TestFleet::start(3);
+    let gated = r#"until test -e "$STATE/open"; do sleep 0.05; done"#;
+    let job = job_of(&fleet.run(gated, &["--node", "n0", "--detach", "--json"]).ok());
+    fleet.wait_for_states(&job, &["running", "-", "-"]);
+    assert_eq!(fleet.polity(&["node", "drain", "--timeout", "1s"]).code, Some(124));
+    fs::write(fleet.state(0).join("open"), "").unwrap();
+    fleet.polity(&["node", "drain"]).ok();
+
+    let slow = fleet.run("echo half; exec sleep 600", &["--wall", "2s", "--node", "n0"]);
     assert!(slow.code == Some(126) && slow.out.contains("timed out  half"), "{slow:?}");
 
     let stopped = fleet.run("exit 1", &["--wave", "1", "--pause-on", "1", "--json"]);
@@ -45,7 +64,7 @@ fn failures_pause_a_command_and_a_later_one_waits_for_it() {
     states.sort();
     assert_eq!(states, ["failed", "not_run", "not_run"]);
     let listed = fleet.polity(&["job", "list"]).ok().out;
-    assert!(listed.contains("cancelled") && listed.contains("undoes"), "{listed}");
+    assert!(listed.contains("cancelled"), "{listed}");
 }
 
 #[test]

@@ -84,6 +84,8 @@ pub enum PauseCause {
     Failures,
     /// Failures and overdue devices together have reached that number.
     Overdue,
+    /// No device of the first wave has begun, so its failure could not have shown.
+    Untested,
 }
 
 /// One device of a command.

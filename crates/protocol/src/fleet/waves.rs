@@ -21,6 +21,12 @@ impl CommandStatus {
         if !self.has_next_wave() || self.devices.iter().any(delays) {
             return None;
         }
+        let is_untested = self.rollout.resumed_at.is_none()
+            && self.devices.iter().all(|device| device.started.is_none())
+            && self.devices.iter().any(|device| device.hold.is_none());
+        if is_untested && self.command().pause_on.is_some() {
+            return Some(Action::Pause(PauseCause::Untested));
+        }
         // Devices that fell silent before the command was resumed have paused it once already.
         let is_silent = |device: &&DeviceStatus| {
             self.record_due(device).is_some_and(|due| Some(due) > self.rollout.resumed_at)

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 /// The part of its machine that a program sees. All paths are absolute. The result of a run with
@@ -19,6 +19,8 @@ pub struct HostView {
     /// lies below another one.
     pub writable: BTreeSet<String>,
     pub devices: BTreeMap<String, Arc<dyn HostDevice>>,
+    /// The runtime leaves stdout and stderr here if it stops the program at its wall time.
+    pub printed_until_timeout: Arc<OnceLock<(Bytes, Bytes)>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

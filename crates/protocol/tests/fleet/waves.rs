@@ -70,7 +70,7 @@ fn a_wave_waits_briefly_for_an_absent_device_and_long_for_one_that_prepares() {
         (online(false, held(Hold::WaitsFor(job()))), 5_000),
         (online(true, free()), 610_000),
     ] {
-        let status = status(&[device, later()]);
+        let status = status(&[completed(), device, later()]);
         assert_eq!([wait_ms - 1, wait_ms].map(|now| status.next_action(Time(now))), [None, OPEN]);
     }
     let behind_another = status(&[online(true, held(Hold::WaitsFor(job()))), later()]);
@@ -85,6 +85,14 @@ fn a_device_that_does_not_begin_delays_only_one_wave() {
         status.rollout.open_waves = 2;
         assert_eq!(status.next_action(Time(0)), action);
     }
+}
+
+#[test]
+fn a_first_wave_that_nobody_begins_pauses_the_command_once() {
+    let mut status = status(&[online(false, free()), later()]);
+    assert_eq!(status.next_action(RECORD_DUE), Some(Action::Pause(PauseCause::Untested)));
+    status.rollout.resumed_at = Some(Time(0));
+    assert_eq!(status.next_action(RECORD_DUE), OPEN);
 }
 
 #[test]

@@ -3,12 +3,10 @@
 use super::{
     super::Context,
     report::{self, DeviceNames},
-    submit::DEVICES,
 };
-use crate::id_lookup::find_id;
 use api::{CommandInfo, NodeApi};
 use client::{exit::Exit, failure::Failure, fleet::DeviceState, text};
-use protocol::fleet::{DeviceStatus, Halt, PauseCause};
+use protocol::fleet::{DeviceStatus, Halt, Hold, PauseCause};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -24,8 +22,7 @@ pub(in crate::commands) async fn run(
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let (names, all) = (DeviceNames::fetch(node).await?, &info.status.devices);
-    let only =
-        device.map(|text| find_id(text, &DEVICES, all.iter().map(|it| it.device))).transpose()?;
+    let only = device.map(|text| names.find(text, all.iter().map(|it| it.device))).transpose()?;
     let is_shown = |device: &&DeviceStatus| match only {
         Some(only) => device.device == only,
         None => DeviceState::of(info, device) != DeviceState::Completed,
@@ -69,7 +66,7 @@ pub(super) fn state_text(info: &CommandInfo) -> String {
     let paused = |reason: &str| format!("The command is paused{waves}, because {reason}.");
     match status.rollout.halt {
         _ if status.has_all_records() => "The command has ended.".into(),
-        Some(Halt::Cancelled) => format!("The command was cancelled or rolled back{waves}."),
+        Some(Halt::Cancelled) => format!("The command was cancelled{waves}."),
         _ if expires < info.time => {
             format!("The command expired at {}.", text::format_time(expires))
         }
@@ -77,6 +74,7 @@ pub(super) fn state_text(info: &CommandInfo) -> String {
         Some(Halt::Paused(PauseCause::Requested)) => paused("somebody asked for that"),
         Some(Halt::Paused(PauseCause::Failures)) => paused("too many devices failed"),
         Some(Halt::Paused(PauseCause::Overdue)) => paused("too many devices failed or vanished"),
+        Some(Halt::Paused(PauseCause::Untested)) => paused("no device has begun it"),
         None => format!("The command is running{waves}, until {}.", text::format_time(expires)),
     }
 }
@@ -94,6 +92,13 @@ pub(super) fn advice(info: &CommandInfo) -> Vec<String> {
     if matches!(status.rollout.halt, Some(Halt::Paused(_))) && !status.is_settled() {
         lines.push(format!("The command is paused. Go on with: polity job resume {job}"));
         lines.push(format!("End it with: polity job cancel {job}"));
+    }
+    let waits_for = |device: &DeviceStatus| match device.hold {
+        Some(Hold::WaitsFor(other)) => Some(text::short_id(other)),
+        _ => None,
+    };
+    if let Some(other) = status.devices.iter().find_map(waits_for) {
+        lines.push(format!("An earlier command comes first. See why: polity job explain {other}"));
     }
     if has(&[DeviceState::Unknown]) {
         lines.push(

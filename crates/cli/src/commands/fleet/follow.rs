@@ -15,8 +15,11 @@ use client::{
     text,
 };
 use identity::PublicKey;
-use protocol::Genesis;
-use std::{collections::BTreeMap, path::Path};
+use protocol::{Genesis, JobId, fleet::Hold};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 /// Waits until nothing more happens unless a person acts or a device returns.
 pub(in crate::commands) async fn follow(
@@ -82,17 +85,24 @@ pub(in crate::commands) async fn follow(
     })
 }
 
-/// Prints each wave that opens, and each device that fails or vanishes.
+/// Prints each wave that opens, each device that fails or vanishes, and what devices wait for.
 struct ProgressView<'a> {
     names: &'a DeviceNames,
     bar: Bar,
     open_waves: u32,
     states: BTreeMap<PublicKey, DeviceState>,
+    awaited: BTreeSet<JobId>,
 }
 
 impl<'a> ProgressView<'a> {
     fn new(names: &'a DeviceNames, out: Out) -> Self {
-        Self { names, bar: Bar::of_tasks(out), open_waves: 1, states: BTreeMap::new() }
+        Self {
+            names,
+            bar: Bar::of_tasks(out),
+            open_waves: 1,
+            states: BTreeMap::new(),
+            awaited: BTreeSet::new(),
+        }
     }
 
     fn update(&mut self, info: &CommandInfo) {
@@ -104,6 +114,16 @@ impl<'a> ProgressView<'a> {
             if is_news && matches!(state, Failed | Refused | Unknown | Vanished | Offline) {
                 let (result, line) = report::result_of(info, device);
                 lines.push(format!("{}: {result}: {line}", self.names.of(&device.device)));
+            }
+        }
+        for hold in status.devices.iter().filter_map(|device| device.hold) {
+            if let Hold::WaitsFor(other) = hold
+                && self.awaited.insert(other)
+            {
+                let other = text::short_id(other);
+                lines.push(format!(
+                    "devices finish an earlier command first: polity job explain {other}"
+                ));
             }
         }
         if status.rollout.open_waves > self.open_waves {

@@ -1,7 +1,6 @@
 //! `polity job logs` for a command: prints what its devices have printed.
 
-use super::{super::Context, submit::DEVICES};
-use crate::id_lookup::find_id;
+use super::{super::Context, DeviceNames};
 use api::{CommandInfo, NodeApi};
 use client::{exit::Exit, failure::Failure, fleet, job::fetch};
 use identity::PublicKey;
@@ -24,7 +23,8 @@ pub(in crate::commands) async fn run(
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let all = info.status.command().devices.clone();
-    let named = options.devices.iter().map(|text| find_id(text, &DEVICES, all.iter().copied()));
+    let names = DeviceNames::fetch(node).await?;
+    let named = options.devices.iter().map(|text| names.find(text, all.iter().copied()));
     let mut wanted: BTreeSet<_> = named.collect::<Result<_, _>>()?;
     if wanted.is_empty() {
         wanted.extend(all);

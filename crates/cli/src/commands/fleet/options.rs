@@ -10,7 +10,7 @@ use std::path::PathBuf;
 pub(in crate::commands) struct FleetOptions {
     /// Run the program once on each of your nodes and edge devices, and on those of others that you have
     /// a grant for. --label, --owner and --node choose among them
-    #[arg(long, conflicts_with_all = ["save", "fresh"])]
+    #[arg(long, conflicts_with = "save")]
     pub(in crate::commands) all_nodes: bool,
     #[command(flatten)]
     pub(in crate::commands) waves: WaveOptions,
@@ -109,8 +109,6 @@ pub(super) fn check_supported(
     match given.iter().chain(more).find(|(_, is_given)| *is_given) {
         None => Ok(()),
         Some((option, _)) => Err(Failure::usage(format!("a command to devices takes no {option}"))
-            .next(
-                "each device runs one task by itself; choose them with --label, --owner or --node",
-            )),
+            .next("leave it out: it is for jobs without --all-nodes")),
     }
 }

@@ -1,31 +1,59 @@
 //! Tables and JSON about commands and their devices.
 
-use crate::out;
+use crate::{
+    id_lookup::{ItemNames, find_id},
+    out,
+};
 use api::{
-    CommandInfo, CommandSummary, JobState, NodeApi,
+    CommandInfo, CommandSummary, NodeApi,
     request::{call, list::ListDevices},
 };
 use client::{failure::Failure, fleet::DeviceState, machine, text};
 use identity::PublicKey;
 use protocol::{
-    End, Kind, Priority,
-    fleet::{DeviceEnd, DeviceStatus, Follows, Halt, Labels},
+    End, Kind,
+    fleet::{DeviceEnd, DeviceInfo, DeviceStatus, Follows, Halt, Labels},
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Tables show this label beside the key of a device.
+const DEVICES: ItemNames = ItemNames {
+    singular: "device",
+    plural: "devices",
+    list_command: "polity node list, polity edge list",
+};
+/// Tables show this label beside the key of a device, and it can stand for the key.
 const NAME_LABEL: &str = "name";
 
 /// The names of the devices that have one.
-pub(super) struct DeviceNames(BTreeMap<PublicKey, String>);
+pub(in crate::commands) struct DeviceNames(BTreeMap<PublicKey, String>);
 
 impl DeviceNames {
     pub(super) async fn fetch(node: &impl NodeApi) -> Result<Self, Failure> {
-        let devices = call(node, ListDevices {}).await?.into_iter();
-        Ok(Self(
-            devices.filter_map(|mut it| Some((it.device, it.labels.remove(NAME_LABEL)?))).collect(),
-        ))
+        Ok(Self::new(&call(node, ListDevices {}).await?))
+    }
+
+    pub(in crate::commands) fn new(devices: &[DeviceInfo]) -> Self {
+        let name = |it: &DeviceInfo| Some((it.device, it.labels.get(NAME_LABEL)?.clone()));
+        Self(devices.iter().filter_map(name).collect())
+    }
+
+    /// The one of `devices` that has this name, or whose key begins or ends like this.
+    pub(in crate::commands) fn find(
+        &self,
+        text: &str,
+        devices: impl Iterator<Item = PublicKey> + Clone,
+    ) -> Result<PublicKey, Failure> {
+        let has_name = |device: &PublicKey| self.0.get(device).is_some_and(|name| name == text);
+        match devices.clone().filter(has_name).collect::<Vec<_>>()[..] {
+            [] => find_id(text, &DEVICES, devices),
+            [only] => Ok(only),
+            _ => Err(Failure::usage(format!(
+                "several devices have the name '{}'",
+                text::escape(text)
+            ))
+            .next("give the end of the key instead")),
+        }
     }
 
     pub(super) fn of(&self, device: &PublicKey) -> String {
@@ -124,17 +152,9 @@ fn state_word(summary: &CommandSummary) -> &'static str {
 
 /// A command in the JSON of `job list`. It has the fields of every job, with a task for each device.
 pub(in crate::commands) fn list_entry(summary: &CommandSummary) -> Value {
-    let (word, rollout) = (state_word(summary), summary.rollout);
-    let is_open = matches!(word, "running" | "paused");
-    json!({
-        "job": summary.job, "kind": Kind::Fleet, "submitter": summary.submitter,
-        "issued": summary.issued, "follows": summary.follows,
-        "state": if is_open { JobState::Running } else { JobState::Finished },
-        "tasks": summary.devices, "agreed": rollout.recorded, "settled": rollout.recorded,
-        "unsettled": if is_open { 0 } else { summary.devices - rollout.recorded },
-        "failed": rollout.failed, "cancelled": word == "cancelled", "paused": word == "paused",
-        "receipt": null, "priority": Priority::default(), "running": 0,
-    })
+    let mut entry = json!(summary.as_job(machine::now()));
+    (entry["kind"], entry["follows"]) = (json!(Kind::Fleet), json!(summary.follows));
+    entry
 }
 
 pub(in crate::commands) fn list_table(commands: &[CommandSummary]) -> String {

@@ -7,7 +7,7 @@ use super::{
     },
     WaveOptions,
     options::check_supported,
-    submit::{CommandRequest, is_selected, submit},
+    submit::{CommandRequest, DeviceFilter, submit},
 };
 use crate::{
     connect,
@@ -108,7 +108,13 @@ pub(in crate::commands) async fn rollback(
         )
         .next("give a new command that takes it back; next time name one with: --undo PROGRAM")
     })?;
-    let devices = family.to_undo();
+    let (devices, failed) = (family.to_undo(), family.count_failed());
+    if failed > 0 {
+        context.out.print_message(format!(
+            "not undone: {} that failed or are unknown, and may have changed something",
+            text::plural(failed, "device")
+        ));
+    }
     if devices.is_empty() {
         let reason = "no device has completed it and not undone it";
         return match original.is_settled() {
@@ -149,10 +155,10 @@ async fn follow_up(
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let commander = Commander::open(node, &context.data()?).await?;
-    let (_, is_selected) = is_selected(&execution.needs, &commander).await?;
+    let filter = DeviceFilter::new(&execution.needs, &commander).await?;
     let wanted: BTreeSet<PublicKey> = command.devices.iter().copied().collect();
     let selection = commander.select(|it| {
-        wanted.contains(&it.device) && has_labels(&it.labels, &labels) && is_selected(it)
+        wanted.contains(&it.device) && has_labels(&it.labels, &labels) && filter.matches(it)
     })?;
     let chosen: BTreeSet<_> = selection.devices.iter().map(|device| device.device).collect();
     command.devices.retain(|device| chosen.contains(device));
@@ -174,6 +180,8 @@ async fn follow_up(
         output: results.output,
         dry_run,
         detach: results.detach,
+        // The ledger lets no device complete a rerun or a rollback twice.
+        fresh: true,
     };
     submit(&commander, request, context).await
 }

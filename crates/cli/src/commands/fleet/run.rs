@@ -4,19 +4,19 @@ use super::{
     super::{
         Context, block_on, install,
         program_args::ProgramArgs,
-        run::{open_program, plan_of, stem},
+        run::{RunFlags, open_program, plan_of, stem},
         run_options::RunOptions,
     },
     FleetOptions,
     options::check_supported,
-    submit::{CommandRequest, is_selected, submit},
+    submit::{CommandRequest, DeviceFilter, submit},
 };
 use crate::connect;
 use bytes::Bytes;
 use client::{
     exit::Exit,
     failure::Failure,
-    fleet::{CommandDraft, Commander, results},
+    fleet::{CommandDraft, Commander},
     job::{argument::Argument, order::Plan},
     text,
 };
@@ -25,7 +25,7 @@ use protocol::fleet::{Command, Launch, Undo, check_absolute_path};
 pub(in crate::commands) fn run(
     mut options: RunOptions,
     fleet: &FleetOptions,
-    dry_run: bool,
+    &RunFlags { dry_run, fresh, .. }: &RunFlags,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let tasks = &options.tasks;
@@ -38,7 +38,6 @@ pub(in crate::commands) fn run(
     ];
     check_supported(&options.execution, &options.result_options, &of_sweeps)?;
     let output = options.result_options.output.take();
-    output.iter().try_for_each(|dir| results::check_directory(dir, None))?;
     let (plan, launch) = prepare(&options, fleet, context)?;
     let undo = fleet.undo.clone().map(|program| {
         let mut options = RunOptions { program, ..options.clone() };
@@ -57,9 +56,8 @@ pub(in crate::commands) fn run(
     block_on(async {
         let data = context.data()?;
         let commander = Commander::open(connect::node(&data)?, &data).await?;
-        let needs = &options.execution.needs;
-        let (labels, is_selected) = is_selected(needs, &commander).await?;
-        let selection = commander.select(is_selected)?;
+        let filter = DeviceFilter::new(&options.execution.needs, &commander).await?;
+        let (selection, labels) = (commander.select(|it| filter.matches(it))?, filter.labels);
         let mut command = Command {
             devices: selection.devices.iter().map(|device| device.device).collect(),
             at_least_once: fleet.at_least_once,
@@ -78,6 +76,7 @@ pub(in crate::commands) fn run(
             name: &stem(&options.program),
             output,
             dry_run,
+            fresh,
             detach: options.result_options.detach,
         };
         submit(&commander, request, context).await
@@ -97,7 +96,14 @@ fn prepare(
         ((Bytes::from(path.clone()).into(), None), Launch::Native(path))
     } else {
         install::offer(path, context)?;
-        let opened = open_program(path, context.launch)?;
+        let opened = open_program(path, context.launch).map_err(|failure| {
+            match path.is_absolute() && path.extension().is_none_or(|it| it == "sh") {
+                true => {
+                    failure.next("for a program that is installed on the devices, add --native")
+                }
+                false => failure,
+            }
+        })?;
         let name = opened.1.as_ref().map(|script| script.name().to_string());
         (opened, name.map_or(Launch::Wasm, Launch::Script))
     };

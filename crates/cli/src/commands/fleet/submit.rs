@@ -6,12 +6,9 @@ use super::{
         scheduling_options::{self, SchedulingOptions},
     },
     follow,
-    report::{label_text, presence},
+    report::{DeviceNames, label_text, presence},
 };
-use crate::{
-    id_lookup::{ItemNames, find_id},
-    out,
-};
+use crate::out;
 use api::NodeApi;
 use client::{
     exit::Exit,
@@ -20,6 +17,7 @@ use client::{
     job::{order::Plan, results::default_dir, upload},
     text,
 };
+use identity::PublicKey;
 use protocol::{
     Job,
     fleet::{Command, DeviceInfo, Labels, has_labels},
@@ -28,12 +26,6 @@ use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-};
-
-pub(in crate::commands) const DEVICES: ItemNames = ItemNames {
-    singular: "device",
-    plural: "devices",
-    list_command: "polity node list, polity edge list",
 };
 
 pub(super) struct CommandRequest<'a> {
@@ -47,25 +39,44 @@ pub(super) struct CommandRequest<'a> {
     pub(super) output: Option<PathBuf>,
     pub(super) dry_run: bool,
     pub(super) detach: bool,
+    /// Give the command even if the same one is running.
+    pub(super) fresh: bool,
 }
 
-/// The labels that the options ask for, and whether the options choose a device.
-pub(super) async fn is_selected<N: NodeApi>(
-    options: &SchedulingOptions,
-    commander: &Commander<N>,
-) -> Result<(Labels, impl Fn(&DeviceInfo) -> bool + use<N>), Failure> {
-    let labels = scheduling_options::distinct_labels(&options.label)?;
-    let nodes = if options.owner.is_empty() { Vec::new() } else { commander.node.nodes().await? };
-    let owners = options.owner.iter().map(|text| scheduling_options::owner(text, &nodes));
-    let owners: BTreeSet<_> = owners.collect::<Result<_, _>>()?;
-    let keys = || commander.devices.iter().map(|device| device.device);
-    let named = options.node.iter().map(|text| find_id(text, &DEVICES, keys()));
-    let named: BTreeSet<_> = named.collect::<Result<_, _>>()?;
-    Ok((labels.clone(), move |device: &DeviceInfo| {
-        has_labels(&device.labels, &labels)
-            && (owners.is_empty() || owners.contains(&device.owner))
-            && (named.is_empty() || named.contains(&device.device))
-    }))
+/// The devices that `--label`, `--owner` and `--node` choose.
+pub(super) struct DeviceFilter {
+    pub(super) labels: Labels,
+    owners: BTreeSet<PublicKey>,
+    named: BTreeSet<PublicKey>,
+}
+
+impl DeviceFilter {
+    pub(super) async fn new(
+        options: &SchedulingOptions,
+        Commander { node, devices, .. }: &Commander<impl NodeApi>,
+    ) -> Result<Self, Failure> {
+        let labels = scheduling_options::distinct_labels(&options.label)?;
+        let nodes = if options.owner.is_empty() { Vec::new() } else { node.nodes().await? };
+        let owners = options.owner.iter().map(|text| scheduling_options::owner(text, &nodes));
+        let (names, keys) = (DeviceNames::new(devices), devices.iter().map(|it| it.device));
+        let named = options.node.iter().map(|text| names.find(text, keys.clone()));
+        let (owners, named) = (owners.collect::<Result<_, _>>()?, named.collect::<Result<_, _>>()?);
+        let filter = Self { labels, owners, named };
+        match devices.iter().find(|it| filter.named.contains(&it.device) && !filter.matches(it)) {
+            None => Ok(filter),
+            Some(other) => Err(Failure::usage(format!(
+                "--node {} does not match --label or --owner",
+                names.of(&other.device)
+            ))
+            .next("leave out one of the options")),
+        }
+    }
+
+    pub(super) fn matches(&self, device: &DeviceInfo) -> bool {
+        has_labels(&device.labels, &self.labels)
+            && (self.owners.is_empty() || self.owners.contains(&device.owner))
+            && (self.named.is_empty() || self.named.contains(&device.device))
+    }
 }
 
 pub(super) async fn submit(
@@ -73,8 +84,7 @@ pub(super) async fn submit(
     request: CommandRequest<'_>,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    let CommandRequest { draft, plans, forbidden, name, output, dry_run, detach } = request;
-    output.iter().try_for_each(|dir| results::check_directory(dir, None))?;
+    let CommandRequest { draft, plans, forbidden, name, output, dry_run, detach, fresh } = request;
     let (command, out) = (draft.command.clone(), context.out);
     let order = commander.sign(draft).await?;
     out.print_message(headline(&command));
@@ -85,10 +95,18 @@ pub(super) async fn submit(
     if dry_run {
         return print_dry_run(&order.payload, &command, &commander.devices, context);
     }
-    for plan in plans {
-        upload::store_plan(plan, &commander.node).await?;
-    }
-    let info = commander.submit(order).await?;
+    let same = if fresh { None } else { commander.find_same(&order.payload).await? };
+    let job = same.as_ref().map(|same| same.status.job);
+    output.iter().try_for_each(|dir| results::check_directory(dir, job))?;
+    let info = if let Some(same) = same {
+        out.print_message("The same command is running already. --fresh would give it again.");
+        same
+    } else {
+        for plan in plans {
+            upload::store_plan(plan, &commander.node).await?;
+        }
+        commander.submit(order).await?
+    };
     let job = info.status.job;
     if detach {
         out.data(&json!({ "job": job }), || job.to_string())?;
@@ -104,7 +122,13 @@ pub(super) async fn submit(
 fn headline(command: &Command) -> String {
     let devices = text::plural(command.devices.len(), "device");
     match command.wave_count() {
+        1 if command.pause_on.is_some() && command.devices.len() > 1 => {
+            format!("{devices}, which all begin at once: --pause-on needs --wave to spare any")
+        }
         1 => devices,
+        waves if command.pause_on.is_none() => {
+            format!("{devices} in {waves} waves; without --pause-on, failures do not stop them")
+        }
         waves => format!("{devices} in {waves} waves"),
     }
 }

@@ -154,14 +154,13 @@ pub(super) async fn drain(args: DrainArgs, context: &Context<'_>) -> Result<Exit
             let cluster = api.cluster().await?;
             let member = cluster.members.iter().find(|member| member.node == node);
             let running = member.map_or(0, |member| member.running);
+            let running = running as usize + client::fleet::count_running_on(&api, node).await?;
             if running == 0 {
                 return Ok::<_, Failure>(());
             }
             if reported.replace(running) != Some(running) {
-                let (tasks, run) = (
-                    text::plural(running as usize, "task"),
-                    if running == 1 { "runs" } else { "run" },
-                );
+                let (tasks, run) =
+                    (text::plural(running, "task"), if running == 1 { "runs" } else { "run" });
                 context.out.print_message(format!("{tasks} still {run} there"));
             }
             tokio::time::sleep(POLL_INTERVAL).await;

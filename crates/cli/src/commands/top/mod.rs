@@ -80,7 +80,8 @@ async fn query(node: &impl NodeApi) -> Result<facts::Answer, Failure> {
         }
     };
     let all = try_join5(node.status(), node.nodes(), jobs, node.cluster(), flows).await?;
-    let (status, nodes, (jobs, unknown), cluster, flows) = all;
+    let (status, nodes, (mut jobs, unknown), cluster, flows) = all;
+    jobs.extend(client::fleet::open_jobs(node).await?);
     Ok(facts::Answer { status, nodes, jobs, unknown, cluster, flows })
 }
 
