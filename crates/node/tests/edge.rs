@@ -10,7 +10,7 @@ use client::data::DataDir;
 use identity::{Digest, PublicKey, Signed};
 use protocol::{
     End, Input, Job, JobId, Kind, Limits, Placement, Scheduling, TaskSpec, TaskTable, Verification,
-    fleet::{self, DeviceEnd, DeviceRecord, Launch, edge::OUTPUT_BYTES},
+    fleet::{self, DeviceEnd, DeviceRecord, Launch},
 };
 use std::{
     fs::{self, File},
@@ -264,8 +264,21 @@ fn a_device_keeps_the_limits_and_refuses_what_it_may_not_run() {
     }
     assert_eq!(site.runs(), 0);
     let last = site.record(cases[6].0);
-    assert_eq!(site.api().blob(last.stdout.unwrap()).len(), OUTPUT_BYTES);
+    assert_eq!(site.api().blob(last.stdout.unwrap()).len(), 60 << 10);
     assert_eq!(site.api().blob(last.stderr.unwrap()), "no \x1b[2Jroom\n");
+}
+
+#[test]
+fn an_instruction_that_the_broker_would_refuse_holds_up_no_other_command() {
+    let broker = Mosquitto::start_with("allow_anonymous true\nmax_packet_size 20000");
+    let site = Site::start_with(broker, "", |_| {});
+    let device = site.add_device("device", &[]);
+    std::fs::write(site.dir.path().join("small.py"), "print('ran')").unwrap();
+    let run = ["run", "small.py", "--all-nodes", "--node", &device.key.to_string(), "--arg"];
+    site.await_presence(&device, true);
+    let large = site.node.polity(&[&run[..], &[&"x".repeat(30_000)]].concat());
+    assert!(large.code == Some(121) && large.out.contains("for the broker"), "{large:?}");
+    assert!(site.node.polity(&[&run[..], &["x"]].concat()).ok().out.contains("ran"));
 }
 
 #[test]

@@ -129,6 +129,12 @@ impl Home {
 
     /// As [`Self::check_members`], but gives a machine that has just joined or started time to answer.
     pub(crate) async fn wait_for_members(&self) -> Result<(), ApiError> {
+        // The members have read a flow already, and one that is away must not hold up its next order.
+        if self.check_members().is_err()
+            && self.cluster.read(|work| work.flows().next().is_some()).await.is_ok_and(|has| has)
+        {
+            return Ok(());
+        }
         for _ in 0..MEMBERS_WAIT_MS / MEMBERS_LOOK_MS {
             if self.check_members().is_ok() {
                 return Ok(());

@@ -50,8 +50,25 @@ impl TestCluster {
         first: &str,
         locations: &[Location; 3],
     ) -> Self {
+        Self::found(dir, (ip, validator), first, locations, fast_blocks())
+    }
+
+    /// As [`Self::new`], with a ledger that follows the newest rules from the start.
+    pub(crate) fn with_newest_rules(dir: &Path) -> Self {
+        let params = protocol::Params { rules: protocol::RULES, ..fast_blocks() };
+        let (ip, locations) = ("127.0.0.1", [(); 3].map(|()| Location::local()));
+        Self::found(dir, (ip, &locations[0].prefix), ip, &locations, params)
+    }
+
+    fn found(
+        dir: &Path,
+        (ip, validator): (&str, &CommandPrefix),
+        first: &str,
+        locations: &[Location; 3],
+        params: protocol::Params,
+    ) -> Self {
         fs::write(dir.join("nothing.wasm"), wat::parse_str(NOTHING).unwrap()).unwrap();
-        let homes = found_at(dir, &[(ip, free_port()), (first, free_port())], 1, fast_blocks());
+        let homes = found_at(dir, &[(ip, free_port()), (first, free_port())], 1, params);
         let genesis = dir.join("genesis.polity");
         let genesis = genesis.to_string_lossy();
         let start =

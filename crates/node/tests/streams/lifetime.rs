@@ -3,6 +3,7 @@
 use super::flow_client::{FlowClient, numbers, stream, written};
 use crate::{
     background_node::Machine,
+    cluster::test_cluster::TestCluster,
     test_network::{api_client::metrics, until},
 };
 use api::{NoticeLevel, request::list::ListFlowOrders};
@@ -37,6 +38,30 @@ fn a_file_has_each_line_once_although_the_node_is_killed_again_and_again() {
         assert_eq!(row["count"], *count, "{line}");
     }
     assert_eq!(counts.into_values().collect::<Vec<_>>(), [ROUNDS * LINES / 7; 7]);
+}
+
+#[test]
+fn a_machine_that_stays_away_after_a_power_failure_holds_up_no_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = TestCluster::with_newest_rules(dir.path());
+    let file = "order = '10s'\nsource.in.from = 'http'\n\
+                stage.all = { run = 'select', in = 'in', verify = 'single' }";
+    std::fs::write(dir.path().join("test.toml"), file).unwrap();
+    cluster.node(0).polity(&["stream", "run", "test.toml", "--detach"]).ok();
+    let [first, second, _away] = [0, 1, 2].map(|n| cluster.kill(n));
+    for (n, data) in [&first, &second].into_iter().enumerate() {
+        cluster.begin(n, data, crate::test_network::POLITY.as_ref());
+    }
+    cluster.node(0).ready(2);
+    cluster.node(1).ready(2);
+    cluster.leader();
+    let flow = FlowClient::of(&first);
+    let orders = || Some(flow.0.call(ListFlowOrders { flow: "test".into() }).ok()?.len());
+    let before = until("the orders", orders);
+    until("another order", || {
+        flow.try_send(&numbers([1]), false).ok()?;
+        (orders()? > before).then_some(())
+    });
 }
 
 #[test]
