@@ -45,6 +45,7 @@ impl FromStr for Permission {
 #[serde(deny_unknown_fields)]
 pub struct Grant {
     pub holder: PublicKey,
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<Permission>"))]
     pub may: BTreeSet<Permission>,
     /// The grant covers the owner's devices that have all these labels.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
@@ -98,6 +99,7 @@ impl Grant {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(try_from = "Vec<Signed<Grant>>")]
+#[cfg_attr(feature = "schema", schemars(!try_from))]
 pub struct GrantChain(
     #[cfg_attr(feature = "schema", schemars(length(min = 1, max = 8)))] Vec<Signed<Grant>>,
 );
