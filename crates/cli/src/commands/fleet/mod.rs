@@ -8,6 +8,7 @@ pub(super) mod logs;
 mod options;
 mod report;
 pub(super) mod rerun;
+pub(super) mod rollback;
 pub(super) mod run;
 mod submit;
 

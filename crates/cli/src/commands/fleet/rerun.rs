@@ -1,4 +1,4 @@
-//! `polity rerun` for a command, and `polity job rollback`.
+//! `polity rerun` for a command, and what it shares with a rollback.
 
 use super::{
     super::{
@@ -9,15 +9,12 @@ use super::{
     options::check_supported,
     submit::{CommandRequest, DeviceFilter, submit},
 };
-use crate::{
-    connect,
-    job::{limit_options, select},
-};
+use crate::job::limit_options;
 use api::{CommandInfo, NodeApi};
 use client::{
     exit::Exit,
     failure::Failure,
-    fleet::{self, CommandDraft, Commander, Family, Remaining},
+    fleet::{CommandDraft, Commander, Family, Remaining},
     text,
 };
 use identity::PublicKey;
@@ -25,40 +22,7 @@ use protocol::{
     Job,
     fleet::{Command, Follows, Labels, has_labels},
 };
-use std::{collections::BTreeSet, path::PathBuf, time::Duration};
-
-const AFTER_ROLLBACK: &str = "\
-The undo program is the one that 'polity run --undo' named. It runs on exactly
-the devices that have completed the command, one after the other, the latest
-first. No further device begins the command. Repeat the rollback for devices on
-which it failed.
-
-Examples:
-  polity job rollback last
-  polity job rollback abcd1234 --wave 25% --dry-run";
-
-/// `polity job rollback`
-#[derive(Debug, clap::Args)]
-#[command(after_help = AFTER_ROLLBACK)]
-pub(in crate::commands) struct RollbackArgs {
-    /// The command: its id, the beginning or end of its id, or 'last'
-    #[arg(value_name = "ID|last")]
-    job: String,
-    #[command(flatten)]
-    waves: WaveOptions,
-    /// Until when devices that are offline run the undo program: 2h, 7d. Default: 1d
-    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
-    timeout: Option<Duration>,
-    /// Directory for the results: new or empty. Default: a new one in the working directory
-    #[arg(short, long, value_name = "DIR")]
-    output: Option<PathBuf>,
-    /// Print the id of the rollback, and do not wait
-    #[arg(long, conflicts_with = "output")]
-    detach: bool,
-    /// List the devices, but run nothing
-    #[arg(long)]
-    dry_run: bool,
-}
+use std::collections::BTreeSet;
 
 /// The options for an order that follows an earlier one.
 pub(in crate::commands) struct FollowUpOptions<'a> {
@@ -88,58 +52,11 @@ pub(in crate::commands) async fn rerun(
     follow_up(node, (order, order.terms.needs.labels.clone()), command, options, context).await
 }
 
-pub(in crate::commands) async fn rollback(
-    args: RollbackArgs,
+pub(super) fn nothing_to_do(
+    info: &CommandInfo,
+    reason: &str,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    let RollbackArgs { job, waves, timeout, output, detach, dry_run } = args;
-    let node = connect::node(&context.data()?)?;
-    let job = select::job(&node, &job).await?;
-    let info = fleet::find(&node, job).await?.ok_or_else(|| {
-        Failure::usage(format!("job {} is no command to devices", text::short_id(job)))
-            .next("see the commands with: polity job list")
-    })?;
-    let family = Family::of(&node, &info).await?;
-    let original = &family.original().status;
-    let undo = original.command().undo.clone().ok_or_else(|| {
-        Failure::new(
-            Exit::Refused,
-            format!("job {} has no undo program", text::short_id(original.job)),
-        )
-        .next("give a new command that takes it back; next time name one with: --undo PROGRAM")
-    })?;
-    let (devices, failed) = (family.to_undo(), family.count_failed());
-    if failed > 0 {
-        context.out.print_message(format!(
-            "not undone: {} that failed or are unknown, and may have changed something",
-            text::plural(failed, "device")
-        ));
-    }
-    if devices.is_empty() {
-        let reason = "no device has completed it and not undone it";
-        return match original.is_settled() {
-            true => nothing_to_do(family.original(), reason, context),
-            false => Err(Failure::new(Exit::Refused, format!("nothing to roll back: {reason}"))
-                .next(format!("keep devices from beginning with: polity job cancel {job}"))),
-        };
-    }
-    let command = Command {
-        devices,
-        waves: vec![1],
-        launch: undo.launch,
-        access: original.command().access.clone(),
-        follows: Some(Follows::Undoes(original.job)),
-        ..Command::default()
-    };
-    let order = Job { program: undo.program, table: undo.table, ..original.order.payload.clone() };
-    let execution = &ExecutionOptions { timeout, ..ExecutionOptions::default() };
-    let results = ResultOptions { output, detach, ..ResultOptions::default() };
-    let options = FollowUpOptions { execution, results, waves: &waves, dry_run };
-    // A device undoes what it did, whichever labels it has now.
-    follow_up(node, (&order, Labels::new()), command, options, context).await
-}
-
-fn nothing_to_do(info: &CommandInfo, reason: &str, context: &Context<'_>) -> Result<Exit, Failure> {
     context.out.data(&serde_json::json!({ "job": null, "devices": [] }), String::new)?;
     context.out.print_message(format!("job {}: {reason}", text::short_id(info.status.job)));
     Ok(Exit::Success)
@@ -147,7 +64,7 @@ fn nothing_to_do(info: &CommandInfo, reason: &str, context: &Context<'_>) -> Res
 
 /// Submits `command` with the program and the limits of `order`, for those of its devices that still
 /// have these labels and that the user may command.
-async fn follow_up(
+pub(super) async fn follow_up(
     node: impl NodeApi,
     (order, labels): (&Job, Labels),
     mut command: Command,

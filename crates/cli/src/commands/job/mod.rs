@@ -16,7 +16,7 @@ mod replaced_results;
 pub(super) use conclude::{RunContext, conclude};
 pub(super) use replaced_results::announce;
 
-use super::{Context, fleet::rerun};
+use super::{Context, fleet::rollback};
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\
@@ -52,7 +52,7 @@ pub(super) enum Command {
     /// Cancel a job
     Cancel(cancel::Args),
     /// Undo a command on the devices that have completed it
-    Rollback(rerun::RollbackArgs),
+    Rollback(rollback::RollbackArgs),
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -65,7 +65,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Pause(args) => pause::pause(args, context).await,
         Command::Resume(args) => pause::resume(args, context).await,
         Command::Close(args) => close::run(args, context).await,
-        Command::Rollback(args) => rerun::rollback(args, context).await,
+        Command::Rollback(args) => rollback::run(args, context).await,
         Command::Cancel(args) => cancel::run(args, context).await,
     }
 }
