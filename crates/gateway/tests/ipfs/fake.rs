@@ -36,6 +36,8 @@ pub(crate) enum BlockFault {
     After(Arc<Notify>),
     /// The node returns other bytes.
     Wrong,
+    /// The node returns other bytes after this notification.
+    WrongAfter(Arc<Notify>),
 }
 
 #[derive(Default)]
@@ -100,6 +102,10 @@ impl FakeNode {
             Some(BlockFault::Never) => future::pending().await,
             Some(BlockFault::After(release)) => release.notified().await,
             Some(BlockFault::Wrong) => return Ok(Bytes::from_static(b"other bytes")),
+            Some(BlockFault::WrongAfter(release)) => {
+                release.notified().await;
+                return Ok(Bytes::from_static(b"other bytes"));
+            }
         }
         found.ok_or_else(|| ApiError::new(Code::NotFound, format!("{cid} is nowhere")))
     }
@@ -194,7 +200,7 @@ pub(crate) struct HttpResponse {
 }
 
 impl HttpResponse {
-    fn read(bytes: &[u8]) -> Self {
+    pub(crate) fn read(bytes: &[u8]) -> Self {
         let end = bytes.windows(4).position(|four| four == b"\r\n\r\n").unwrap();
         let mut lines = std::str::from_utf8(&bytes[..end]).unwrap().lines();
         let status = lines.next().unwrap().split(' ').nth(1).unwrap().parse().unwrap();

@@ -1,8 +1,9 @@
 //! Tests files, directories and symbolic links in the form that browsers get.
 
-use crate::fake::{BlockFault, TestServer};
+use crate::fake::{BlockFault, HttpResponse, TestServer};
 use objects::{Block, CHUNK_BYTES, Cid, Codec, symlink};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::{io::AsyncReadExt, sync::Notify};
 
 fn content(size_bytes: usize) -> Vec<u8> {
     (0..size_bytes).map(|at| (at * 31 + at / 997) as u8).collect()
@@ -70,11 +71,21 @@ async fn a_missing_block_of_a_file_breaks_the_connection() {
     let bytes = content(3 * CHUNK_BYTES);
     let file = server.node.file(&bytes);
     let second = Cid::of(Codec::Raw, &bytes[CHUNK_BYTES..2 * CHUNK_BYTES]);
-    server.node.set_fault(second, BlockFault::Wrong);
-    let response = server.get(format!("/ipfs/{file}")).await;
+    // The server drops unwritten bytes when it breaks a connection, so the fault waits for the reader.
+    let release = Arc::new(Notify::new());
+    server.node.set_fault(second, BlockFault::WrongAfter(release.clone()));
+    let mut stream = server.send("GET", &format!("/ipfs/{file}"), &[]).await;
+    let mut received = Vec::new();
+    while !received.ends_with(&bytes[..CHUNK_BYTES]) {
+        assert_ne!(stream.read_buf(&mut received).await.unwrap(), 0, "the first chunk is cut off");
+    }
+    release.notify_one();
+    if let Err(error) = stream.read_to_end(&mut received).await {
+        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
+    }
+    let response = HttpResponse::read(&received);
     assert_eq!((response.status, response.whole), (200, false));
-    // The server drops what it has not written yet when it breaks a connection.
-    assert!(bytes[..CHUNK_BYTES].starts_with(&response.body));
+    assert!(response.body == bytes[..CHUNK_BYTES]);
 }
 
 #[tokio::test]
