@@ -1,8 +1,8 @@
 //! Checks the receipt of a command to devices, and reports what it proves.
 
 use super::{
-    Files, NetworkPins, deciding_validators, files::unknown_files, item, network_lines,
-    owners::OwnerNames, receipt_report::path_list, row,
+    Files, NetworkPins, deciding_validators, failure_json, failure_text, files::unknown_files,
+    item, network_lines, owners::OwnerNames, receipt_report::path_list, row,
 };
 use crate::{
     exit::Exit,
@@ -91,7 +91,7 @@ impl CommandCheck {
 
     pub fn json(&self) -> Value {
         let mut value = match &self.result {
-            Err(error) => json!({ "holds": false, "reason": error.to_string() }),
+            Err(error) => failure_json(error),
             Ok(valid) => valid.json(),
         };
         value["receipt"] = json!(self.path);
@@ -101,9 +101,7 @@ impl CommandCheck {
 
     pub fn text(&self) -> String {
         match &self.result {
-            Err(error) => {
-                text::wrap_sentences(&format!("FAIL: {} ({error})", text::path(&self.path)))
-            }
+            Err(error) => failure_text(&self.path, error),
             Ok(valid) => valid.text(),
         }
     }

@@ -3,12 +3,12 @@
 use super::{
     NetworkPins,
     breaks::{self, Break},
-    deciding_validators, item, network_lines,
+    deciding_validators, failure_json, failure_text, item, network_lines,
     owners::OwnerNames,
     rerun::Rerun,
     row,
 };
-use crate::{exit::Exit, text};
+use crate::exit::Exit;
 use identity::PublicKey;
 use protocol::{
     Accused, Cause, Evidence, EvidenceError, EvidenceReport, JobTables, Proof, TaskIndex, Warning,
@@ -56,7 +56,7 @@ impl EvidenceCheck {
     /// The result as JSON.
     pub fn json(&self) -> Value {
         let mut value = match &self.result {
-            Err(error) => json!({ "holds": false, "reason": error.to_string() }),
+            Err(error) => failure_json(error),
             Ok(valid) => valid.json(),
         };
         value["evidence"] = json!(self.path);
@@ -67,9 +67,7 @@ impl EvidenceCheck {
     /// The result as text without colours.
     pub fn text(&self) -> String {
         match &self.result {
-            Err(error) => {
-                text::wrap_sentences(&format!("FAIL: {} ({error})", text::path(&self.path)))
-            }
+            Err(error) => failure_text(&self.path, error),
             Ok(valid) => valid.text(),
         }
     }

@@ -315,10 +315,18 @@ impl ReceiptCheck {
     /// The result as text without colours.
     pub fn text(&self) -> String {
         match &self.result {
-            Err(error) => {
-                text::wrap_sentences(&format!("FAIL: {} ({error})", text::path(&self.path)))
-            }
+            Err(error) => failure_text(&self.path, error),
             Ok(valid) => valid.text(),
         }
     }
+}
+
+/// The JSON about a file that does not verify.
+fn failure_json(error: &impl std::fmt::Display) -> serde_json::Value {
+    serde_json::json!({ "holds": false, "reason": error.to_string() })
+}
+
+/// The text about a file that does not verify.
+fn failure_text(path: &Path, error: &impl std::fmt::Display) -> String {
+    text::wrap_sentences(&format!("FAIL: {} ({error})", text::path(path)))
 }
