@@ -443,7 +443,7 @@ requests! {
         wait_ms: Option<u64>,
     } -> CommandInfo as Json, Read, "GET", COMMANDS_PATH "/{job}";
 
-    /// Pauses, resumes or aborts a command, and waits until that is final. The holder of a grant may
+    /// Pauses, resumes or cancels a command, and waits until that is final. The holder of a grant may
     /// change only its own commands.
     ChangeCommand { job: JobId, change: CommandChange }
         -> () as Json, Command, "POST", COMMANDS_PATH "/{job}/changes";
