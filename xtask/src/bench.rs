@@ -7,6 +7,7 @@
 
 mod baselines;
 pub(crate) mod bench_env;
+mod catalog;
 pub(crate) mod cluster;
 mod epochs;
 mod execution;
@@ -23,6 +24,7 @@ mod queue;
 mod receipt;
 mod sample;
 mod size;
+mod snapshots;
 mod storage;
 mod streams;
 mod sweep;
@@ -39,7 +41,7 @@ use std::path::PathBuf;
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 16] = [
+const BENCHES: [(&str, Bench); 18] = [
     ("warm", warm::run),
     ("sweep", sweep::run),
     ("ledger", ledger::run),
@@ -52,13 +54,15 @@ const BENCHES: [(&str, Bench); 16] = [
     ("receipt", receipt::run),
     ("idle", idle::run),
     ("storage", storage::run),
+    ("catalog", catalog::run),
+    ("snapshots", snapshots::run),
     ("queue", queue::run),
     ("cluster", cluster::run),
     ("size", size::run),
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 5] = ["build", "programs", "pool", "streams", "fleet"];
+const ONLY_IF_NAMED: [&str; 6] = ["build", "programs", "pool", "streams", "fleet", "snapshots"];
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
@@ -110,6 +114,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             ("execution", execution::EXAMPLE),
             ("queue", queue::EXAMPLE),
             ("fleet", fleet::EXAMPLE),
+            ("catalog", catalog::EXAMPLE),
         ];
         let examples = examples.iter().filter(|(name, _)| options.includes(name));
         bench_env::build_binaries(steps, examples.map(|(_, example)| *example))?;

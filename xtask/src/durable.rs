@@ -207,7 +207,7 @@ fn is_complete(locations: &Value) -> bool {
 }
 
 /// The peak resident memory in `/proc/PID/status`.
-fn peak_kib(status: &str) -> anyhow::Result<u64> {
+pub(crate) fn peak_kib(status: &str) -> anyhow::Result<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let number = line.and_then(|line| line.split_whitespace().next());
     number.and_then(|kib| kib.parse().ok()).context("/proc/PID/status has no VmHWM")

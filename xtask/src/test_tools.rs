@@ -16,7 +16,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils";
 /// Debian packages with a server that tests start by themselves. Each has a service of its name.
 const SERVERS: [&str; 2] = ["mosquitto", "postgresql"];
-const CLIENTS: &str = "mosquitto-clients openssl ca-certificates";
+const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl";
 /// Debian asks this program before an installation starts a service.
 const SERVICE_POLICY: &str = "/usr/sbin/policy-rc.d";
 /// It forbids only what this program installs, so it does no harm if it is left behind.
@@ -61,7 +61,7 @@ pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
 /// Makes sure that the tests of connectors can start an MQTT broker, PostgreSQL and an S3 server.
 pub(crate) fn find_or_install_servers(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let missing = || {
-        let has_clients = has_program("mosquitto_pub") && has_program("openssl");
+        let has_clients = ["mosquitto_pub", "openssl", "curl"].into_iter().all(has_program);
         let servers = SERVERS.into_iter().filter(|server| !has_server(server));
         servers.chain((!has_clients).then_some(CLIENTS)).collect::<Vec<_>>()
     };

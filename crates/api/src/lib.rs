@@ -9,6 +9,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod backup;
+mod catalog;
 mod chain;
 pub mod client;
 mod cluster;
@@ -38,6 +39,10 @@ mod task_result;
 mod validators;
 mod verify_text;
 
+pub use catalog::{
+    AttestedRequest, CatalogStatus, EntryInfo, Metadata, NameInfo, NamePage, RecordPage,
+    ReplicaAgreement, ReplicaInfo, SIGNER_PREFIX, SignedRecord,
+};
 pub use chain::{FinalBlock, PlacedTx};
 pub use client::Client;
 pub use cluster::{BackupBytes, ClusterApi, ClusterChange, ClusterInfo, MemberInfo, Reservation};

@@ -51,6 +51,14 @@ pub const COMMANDS_PATH: &str = "/v1/commands";
 pub const DEVICES_PATH: &str = "/v1/devices";
 /// Checks and revokes grants.
 pub const GRANTS_PATH: &str = "/v1/grants";
+/// Sets, removes and searches names.
+pub const NAMES_PATH: &str = "/v1/names";
+/// The node's replica of the catalog.
+pub const CATALOG_PATH: &str = "/v1/catalog";
+/// The keys of programs for which the owner vouches. Append `/{name}` for a single one.
+pub const SIGNERS_PATH: &str = "/v1/signers";
+/// Puts requests that programs have signed on the ledger.
+pub const ATTESTATIONS_PATH: &str = "/v1/ledger/attestations";
 /// Finds results of tasks that ran before.
 pub const KNOWN_PATH: &str = "/v1/known";
 /// The status of the node.
@@ -119,6 +127,8 @@ pub const EVIDENCE: usize = 1_000;
 pub const BLOBS_BYTES: usize = 4 << 20;
 /// Maximum number of edge devices that one request adds, and of grants that one request checks.
 pub const FLEET_ITEMS: usize = 1_000;
+/// Maximum number of entries or records of the catalog in one page.
+pub const ENTRIES: usize = 1_000;
 /// Maximum number of CIDs in one request.
 pub const CIDS: usize = 4_096;
 /// Maximum number of peers that a request may name as preferred sources.

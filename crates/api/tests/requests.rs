@@ -5,15 +5,17 @@
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
-        AddEdgeDevices, AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster,
-        ChangeCommand, ChangeFlow, ChangeKey, CheckGrants, CloseJob, CompareTrial, ElectValidators,
-        EndorseOwner, FindResults, GetBlock, GetBlocks, GetCluster, GetCommand, GetEvidence,
-        GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt, GetStatus,
-        GetStoreStats, GetTx, GetValidators, HasBlocks, Invite, ListCommands, ListDevices,
-        ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins,
-        ListRecoveries, ListResults, ListSanctions, LocateObject, OrderCommand, OrderJob, PauseJob,
-        ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveNode, RemovePin,
-        ResumeJob, RevokeGrant, StartFlow, TraceLine,
+        AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, AppendLines, Attest, CancelJob,
+        ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, CheckGrants, CheckName, CloseJob,
+        CompareTrial, ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks, GetCatalog,
+        GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics,
+        GetName, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators,
+        HasBlocks, Invite, ListCommands, ListDevices, ListDisputes, ListEvidence, ListFlowOrders,
+        ListFlows, ListJobs, ListNodes, ListPins, ListRecords, ListRecoveries, ListResults,
+        ListSanctions, LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob,
+        ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode,
+        RemovePin, RemoveSigner, ResumeJob, RevokeGrant, SearchNames, SetName, StartFlow,
+        SyncCatalog, TraceLine,
     },
     visit_requests,
 };
@@ -22,6 +24,7 @@ use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
     Height, InvitationKind, JobId, KeyChange, KeyPurpose, NewKey, TaskIndex, TaskKey, Time,
+    catalog::AttestationType,
     fleet::{Grant, GrantChain, Permission, Revocation},
     flow::{FlowSpec, SourceAddress, SourceSpec},
 };
@@ -140,7 +143,53 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     ];
     forms.extend(flow_forms());
     forms.extend(fleet_forms());
+    forms.extend(catalog_forms());
     forms
+}
+
+fn catalog_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
+    let name = || "a/b@^1".to_string();
+    let set = SetName { name: "a".into(), cid: Some(cid()), ..SetName::default() };
+    let search = SearchNames { query: "size>1G".into(), limit: Some(5), ..SearchNames::default() };
+    let attest = Attest {
+        request_type: AttestationType::Job,
+        payload: Default::default(),
+        signature: "0x".into(),
+    };
+    vec![
+        (
+            set.into_any(),
+            "POST /v1/names",
+            r#"{"name":"a","type":"free","cid":"CID","only_if_absent":false,"fetch":false}"#,
+        ),
+        (CheckName { name: "a".into() }.into_any(), "GET /v1/names/check?name=a", ""),
+        (RemoveName { name: "a".into() }.into_any(), "DELETE /v1/names?name=a", ""),
+        (
+            GetName { name: name(), with_path: true }.into_any(),
+            "GET /v1/names/entry?name=a/b%40%5E1&with_path=true",
+            "",
+        ),
+        (search.into_any(), "GET /v1/names?query=size%3E1G&limit=5", ""),
+        (GetCatalog {}.into_any(), "GET /v1/catalog", ""),
+        (SyncCatalog {}.into_any(), "PUT /v1/catalog/sync", ""),
+        (ListRecords::default().into_any(), "GET /v1/catalog/records", ""),
+        (
+            MergeRecord { record: "AA==".into() }.into_any(),
+            "POST /v1/catalog/records",
+            r#"{"record":"AA=="}"#,
+        ),
+        (
+            AddSigner { name: "a".into(), public_key: "b".into() }.into_any(),
+            "POST /v1/signers",
+            r#"{"name":"a","public_key":"b"}"#,
+        ),
+        (RemoveSigner { name: "a".into() }.into_any(), "DELETE /v1/signers/a", ""),
+        (
+            attest.into_any(),
+            "POST /v1/ledger/attestations",
+            r#"{"type":"job","payload":{},"signature":"0x"}"#,
+        ),
+    ]
 }
 
 fn flow_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
@@ -336,7 +385,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 59);
+    assert_eq!(decoder.types, 71);
 }
 
 #[test]

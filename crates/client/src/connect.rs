@@ -1,10 +1,10 @@
-//! Connects programs to the node's local API over loopback TCP.
+//! Connects programs to the API of a node: over loopback, or with TLS to that of another owner.
 
 use crate::{
     data::{ApiEndpoint, DataDir, DirOrigin},
     exit::Exit,
     failure::Failure,
-    machine, text,
+    machine, text, tls,
 };
 use api::{Client, client::Connect};
 use futures::FutureExt;
@@ -67,7 +67,11 @@ async fn open(data: &DataDir) -> io::Result<Stream> {
     let api = api.ok_or(io::ErrorKind::NotConnected)?;
     let stream = tokio::net::TcpStream::connect(api.addr).await?;
     stream.set_nodelay(true)?;
-    Ok(Box::new(stream.compat()) as Stream)
+    let Some(authority) = data.api_authority().map_err(io::Error::other)? else {
+        return Ok(Box::new(stream.compat()));
+    };
+    let connector = tls::connector(&authority).map_err(io::Error::other)?;
+    Ok(Box::new(connector.connect(api.addr.ip().into(), stream).await?.compat()))
 }
 
 /// A client for the node that runs in a directory.

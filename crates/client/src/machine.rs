@@ -11,7 +11,7 @@ use std::{
 
 /// The user's directory for what commands can make again: `polity` in the XDG cache home. `None` if
 /// there is no such directory.
-pub(crate) fn cache_dir() -> Option<PathBuf> {
+pub fn cache_dir() -> Option<PathBuf> {
     let absolute =
         |name| env::var_os(name).map(PathBuf::from).filter(|path: &PathBuf| path.is_absolute());
     let cache = absolute("XDG_CACHE_HOME");

@@ -19,11 +19,13 @@ pub(crate) struct TokenAuth {
     owner_token: Digest,
     /// Checks the tokens of grants.
     api: Arc<dyn NodeApi>,
+    /// With TLS the client has checked the host name itself.
+    has_tls: bool,
 }
 
 impl TokenAuth {
-    pub(crate) fn new(token: &str, api: Arc<dyn NodeApi>) -> Self {
-        Self { owner_token: digest(token), api }
+    pub(crate) fn new(token: &str, api: Arc<dyn NodeApi>, has_tls: bool) -> Self {
+        Self { owner_token: digest(token), api, has_tls }
     }
 
     /// The rights of the caller; none for the description of the API, which anybody may read.
@@ -31,7 +33,7 @@ impl TokenAuth {
         let headers = request.headers();
         // A web page can send requests to loopback, but the browser sets the `Host` header to the
         // name that the page used (DNS rebinding).
-        if !host_is_one_of(headers, &LOOPBACK_HOSTS) {
+        if !self.has_tls && !host_is_one_of(headers, &LOOPBACK_HOSTS) {
             return Err(ApiError::new(Code::WrongHost, "this API answers to loopback names only")
                 .next("ask for 127.0.0.1"));
         }

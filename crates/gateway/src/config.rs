@@ -1,7 +1,10 @@
 //! Settings of the node's local REST API.
 
 use serde::{Deserialize, Serialize};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
+};
 
 /// Settings of the REST API. Every field has a default; unknown fields are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +22,23 @@ pub struct Config {
     /// How long a client may read nothing of what is sent to it, in milliseconds. Programs may work
     /// for a while on each event of a stream before they read the next. Default: 600000.
     pub unread_ms: u64,
+    /// A second listener, for other machines. Default: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsConfig>,
+}
+
+/// Where the API answers with TLS 1.3, and with which certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TlsConfig {
+    pub addr: SocketAddr,
+    /// Host names and addresses for the certificate of the owner's authority, besides the machine's own.
+    #[serde(default)]
+    pub names: Vec<String>,
+    /// A chain of certificates in PEM, instead of one of the owner's authority.
+    pub certificate: Option<PathBuf>,
+    /// Its key in PEM.
+    pub key: Option<PathBuf>,
 }
 
 impl Default for Config {
@@ -29,6 +49,7 @@ impl Default for Config {
             head_ms: 10_000,
             silence_ms: 60_000,
             unread_ms: 600_000,
+            tls: None,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 pub enum Error {
     /// The address is reachable from other machines.
     #[error(
-        "the API listens on loopback only, not on {0}; use 127.0.0.1 or [::1], and ssh or a proxy of your own to reach it from elsewhere"
+        "without TLS the API listens on loopback only, not on {0}; use 127.0.0.1 or [::1], and set addr under [gateway.tls] for other machines"
     )]
     NotLoopback(SocketAddr),
     #[error(

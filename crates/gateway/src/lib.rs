@@ -1,7 +1,8 @@
 //! Serves the API over HTTP, and content to tools of IPFS.
 //!
 //! [`serve`] offers an [`api::NodeApi`] as a REST API on loopback, under the paths of
-//! [`api::path`]. [`ipfs::serve`] offers the node's content to IPFS tools, on a listener of its
+//! [`api::path`] and those of the DeCube paper, and [`serve_tls`] does so beyond loopback.
+//! [`ipfs::serve`] offers the node's content to IPFS tools, on a listener of its
 //! own. Both parse requests, enforce size and time limits and translate; no rule of the protocol
 //! lives here.
 
@@ -12,6 +13,7 @@ mod block_server;
 mod body;
 mod cluster;
 mod config;
+mod decube;
 mod error;
 mod error_response;
 mod files;
@@ -26,6 +28,6 @@ mod upload;
 mod write_timeout;
 
 pub use block_server::{BlockServer, BlockSource};
-pub use config::Config;
+pub use config::{Config, TlsConfig};
 pub use error::Error;
-pub use server::{ServerHandle, serve};
+pub use server::{ServerHandle, serve, serve_tls};

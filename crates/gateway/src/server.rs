@@ -3,7 +3,7 @@
 use crate::{
     Config, Error,
     auth::{TokenAuth, authorize},
-    cluster, files, flow_source,
+    cluster, decube, files, flow_source,
     handlers::{self, ApiState},
     openapi, storage, upload,
     write_timeout::WriteTimeout,
@@ -26,11 +26,15 @@ use hyper_util::{
 };
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
+    io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
     sync::{Semaphore, oneshot, watch},
     task::{JoinHandle, JoinSet},
 };
+use tokio_rustls::{TlsAcceptor, rustls::ServerConfig};
 
+/// Chunks of snapshots that are received at the same time; each takes up to 250 MiB. Further ones wait.
+const MAX_CHUNK_REQUESTS: usize = 2;
 /// Files that are sent at the same time; each of them keeps some blocks in memory.
 const MAX_FILE_RESPONSES: usize = 64;
 
@@ -84,16 +88,46 @@ pub async fn serve(
     if !addr.ip().is_loopback() {
         return Err(Error::NotLoopback(addr));
     }
-    let idle_timeout = Duration::from_millis(config.silence_ms);
-    let files = Arc::new(Semaphore::new(MAX_FILE_RESPONSES));
-    let auth = TokenAuth::new(token, api.clone());
-    let router = router(ApiState { api, idle_timeout, files }, auth);
+    let (router, connection_limits) =
+        api_server(&config, TokenAuth::new(token, api.clone(), false), api);
+    listen(addr, router, connection_limits, stop).await
+}
+
+/// As [`serve`], with TLS at any address.
+///
+/// # Errors
+/// [`Error::Listen`].
+pub async fn serve_tls(
+    config: &Config,
+    (addr, tls): (SocketAddr, ServerConfig),
+    api: Arc<dyn NodeApi>,
+    token: &str,
+    stop: oneshot::Receiver<()>,
+) -> Result<ServerHandle, Error> {
+    let (router, connection_limits) =
+        api_server(config, TokenAuth::new(token, api.clone(), true), api);
+    let failed = |source| Error::Listen { addr, source };
+    let listener = TcpListener::bind(addr).await.map_err(failed)?;
+    start((listener, Some(Arc::new(tls).into())), router, connection_limits, stop).map_err(failed)
+}
+
+fn api_server(
+    config: &Config,
+    auth: TokenAuth,
+    api: Arc<dyn NodeApi>,
+) -> (Router, ConnectionLimits) {
+    let state = ApiState {
+        api,
+        idle_timeout: Duration::from_millis(config.silence_ms),
+        files: Arc::new(Semaphore::new(MAX_FILE_RESPONSES)),
+        chunks: Arc::new(Semaphore::new(MAX_CHUNK_REQUESTS)),
+    };
     let connection_limits = ConnectionLimits {
         connections: config.connections,
         head_timeout: Duration::from_millis(config.head_ms),
         write_timeout: Duration::from_millis(config.unread_ms),
     };
-    listen(addr, router, connection_limits, stop).await
+    (router(state, auth), connection_limits)
 }
 
 /// Limits that a listener enforces.
@@ -130,7 +164,16 @@ pub(crate) fn serve_on(
     connection_limits: ConnectionLimits,
     stop: oneshot::Receiver<()>,
 ) -> std::io::Result<ServerHandle> {
-    let addr = listener.local_addr()?;
+    start((listener, None), router, connection_limits, stop)
+}
+
+fn start(
+    listener: (TcpListener, Option<TlsAcceptor>),
+    router: Router,
+    connection_limits: ConnectionLimits,
+    stop: oneshot::Receiver<()>,
+) -> std::io::Result<ServerHandle> {
+    let addr = listener.0.local_addr()?;
     let (open_count, open) = watch::channel(0);
     let task = tokio::spawn(accept(listener, router, connection_limits, open_count, stop));
     Ok(ServerHandle { addr, task, open })
@@ -139,7 +182,8 @@ pub(crate) fn serve_on(
 fn router(state: ApiState, token: TokenAuth) -> Router {
     let add = |router: Router<_>, (_, path, handler): StreamRoute| router.route(&path, handler);
     let streams = stream_routes().into_iter().fold(Router::new(), add);
-    let mut routes = Routes(streams);
+    let add = |router: Router<_>, route: decube::Route| router.route(route.path, route.handler);
+    let mut routes = Routes(decube::routes().into_iter().fold(streams, add));
     visit_requests(&mut routes);
     routes
         .0
@@ -194,7 +238,7 @@ impl RequestVisitor for Routes {
 }
 
 async fn accept(
-    listener: TcpListener,
+    (listener, tls): (TcpListener, Option<TlsAcceptor>),
     router: Router,
     connection_limits: ConnectionLimits,
     open: watch::Sender<usize>,
@@ -216,9 +260,9 @@ async fn accept(
                     }
                 };
                 let Ok(permit) = permits.clone().try_acquire_owned() else { continue };
-                let router = router.clone();
+                let (router, tls) = (router.clone(), tls.clone());
                 connections.spawn(async move {
-                    serve_connection(stream, router, connection_limits).await;
+                    serve_connection((stream, tls), router, connection_limits).await;
                     drop(permit);
                 });
                 open.send_replace(connections.len());
@@ -232,16 +276,32 @@ async fn accept(
     connections.shutdown().await;
 }
 
-async fn serve_connection(stream: TcpStream, router: Router, connection_limits: ConnectionLimits) {
+/// A connection with or without TLS. One type keeps the HTTP server from being compiled twice.
+trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
+async fn serve_connection(
+    (stream, tls): (TcpStream, Option<TlsAcceptor>),
+    router: Router,
+    connection_limits: ConnectionLimits,
+) {
+    let stream = WriteTimeout::new(stream, connection_limits.write_timeout);
+    let stream: Box<dyn Transport> = match tls {
+        None => Box::new(stream),
+        Some(tls) => {
+            match tokio::time::timeout(connection_limits.head_timeout, tls.accept(stream)).await {
+                Ok(Ok(stream)) => Box::new(stream),
+                Ok(Err(error)) => return tracing::debug!(%error, "a handshake failed"),
+                Err(_) => return tracing::debug!("a handshake took too long"),
+            }
+        }
+    };
     let service = TowerToHyperService::new(router);
     let connection = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(connection_limits.head_timeout)
         .max_buf_size(64 << 10)
-        .serve_connection(
-            TokioIo::new(WriteTimeout::new(stream, connection_limits.write_timeout)),
-            service,
-        );
+        .serve_connection(TokioIo::new(stream), service);
     if let Err(error) = connection.await {
         tracing::debug!(%error, "a connection ended early");
     }
@@ -275,6 +335,10 @@ mod tests {
             };
             routes.0.extend(forms.map(|path| (method.to_lowercase(), path)));
         }
+        let of_paper = |route: decube::Route| {
+            (route.method.as_str().to_lowercase(), route.path.replace('*', ""))
+        };
+        routes.0.extend(decube::routes().into_iter().map(of_paper));
         let document = openapi::document();
         let paths = document["paths"].as_object().unwrap();
         let described = paths.iter().flat_map(|(path, operations)| {

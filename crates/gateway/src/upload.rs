@@ -9,7 +9,7 @@ use api::{
     request::{Caller, Format, Json, Scope},
 };
 use axum::{Extension, body::Body, extract::State, http::header, response::IntoResponse};
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use objects::{Block, FileBuilder, FileRoot};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -19,6 +19,17 @@ pub(crate) async fn file(
     body: Body,
 ) -> HandlerResult {
     caller.check(Scope::Command)?;
+    let answer = Json::encode(&store(&state, body, |_| {}).await?)?;
+    Ok(([(header::CONTENT_TYPE, path::JSON)], answer).into_response())
+}
+
+/// Stores a body as a file, and shows each of its pieces to `see`.
+pub(crate) async fn store(
+    state: &ApiState,
+    body: Body,
+    see: impl Fn(&[u8]) + Send + 'static,
+) -> Result<StoredFile, ApiError> {
+    let body = Body::from_stream(body.into_data_stream().inspect_ok(move |piece| see(piece)));
     let root = Arc::new(Mutex::new(None));
     let upload = Upload {
         body: BodyChunks::new(body, state.idle_timeout),
@@ -39,8 +50,7 @@ pub(crate) async fn file(
     let root = root.lock().unwrap_or_else(PoisonError::into_inner).take();
     let FileRoot { cid, size_bytes, .. } = root
         .ok_or_else(|| ApiError::new(Code::Internal, "the node stored only a part of the file"))?;
-    let answer = Json::encode(&StoredFile { cid, size_bytes })?;
-    Ok(([(header::CONTENT_TYPE, path::JSON)], answer).into_response())
+    Ok(StoredFile { cid, size_bytes })
 }
 
 /// A file that is being uploaded.

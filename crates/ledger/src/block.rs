@@ -219,6 +219,7 @@ impl Ledger {
         self.orders.prune(time);
         self.audits.prune(time);
         self.fleet.prune(time);
+        self.catalog.prune(time);
         if self.standing.is_stale(time) {
             self.standing.prune(time);
         }

@@ -15,6 +15,8 @@ const SIGNATURE: u64 = 5;
 const TASK: u64 = 5;
 /// Leaves of a batch that cost one unit.
 const LEAVES: u64 = 4;
+/// Bytes of an attested request that cost one unit.
+const HASHED_BYTES: usize = 2_048;
 /// A change of the roster, which is copied and hashed again.
 const ROSTER: u64 = 50;
 /// A pass over all commands on the ledger.
@@ -30,6 +32,7 @@ pub(crate) fn of(tx: &Tx) -> u64 {
             _ => 2 * SIGNATURE,
         },
         Tx::Audit(_) | Tx::Validators(_) | Tx::Recover(_) => SIGNATURE,
+        Tx::Attest(signed) => SIGNATURE + count(signed.payload.payload.len() / HASHED_BYTES),
         Tx::Admit(_) => 3 * SIGNATURE + ROSTER,
         Tx::Key(_) => 2 * SIGNATURE + ROSTER,
         Tx::Second(_) | Tx::Remove(_) => SIGNATURE + ROSTER,

@@ -151,6 +151,8 @@ pub enum Refusal {
     #[error("other validators are elected, and take over after block {0}; propose again then")]
     HandOver(Height),
     /// The transaction would not change anything.
+    #[error("it was attested at {0}, more than an hour from the time of the block")]
+    AttestedAtAnotherTime(Time),
     #[error("nothing in it is new")]
     NothingNew,
     /// The disputed task may use more fuel than validators spend on a verdict.

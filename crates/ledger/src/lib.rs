@@ -7,6 +7,7 @@
 mod audits;
 mod beacons;
 mod block;
+mod catalog;
 mod checked;
 mod checkpoint;
 mod disputes;
@@ -28,6 +29,7 @@ mod time;
 mod trie;
 
 pub use audits::PendingAudit;
+pub use catalog::Attested;
 pub use checked::CheckedTx;
 pub use checkpoint::{CHECKPOINT_RULES, Checkpoint};
 pub use disputes::{DisputeRecord, DisputeStatus};

@@ -4,6 +4,7 @@ use crate::{
     DisputeRecord, DisputeStatus, Effect, PendingAudit, Refusal,
     audits::Audits,
     beacons::Beacons,
+    catalog::CatalogState,
     checkpoint::CheckpointTracking,
     disputes::Disputes,
     election::{Election, PastEpoch},
@@ -65,6 +66,8 @@ pub struct Ledger {
     pub(crate) checkpoints: Option<CheckpointTracking>,
     #[serde(default, skip_serializing_if = "Fleet::is_empty")]
     pub(crate) fleet: Fleet,
+    #[serde(default, skip_serializing_if = "CatalogState::is_empty")]
+    pub(crate) catalog: CatalogState,
 }
 
 fn is_default(election: &Election) -> bool {
@@ -107,6 +110,7 @@ impl Ledger {
             keys: Hashed::default(),
             checkpoints: None,
             fleet: Fleet::default(),
+            catalog: CatalogState::default(),
         };
         ledger.tip.state_root = ledger.root();
         ledger
@@ -383,11 +387,17 @@ impl Ledger {
     /// The state root in the header. The beacon, the height and the validators are separate fields
     /// of the header.
     pub(crate) fn root(&self) -> Digest {
-        let root = self.root_without_fleet();
-        if self.fleet.is_empty() {
-            return root;
+        // A part counts only while it has content, so that the roots under older rules stay the same.
+        let mut root = self.root_without_fleet();
+        let mut add =
+            |tag, part: Digest| root = Digest::of(tag, &[root.as_bytes(), part.as_bytes()]);
+        if !self.fleet.is_empty() {
+            add("polity state and fleet", self.fleet.root());
         }
-        Digest::of("polity state and fleet", &[root.as_bytes(), self.fleet.root().as_bytes()])
+        if !self.catalog.is_empty() {
+            add("polity state and catalog", self.catalog.root());
+        }
+        root
     }
 
     fn root_without_fleet(&self) -> Digest {

@@ -61,6 +61,8 @@ pub struct Config {
     pub execution: execution::Config,
     /// Commands to this node and its edge devices.
     pub(crate) fleet: fleet::Config,
+    /// Names for content.
+    pub catalog: ::catalog::Config,
     /// The local API.
     pub gateway: gateway::Config,
 }
@@ -86,6 +88,7 @@ impl Default for Config {
             ipfs: crate::ipfs::Config::default(),
             execution: execution::Config::default(),
             fleet: fleet::Config::default(),
+            catalog: ::catalog::Config::default(),
             gateway: gateway::Config::default(),
         }
     }

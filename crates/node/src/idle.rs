@@ -45,7 +45,8 @@ impl IdleMonitor {
         }
     }
 
-    /// Whether the node got a request since the last check, or has a job, a command or a running flow.
+    /// Whether the node got a request since the last check, or has a job, a command, a running flow
+    /// or a schedule.
     async fn was_used(&mut self) -> anyhow::Result<bool> {
         let connected = self.connections.has_changed()? || *self.connections.borrow() > 0;
         self.connections.borrow_and_update();
@@ -55,7 +56,8 @@ impl IdleMonitor {
         let ledger = self.chain.ledger();
         let mut commands = ledger.commands();
         let has_command = commands.any(|it| it.rollout.halt.is_none() && !has_ended(it, &ledger));
-        Ok(connected || has_command || self.cluster.read(has_work).await?)
+        let has_schedule = snapshot::schedule::exists(&self.data);
+        Ok(connected || has_command || has_schedule || self.cluster.read(has_work).await?)
     }
 
     /// Removes the address of the API from the data directory. If a client connects nevertheless,

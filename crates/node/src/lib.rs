@@ -3,8 +3,9 @@
 //! `start` starts all parts of a node from top to bottom and stops them in the reverse order.
 //! `chain` keeps the ledger, `home` carries out what the state machine `work` decides about this
 //! owner's jobs, `worker` runs tasks for other homes, `rerun` runs disputed and audited tasks
-//! again, `flows` runs streams, and `api_service` answers the commands of this node's owner. `misbehave` makes a node
-//! lie, for demonstrations. The rules of the protocol are in other crates.
+//! again, `flows` runs streams, `catalog` keeps names, and `api_service` answers the commands of this
+//! node's owner. `misbehave` makes a node lie, for demonstrations. The rules of the protocol are in
+//! other crates.
 //!
 //! A program that starts a node inside itself uses [`Node`] and needs no command line: see
 //! `examples/embedded.rs`. The program `polity` is in `polity/`.
@@ -12,6 +13,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod api_service;
+mod catalog;
+mod certificates;
 mod chain;
 mod clock;
 mod cluster_recovery;
@@ -40,6 +43,7 @@ mod peer_info_protocol;
 mod quotes;
 mod rerun;
 mod rules_upgrade;
+mod schedules;
 mod sources;
 mod start;
 mod startup;

@@ -1,5 +1,6 @@
 //! Starts all parts of a node from top to bottom, and stops them in the reverse order.
 
+mod gateways;
 mod ledger_role;
 mod polity;
 mod tasks;
@@ -7,6 +8,7 @@ mod tx_routes;
 
 use crate::{
     api_service::{ApiService, CheckedPrograms, KeyedOrders, StoredInterpreters},
+    catalog::Replica,
     chain::{self, Chain, RecoveryExchange},
     durability::{self, Members, Pins},
     engine_settings::{engine_fingerprint, with_packaged_programs},
@@ -25,6 +27,7 @@ use crate::{
     peer_info_cache::PeerInfoCache,
     peer_info_protocol::PeerInfoProtocol,
     rules_upgrade::RulesUpgrade,
+    schedules,
     startup::StartupContext,
     task_set::TaskSet,
     worker::{PreparingJobs, UnrevealedOutputs},
@@ -135,7 +138,7 @@ impl Node {
         let consensus = roles.engine();
         let role = roles.begin().await?;
         tasks.spawn("consensus", roles.run(role));
-        let announcing = polity::announce(chain.clone(), gossip, startup.clock.clone());
+        let announcing = polity::announce(chain.clone(), gossip.clone(), startup.clock.clone());
         tasks.spawn("the announcement of blocks", announcing);
         polity::join_polity(&startup, &chain, &streams, &submit, &mut tasks).await?;
         let executors_admitted =
@@ -169,11 +172,15 @@ impl Node {
         };
         let shard_manager = open_shard_manager(&startup, &home, peers.clone()).await?;
         let durability_service = durability::start(&shard_manager, &members, serve_filter)?;
+        let stores = (home.store.clone(), shard_manager.clone());
+        let catalog =
+            Replica::start(&startup, (members.clone(), gossip), stores, &mut tasks).await?;
         let config = startup.config.maintenance.clone();
         let maintenance = Maintenance {
             home: home.clone(),
             flows: flows.clone(),
             fleet: fleet.clone(),
+            catalog: catalog.clone(),
             peers,
             ipfs,
             shard_manager,
@@ -208,11 +215,15 @@ impl Node {
             interpreters: StoredInterpreters::default(),
             maintenance,
             fleet,
+            catalog,
             flows: flows.clone(),
         };
         let api_service: Arc<dyn NodeApi> = Arc::new(api_service);
+        let (data, clock) = (startup.options.data.clone(), startup.clock.clone());
+        tasks.spawn("the scheduled snapshots", schedules::run(api_service.clone(), data, clock));
         tasks.spawn("the flows", flows.run(api_service.clone()));
-        let (gateway, stop_gateway) = start_gateway(&startup, api_service.clone()).await?;
+        let (gateway, stop_gateway) =
+            gateways::start(&startup, api_service.clone(), &network, &mut tasks).await?;
         let (stop_ipfs, stopped) = oneshot::channel();
         let ipfs_gateway =
             gateway::ipfs::serve(&startup.config.ipfs.gateway, api_service, stopped).await?;
@@ -428,24 +439,4 @@ fn exchange_peer_info(
         upgrade: home.upgrade.clone(),
     };
     tasks.spawn("the exchange of node descriptions", async move { Ok(protocol.run().await?) });
-}
-
-async fn start_gateway(
-    startup: &StartupContext,
-    api_service: Arc<dyn NodeApi>,
-) -> anyhow::Result<(gateway::ServerHandle, tokio::sync::oneshot::Sender<()>)> {
-    let data = &startup.options.data;
-    let token = match data.token()? {
-        Some(token) => token.to_string(),
-        None => {
-            let mut secret = [0; 32];
-            getrandom::fill(&mut secret).context("no randomness")?;
-            identity::Digest(secret).to_string()
-        }
-    };
-    let (stop, stopped) = tokio::sync::oneshot::channel();
-    let running =
-        gateway::serve(startup.config.gateway.clone(), api_service, &token, stopped).await?;
-    data.set_api(running.addr(), &token)?;
-    Ok((running, stop))
 }

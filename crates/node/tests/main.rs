@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod background_node;
+mod catalog;
 mod cluster;
 mod edge;
 mod explain;
@@ -20,6 +21,7 @@ mod new_addresses;
 mod newcomer;
 mod released;
 mod returning_validators;
+mod snapshots;
 mod standing_orders;
 mod storage;
 mod streams;

@@ -46,6 +46,8 @@ pub enum Tx {
     Recover(Vec<PublicKey>),
     /// A statement about a command, a device or a grant.
     Fleet(Box<crate::fleet::FleetTx>),
+    /// A request that a program signed, and that its owner's node has checked.
+    Attest(Box<Signed<crate::catalog::Attestation>>),
 }
 
 impl Tx {

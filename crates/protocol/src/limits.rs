@@ -104,3 +104,9 @@ pub const RECORD_LINE_CHARS: usize = 200;
 pub const CHAIN_GRANTS: usize = 8;
 /// Grants in all chains of one order.
 pub const ORDER_GRANTS: usize = 64;
+/// A signed record of the catalog.
+pub const CATALOG_RECORD_BYTES: usize = 32 << 10;
+/// The tags and metadata values of one entry of the catalog.
+pub const ENTRY_VALUES: usize = 256;
+/// The payload of an attested request.
+pub const ATTESTED_BYTES: usize = 256 << 10;

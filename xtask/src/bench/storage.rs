@@ -156,7 +156,7 @@ fn measure_directory(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
 
 /// Writes a file to the bare disk, and returns the time. The file is not deleted: on some disks,
 /// space that was just freed is faster than other space.
-fn write_to_disk(path: &Path, mib: usize) -> anyhow::Result<Duration> {
+pub(super) fn write_to_disk(path: &Path, mib: usize) -> anyhow::Result<Duration> {
     let (mut file, mut buffer) = (File::create(path)?, vec![0xa5u8; 16 << 20]);
     let begun = Instant::now();
     for number in 0..(mib << 20) / buffer.len() {

@@ -22,7 +22,7 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 20] = [
+pub(crate) const CRATES: [(&str, Layer); 22] = [
     ("disk", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
@@ -30,6 +30,7 @@ pub(crate) const CRATES: [(&str, Layer); 20] = [
     ("api", Layer::Values),
     ("ledger", Layer::StateMachines),
     ("work", Layer::StateMachines),
+    ("catalog", Layer::StateMachines),
     ("sim", Layer::Simulation),
     ("network", Layer::Adapters),
     ("consensus", Layer::Adapters),
@@ -40,6 +41,7 @@ pub(crate) const CRATES: [(&str, Layer); 20] = [
     ("native", Layer::Adapters),
     ("gateway", Layer::Interfaces),
     ("client", Layer::Interfaces),
+    ("snapshot", Layer::Interfaces),
     ("cli", Layer::Interfaces),
     ("polity", Layer::Node),
     ("xtask", Layer::Xtask),

@@ -15,8 +15,11 @@ fn may_depend(from: &str, to: &str) -> bool {
         Layer::Simulation | Layer::Adapters | Layer::Interfaces if other == Layer::Base => true,
         Layer::Values => other == Layer::Values && position(to) < position(from),
         Layer::StateMachines => other == Layer::Values,
-        // The command line adds options and printing to what `client` does for every program.
-        Layer::Interfaces => other == Layer::Values || (from, to) == ("cli", "client"),
+        // The command line adds options and printing to what `client` and `snapshot` do for every program.
+        Layer::Interfaces => {
+            other == Layer::Values
+                || matches!((from, to), ("cli" | "snapshot", "client") | ("cli", "snapshot"))
+        }
         Layer::Simulation => matches!(other, Layer::Values | Layer::StateMachines),
         // `cluster` replicates a state machine, so it is the only adapter that knows one.
         Layer::Adapters => {

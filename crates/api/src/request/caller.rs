@@ -2,13 +2,18 @@
 
 use crate::{ApiError, Code};
 use identity::PublicKey;
+use protocol::{
+    catalog::Name,
+    fleet::{Grant, Permission},
+};
+use std::sync::Arc;
 
 /// What a request may do. Each right includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// See jobs, content, nodes and the ledger.
     Read,
-    /// Upload files, and order commands that the caller has signed itself.
+    /// Upload files, order commands that the caller has signed itself, and write the names of a grant.
     Command,
     /// Run jobs, and store or remove content.
     Submit,
@@ -17,10 +22,11 @@ pub enum Scope {
 }
 
 /// The caller of a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
     scope: Scope,
-    holder: Option<PublicKey>,
+    /// The holder, and what its grant allows.
+    grant: Option<(PublicKey, Arc<Grant>)>,
 }
 
 impl Caller {
@@ -30,22 +36,38 @@ impl Caller {
     }
 
     pub fn with(scope: Scope) -> Self {
-        Self { scope, holder: None }
+        Self { scope, grant: None }
     }
 
     /// A caller whose rights come from a grant.
-    pub fn of_grant(holder: PublicKey, scope: Scope) -> Self {
-        Self { scope, holder: Some(holder) }
+    pub fn of_grant(holder: PublicKey, grant: Grant) -> Self {
+        let acts = grant.allows(&Permission::Run) || grant.allows_some_write();
+        let scope = if acts { Scope::Command } else { Scope::Read };
+        Self { scope, grant: Some((holder, Arc::new(grant))) }
     }
 
     /// The holder of the caller's grant; `None` if the caller speaks for the node's owner.
-    pub fn holder(self) -> Option<PublicKey> {
-        self.holder
+    pub fn holder(&self) -> Option<PublicKey> {
+        self.grant.as_ref().map(|(holder, _)| *holder)
+    }
+
+    /// # Errors
+    /// [`Code::Unauthorized`] if the caller may not set or remove this name of the node's owner.
+    pub fn check_write(&self, name: &Name) -> Result<(), ApiError> {
+        match &self.grant {
+            None => self.check(Scope::Submit),
+            Some((_, grant)) if grant.allows(&Permission::Write(name.clone())) => Ok(()),
+            Some(_) => Err(ApiError::new(
+                Code::Unauthorized,
+                format!("your grant does not allow 'write:{name}'"),
+            )
+            .next("ask the owner of the node for one that does")),
+        }
     }
 
     /// # Errors
     /// [`Code::Unauthorized`] if the caller lacks this right.
-    pub fn check(self, scope: Scope) -> Result<(), ApiError> {
+    pub fn check(&self, scope: Scope) -> Result<(), ApiError> {
         if self.scope >= scope {
             return Ok(());
         }

@@ -4,21 +4,22 @@
 
 #[cfg(feature = "schema")]
 use super::{AnswerSchema, RequestSchemas};
-use super::{DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, decode_answer};
+use super::{
+    DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, checks, decode_answer, rows::requests,
+};
 use crate::{
-    AddedTasks, ApiError, AppendedLines, ClusterChange, ClusterInfo, Code, CommandChange,
-    CommandInfo, CommandSummary, DisputeInfo, EvidenceInfo, FinalBlock, FlowChange, FlowInfo,
-    FlowOrderInfo, GrantStatus, JobDetail, JobOrder, JobSummary, JoinLine, KnownTask, LineTrace,
-    NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, RecoveryInfo,
-    SanctionInfo, Status, StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison,
-    ValidatorsInfo,
-    error::malformed_answer,
+    AddedTasks, ApiError, AppendedLines, AttestedRequest, CatalogStatus, ClusterChange,
+    ClusterInfo, CommandChange, CommandInfo, CommandSummary, DisputeInfo, EntryInfo, EvidenceInfo,
+    FinalBlock, FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, JobDetail, JobOrder, JobSummary,
+    JoinLine, KnownTask, LineTrace, Metadata, NameInfo, NamePage, NodeInfo, OrderedJob,
+    OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, RecordPage, RecoveryInfo, SanctionInfo,
+    Status, StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison, ValidatorsInfo,
     path::{
-        self, BLOBS_PATH, BLOCKS_PATH, CLUSTER_PATH, COMMANDS_PATH, DEVICES_PATH, DISPUTES_PATH,
-        EVIDENCE_PATH, FLOWS_PATH, GRANTS_PATH, HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH,
-        KEYS_PATH, KNOWN_PATH, METRICS_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH,
-        SANCTIONS_PATH, SECONDINGS_PATH, STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH,
-        WHERE_PATH,
+        self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, CATALOG_PATH, CLUSTER_PATH,
+        COMMANDS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH, FLOWS_PATH, GRANTS_PATH,
+        HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH, METRICS_PATH,
+        NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH, SANCTIONS_PATH, SECONDINGS_PATH,
+        SIGNERS_PATH, STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
 };
@@ -27,10 +28,12 @@ use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
 use protocol::{
     Header, Height, InvitationKind, Job, JobId, KeyChange, TaskIndex, TaskKey, Time,
+    catalog::{AttestationType, EntryType},
     fleet::{DeviceInfo, GrantChain, Labels, Revocation},
     flow::FlowSpec,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// The form of a pin's label.
 #[cfg(feature = "schema")]
@@ -39,67 +42,6 @@ const LABEL: &str = r"^[A-Za-z0-9_.:/-]{1,128}$";
 /// Gets the type of every request of the list.
 pub trait RequestVisitor {
     fn visit<R: Request>(&mut self);
-}
-
-macro_rules! requests {
-    ($(
-        $(#[$meta:meta])*
-        $name:ident { $( $(#[$field_meta:meta])* $field:ident: $type:ty ),* $(,)? }
-            -> $answer:ty as $format:ident,
-            $scope:ident, $method:literal, $base:ident $rest:literal
-            $(, check $check:ident)? $(, check_answer $check_answer:ident)? $(, body_bytes $body_bytes:ident)?;
-    )+) => {
-        $(
-            #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-            #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-            #[serde(deny_unknown_fields)]
-            $(#[$meta])*
-            pub struct $name { $( $(#[$field_meta])* pub $field: $type, )* }
-
-            impl Request for $name {
-                type Answer = $answer;
-                type Format = $format;
-                const NAME: &'static str = stringify!($name);
-                const METHOD: &'static str = $method;
-                const PATH: [&'static str; 2] = [$base, $rest];
-                const FIELDS: &'static [&'static str] = &[$( stringify!($field) ),*];
-                const SCOPE: Scope = Scope::$scope;
-                $( const BODY_BYTES: usize = path::$body_bytes; )?
-                $( fn check(&self) -> Result<(), ApiError> { $check(self) } )?
-                $( fn check_answer(&self, answer: &$answer) -> Result<(), ApiError> {
-                    $check_answer(self, answer)
-                } )?
-                fn into_any(self) -> AnyRequest { AnyRequest::$name(self) }
-                #[cfg(feature = "schema")]
-                fn schemas(generator: &mut schemars::SchemaGenerator) -> RequestSchemas {
-                    RequestSchemas {
-                        request: <Self as schemars::JsonSchema>::json_schema(generator),
-                        answer: <$format as AnswerSchema<$answer>>::schema(generator),
-                    }
-                }
-            }
-        )+
-
-        /// A request of the list.
-        #[derive(Clone, Debug, PartialEq, Eq)]
-        pub enum AnyRequest { $( $name($name), )+ }
-
-        impl AnyRequest {
-            pub fn encode(&self) -> Result<HttpRequest, ApiError> {
-                match self { $( Self::$name(request) => HttpRequest::encode(request), )+ }
-            }
-
-            /// Reads the answer that a node sent to this request.
-            pub fn decode_answer(&self, bytes: Bytes) -> Result<AnyAnswer, ApiError> {
-                match self { $( Self::$name(request) => decode_answer(request, bytes), )+ }
-            }
-        }
-
-        /// Shows every request of the list to a visitor.
-        pub fn visit_requests(visitor: &mut impl RequestVisitor) {
-            $( visitor.visit::<$name>(); )+
-        }
-    };
 }
 
 requests! {
@@ -468,84 +410,100 @@ requests! {
     /// Puts a signed revocation on the ledger, and waits until it is final.
     RevokeGrant { revocation: Signed<Revocation> }
         -> () as Json, Read, "POST", GRANTS_PATH "/revocations";
-}
 
-fn at_most(count: usize, most: usize, what: &str) -> Result<(), ApiError> {
-    if count <= most {
-        return Ok(());
-    }
-    let message = format!("{count} {what}, at most {most} at once");
-    Err(ApiError::new(Code::TooLarge, message))
-}
+    /// Sets a name in the catalog, and answers when that is durable on the node that signed it. The name
+    /// of another owner needs a grant, and a node of that owner that can be reached.
+    #[derive(Default)]
+    SetName {
+        /// `weather/2013`, `fit@1.2.0` or `OWNER/weather/2013`.
+        name: String,
+        #[serde(default, rename = "type")]
+        entry_type: EntryType,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cid: Option<Cid>,
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
+        tags: BTreeSet<String>,
+        #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+        metadata: Metadata,
+        /// Refuses with [`Code::Duplicate`] if the node knows this version of the name.
+        #[serde(default)]
+        only_if_absent: bool,
+        /// Sets the name only when the node has all of the content, and fetches what it lacks.
+        #[serde(default)]
+        fetch: bool,
+    } -> EntryInfo as Json, Command, "POST", NAMES_PATH "";
 
-fn short_key(request: &OrderJob) -> Result<(), ApiError> {
-    let key = request.order.idempotency_key.as_ref();
-    if key.is_none_or(|key| (1..=path::IDEMPOTENCY_KEY_CHARS).contains(&key.chars().count())) {
-        return Ok(());
-    }
-    let most = path::IDEMPOTENCY_KEY_CHARS;
-    Err(ApiError::new(Code::Malformed, format!("an idempotency key has 1 to {most} characters")))
-}
+    /// Checks that the caller may set a name, before it stores much content for it. Answers with the
+    /// full name, which begins with the key of its owner.
+    CheckName { name: String } -> String as Json, Command, "GET", NAMES_PATH "/check";
 
-fn some_tasks(request: &AddTasks) -> Result<(), ApiError> {
-    if request.tasks.is_empty() {
-        return Err(ApiError::new(Code::Malformed, "the request has a list of no tasks"));
-    }
-    Ok(())
-}
+    /// Deletes one version of a name, or the entry that has none.
+    RemoveName { name: String } -> EntryInfo as Json, Command, "DELETE", NAMES_PATH "";
 
-fn few_blocks(request: &GetBlocks) -> Result<(), ApiError> {
-    at_most(request.cids.len(), path::CIDS, "CIDs")
-}
+    /// Finds the entry that a name means, such as `fit@^1.2`.
+    GetName {
+        name: String,
+        /// Lets a path into the content follow the name, as in `weather/2013/march.csv`.
+        #[serde(default)]
+        with_path: bool,
+    } -> NameInfo as Json, Read, "GET", NAMES_PATH "/entry";
 
-fn few_cids(request: &HasBlocks) -> Result<(), ApiError> {
-    at_most(request.cids.len(), path::CIDS, "CIDs")
-}
+    /// Searches the catalog.
+    #[derive(Default)]
+    SearchNames {
+        /// Conditions that all hold, such as `type=dataset size>1G tag=raw`.
+        #[serde(default)]
+        query: String,
+        /// Only the names of one owner that begin so. An empty text means all names of this node's owner.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        under: Option<String>,
+        /// As `next` in the previous answer.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after: Option<String>,
+        /// Default: 100, and at most [`path::ENTRIES`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        limit: Option<u32>,
+    } -> NamePage as Json, Read, "GET", NAMES_PATH "";
 
-fn few_keys(request: &FindResults) -> Result<(), ApiError> {
-    at_most(request.keys.len(), path::KEYS, "keys")
-}
+    /// Describes the node's replica of the catalog, and what it knows about those of its peers.
+    #[derive(Copy, Default)]
+    GetCatalog {} -> CatalogStatus as Json, Read, "GET", CATALOG_PATH "";
 
-fn few_devices(request: &AddEdgeDevices) -> Result<(), ApiError> {
-    at_most(request.devices.len(), path::FLEET_ITEMS, "devices")
-}
+    /// Reconciles the catalog with every connected node now.
+    #[derive(Copy, Default)]
+    SyncCatalog {} -> CatalogStatus as Json, Command, "PUT", CATALOG_PATH "/sync";
 
-fn few_chains(request: &CheckGrants) -> Result<(), ApiError> {
-    at_most(request.chains.len(), path::FLEET_ITEMS, "grants")
-}
+    /// Lists the signed records of the catalog.
+    #[derive(Copy, Default)]
+    ListRecords {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after: Option<Digest>,
+        /// Default: 100, and at most [`path::ENTRIES`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        limit: Option<u32>,
+    } -> RecordPage as Json, Read, "GET", CATALOG_PATH "/records";
 
-fn whole_position(request: &ListPins) -> Result<(), ApiError> {
-    if request.after_label.is_some() == request.after_root.is_some() {
-        return Ok(());
-    }
-    Err(ApiError::new(Code::Malformed, "after_label and after_root go together"))
-}
+    /// Merges a signed record, in Base64, into the catalog. Answers whether it was new.
+    MergeRecord { record: String } -> bool as Json, Submit, "POST", CATALOG_PATH "/records";
 
-fn one_for_each(answers: usize, questions: usize) -> Result<(), ApiError> {
-    if answers == questions {
-        return Ok(());
-    }
-    Err(malformed_answer(format!("{answers} answers to {questions} questions")))
-}
+    /// Vouches for the key of a program, which may then sign requests for the ledger.
+    AddSigner {
+        name: String,
+        /// An ECDSA P-256 or Ed25519 key, as `openssl pkey -pubout` prints it.
+        public_key: String,
+    } -> () as Json, Manage, "POST", SIGNERS_PATH "";
 
-fn one_for_each_cid(request: &HasBlocks, answer: &[bool]) -> Result<(), ApiError> {
-    one_for_each(answer.len(), request.cids.len())
-}
+    /// Stops vouching for the key of a program.
+    RemoveSigner { name: String } -> () as Json, Manage, "DELETE", SIGNERS_PATH "/{name}";
 
-fn one_for_each_key(request: &FindResults, answer: &[Option<KnownTask>]) -> Result<(), ApiError> {
-    one_for_each(answer.len(), request.keys.len())
-}
-
-fn matches_cid(request: &GetBlock, bytes: &Bytes) -> Result<(), ApiError> {
-    let matches = request.cid.check(bytes);
-    matches.map_err(|error| ApiError::new(Code::ContentMismatch, error.to_string()))
-}
-
-fn first_blocks(request: &GetBlocks, blocks: &[Bytes]) -> Result<(), ApiError> {
-    let (got, asked) = (blocks.len(), request.cids.len());
-    if got > asked || (got == 0) != (asked == 0) {
-        return Err(malformed_answer(format!("{got} blocks, {asked} were asked for")));
-    }
-    let mut pairs = request.cids.iter().zip(blocks);
-    pairs.try_for_each(|(cid, bytes)| matches_cid(&GetBlock { cid: *cid }, bytes))
+    /// Checks the signature of a request, carries it out, and waits until it is final on the ledger.
+    /// [`Code::Duplicate`] for a request that was carried out before.
+    Attest {
+        #[serde(rename = "type")]
+        request_type: AttestationType,
+        payload: Metadata,
+        /// `0x` and hexadecimal digits, or Base64.
+        signature: String,
+    } -> AttestedRequest as Json, Command, "POST", ATTESTATIONS_PATH "";
 }

@@ -5,9 +5,11 @@
 //! and [`crate::ClusterApi`].
 
 mod caller;
+mod checks;
 mod format;
 mod http;
 pub mod list;
+mod rows;
 #[cfg(feature = "schema")]
 mod schema;
 

@@ -7,12 +7,13 @@ use crate::{
 };
 use client::{
     content::{
-        content_path::{ContentPath, FoundContent},
+        content_path::FoundContent,
         list::unreadable,
         prefetch::{PREFETCH_BLOCKS, Prefetcher},
     },
     exit::Exit,
     failure::Failure,
+    names::ContentName,
     text,
 };
 use objects::{DagLimits, DagWalker, LinkCid, car};
@@ -41,9 +42,9 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A CID, or a path below it: CID/data/a.csv
+    /// A CID or a name, or a path below it: CID/data/a.csv
     #[arg(value_name = "CID[/PATH]")]
-    place: ContentPath,
+    place: ContentName,
     /// A new file to write to; - is stdout
     #[arg(short, long, value_name = "FILE|-")]
     output: PathBuf,
@@ -58,8 +59,9 @@ struct Report {
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = Arc::new(connect::node(&context.data()?)?);
+    let located = args.place.locate(&*node).await?;
     let mut prefetcher = Prefetcher::new(node);
-    let FoundContent { link: root, content } = args.place.resolve(&mut prefetcher).await?;
+    let FoundContent { link: root, content } = located.place.resolve(&mut prefetcher).await?;
     let mut sink = Sink::open(&args.output)?;
     let bar = Bar::new(context.out, None);
     let limits = DagLimits { blocks: BLOCKS, bytes: u64::MAX, depth: DEPTH };

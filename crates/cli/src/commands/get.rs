@@ -11,13 +11,14 @@ use crate::{
 use api::NodeApi;
 use client::{
     content::{
-        content_path::{ContentPath, FoundContent},
+        content_path::FoundContent,
         list::{ContentKind, content_bytes, unreadable},
         prefetch::{PREFETCH_BLOCKS, Prefetcher},
         restore::Restore,
     },
     exit::Exit,
     failure::Failure,
+    names::ContentName,
     text,
 };
 use objects::{FileWalker, LinkCid, Node, Resolved};
@@ -36,6 +37,7 @@ Examples:
   polity get bafy… -o data             to data, or into the directory data if it
                                        exists
   polity get bafy…/week/17.csv         one file of a directory
+  polity get ana/weather/2013          by its name
   polity get bafy… -o - | tar x        to stdout
   polity get bafy… --from /ip4/192.0.2.7/tcp/4001/p2p/12D3Koo…";
 
@@ -43,9 +45,9 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A CID, or a path below it: CID/data/a.csv
+    /// A CID or a name, or a path below it: CID/data/a.csv
     #[arg(value_name = "CID[/PATH]")]
-    place: ContentPath,
+    place: ContentName,
     /// File or directory to write to; - is stdout
     #[arg(short, long, value_name = "PATH|-")]
     output: Option<PathBuf>,
@@ -70,15 +72,16 @@ struct Report {
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = Arc::new(connect::node(&context.data()?)?);
-    let is_here = args.from.begin(&*node, &args.place.root).await?;
+    let located = args.place.locate(&*node).await?.files()?;
+    let is_here = args.from.begin(&*node, &located.place.root).await?;
     let mut prefetcher = Prefetcher::new(node.clone());
-    let FoundContent { link, content: found } = args.place.resolve(&mut prefetcher).await?;
+    let FoundContent { link, content: found } = located.place.resolve(&mut prefetcher).await?;
     if !is_here {
         args.from.fetch_all(&*node, &link, &found, context.out).await?;
     }
     if let Some(Node::Symlink(to)) = &found.node {
         let message =
-            format!("{} is a link to {}", text::escape(&args.place.name()), text::escape(to));
+            format!("{} is a link to {}", text::escape(&located.file_name), text::escape(to));
         return Err(Failure::usage(message).next(
             "get the file to which the link points, or the directory that contains the link",
         ));
@@ -86,7 +89,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if args.output.as_deref().is_some_and(|path| path.as_os_str() == "-") {
         return to_stdout(&mut prefetcher, found, context).await;
     }
-    let name = args.place.name();
+    let name = located.file_name.clone();
     let is_file = ContentKind::of(found.node.as_ref()) == ContentKind::File;
     let (path, target) = match args.output {
         // Like `cp`, a file goes into an existing directory.

@@ -4,12 +4,13 @@ use super::Context;
 use crate::{connect, out};
 use client::{
     content::{
-        content_path::{ContentPath, FoundContent},
+        content_path::FoundContent,
         list::{self, ContentKind, ListedEntry, content_bytes},
         prefetch::Prefetcher,
     },
     exit::Exit,
     failure::Failure,
+    names::ContentName,
     text,
 };
 use std::sync::Arc;
@@ -23,9 +24,9 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A directory: its CID, or a path below a CID
+    /// A directory: its CID or name, or a path below one
     #[arg(value_name = "CID[/PATH]")]
-    place: ContentPath,
+    place: ContentName,
     /// Print only names, one in each line
     #[arg(short, long)]
     quiet: bool,
@@ -33,8 +34,9 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = Arc::new(connect::node(&context.data()?)?);
+    let located = args.place.locate(&*node).await?.files()?;
     let mut prefetcher = Prefetcher::new(node);
-    let FoundContent { link, content: found } = args.place.resolve(&mut prefetcher).await?;
+    let FoundContent { link, content: found } = located.place.resolve(&mut prefetcher).await?;
     let kind = ContentKind::of(found.node.as_ref());
     let mut refused = Vec::new();
     let entries = match kind {
@@ -47,7 +49,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         _ => {
             let bytes = found.node.as_ref().and_then(content_bytes);
             let bytes = bytes.unwrap_or(found.bytes.len() as u64);
-            vec![ListedEntry { name: args.place.name(), cid: link, kind, bytes }]
+            vec![ListedEntry { name: located.file_name.clone(), cid: link, kind, bytes }]
         }
     };
     context.out.data(&entries, || if args.quiet { names(&entries) } else { table(&entries) })?;

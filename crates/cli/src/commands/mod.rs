@@ -20,6 +20,8 @@ mod key;
 mod ledger;
 mod ls;
 mod man;
+mod name;
+mod named_files;
 mod node;
 mod order_job;
 mod pin;
@@ -31,6 +33,7 @@ mod run_options;
 mod saved_job;
 mod scheduling_options;
 mod secret;
+mod snapshot;
 mod stat;
 mod status;
 mod storage;
@@ -68,6 +71,7 @@ Examples:
   polity up --join -                            joins with the line on stdin
   polity verify out/receipt.polity              needs no node and no network
   polity put data/                              stores files under their CID
+  polity snapshot create thesis ~/thesis        saves what has changed
   polity job explain                            says why the last job waits
   polity top                                    shows nodes and jobs live
   polity doctor                                 looks for problems here";
@@ -112,7 +116,7 @@ enum Command {
     Install(install::Args),
     /// Run a job again, or only its failed tasks
     Rerun(Box<rerun::Args>),
-    /// Let another key give commands to your devices
+    /// Let another key command your devices, or write your names
     Grant(grant::Args),
     /// Manage small devices that get commands by MQTT
     #[command(subcommand)]
@@ -141,6 +145,12 @@ enum Command {
     Export(export::Args),
     /// Store the content of a CAR file
     Import(import::Args),
+    /// Give content names that every node knows
+    #[command(subcommand)]
+    Name(name::Command),
+    /// Save and restore directories and databases
+    #[command(subcommand)]
+    Snapshot(snapshot::Command),
     /// Manage what your node stores
     #[command(subcommand)]
     Storage(storage::Command),
@@ -353,6 +363,8 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Export(args) => block_on_several(export::run(args, context)),
         Command::Import(args) => block_on(import::run(args, context)),
         Command::Install(args) => install::run(&args, context),
+        Command::Name(command) => block_on(name::run(command, context)),
+        Command::Snapshot(command) => block_on_and_leave(snapshot::run(command, context)),
         Command::Storage(command) => block_on(storage::run(command, context)),
         Command::Job(command) => block_on(job::run(command, context)),
         Command::Node(command) => block_on(node::run(command, context)),
@@ -375,6 +387,17 @@ fn block_on(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit
 fn block_on_several(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     runtime.map_err(Failure::internal)?.block_on(command)
+}
+
+/// For commands whose threads may still wait for stdin when they are interrupted.
+fn block_on_and_leave(
+    command: impl Future<Output = Result<Exit, Failure>>,
+) -> Result<Exit, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(Failure::internal)?;
+    let result = runtime.block_on(command);
+    runtime.shutdown_background();
+    result
 }
 
 /// The table of exit codes, for the help of commands that document them.

@@ -7,13 +7,10 @@ use crate::{
 };
 use api::{MaintenanceTask, PinMode, StorageApi, USER_LABEL};
 use client::{
-    content::{
-        content_path::{ContentPath, FoundContent},
-        prefetch::Prefetcher,
-        send,
-    },
+    content::{content_path::FoundContent, prefetch::Prefetcher, send},
     exit::Exit,
     failure::Failure,
+    names::ContentName,
 };
 use std::sync::Arc;
 
@@ -31,9 +28,9 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct PinArgs {
-    /// A CID, or a path below it: CID/data/a.csv
+    /// A CID or a name, or a path below it: CID/data/a.csv
     #[arg(value_name = "CID[/PATH]")]
-    place: ContentPath,
+    place: ContentName,
     /// A name for 'polity storage pins'
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
@@ -54,15 +51,16 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_UNPIN)]
 pub(super) struct UnpinArgs {
-    /// A CID, or a path below it: CID/data/a.csv
+    /// A CID or a name, or a path below it: CID/data/a.csv
     #[arg(value_name = "CID[/PATH]")]
-    place: ContentPath,
+    place: ContentName,
 }
 
 pub(super) async fn pin(args: PinArgs, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = Arc::new(connect::node(&context.data()?)?);
-    args.from.begin(&*node, &args.place.root).await?;
-    let found = args.place.resolve(&mut Prefetcher::new(node.clone())).await?;
+    let located = args.place.locate(&*node).await?;
+    args.from.begin(&*node, &located.place.root).await?;
+    let found = located.place.resolve(&mut Prefetcher::new(node.clone())).await?;
     let FoundContent { link, content } = found;
     if let Some(block) = link.inline() {
         // The node can only keep what it has as a block.
@@ -77,11 +75,8 @@ pub(super) async fn pin(args: PinArgs, context: &Context<'_>) -> Result<Exit, Fa
 
 pub(super) async fn unpin(args: UnpinArgs, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = Arc::new(connect::node(&context.data()?)?);
-    let root = match args.place.path.is_empty() {
-        // The pinned content may be missing on this node.
-        true => args.place.root.cid().map_err(|error| Failure::usage(error.to_string()))?,
-        false => args.place.resolve(&mut Prefetcher::new(node.clone())).await?.content.cid,
-    };
+    let located = args.place.locate(&*node).await?;
+    let root = located.place.cid(&mut Prefetcher::new(node.clone())).await?;
     node.unpin(USER_LABEL.into(), root).await?;
     context.out.data(&root, || root.to_string())?;
     Ok(Exit::Success)

@@ -4,7 +4,7 @@
 use super::{
     Context, EXIT_CODES, block_on,
     fleet::{self, FleetOptions},
-    install,
+    install, named_files,
     order_job::{OrderRequest, Source, order},
     program_args::ProgramArgs,
     run_options::{ExecutionOptions, ResultOptions, RunOptions, TaskOptions},
@@ -109,6 +109,7 @@ Examples:
   polity run fit.py --each 'data/*.csv' -o out/
   polity run fit.py --each 'data/*.csv' --input model.json lib/ --env MODE=fast
   polity run sweep.wasm --each 'data/*.csv' -o out/
+  polity run fit@^1.2 --input weather/2013
   polity run fit.wasm --each 'data/*.csv' --arg /in/{{}} --collect all.csv
   find data -name '*.csv' -print0 | polity run fit.wasm --each - --null
   polity run sim.wasm --param x=1..10,y=a,b --arg=--x={{x}} --arg=--y={{y}}
@@ -159,6 +160,9 @@ impl Args {
 pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let named = args.options.program.clone();
     args.options = args.options.resolved()?;
+    let mut typed = args.options.clone();
+    let dir = job_file::is_job_file(&named).then(|| job_file::dir_of(&named));
+    typed.tasks.names = named_files::replace_by_copies(&mut args.options, dir, context)?;
     if args.fleet.all_nodes {
         return fleet::run::run(args.options, &args.fleet, &args.flags, context);
     }
@@ -169,7 +173,7 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
     install::offer(&args.options.program, context)?;
     let plan = check(&args, context.launch, context.out)?;
     if let Some(path) = &args.flags.save {
-        args.options.save(path)?;
+        typed.save(path)?;
         context.out.print_message(format!("Saved the job file {}", text::path(path)));
     }
     if context.out.json

@@ -38,7 +38,7 @@ pub(super) struct TaskOptions {
     /// The lists of --each end every path with a zero byte, as 'find -print0' does
     #[arg(short = '0', long)]
     pub(super) null: bool,
-    /// Files and directories that every task finds; - is the program's stdin
+    /// Files, directories or names that every task finds; - is the program's stdin
     #[arg(long, value_name = "PATH", num_args = 1..)]
     pub(super) input: Vec<PathBuf>,
     /// Run one task for each combination of values. Ranges include both ends, and a step can
@@ -70,6 +70,9 @@ pub(super) struct TaskOptions {
     /// The directory of relative patterns in `--each`, if not the working directory.
     #[arg(skip)]
     pub(super) dir: Option<PathBuf>,
+    /// The paths of the program and the inputs that stand for names of the catalog.
+    #[arg(skip)]
+    pub(super) names: Vec<PathBuf>,
     /// Where relative paths in lists of `--each` start.
     #[arg(skip)]
     pub(super) lists: ListBase,

@@ -191,10 +191,11 @@ impl RunOptions {
             )));
         }
         let dir = job_file::dir_of(path);
-        let program = match names_interpreter(&self.program) {
-            true => self.program.to_string_lossy().into_owned(),
-            false => path_text(&self.program, dir)?,
-        };
+        let program =
+            match names_interpreter(&self.program) || self.tasks.names.contains(&self.program) {
+                true => self.program.to_string_lossy().into_owned(),
+                false => path_text(&self.program, dir)?,
+            };
         let mut lines = vec![("program".into(), Value::from(program))];
         let given = GivenOptions::of(self);
         for option in Line::command().get_opts() {
@@ -227,7 +228,13 @@ impl RunOptions {
         let results = &self.result_options;
         let paths: Result<Vec<_>, _> = match option {
             "each" => self.tasks.each.iter().map(|one| self.tasks.pattern_from(one, dir)).collect(),
-            "input" => self.tasks.input.iter().map(|one| file_path_text(one, dir)).collect(),
+            "input" => {
+                let text = |one: &PathBuf| match self.tasks.names.contains(one) {
+                    true => Ok(one.to_string_lossy().into_owned()),
+                    false => file_path_text(one, dir),
+                };
+                self.tasks.input.iter().map(text).collect()
+            }
             "param-file" => self.tasks.param_file.iter().map(|one| path_text(one, dir)).collect(),
             "requirements" => {
                 self.tasks.requirements.iter().map(|one| path_text(one, dir)).collect()

@@ -4,12 +4,13 @@ use super::Context;
 use crate::{connect, out};
 use client::{
     content::{
-        content_path::{ContentPath, FoundContent},
+        content_path::FoundContent,
         list::{ContentKind, content_bytes, unreadable},
         prefetch::{PREFETCH_BLOCKS, Prefetcher},
     },
     exit::Exit,
     failure::Failure,
+    names::ContentName,
     text,
 };
 use objects::{Codec, DagLimits, DagWalker, Hash, LinkCid};
@@ -25,9 +26,9 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A CID, or a path below it: CID/data/a.csv
+    /// A CID or a name, or a path below it: CID/data/a.csv
     #[arg(value_name = "CID[/PATH]")]
-    place: ContentPath,
+    place: ContentName,
     /// Read everything below it, and count its blocks and bytes
     #[arg(long)]
     deep: bool,
@@ -52,8 +53,9 @@ struct Report {
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = Arc::new(connect::node(&context.data()?)?);
+    let located = args.place.locate(&*node).await?;
     let mut prefetcher = Prefetcher::new(node);
-    let FoundContent { link, content: found } = args.place.resolve(&mut prefetcher).await?;
+    let FoundContent { link, content: found } = located.place.resolve(&mut prefetcher).await?;
     let links = objects::all_links(found.cid, &found.bytes).map_err(unreadable)?;
     let mut report = Report {
         hash: if link.inline().is_some() { "identity" } else { hash(found.cid.hash()) },

@@ -49,12 +49,16 @@ impl Bar {
     }
 
     pub(crate) fn set(&self, done: u64, all: Option<u64>) {
+        self.set_total(all);
+        self.bar.iter().for_each(|bar| bar.set_position(done));
+    }
+
+    pub(crate) fn set_total(&self, all: Option<u64>) {
         let Some(bar) = &self.bar else { return };
         if all.is_some() && bar.length() != all {
             bar.set_style(style(self.unit, true));
             bar.set_length(all.unwrap_or_default());
         }
-        bar.set_position(done);
     }
 
     /// Removes the bar and returns how long it existed.

@@ -3,7 +3,7 @@
 use super::prefetch::Prefetcher;
 use crate::failure::Failure;
 use api::NodeApi;
-use objects::{LinkCid, Resolved, Resolver, resolve_relative};
+use objects::{Cid, LinkCid, Resolved, Resolver, resolve_relative};
 use std::str::FromStr;
 
 /// A CID and the path from there to the meant content.
@@ -42,6 +42,14 @@ impl ContentPath {
     /// The last name of the path, or the CID.
     pub fn name(&self) -> String {
         self.path.last().cloned().unwrap_or_else(|| self.root.to_string())
+    }
+
+    /// The CID at the end of the path. Without a path the content need not be within reach.
+    pub async fn cid<N: NodeApi>(&self, prefetcher: &mut Prefetcher<N>) -> Result<Cid, Failure> {
+        match self.path.is_empty() {
+            true => self.root.cid().map_err(|error| Failure::usage(error.to_string())),
+            false => Ok(self.resolve(prefetcher).await?.content.cid),
+        }
     }
 
     /// Follows the path to the content's first block.

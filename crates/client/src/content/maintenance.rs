@@ -7,7 +7,7 @@ use futures::StreamExt;
 /// Runs a maintenance task until it is done. Calls `on_progress` with the bytes so far and, if the
 /// node knows them, the bytes in all.
 pub async fn run(
-    node: &impl StorageApi,
+    node: &(impl StorageApi + ?Sized),
     task: MaintenanceTask,
     on_progress: impl Fn(u64, Option<u64>),
 ) -> Result<MaintenanceReport, Failure> {

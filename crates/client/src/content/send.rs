@@ -37,7 +37,7 @@ pub struct SendStats {
 /// Runs `produce` on its own thread and sends the blocks that the node lacks. Returns the result of
 /// `produce`.
 pub async fn send_missing<T: Send + 'static>(
-    node: Arc<impl NodeApi>,
+    node: Arc<impl NodeApi + ?Sized>,
     produce: impl FnOnce(&(dyn Fn(Block) -> Result<(), Failure> + Sync)) -> Result<T, Failure>
     + Send
     + 'static,
@@ -128,7 +128,7 @@ fn groups<T: Send + 'static>(
 
 /// The distinct blocks of a group that the node lacks.
 async fn lacking(
-    node: Arc<impl NodeApi>,
+    node: Arc<impl NodeApi + ?Sized>,
     counts: Arc<Counts>,
     group: Result<Vec<Block>, ApiError>,
 ) -> Result<Vec<(Cid, Bytes)>, ApiError> {

@@ -55,6 +55,7 @@ const NEXT_OWNER_KEY: &str = "owner-next.key";
 /// The largest file that is read whole here, apart from the genesis.
 const SMALL_BYTES: u64 = 64 << 10;
 const GENESIS: &str = "genesis.polity";
+const API_AUTHORITY: &str = "api-authority.pem";
 const API: &str = "api.json";
 /// Directories that a node locks while it runs.
 pub const LOCKED: [&str; 3] = ["chain", "cluster", "store"];
@@ -317,8 +318,24 @@ impl DataDir {
     ///
     /// # Errors
     /// An error of the file system.
-    pub fn set_foreign_api(&self, addr: SocketAddr, token: &str) -> Result<(), Error> {
+    pub fn set_foreign_api(
+        &self,
+        (addr, authority): (SocketAddr, Option<&[u8]>),
+        token: &str,
+    ) -> Result<(), Error> {
+        let path = self.root.join(API_AUTHORITY);
+        replace(&path, authority.unwrap_or_default(), 0o644)
+            .map_err(|error| Error::io(&path, error))?;
         self.write_api(addr, token, None)
+    }
+
+    /// The certificates in PEM that somebody else's API must show, if it speaks TLS.
+    ///
+    /// # Errors
+    /// An error of the file system.
+    pub fn api_authority(&self) -> Result<Option<Vec<u8>>, Error> {
+        let pem = read_small(&self.root.join(API_AUTHORITY))?;
+        Ok(pem.filter(|pem| !pem.is_empty() && !self.has_node()).map(|pem| pem.to_vec()))
     }
 
     /// Whether a node has ever run in this directory.

@@ -87,7 +87,7 @@ impl<N: NodeApi> Commander<N> {
         let signer = Signer::of(&node, data).await?;
         let mut grants = checked_grants(&node, data).await?;
         grants.retain(|(chain, status)| {
-            status.holder == signer.principal && chain.last().payload.allows(Permission::Run)
+            status.holder == signer.principal && chain.last().payload.allows(&Permission::Run)
         });
         // A command stops when its grant ends, so the longest comes first.
         grants.sort_by_key(|(chain, _)| std::cmp::Reverse(chain.last().payload.until));

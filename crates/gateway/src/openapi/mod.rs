@@ -3,6 +3,7 @@
 //! The document follows from the list of requests and the types of their answers. Only the routes
 //! with streams are described by hand, in [`streams`].
 
+mod decube;
 mod key_pattern;
 mod page;
 mod streams;
@@ -43,6 +44,7 @@ pub(crate) fn document() -> Value {
     let error = operations.schema::<ApiError>();
     visit_requests(&mut operations);
     streams::describe(&mut operations);
+    decube::describe(&mut operations);
     let Operations { mut paths, mut generator } = operations;
     let described = paths.values_mut().filter_map(Value::as_object_mut);
     for operation in described.flat_map(|methods| methods.values_mut()) {
@@ -106,7 +108,12 @@ impl Operations {
     }
 
     fn add(&mut self, method: &str, path: &str, mut operation: Value) {
-        let tag = path.split('/').nth(2).unwrap_or("metrics");
+        let mut parts = path.split('/').skip(1);
+        let tag = match (parts.next(), parts.next()) {
+            (Some("v1"), Some(part)) => part,
+            (_, Some(_)) => "decube",
+            (_, None) => "metrics",
+        };
         operation["tags"] = json!([tag]);
         let operations = self.paths.entry(path).or_insert_with(|| json!({}));
         operations[method.to_lowercase()] = operation;

@@ -113,7 +113,7 @@ fn about(operations: &mut Operations) {
     operations.add("GET", path::DOCS_PATH, page);
 }
 
-fn operation(id: &str, about: &str, content: Value) -> Value {
+pub(super) fn operation(id: &str, about: &str, content: Value) -> Value {
     json!({
         "operationId": id,
         "summary": super::text::first_sentence(about),
@@ -123,7 +123,7 @@ fn operation(id: &str, about: &str, content: Value) -> Value {
 }
 
 /// A body that is not JSON. OpenAPI 3.1 needs no schema for it, but tools that generate clients do.
-fn binary() -> Value {
+pub(super) fn binary() -> Value {
     json!({ "schema": { "type": "string", "format": "binary" } })
 }
 
@@ -132,6 +132,6 @@ fn lines(line: &Value) -> Value {
     json!({ "schema": { "type": "string" }, "x-line-schema": line })
 }
 
-fn in_path(name: &str, schema: Value) -> Value {
+pub(super) fn in_path(name: &str, schema: Value) -> Value {
     json!({ "name": name, "in": "path", "required": true, "schema": schema })
 }

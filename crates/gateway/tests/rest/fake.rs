@@ -345,13 +345,25 @@ impl RequestHandler for FakeNode {
             | Any::RemoveEdgeDevice(_)
             | Any::CheckGrants(_)
             | Any::RevokeGrant(_) => crate::fleet::answer(&request),
+            Any::SetName(_)
+            | Any::CheckName(_)
+            | Any::RemoveName(_)
+            | Any::GetName(_)
+            | Any::SearchNames(_)
+            | Any::GetCatalog(_)
+            | Any::SyncCatalog(_)
+            | Any::ListRecords(_)
+            | Any::MergeRecord(_)
+            | Any::AddSigner(_)
+            | Any::RemoveSigner(_)
+            | Any::Attest(_) => crate::catalog::answer(request),
         }
     }
 }
 
 impl NodeApi for FakeNode {
     fn authenticate(&self, token: &api::GrantToken) -> Result<Caller, ApiError> {
-        Ok(Caller::of_grant(token.0.by, api::request::Scope::Command))
+        Ok(Caller::of_grant(token.0.by, token.0.payload.chain.last().payload.clone()))
     }
 
     fn submit(&self, submission: Submission) -> Reply<'_, JobEvents> {
@@ -456,6 +468,10 @@ impl FakeNode {
     }
 
     fn block(&self, height: Height) -> Reply<'_, FinalBlock> {
+        if height == Height(2) {
+            let block = Block { header: header(), txs: vec![tx(), tx()] };
+            return reply(FinalBlock { block, finality: None });
+        }
         if height != Height(0) {
             return missing();
         }

@@ -26,7 +26,7 @@ async fn document(server: &TestServer) -> Value {
 
 /// A request for every operation that answers with JSON: method, path and body. `JOB`, `CID`, `KEY`
 /// and `DIGEST` stand for values.
-const REQUESTS: [(&str, &str, &str); 58] = [
+const REQUESTS: [(&str, &str, &str); 87] = [
     ("POST", "/v1/jobs", r#"{"program":"CID"}"#),
     ("GET", "/v1/jobs", ""),
     ("GET", "/v1/jobs/JOB?from=3", ""),
@@ -93,6 +93,43 @@ const REQUESTS: [(&str, &str, &str); 58] = [
         "/v1/grants/revocations",
         r#"{"revocation":{"payload":{"chain":CHAIN},"by":"KEY","signature":SIGNATURE}}"#,
     ),
+    ("POST", "/v1/names", r#"{"name":"a","cid":"CID"}"#),
+    ("DELETE", "/v1/names?name=a", ""),
+    ("GET", "/v1/names?query=tag%3Draw", ""),
+    ("GET", "/v1/names/check?name=a", ""),
+    ("GET", "/v1/names/entry?name=a", ""),
+    ("GET", "/v1/catalog", ""),
+    ("PUT", "/v1/catalog/sync", ""),
+    ("GET", "/v1/catalog/records", ""),
+    ("POST", "/v1/catalog/records", r#"{"record":"AA=="}"#),
+    ("POST", "/v1/signers", r#"{"name":"a","public_key":""}"#),
+    ("DELETE", "/v1/signers/a", ""),
+    ("POST", "/v1/ledger/attestations", r#"{"type":"job","payload":{},"signature":""}"#),
+    ("POST", "/catalog/snapshots", r#"{"id":"a"}"#),
+    ("GET", "/catalog/snapshots/a", ""),
+    ("DELETE", "/catalog/snapshots/a", ""),
+    ("POST", "/catalog/images", r#"{"id":"image"}"#),
+    ("GET", "/catalog/images/image", ""),
+    ("DELETE", "/catalog/images/image", ""),
+    ("GET", "/catalog/query?type=snapshots&q=cluster=a&limit=10", ""),
+    ("GET", "/gossip/status", ""),
+    ("POST", "/gossip/sync", ""),
+    ("GET", "/gossip/deltas", ""),
+    (
+        "POST",
+        "/gossip/deltas",
+        r#"{"node_id":"n","type":"lww","key":"snapshots:a","data":{},"timestamp":1}"#,
+    ),
+    ("POST", "/consensus/transactions", r#"{"type":"job","payload":{},"signature":""}"#),
+    ("GET", "/consensus/transactions/TX", ""),
+    ("GET", "/consensus/blocks/2", ""),
+    ("PUT", "/storage/objects/a", "content"),
+    ("DELETE", "/storage/objects/a", ""),
+    (
+        "POST",
+        "/storage/chunks",
+        r#"{"snapshot_id":"a","chunk_index":0,"data":"","hash":"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}"#,
+    ),
     ("GET", "/v1/openapi.json", ""),
     // Streams of JSON objects.
     ("GET", "/v1/jobs/JOB/events", ""),
@@ -111,6 +148,7 @@ fn template<'a>(document: &'a Value, path: &str) -> &'a str {
             && names.iter().zip(&parts).all(same)
             && names.last().is_some_and(|last| last.is_empty()) == parts.last().unwrap().is_empty()
     };
+    let path = path.split('?').next().unwrap();
     let exact = document["paths"].get(path).map(|_| ());
     let paths = document["paths"].as_object().unwrap();
     let mut found = paths.keys().filter(fits).filter(|name| exact.is_none() || *name == path);
@@ -130,6 +168,7 @@ async fn real_answers_match_their_schemas() {
                 .replace("CID", &fake::detail(Default::default()).order.payload.program.to_string())
                 .replace("KEY", &identity::PublicKey([3; 32]).to_string())
                 .replace("DIGEST", &identity::Digest([8; 32]).to_string())
+                .replace("TX", &fake::tx().digest().to_string())
                 .replace("DIRECTORY", &empty.cid.to_string())
                 .replace("SIGNATURE", &serde_json::json!(identity::Signature([5; 64])).to_string())
                 .replace("CHAIN", &serde_json::json!(crate::fleet::chain()).to_string())

@@ -31,6 +31,7 @@ pub(crate) fn apply(
         return Err(Refusal::Ordered(*job));
     }
     check_kind_and_times(ledger, &order.payload, time)?;
+    command.grants.iter().try_for_each(|chain| ledger.check_rules_of(chain))?;
     check_rights(ledger, order, command, time)?;
     check_room(ledger, order, command)?;
     let mut kept_until = order.payload.expires.after_ms(COMMAND_GRACE_MS);

@@ -76,7 +76,7 @@ impl Ledger {
         if self.principal(&grant.holder) != Job::submitter(order) {
             return Err(Refusal::NotTheHolder(order.by));
         }
-        if !grant.allows(Permission::Run) {
+        if !grant.allows(&Permission::Run) {
             return Err(Refusal::GrantDoesNotAllow(chain.id(), Permission::Run));
         }
         Ok(owner)
@@ -111,6 +111,7 @@ impl Ledger {
         time: Time,
     ) -> Result<(), Refusal> {
         let chain = &signed.payload.chain;
+        self.check_rules_of(chain)?;
         self.check_grants(chain, time)?;
         let by = self.check_signer(&signed.by, Time(u64::MAX))?;
         if !chain.grants().iter().any(|grant| self.principal(&grant.by) == by) {

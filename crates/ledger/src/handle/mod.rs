@@ -34,6 +34,7 @@ pub(crate) fn tx(
             None => order::apply(ledger, at, (id, order), effects),
         },
         (Tx::Fleet(tx), _) => fleet::apply(ledger, at, tx),
+        (Tx::Attest(signed), _) => ledger.attest(at, signed, checked),
         (Tx::Key(change), _) => change_key::apply(ledger, time, change),
         (Tx::Recover(_), _) => Err(Refusal::RecoveryInOrdinaryBlock),
         (Tx::Audit(audit), _) => audit::apply(ledger, audit, effects),

@@ -31,6 +31,7 @@ pub(crate) fn apply(
         roster.remove_node(&node);
     });
     ledger.spent.insert(liability_key(&node), time.after_ms(ledger.params.job_lifetime_ms));
+    ledger.note_removal(&node, time);
     effects.push(Effect::RosterChanged { height });
     Ok(())
 }

@@ -7,6 +7,7 @@ mod admissions;
 mod agreements;
 mod audits;
 mod blocks;
+mod catalog;
 mod checkpoints;
 mod disputed_tasks;
 mod disputes;

@@ -1,18 +1,14 @@
 //! The requests about devices and grants.
 
 use super::ApiService;
-use api::{
-    ApiError, Code, GrantStatus, GrantToken,
-    request::{Caller, Scope},
-};
+use api::{ApiError, Code, GrantStatus, GrantToken, request::Caller};
 use futures::{StreamExt, TryStreamExt, stream};
 use identity::{PublicKey, Signed};
 use ledger::{Ledger, Refusal};
 use protocol::{
     Time, Tx,
     fleet::{
-        DeviceInfo, EdgeVoucher, FLEET_RULES, FleetTx, GrantChain, HolderProof, Labels, Permission,
-        Revocation,
+        DeviceInfo, EdgeVoucher, FLEET_RULES, FleetTx, GrantChain, HolderProof, Labels, Revocation,
     },
 };
 
@@ -92,7 +88,7 @@ impl ApiService {
         let tx = Tx::from(FleetTx::Revoke(revocation));
         let checked = self.home.chain.check(&tx);
         checked.map_err(|error| ApiError::new(Code::BadSignature, error.to_string()))?;
-        self.home.require_rules(FLEET_RULES).await?;
+        self.home.require_rules(chain.rules()).await?;
         let has_ended = |ledger: &Ledger| {
             let refusal = ledger.check_grants(&chain, ledger.tip().time).err();
             matches!(refusal, Some(Refusal::GrantRevoked(_) | Refusal::GrantExpired { .. }))
@@ -119,7 +115,6 @@ impl ApiService {
         if ledger.roster().node(&self.me()).map(|node| node.owner) != Some(owner) {
             return Err(refuse(&"its grant comes from another owner than this node's"));
         }
-        let scope = if grant.allows(Permission::Run) { Scope::Command } else { Scope::Read };
-        Ok(Caller::of_grant(holder, scope))
+        Ok(Caller::of_grant(holder, grant.clone()))
     }
 }

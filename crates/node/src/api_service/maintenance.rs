@@ -155,7 +155,7 @@ async fn pin(
     Ok(MaintenanceReport::Pinned { blocks, bytes })
 }
 
-fn incomplete(what: &str, gone: PinError) -> ApiError {
+pub(super) fn incomplete(what: &str, gone: PinError) -> ApiError {
     match gone {
         PinError::Store(error) => store_error(error),
         PinError::Fetch(FetchError::Store(error)) => blob_error(error),

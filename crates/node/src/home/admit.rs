@@ -126,7 +126,7 @@ impl OrderChecker<'_> {
         if needed > ledger.rules_of_next_block() {
             let message = match ledger.next_rules() {
                 Some((next, from)) if needed <= next => {
-                    format!("the network accepts jobs of this kind from block {from} on")
+                    format!("the network accepts this from block {from} on")
                 }
                 _ => self.updates_needed(needed),
             };
@@ -140,7 +140,7 @@ impl OrderChecker<'_> {
     fn updates_needed(&self, rules: u32) -> String {
         let outdated = (self.outdated)(rules);
         if outdated.is_empty() {
-            return "the validators have not adopted the rules for jobs of this kind yet; all nodes \
+            return "the validators have not adopted the rules for this yet; all nodes \
                     that answered are ready"
                 .into();
         }

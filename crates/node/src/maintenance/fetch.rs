@@ -9,6 +9,7 @@ use objects::Cid;
 use protocol::port::Blobs;
 use storage::{
     bitswap::Extent,
+    erasure::{self, Wanted},
     exchange::{DagLimits, FetchError, Refusal},
 };
 
@@ -39,16 +40,40 @@ impl FetchOptions<'_> {
 
 impl Maintenance {
     /// Fetches the blocks that the store lacks. If IPFS peers have them, the blocks
-    /// below may come along. `report` gets the numbers of blocks and bytes that have arrived.
+    /// below may come along. `report` gets the numbers of blocks and bytes that have arrived. If
+    /// no peer has them all, this takes the object out of `whole` and recovers it from its shards.
     pub(super) async fn fetch_blocks(
         &self,
-        cids: &[Cid],
+        (cids, whole): (&[Cid], &mut Option<Cid>),
         options: FetchOptions<'_>,
         mut report: impl FnMut(u64, u64) + Send,
     ) -> Result<(), FetchError> {
-        match self.fetch_together(cids, options, &mut report).await? {
+        let Err(refusals) = self.fetch_together(cids, options, &mut report).await? else {
+            return Ok(());
+        };
+        if let Some(root) = whole.take() {
+            self.recover_object(root).await?;
+        }
+        self.fetch_one_by_one(cids, refusals).await
+    }
+
+    /// Brings back as much of a protected object as its shards allow.
+    async fn recover_object(&self, root: Cid) -> Result<(), FetchError> {
+        let (shards, peers) = (&self.shard_manager, self.peers());
+        let recovered = async {
+            for object in shards.find(root, &peers).await? {
+                shards.recover(object.manifest, Wanted::All, &peers).await?;
+            }
+            Ok(())
+        };
+        match recovered.await {
             Ok(()) => Ok(()),
-            Err(refusals) => self.fetch_one_by_one(cids, refusals).await,
+            Err(erasure::Error::Store(error)) => Err(error.into()),
+            // The caller tries each block by itself, and reports the first that is lost.
+            Err(error) => {
+                tracing::debug!(%root, %error, "an object was not recovered as a whole");
+                Ok(())
+            }
         }
     }
 

@@ -63,7 +63,14 @@ impl Maintenance {
         mut report: impl FnMut(u64, u64) + Send,
     ) -> Result<(u64, u64), PinError> {
         let seen = HashSet::from([root]);
-        let mut traversal = Traversal { maintenance: self, options, seen, blocks: 0, bytes: 0 };
+        let mut traversal = Traversal {
+            maintenance: self,
+            options,
+            unrecovered: options.below.then_some(root),
+            seen,
+            blocks: 0,
+            bytes: 0,
+        };
         let mut pending = vec![root];
         while !pending.is_empty() {
             let batch = pending.split_off(pending.len().saturating_sub(MAX_BATCH));
@@ -88,6 +95,8 @@ impl Maintenance {
 struct Traversal<'a> {
     maintenance: &'a Maintenance,
     options: FetchOptions<'a>,
+    /// The root, until its shards have been asked for.
+    unrecovered: Option<Cid>,
     seen: HashSet<Cid>,
     blocks: u64,
     bytes: u64,
@@ -111,7 +120,8 @@ impl Traversal<'_> {
         if !missing.is_empty() {
             let (blocks, bytes) = (self.blocks, self.bytes);
             let progress = |more, of_bytes| report(blocks + more, bytes + of_bytes);
-            self.maintenance.fetch_blocks(&missing, self.options, progress).await?;
+            let whole = &mut self.unrecovered;
+            self.maintenance.fetch_blocks((&missing, whole), self.options, progress).await?;
         }
         // Raw blocks have no links, so they need not be read.
         for bytes in store.sizes(cids.to_vec()).await? {

@@ -30,6 +30,21 @@ fn the_api_page_works() {
 }
 
 #[test]
+fn the_page_on_names_works() {
+    Newcomer::new().follow("docs/names.md");
+}
+
+#[test]
+fn the_page_on_snapshots_works() {
+    Newcomer::new().follow("docs/snapshots.md");
+}
+
+#[test]
+fn the_api_of_the_decube_paper_works_from_top_to_bottom() {
+    Newcomer::new().follow("docs/decube.md");
+}
+
+#[test]
 fn the_rust_guide_works() {
     Newcomer::new().follow("docs/guests/rust.md");
 }

@@ -33,7 +33,9 @@ impl Newcomer {
     pub(crate) fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command.current_dir(self.at("work")).stdin(Stdio::null()).env_remove("POLITY_DATA");
-        for (name, dir) in [("DATA", "data"), ("CONFIG", "config"), ("STATE", "state")] {
+        for (name, dir) in
+            [("DATA", "data"), ("CONFIG", "config"), ("STATE", "state"), ("CACHE", "cache")]
+        {
             command.env(format!("XDG_{name}_HOME"), self.at(dir));
         }
         command.env("NO_UPDATE_NOTIFIER", "1").env("npm_config_cache", self.at("npm"));

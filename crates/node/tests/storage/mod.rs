@@ -8,7 +8,7 @@ mod durable;
 mod http;
 mod load;
 
-use protocol::Params;
+use protocol::{Params, RULES};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -16,7 +16,7 @@ use std::{
 use test_network::{CommandOutput, Node, found};
 
 /// Connected nodes of different owners.
-struct TestNetwork {
+pub(crate) struct TestNetwork {
     nodes: Vec<Option<Node>>,
     homes: Vec<PathBuf>,
     dir: tempfile::TempDir,
@@ -24,9 +24,9 @@ struct TestNetwork {
 
 impl TestNetwork {
     /// Starts nodes with additional settings for each one.
-    fn up(count: u8, settings: impl Fn(usize) -> String) -> Self {
+    pub(crate) fn up(count: u8, settings: impl Fn(usize) -> String) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let homes = found(dir.path(), count, 1, Params::default());
+        let homes = found(dir.path(), count, 1, Params { rules: RULES, ..Params::default() });
         let genesis = dir.path().join("genesis.polity");
         let mut network = Self { nodes: Vec::new(), homes, dir };
         for (at, home) in network.homes.iter().enumerate() {
@@ -42,25 +42,30 @@ impl TestNetwork {
         network
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
-    fn node(&mut self, at: usize) -> &mut Node {
+    pub(crate) fn node(&mut self, at: usize) -> &mut Node {
         self.nodes[at].as_mut().expect("the node runs")
     }
 
-    fn kill(&mut self, at: usize) {
+    pub(crate) fn kill(&mut self, at: usize) {
         self.nodes[at].take().expect("the node runs").kill();
     }
 
-    fn polity(&mut self, at: usize, args: &[&str]) -> CommandOutput {
+    pub(crate) fn restart(&mut self, at: usize) {
+        self.nodes[at] = Some(Node::up(&self.homes[at], &[], None));
+        self.node(at).ready(1);
+    }
+
+    pub(crate) fn polity(&mut self, at: usize, args: &[&str]) -> CommandOutput {
         self.node(at).polity(args)
     }
 }
 
 /// Pseudorandom bytes.
-fn random_bytes(seed: u64, bytes: usize) -> Vec<u8> {
+pub(crate) fn random_bytes(seed: u64, bytes: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut next = || {
         state ^= state << 13;

@@ -10,4 +10,4 @@ mod lifetime;
 #[path = "../../../dataflow/tests/connectors/servers/mosquitto.rs"]
 pub(crate) mod mosquitto;
 #[path = "../../../dataflow/tests/connectors/servers/postgres.rs"]
-mod postgres;
+pub(crate) mod postgres;

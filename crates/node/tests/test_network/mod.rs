@@ -133,11 +133,15 @@ impl Node {
 
     /// Runs a command for this node.
     pub(crate) fn polity(&self, args: &[&str]) -> CommandOutput {
-        let mut all = args.to_vec();
-        let data = self.data.to_string_lossy().into_owned();
-        all.extend(["--data", &data]);
-        let mut command = self.prefix.command(POLITY);
-        command.args(all).current_dir(self.data.parent().unwrap()).output().unwrap().into()
+        self.command(args).output().unwrap().into()
+    }
+
+    /// A command for this node, which runs beside its directory.
+    pub(crate) fn command(&self, args: &[&str]) -> Command {
+        let (mut command, dir) = (self.prefix.command(POLITY), self.data.parent().unwrap());
+        command.args(args).arg("--data").arg(&self.data).current_dir(dir);
+        command.env("XDG_CACHE_HOME", dir.join("cache"));
+        command
     }
 
     /// The description of the node; `None` if it does not answer.

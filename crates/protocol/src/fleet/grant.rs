@@ -2,40 +2,74 @@
 //!
 //! Every grant names the key of its holder, so a chain is no secret and can stand on the ledger.
 
-use super::{Labels, has_labels};
-use crate::{Error, Time, check_labels, limits};
+use super::{FLEET_RULES, Labels, has_labels};
+use crate::{
+    Error, Time,
+    catalog::{CATALOG_RULES, Name, is_below},
+    check_labels, limits, printable,
+};
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
-/// What the holder of a grant may do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
+/// What the holder of a grant may do: `read`, `run` or `write:NAME`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
 pub enum Permission {
-    /// Read from the API of the owner's nodes. Labels do not narrow this.
+    /// Read from the API of the owner's nodes. Labels do not narrow this, and every other right
+    /// includes it.
     Read,
-    /// Give commands to the owner's devices. It includes `Read`.
+    /// Give commands to the owner's devices.
     Run,
+    /// Set and remove this name of the owner in the catalog, and the names below it.
+    Write(Name),
+}
+
+impl Permission {
+    fn includes(&self, other: &Self) -> bool {
+        match (self, other) {
+            (_, Self::Read) | (Self::Run, Self::Run) => true,
+            (Self::Write(parent), Self::Write(name)) => is_below(name.as_str(), parent.as_str()),
+            _ => false,
+        }
+    }
 }
 
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Read => "read",
-            Self::Run => "run",
-        })
+        match self {
+            Self::Read => f.write_str("read"),
+            Self::Run => f.write_str("run"),
+            Self::Write(name) => write!(f, "write:{name}"),
+        }
     }
 }
 
 impl FromStr for Permission {
     type Err = Error;
     fn from_str(text: &str) -> Result<Self, Error> {
-        match text {
-            "read" => Ok(Self::Read),
-            "run" => Ok(Self::Run),
-            _ => Err(Error::invalid("right", format!("'{text}' is neither 'run' nor 'read'"))),
+        match (text, text.strip_prefix("write:")) {
+            ("read", _) => Ok(Self::Read),
+            ("run", _) => Ok(Self::Run),
+            (_, Some(name)) if !name.starts_with('.') => name.parse().map(Self::Write),
+            _ => {
+                let reason = format!("'{}' is none of run, read, write:NAME", printable(text, 80));
+                Err(Error::invalid("right", reason))
+            }
         }
+    }
+}
+
+impl TryFrom<String> for Permission {
+    type Error = Error;
+    fn try_from(text: String) -> Result<Self, Error> {
+        text.parse()
+    }
+}
+
+impl From<Permission> for String {
+    fn from(permission: Permission) -> Self {
+        permission.to_string()
     }
 }
 
@@ -45,7 +79,10 @@ impl FromStr for Permission {
 #[serde(deny_unknown_fields)]
 pub struct Grant {
     pub holder: PublicKey,
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<Permission>"))]
+    #[cfg_attr(
+        feature = "schema",
+        schemars(with = "Vec<String>", inner(regex(pattern = "^(read|run|write:[^.].*)$")))
+    )]
     pub may: BTreeSet<Permission>,
     /// The grant covers the owner's devices that have all these labels.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
@@ -68,9 +105,12 @@ impl Grant {
         Digest::of("polity grant", &[&grant.by.0, &canonical::encode(&grant.payload)])
     }
 
-    pub fn allows(&self, permission: Permission) -> bool {
-        self.may.contains(&permission)
-            || (permission == Permission::Read && self.may.contains(&Permission::Run))
+    pub fn allows(&self, permission: &Permission) -> bool {
+        self.may.iter().any(|own| own.includes(permission))
+    }
+
+    pub fn allows_some_write(&self) -> bool {
+        self.may.iter().any(|own| matches!(own, Permission::Write(_)))
     }
 
     /// Checks that this grant gives no more than `parent`.
@@ -78,7 +118,7 @@ impl Grant {
         let wider = |what: String| {
             Err(Error::invalid("grant", format!("it is wider than the one before it: {what}")))
         };
-        if let Some(permission) = self.may.iter().find(|may| !parent.allows(**may)) {
+        if let Some(permission) = self.may.iter().find(|may| !parent.allows(may)) {
             return wider(format!("that one does not allow '{permission}'"));
         }
         if !has_labels(&self.labels, &parent.labels) {
@@ -145,6 +185,12 @@ impl GrantChain {
     /// The last grant, which is the narrowest.
     pub fn last(&self) -> &Signed<Grant> {
         &self.0[self.0.len() - 1]
+    }
+
+    /// The first rules under which validators can read the chain.
+    pub fn rules(&self) -> u32 {
+        let writes = self.0.iter().any(|grant| grant.payload.allows_some_write());
+        if writes { CATALOG_RULES } else { FLEET_RULES }
     }
 
     /// The id of the last grant.

@@ -214,6 +214,7 @@ fn is_of(ledger: &Ledger, tx: &Tx, owner: &PublicKey) -> bool {
         Tx::Audit(audit) => node_of(&audit.by) == Some(*owner),
         Tx::Validators(vote) => node_of(&vote.by) == Some(*owner),
         Tx::Fleet(tx) => node_of(&tx.signer()) == Some(*owner),
+        Tx::Attest(signed) => node_of(&signed.by) == Some(*owner),
         Tx::Key(change) => change.payload.owner() == *owner,
         Tx::Admit(_) | Tx::Recover(_) | Tx::Second(_) | Tx::Rules(_) | Tx::Remove(_) => false,
     }

@@ -2,20 +2,30 @@
 
 use super::{super::Context, find, held, own_key, read};
 use api::{GrantLine, GrantToken};
-use client::{data::DataDir, exit::Exit, failure::Failure, fleet::Signer, machine, text};
+use client::{
+    data::DataDir, exit::Exit, failure::Failure, fleet::Signer, machine, text, text_file, tls,
+    whole_file,
+};
 use identity::{NetworkId, SecretKey, Signed};
 use protocol::fleet::{GrantChain, HolderProof};
 use serde_json::json;
-use std::net::SocketAddr;
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 use zeroize::Zeroizing;
 
+/// Enough for a few certificates.
+const AUTHORITY_BYTES: u64 = 16 << 10;
+
 const AFTER: &str = "\
-If you run no node, your commands go through one of the grant's owner. Its API
-listens on loopback only, so work on its machine or forward a port with ssh.
+If you run no node, your commands go through one of the grant's owner. Beyond
+loopback its API speaks TLS, and you need the output of 'polity key authority'.
 
 Examples:
   polity grant accept ana.grant
-  polity grant accept ana.grant --api 127.0.0.1:4871";
+  polity grant accept ana.grant --api 127.0.0.1:4871
+  polity grant accept ana.grant --api 192.0.2.7:8443 --authority lab.pem";
 
 /// `polity grant accept`
 #[derive(Debug, clap::Args)]
@@ -27,6 +37,9 @@ pub(super) struct Args {
     /// Use the API of the owner's node at this address, because you have no node
     #[arg(long, value_name = "IP:PORT")]
     api: Option<SocketAddr>,
+    /// Use TLS for --api, and trust the certificates in this file
+    #[arg(long, value_name = "FILE.pem", requires = "api")]
+    authority: Option<PathBuf>,
 }
 
 /// `polity grant token`
@@ -55,21 +68,36 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         ))
         .next("ask for a new one"));
     }
-    if args.api.is_some_and(|api| data.has_node() || !api.ip().is_loopback()) {
-        return Err(Failure::usage(
-            "--api is for a directory without a node, and an address on loopback",
-        )
-        .next("with a node of your own, leave it out"));
+    if args.api.is_some() && data.has_node() {
+        return Err(Failure::usage("--api is for a directory without a node")
+            .next("with a node of your own, leave it out"));
     }
+    if args.api.is_some_and(|api| !api.ip().is_loopback()) && args.authority.is_none() {
+        return Err(Failure::usage("beyond loopback the API needs TLS").next(
+            "ask its owner for the output of 'polity key authority', and add: --authority FILE",
+        ));
+    }
+    let authority = args.authority.as_deref().map(read_authority).transpose()?;
     data.keep_genesis(&genesis)?;
     data.keep_grant(&chain)?;
     if let Some(api) = args.api {
-        data.set_foreign_api(api, &token(chain.clone(), genesis.network(), &key))?;
+        data.set_foreign_api(
+            (api, authority.as_deref()),
+            &token(chain.clone(), genesis.network(), &key),
+        )?;
     }
     context.out.data(&json!({ "grant": chain.id(), "until": grant.until }), String::new)?;
     let (id, until) = (text::short_id(chain.id()), text::format_time(grant.until));
     context.out.print_message(format!("You hold grant {id} until {until}."));
     Ok(Exit::Success)
+}
+
+fn read_authority(path: &Path) -> Result<Vec<u8>, Failure> {
+    let bytes = whole_file::read_bounded(path, AUTHORITY_BYTES)
+        .map_err(|error| Failure::file(path, &error))?;
+    let pem = text_file::decode(bytes)
+        .map_err(|why| Failure::usage(format!("{}: {why}", text::path(path))))?;
+    tls::connector(pem.as_bytes()).map(|_| pem.into_bytes())
 }
 
 /// Whether a grant names the user by an earlier key, which only a running node knows.

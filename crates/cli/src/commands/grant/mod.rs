@@ -19,13 +19,14 @@ const GRANTS: ItemNames =
     ItemNames { singular: "grant", plural: "grants", list_command: "polity grant list" };
 
 const AFTER: &str = "\
-A grant lets another key give commands to your devices. Its holder can pass it
-on, never wider or longer than it is. Giving, passing on and accepting need no
-node and no network. A grant is no secret: it works only with the holder's key,
-which 'polity key show' prints as 'owner'.
+A grant lets another key give commands to your devices, or write some of your
+names. Its holder can pass it on, never wider or longer than it is. Giving,
+passing on and accepting need no node and no network. A grant is no secret: it
+works only with the holder's key, which 'polity key show' prints as 'owner'.
 
 Examples:
   polity grant z6Mk… --may run --label site=lab1 --until 2027-01-31 > ana.grant
+  polity grant z6Mk… --may write:results/ana > ana.grant
   polity grant accept ana.grant
   polity grant z6Mk… --may run --from 4fzxk2ua --label role=pump > ben.grant
   polity grant list

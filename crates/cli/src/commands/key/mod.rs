@@ -1,9 +1,11 @@
 //! `polity key …`: shows the keys of the owner and the node, and replaces the owner's.
 
 pub(super) mod addresses;
+mod authority;
 mod recovery;
 mod rotate;
 mod show;
+mod vouch;
 
 pub(super) use show::ADVICE;
 
@@ -27,6 +29,11 @@ pub(super) enum Command {
     Recovery(recovery::Args),
     /// Replace owner.key by a new key
     Rotate(rotate::Args),
+    /// Print the certificate that clients of your API trust
+    #[command(after_help = authority::AFTER)]
+    Authority,
+    /// Let the key of a program sign transactions for you
+    Vouch(vouch::Args),
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -34,5 +41,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Show(args) => show::run(args, context).await,
         Command::Recovery(args) => recovery::run(args, context).await,
         Command::Rotate(args) => rotate::run(args, context).await,
+        Command::Authority => authority::run(context),
+        Command::Vouch(args) => vouch::run(args, context).await,
     }
 }

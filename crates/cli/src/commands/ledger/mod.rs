@@ -114,6 +114,9 @@ fn describe_tx(tx: &Tx) -> String {
             }
         }
         Tx::Fleet(tx) => format!("…{} {}", tx.signer().short(), describe_fleet_tx(tx)),
+        Tx::Attest(signed) => {
+            format!("…{} attests a request for {}", signed.by.short(), signed.payload.request_type)
+        }
         Tx::Dispute(dispute) => {
             let job = client::text::short_id(dispute.payload.order.payload.id());
             let (by, task) = (dispute.by.short(), dispute.payload.task);

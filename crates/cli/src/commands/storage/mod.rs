@@ -7,9 +7,11 @@ mod status;
 use super::Context;
 use crate::{connect, content::maintenance};
 use api::MaintenanceTask;
-use client::{exit::Exit, failure::Failure, text};
-use objects::Cid;
+use client::{
+    content::prefetch::Prefetcher, exit::Exit, failure::Failure, names::ContentName, text,
+};
 use protocol::Durability;
+use std::sync::Arc;
 
 const AFTER: &str = "\
 Examples:
@@ -44,9 +46,9 @@ pub(super) enum Command {
     Repair,
     /// Store content on other nodes too, so that it survives lost nodes
     Protect {
-        /// The CID of the content
+        /// The CID or name of the content
         #[arg(value_name = "CID")]
-        object: Cid,
+        object: ContentName,
         /// How to spread it: 4+2 makes 6 pieces, any 4 of which are enough; x3 makes three copies
         #[arg(value_name = "DURABILITY", default_value = "4+2")]
         durability: Durability,
@@ -56,10 +58,7 @@ pub(super) enum Command {
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
-    let spread = match &command {
-        Command::Protect { object, durability } => Some((*durability, *object)),
-        _ => None,
-    };
+    let mut spread = None;
     let chore = match command {
         Command::Status => return status::run(context).await,
         Command::Pins(args) => return pins::run(args, context).await,
@@ -67,7 +66,11 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Gc { dry_run, grace } => MaintenanceTask::Collect { dry_run, grace_ms: grace },
         Command::Repair => MaintenanceTask::Repair,
         Command::Protect { object, durability } => {
-            MaintenanceTask::Protect { root: object, durability }
+            let node = Arc::new(connect::node(&context.data()?)?);
+            let root =
+                object.locate(&*node).await?.files()?.place.cid(&mut Prefetcher::new(node)).await?;
+            spread = Some((durability, root));
+            MaintenanceTask::Protect { root, durability }
         }
         Command::Where(args) => return shard_locations::run(args, context).await,
     };

@@ -3,27 +3,27 @@
 use super::super::Context;
 use crate::{connect, out};
 use api::{HolderInfo, ProtectedObjectInfo, StorageApi};
-use client::{content::content_path::ContentPath, exit::Exit, failure::Failure, text};
+use client::{exit::Exit, failure::Failure, names::ContentName, text};
 
 /// `polity storage where`
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct Args {
-    /// The CID of content that 'polity storage protect' spread
+    /// The CID or name of content that 'polity storage protect' spread
     #[arg(value_name = "CID")]
-    object: ContentPath,
+    object: ContentName,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    if !args.object.path.is_empty() {
+    let node = connect::node(&context.data()?)?;
+    let object = args.object.locate(&node).await?.place;
+    if !object.path.is_empty() {
         return Err(Failure::usage(
             "name the CID without a path, because content is protected as a whole",
         )
-        .next(format!("polity storage where {}", args.object.root)));
+        .next(format!("polity storage where {}", object.root)));
     }
-    let node = connect::node(&context.data()?)?;
-    let found = node
-        .locate(args.object.root.cid().map_err(|error| Failure::usage(error.to_string()))?)
-        .await?;
+    let found =
+        node.locate(object.root.cid().map_err(|error| Failure::usage(error.to_string()))?).await?;
     context.out.data(&found, || found.iter().map(object_text).collect::<Vec<_>>().join("\n"))?;
     let is_lost = found.iter().all(|one| one.tolerance.is_none());
     Ok(if is_lost { Exit::Unverified } else { Exit::Success })

@@ -223,3 +223,23 @@ fn a_grant_to_an_owner_follows_its_keys() {
     let of_thief = polity.chain(Some(&chain), 1, grant(31));
     assert_eq!(polity.refuse_holder(31, &of_thief), Refusal::ReplacedKey(public(1)));
 }
+
+#[test]
+fn a_grant_to_write_narrows_by_name_and_reaches_the_ledger_only_under_its_rules() {
+    let write = |holder, name: &str| Grant {
+        may: [format!("write:{name}").parse().unwrap()].into(),
+        ..grant(holder)
+    };
+    let mut polity = polity();
+    let wide = polity.chain(None, 1, write(31, "results"));
+    let narrow = polity.chain(Some(&wide), 31, write(32, "results/ben"));
+    assert_eq!(
+        polity.refuse_holder(32, &narrow),
+        Refusal::GrantDoesNotAllow(narrow.id(), Permission::Run)
+    );
+    polity.assert_malformed(&polity.extend(&wide, 31, write(32, "results2")), "wider");
+    polity.take(polity.revocation(1, &narrow));
+    let older = Polity::with(|params| params.rules = 5);
+    let chain = older.chain(None, 1, write(31, "results"));
+    assert_eq!(older.refuse(older.revocation(1, &chain)), Refusal::OlderRules(6));
+}

@@ -72,6 +72,18 @@ impl RequestHandler for FakePolity {
             | Any::RemoveEdgeDevice(_)
             | Any::CheckGrants(_)
             | Any::RevokeGrant(_)
+            | Any::SetName(_)
+            | Any::CheckName(_)
+            | Any::RemoveName(_)
+            | Any::GetName(_)
+            | Any::SearchNames(_)
+            | Any::GetCatalog(_)
+            | Any::SyncCatalog(_)
+            | Any::ListRecords(_)
+            | Any::MergeRecord(_)
+            | Any::AddSigner(_)
+            | Any::RemoveSigner(_)
+            | Any::Attest(_)
             | Any::ChangeKey(_) => {
                 let error =
                     api::ApiError::new(api::Code::NotFound, "this polity has no such request");

@@ -1,0 +1,274 @@
+//! One replica of the catalog, and the rule by which records merge.
+
+use crate::{CheckedRecord, Config, Key, Refusal, index::Index, merkle::MerkleSet};
+use identity::{Digest, PublicKey};
+use protocol::{
+    Time,
+    catalog::{
+        DELETION_KEPT_MS, Name, RecordNumber, VersionChoice,
+        sync::{Prefix, VectorClock},
+    },
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// By how much the clock of a writer may be ahead.
+const CLOCK_DRIFT_MS: u64 = 600_000;
+/// A replica counts as outdated a day before the first deletion that it has missed can be gone.
+const OUTDATED_MS: u64 = DELETION_KEPT_MS - 86_400_000;
+
+/// What a replica knows beyond its records. A node stores it beside them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct History {
+    pub clock: VectorClock,
+    /// When the replica was last equal to one that was not outdated.
+    pub current: Time,
+    /// Another replica has got the records that this node wrote until then.
+    pub sent: Time,
+}
+
+impl History {
+    pub fn new(now: Time) -> Self {
+        Self { clock: VectorClock::default(), current: now, sent: Time(0) }
+    }
+}
+
+#[derive(Debug)]
+pub struct Catalog {
+    config: Config,
+    pub(crate) history: History,
+    /// The records of each key by rising rank. Only the first can be a deletion.
+    pub(crate) keys: BTreeMap<Arc<Key>, Vec<Arc<CheckedRecord>>>,
+    pub(crate) index: Index,
+    pub(crate) records: MerkleSet,
+    deletions: BTreeSet<(RecordNumber, Digest)>,
+    /// The number and the bytes of each owner's records.
+    usage: BTreeMap<PublicKey, (u64, u64)>,
+    /// The writers that have signed two records of one key with the same number.
+    equivocators: BTreeSet<PublicKey>,
+}
+
+impl Catalog {
+    pub fn new(config: Config, history: History) -> Self {
+        Self {
+            config,
+            history,
+            keys: BTreeMap::new(),
+            index: Index::default(),
+            records: MerkleSet::default(),
+            deletions: BTreeSet::new(),
+            usage: BTreeMap::new(),
+            equivocators: BTreeSet::new(),
+        }
+    }
+
+    /// Whether a record would change the replica. `writer` is what the ledger says about its signer: the
+    /// owner, and until when the node was that owner's.
+    ///
+    /// # Errors
+    /// Why the replica must not take the record.
+    pub fn admits(
+        &mut self,
+        record: &CheckedRecord,
+        writer: Option<(PublicKey, Time)>,
+        now: Time,
+    ) -> Result<bool, Refusal> {
+        let (owner, time) = (record.key.owner, record.number.time());
+        if !writer.is_some_and(|(of, until)| of == owner && time <= until) {
+            return Err(Refusal::NotAWriter { writer: record.writer, owner });
+        }
+        if time > now.after_ms(CLOCK_DRIFT_MS) {
+            return Err(Refusal::FromTheFuture(time));
+        }
+        let known = self.records_of(&record.key);
+        let is_twin = |old: &Arc<CheckedRecord>| {
+            (old.number, old.writer) == (record.number, record.writer) && old.id != record.id
+        };
+        let has_twin = known.iter().any(is_twin);
+        let is_new = !known.iter().any(|old| replaces(old, record));
+        let grows = !known.iter().any(|old| replaces(record, old));
+        self.equivocators.extend(has_twin.then_some(record.writer));
+        let (records, bytes) = self.usage.get(&owner).copied().unwrap_or_default();
+        let is_full = bytes >= self.config.owner_bytes && !record.is_deletion();
+        if is_new && (is_full || (grows && records >= self.config.owner_records)) {
+            return Err(Refusal::Full(owner));
+        }
+        Ok(is_new)
+    }
+
+    /// Merges a record that was admitted.
+    pub fn merge(&mut self, mut record: CheckedRecord) {
+        self.history.clock.raise(record.writer, record.number);
+        if let Some((key, known)) = self.keys.get_key_value(&record.key) {
+            if known.iter().any(|old| replaces(old, &record)) {
+                return;
+            }
+            record.key = key.clone();
+        }
+        self.index.share_terms(&mut record);
+        let record = Arc::new(record);
+        let (count, bytes) = self.usage.entry(record.key.owner).or_default();
+        (*count, *bytes) = (*count + 1, *bytes + record.bytes().len() as u64);
+        self.deletions.extend(record.is_deletion().then_some((record.number, record.id)));
+        self.records.insert(record.clone());
+        self.change(&record.key, Some(&record), |old| replaces(&record, old));
+    }
+
+    /// Drops the deletions that are older than [`DELETION_KEPT_MS`].
+    pub fn expire(&mut self, now: Time) {
+        while let Some(&(number, id)) = self.deletions.first()
+            && now.since_ms(number.time()) > DELETION_KEPT_MS
+        {
+            self.forget(&id);
+        }
+    }
+
+    /// Drops a record without a deletion.
+    pub fn forget(&mut self, id: &Digest) {
+        if let Some(key) = self.records.get(id).map(|record| record.key.clone()) {
+            self.change(&key, None, |old| old.id == *id);
+        }
+    }
+
+    /// Drops the records that a writer signed after a time, and returns whether it had any.
+    pub fn forget_after(&mut self, writer: PublicKey, time: Time) -> bool {
+        if self.history.clock.of(&writer).time() <= time {
+            return false;
+        }
+        self.history.clock.0.insert(writer, RecordNumber::at(time));
+        let late = self.records(None).filter(|it| it.writer == writer && it.number.time() > time);
+        let late: Vec<_> = late.map(|record| record.id).collect();
+        late.iter().for_each(|id| self.forget(id));
+        !late.is_empty()
+    }
+
+    /// Adds a record to a key and removes others, and keeps the index in step.
+    fn change(
+        &mut self,
+        key: &Arc<Key>,
+        added: Option<&Arc<CheckedRecord>>,
+        is_removed: impl Fn(&CheckedRecord) -> bool,
+    ) {
+        let records = self.keys.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
+        records.last().inspect(|winner| self.index.remove(winner));
+        for old in records.extract_if(.., |old| is_removed(old)) {
+            let (count, bytes) = self.usage.entry(key.owner).or_default();
+            (*count, *bytes) = (*count - 1, *bytes - old.bytes().len() as u64);
+            self.deletions.remove(&(old.number, old.id));
+            self.records.remove(&old.id);
+        }
+        records.extend(added.cloned());
+        records.sort_by(|one, other| one.rank().cmp(&other.rank()));
+        match records.last() {
+            Some(winner) => self.index.add(winner),
+            None => drop(self.keys.remove(key)),
+        }
+    }
+
+    /// The number for the next record of a writer.
+    pub fn next_number(&self, writer: &PublicKey, key: &Key, now: Time) -> RecordNumber {
+        let of_key = self.records_of(key).last().map(|winner| winner.number).unwrap_or_default();
+        // A clock that was far ahead must not keep this writer from writing other names.
+        let own = self.history.clock.of(writer);
+        let own = if own.time() > now.after_ms(CLOCK_DRIFT_MS) { of_key } else { own };
+        RecordNumber(of_key.max(own).0.saturating_add(1)).max(RecordNumber::at(now))
+    }
+
+    /// The records of a key. The last one wins.
+    pub fn records_of(&self, key: &Key) -> &[Arc<CheckedRecord>] {
+        self.keys.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// The entry of a key, unless it is deleted.
+    pub fn entry(&self, key: &Key) -> Option<&Arc<CheckedRecord>> {
+        self.records_of(key).last().filter(|winner| !winner.is_deletion())
+    }
+
+    /// The winners of an owner's names that begin with `prefix`, deletions included.
+    pub fn winners(
+        &self,
+        owner: PublicKey,
+        prefix: &str,
+    ) -> impl Iterator<Item = &Arc<CheckedRecord>> {
+        let first = Key { owner, name: Name::lower_bound(prefix), version: None };
+        let winners = self.keys.range::<Key, _>(first..).filter_map(|(_, records)| records.last());
+        winners
+            .take_while(move |it| it.key.owner == owner && it.key.name.as_str().starts_with(prefix))
+    }
+
+    /// The entries of a name: the one without a version, then its versions, the highest last.
+    pub fn versions(&self, owner: PublicKey, name: &Name) -> Vec<&Arc<CheckedRecord>> {
+        let first = Key { owner, name: name.clone(), version: None };
+        let of_name = self.keys.range::<Key, _>(first..);
+        let of_name = of_name.take_while(|(key, _)| key.owner == owner && key.name == *name);
+        of_name.filter_map(|(_, all)| all.last().filter(|winner| !winner.is_deletion())).collect()
+    }
+
+    /// The entry that a reader means. Without a choice it is the one without a version, or the latest.
+    pub fn choose(
+        &self,
+        owner: PublicKey,
+        name: &Name,
+        choice: Option<&VersionChoice>,
+    ) -> Option<&Arc<CheckedRecord>> {
+        let all = self.versions(owner, name);
+        let highest = |choice: &VersionChoice| {
+            let steps = if let VersionChoice::BeforeLatest(steps) = choice { *steps } else { 0 };
+            let fits = |it: &&Arc<CheckedRecord>| {
+                it.key.version.as_ref().is_some_and(|version| choice.matches(version))
+            };
+            all.iter().copied().rev().filter(fits).nth(steps)
+        };
+        let plain = all.first().copied().filter(|it| it.key.version.is_none());
+        match choice {
+            None => plain.or_else(|| highest(&VersionChoice::BeforeLatest(0))),
+            Some(choice @ VersionChoice::BeforeLatest(0)) => highest(choice).or(plain),
+            Some(choice) => highest(choice),
+        }
+    }
+
+    /// All records in the order of their ids.
+    pub fn records(&self, after: Option<Digest>) -> impl Iterator<Item = &Arc<CheckedRecord>> {
+        self.records.after(after)
+    }
+
+    pub(crate) fn owners_with_records(&self) -> impl Iterator<Item = PublicKey> {
+        self.usage.keys().copied()
+    }
+
+    pub fn record_count(&self) -> usize {
+        self.records.len()
+    }
+
+    pub fn deletion_count(&self) -> usize {
+        self.deletions.len()
+    }
+
+    /// Equal replicas have equal roots.
+    pub fn root(&mut self) -> Digest {
+        self.records.hash(Prefix::default())
+    }
+
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+
+    pub fn equivocators(&self) -> &BTreeSet<PublicKey> {
+        &self.equivocators
+    }
+
+    /// Whether the replica may have missed deletions that the others have dropped by now.
+    pub fn is_outdated(&self, now: Time) -> bool {
+        now.since_ms(self.history.current) > OUTDATED_MS
+    }
+}
+
+/// Whether one record makes another one of the same key superfluous. A record does so with itself.
+fn replaces(record: &CheckedRecord, other: &CheckedRecord) -> bool {
+    record.rank() >= other.rank()
+        && (record.is_deletion() || (record.writer == other.writer && !other.is_deletion()))
+}

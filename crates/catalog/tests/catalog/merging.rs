@@ -1,0 +1,165 @@
+//! Which record wins, and which ones a replica refuses.
+
+use crate::{
+    ADMITTED, DAY_MS, NETWORK, OWNER, catalog_of, key, record, tag_of, tagged, unsigned, writer,
+};
+use catalog::{Catalog, CheckedRecord, Config, History, Refusal};
+use identity::{Digest, PublicKey, Signed, canonical};
+use proptest::{collection::vec, prelude::*, sample::Index};
+use protocol::{Time, catalog::Entry};
+
+/// Records of few writers, names and numbers, so that they meet often, also with equal numbers.
+pub(crate) fn colliding_records() -> impl Strategy<Value = Vec<CheckedRecord>> {
+    let one = (1..4_u8, 0..4_u8, 1..8_u64, prop::option::weighted(0.7, 0..3_u8));
+    let sign = |(by, name, time_ms, tag): (u8, u8, u64, Option<u8>)| {
+        record(by, &format!("n{name}"), time_ms, tag.and_then(|tag| tagged(&format!("t{tag}"))))
+    };
+    vec(one.prop_map(sign), 1..30)
+}
+
+proptest! {
+    #[test]
+    fn every_order_loss_and_repetition_ends_in_one_state(
+        (records, shuffled) in colliding_records().prop_flat_map(|all| (Just(all.clone()), Just(all).prop_shuffle())),
+        deliveries in vec((0..3_usize, any::<Index>()), 0..60),
+    ) {
+        // Each record reaches its first replica. The others get some, once or more often.
+        let mut replicas = [(); 3].map(|()| catalog_of([]));
+        shuffled.iter().enumerate().for_each(|(at, record)| replicas[at % 3].merge(record.clone()));
+        deliveries.iter().for_each(|(to, which)| replicas[*to].merge(which.get(&records).clone()));
+        let [mut a, mut b, mut c] = replicas;
+        crate::repair::reconcile(&mut a, &mut b, Time(10));
+        crate::repair::reconcile(&mut c, &mut b, Time(10));
+        crate::repair::reconcile(&mut a, &mut c, Time(10));
+        let root = catalog_of(&records).root();
+        for replica in [&mut a, &mut b, &mut c, &mut catalog_of(&shuffled)] {
+            prop_assert_eq!(replica.root(), root);
+            let found = replica.search(&"type=free".parse().unwrap(), None, 10).entries;
+            for name in ["n0", "n1", "n2", "n3"] {
+                let of_name = records.iter().filter(|record| record.key.name.as_str() == name);
+                let highest = of_name.max_by_key(|record| (record.number, record.writer, record.id));
+                let expected = highest.filter(|record| !record.is_deletion()).map(|record| record.id);
+                prop_assert_eq!(replica.entry(&key(name)).map(|record| record.id), expected);
+                prop_assert_eq!(found.iter().find(|it| *it.key == key(name)).map(|it| it.id), expected);
+            }
+        }
+    }
+}
+
+#[test]
+fn the_last_record_of_each_other_writer_stays_visible() {
+    let records = [
+        record(1, "a", 1, tagged("old")),
+        record(1, "a", 2, tagged("lost")),
+        record(2, "a", 3, tagged("won")),
+    ];
+    let catalog = catalog_of(&records);
+    let ids: Vec<_> = catalog.records_of(&key("a")).iter().map(|record| record.id).collect();
+    assert_eq!(ids, [records[1].id, records[2].id]);
+    assert_eq!(catalog.history().clock.of(&writer(1).public()), records[1].number);
+}
+
+#[test]
+fn a_write_wins_against_what_its_writer_has_seen_whatever_the_clocks_say() {
+    let catalog = catalog_of([&record(1, "a", 5_000, tagged("ahead"))]);
+    assert_eq!(catalog.next_number(&writer(2).public(), &key("a"), Time(1_000)).0, 5_000_001);
+    assert_eq!(catalog.next_number(&writer(2).public(), &key("b"), Time(1_000)).0, 1_000_000);
+    assert_eq!(catalog.next_number(&writer(1).public(), &key("b"), Time(1_000)).0, 5_000_001);
+}
+
+#[test]
+fn a_deletion_is_kept_for_ninety_days() {
+    let (set, deletion) = (record(1, "a", 1, tagged("x")), record(2, "a", 2, None));
+    let mut catalog = catalog_of([&set, &deletion]);
+    catalog.expire(Time(90 * DAY_MS));
+    assert_eq!(catalog.admits(&set, ADMITTED, Time(90 * DAY_MS)), Ok(false), "a replay");
+    assert_eq!((catalog.record_count(), tag_of(&catalog, "a")), (1, None));
+    catalog.expire(Time(91 * DAY_MS));
+    assert_eq!(catalog.root(), catalog_of([]).root());
+}
+
+#[test]
+fn records_from_the_future_and_of_strangers_are_refused() {
+    let (mut catalog, late) = (catalog_of([]), record(1, "a", DAY_MS, tagged("x")));
+    assert_eq!(catalog.admits(&late, ADMITTED, Time(1)), Err(Refusal::FromTheFuture(Time(DAY_MS))));
+    let (other_owner, removed) =
+        (Some((PublicKey([8; 32]), Time(u64::MAX))), Some((OWNER, Time(5))));
+    for writer in [None, other_owner, removed] {
+        let refusal = Refusal::NotAWriter { writer: late.writer, owner: OWNER };
+        assert_eq!(catalog.admits(&late, writer, Time(DAY_MS)), Err(refusal));
+    }
+    assert_eq!(catalog.admits(&late, ADMITTED, Time(DAY_MS)), Ok(true));
+}
+
+#[test]
+fn what_a_node_wrote_after_its_removal_is_dropped() {
+    let mut catalog = catalog_of(&[
+        record(2, "a", 1, tagged("kept")),
+        record(1, "a", 9, tagged("late")),
+        record(1, "b", 4, tagged("early")),
+    ]);
+    assert!(catalog.forget_after(writer(1).public(), Time(5)));
+    assert_eq!([tag_of(&catalog, "a").unwrap(), tag_of(&catalog, "b").unwrap()], ["kept", "early"]);
+    assert!(!catalog.forget_after(writer(1).public(), Time(5)));
+}
+
+#[test]
+fn one_bad_record_does_not_spoil_the_others() {
+    let good = record(1, "a", 1, tagged("x"));
+    let signed = |entry| Signed::new(unsigned("a", 1, Some(entry)), NETWORK, &writer(1));
+    let forged = canonical::encode(&Signed { by: writer(2).public(), ..signed(Entry::default()) });
+    let at = good.bytes().windows(4).position(|part| part == b"free").unwrap();
+    let unknown_type = [&good.bytes()[..at], b"next", &good.bytes()[at + 4..]].concat();
+    let with_metadata =
+        |text: String| canonical::encode(&signed(Entry { metadata: text, ..Entry::default() }));
+    let many = with_metadata(format!(r#"{{"a":{:?}}}"#, (0..300).collect::<Vec<_>>()));
+    let large = with_metadata(format!(r#"{{"a":"{}"}}"#, "x".repeat(32 << 10)));
+    let all =
+        [good.bytes().to_vec(), forged, many, unknown_type, with_metadata("[]".into()), large];
+    let read: Vec<_> =
+        CheckedRecord::read_all(&all, NETWORK).into_iter().map(|it| it.map(|it| it.id)).collect();
+    assert_eq!(
+        read[..3],
+        [Ok(good.id), Err(Refusal::Forged(writer(2).public())), Err(Refusal::TooManyValues)]
+    );
+    assert!(read[3..].iter().all(|it| matches!(it, Err(Refusal::Unreadable(_)))), "{read:?}");
+}
+
+#[test]
+fn a_flood_of_deletions_ends_at_the_limit_of_its_owner() {
+    let mut catalog =
+        Catalog::new(Config { owner_records: 3, ..Config::default() }, History::new(Time(0)));
+    ["a", "b", "c"].into_iter().for_each(|name| catalog.merge(record(1, name, 1, None)));
+    assert_eq!(
+        catalog.admits(&record(1, "d", 2, None), ADMITTED, Time(5)),
+        Err(Refusal::Full(OWNER))
+    );
+    assert_eq!(
+        catalog.admits(&record(1, "a", 2, None), ADMITTED, Time(5)),
+        Ok(true),
+        "it takes no room"
+    );
+}
+
+#[test]
+fn a_writer_that_uses_a_number_twice_is_found() {
+    let mut catalog = catalog_of([&record(1, "a", 1, tagged("x"))]);
+    catalog.admits(&record(1, "a", 1, tagged("x")), ADMITTED, Time(5)).unwrap();
+    assert!(catalog.equivocators().is_empty());
+    catalog.admits(&record(1, "a", 1, tagged("y")), ADMITTED, Time(5)).unwrap();
+    assert_eq!(*catalog.equivocators(), [writer(1).public()].into());
+}
+
+#[test]
+fn a_record_and_a_root_keep_their_bytes() {
+    let records: Vec<_> =
+        (0..40).map(|n| record(1, &format!("a@1.{n}.0"), n, tagged("x"))).collect();
+    assert_eq!(
+        Digest::plain(records[0].bytes()).to_string(),
+        "6tzrvuwkr54yfzehni6z6qcars3oou276icz4c5u3bcatalcemza"
+    );
+    assert_eq!(
+        catalog_of(&records).root().to_string(),
+        "pagbfdshhq33u3uxsyd2qflh2b7gzgd23wovpoaqvwdzcce4sxmq"
+    );
+}

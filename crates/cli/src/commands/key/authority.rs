@@ -1,0 +1,22 @@
+//! `polity key authority`: prints the certificate that clients of the owner's API trust.
+
+use super::super::Context;
+use client::{exit::Exit, failure::Failure, owner_key, tls::Authority};
+use serde_json::json;
+
+pub(super) const AFTER: &str = "\
+Your nodes show certificates of this authority when their API answers with TLS
+([gateway.tls] in config.toml). It follows from owner.key, and changes with it.
+A browser that trusts it believes you about every site, so give it to single
+tools, or to a browser profile that is only for Polity.
+
+Examples:
+  polity key authority > authority.pem";
+
+pub(super) fn run(context: &Context<'_>) -> Result<Exit, Failure> {
+    let data = context.data()?;
+    let key = data.owner_key()?.ok_or_else(|| owner_key::missing(&data))?;
+    let pem = Authority::of(&key)?.pem();
+    context.out.data(&json!({ "certificate": pem }), || pem.clone())?;
+    Ok(Exit::Success)
+}

@@ -1,0 +1,85 @@
+//! `polity snapshot describe`
+
+use super::{
+    super::{Context, name::metadata_fields},
+    node,
+    options::KeyOptions,
+};
+use crate::out;
+use api::EntryInfo;
+use client::{exit::Exit, failure::Failure, text};
+use data_encoding::HEXLOWER;
+use objects::{Cid, Codec};
+use serde_json::json;
+use snapshot::{Segment, Summary};
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct Args {
+    /// NAME, NAME@-1 or NAME@TIME
+    #[arg(value_name = "SNAPSHOT")]
+    name: String,
+    /// List the paths in the snapshot instead
+    #[arg(long)]
+    files: bool,
+    #[command(flatten)]
+    key: KeyOptions,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let node = node(context)?;
+    let entry = snapshot::find(&node, &args.name).await?;
+    if args.files {
+        let paths: Vec<_> = args.key.open(&node, &entry).await?.paths().collect();
+        let whole = paths
+            .iter()
+            .filter(|_| context.out.json)
+            .map(|(path, size)| json!({ "path": path, "size": size }));
+        let lines = || paths.iter().map(|(path, _)| format!("{}\n", text::escape(path))).collect();
+        context.out.data(&whole.collect::<Vec<_>>(), lines)?;
+        return Ok(Exit::Success);
+    }
+    let Some(root) = entry.cid.filter(|cid| cid.codec() == Codec::DagCbor) else {
+        let fields = [("snapshot", entry.reference.clone()), ("metadata", metadata_fields(&entry))];
+        context.out.data(&json!({ "snapshot": entry, "segments": [] }), || out::fields(&fields))?;
+        return Ok(Exit::Success);
+    };
+    let segments = snapshot::segments(&node, root).await?;
+    let listed = segments.iter().map(|(cid, Segment { chunks, sha256, size_bytes, .. })| {
+        json!({ "cid": cid, "sha256": HEXLOWER.encode(&sha256.0), "size": size_bytes, "chunks": chunks })
+    });
+    let whole = json!({ "snapshot": entry, "segments": listed.collect::<Vec<_>>() });
+    context.out.data(&whole, || summary_text(&entry, root, &segments))?;
+    Ok(Exit::Success)
+}
+
+fn summary_text(entry: &EntryInfo, root: Cid, segments: &[(Cid, Segment)]) -> String {
+    let Summary { size, files, added, created, encrypted, durability, left_out } =
+        Summary::of(entry);
+    let stored =
+        segments.iter().map(|(_, segment)| segment.size_bytes).fold(0, u64::saturating_add);
+    let left_out =
+        (left_out > 0).then(|| format!("; {left_out} could not be read")).unwrap_or_default();
+    let (stored, added) = (text::format_size(stored), text::format_size(added));
+    let mut fields = vec![
+        ("snapshot", entry.reference.clone()),
+        ("taken", format!("{created}, named by node …{}", entry.writer.short())),
+        (
+            "content",
+            format!(
+                "{}, {}{left_out}",
+                text::plural(files as usize, "file"),
+                text::format_size(size)
+            ),
+        ),
+        (
+            "stored",
+            format!("{stored} in {}; it added {added}", text::plural(segments.len(), "segment")),
+        ),
+        ("durability", durability.unwrap_or_else(|| "none: only the node that took it".into())),
+        ("encrypted", if encrypted { "yes" } else { "no" }.into()),
+        ("tags", entry.tags.iter().map(String::as_str).collect::<Vec<_>>().join(", ")),
+        ("root", root.to_string()),
+    ];
+    fields.retain(|(_, value)| !value.is_empty());
+    out::fields(&fields)
+}

@@ -1,0 +1,59 @@
+//! `polity snapshot diff`
+
+use super::{super::Context, node, options::KeyOptions};
+use client::{exit::Exit, failure::Failure, text};
+use serde_json::json;
+use snapshot::{Change, Difference};
+
+const AFTER: &str = "\
++ is added, - is removed, M has other content, and m only other metadata.
+
+Examples:
+  polity snapshot diff thesis                     the latest and the one before
+  polity snapshot diff thesis@2027-01-01 thesis";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// The earlier snapshot. If it stands alone, it is compared with the one before it
+    #[arg(value_name = "A")]
+    first: String,
+    /// The later snapshot
+    #[arg(value_name = "B")]
+    second: Option<String>,
+    #[command(flatten)]
+    key: KeyOptions,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let node = node(context)?;
+    let first = snapshot::find(&node, &args.first).await?;
+    let (old, new) = match &args.second {
+        Some(second) => (first, snapshot::find(&node, second).await?),
+        None => {
+            let earlier = snapshot::history(&node, &first)
+                .await?
+                .into_iter()
+                .take_while(|it| it.version != first.version);
+            let none =
+                || Failure::usage(format!("{} is the first snapshot of its name", first.reference));
+            (earlier.last().ok_or_else(none)?, first)
+        }
+    };
+    let differences =
+        snapshot::diff(&args.key.open(&node, &old).await?, &args.key.open(&node, &new).await?);
+    let line = |Difference { change, path }: &Difference| {
+        let sign = match change {
+            Change::Added => '+',
+            Change::Removed => '-',
+            Change::Modified => 'M',
+            Change::Metadata => 'm',
+        };
+        format!("{sign} {}\n", text::escape(path))
+    };
+    let whole = json!({ "from": old.reference, "to": new.reference, "differences": differences });
+    context.out.data(&whole, || differences.iter().map(line).collect())?;
+    let count = text::plural(differences.len(), "difference");
+    context.out.print_message(format!("{count} from {} to {}", old.reference, new.reference));
+    Ok(Exit::Success)
+}

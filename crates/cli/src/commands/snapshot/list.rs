@@ -1,0 +1,42 @@
+//! `polity snapshot list`
+
+use super::{super::Context, node};
+use crate::out;
+use api::{EntryInfo, request::list::SearchNames};
+use client::{exit::Exit, failure::Failure, names, text};
+use snapshot::Summary;
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct Args {
+    /// Only snapshots whose names begin so. OWNER/ lists those of another owner
+    #[arg(value_name = "PREFIX")]
+    prefix: Option<String>,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let under = Some(args.prefix.unwrap_or_default());
+    let search = SearchNames { query: "type=snapshot".into(), under, ..SearchNames::default() };
+    let entries = names::search_all(&*node(context)?, search, usize::MAX).await?;
+    if entries.is_empty() {
+        context
+            .out
+            .print_message("There is no snapshot. Take one with: polity snapshot create NAME PATH");
+    }
+    let rows: Vec<_> = entries.iter().map(row).collect();
+    let table = || out::list(&["SNAPSHOT", "FILES", "SIZE", "ADDED", ""], &rows);
+    context.out.data(&entries, || if rows.is_empty() { String::new() } else { table() })?;
+    Ok(Exit::Success)
+}
+
+fn row(entry: &EntryInfo) -> Vec<String> {
+    let Summary { size, files, added, encrypted, durability, left_out, .. } = Summary::of(entry);
+    let flags = [
+        durability,
+        encrypted.then(|| "encrypted".into()),
+        (left_out > 0).then(|| format!("{left_out} left out")),
+    ];
+    let remarks: Vec<_> = flags.into_iter().flatten().chain(entry.tags.iter().cloned()).collect();
+    let if_known = |text| if entry.cid.is_some() { text } else { String::new() };
+    let (files, added) = (if_known(text::format_number(files)), if_known(text::format_size(added)));
+    vec![entry.reference.clone(), files, text::format_size(size), added, remarks.join(", ")]
+}

@@ -1,0 +1,103 @@
+//! The options that several commands of `polity snapshot` share.
+
+use api::EntryInfo;
+use client::failure::Failure;
+use protocol::Durability;
+use snapshot::{Encryption, Node, Plan, Snapshot, Source, Unlock};
+use std::path::PathBuf;
+
+/// What to save, and how.
+#[derive(Debug, clap::Args)]
+pub(super) struct PlanOptions {
+    /// Files and directories. Their paths in the snapshot begin below the directory that has them all
+    #[arg(value_name = "PATH", group = "source")]
+    paths: Vec<PathBuf>,
+    /// Save what this shell command prints. If it fails, there is no snapshot
+    #[arg(long, value_name = "CMD", group = "source")]
+    stdout_of: Option<String>,
+    /// Leave out what matches: '*.tmp' at any depth, 'build/cache' from the top
+    #[arg(long, value_name = "GLOB")]
+    exclude: Vec<String>,
+    /// Do not enter other file systems
+    #[arg(short = 'x', long)]
+    one_file_system: bool,
+    /// Read also the files whose size, times and inode have not changed
+    #[arg(long)]
+    read_all: bool,
+    /// A shell command that runs before the files are read. If it fails, there is no snapshot
+    #[arg(long, value_name = "CMD")]
+    before: Option<String>,
+    /// A shell command that runs after the files are read, also after a failure
+    #[arg(long, value_name = "CMD")]
+    after: Option<String>,
+    /// Encrypt for this public key of age; repeat the option for more
+    #[arg(long, value_name = "age1…")]
+    recipient: Vec<String>,
+    /// Encrypt with the passphrase in the first line of this file
+    #[arg(long, value_name = "FILE", conflicts_with = "recipient")]
+    passphrase_file: Option<PathBuf>,
+    /// Also store it on other nodes: 4+2 makes 6 pieces, any 4 of which are enough; x3 makes three
+    /// copies
+    #[arg(long, value_name = "K+M|xN")]
+    durability: Option<Durability>,
+    /// A word by which to find it; repeat the option for more
+    #[arg(long, value_name = "TAG")]
+    tag: Vec<String>,
+}
+
+impl PlanOptions {
+    /// Without paths and without a command the source is stdin.
+    pub(super) fn into_plan(self, name: String) -> Plan {
+        let source = match self.stdout_of {
+            Some(command) => Source::Command(command),
+            None if self.paths.is_empty() => Source::Stdin,
+            None => Source::Paths(self.paths),
+        };
+        let encryption = match self.passphrase_file {
+            Some(path) => Encryption::PassphraseFile(path),
+            None if self.recipient.is_empty() => Encryption::None,
+            None => Encryption::Recipients(self.recipient),
+        };
+        let Self {
+            exclude, one_file_system, read_all, before, after, durability, tag: tags, ..
+        } = self;
+        Plan {
+            name,
+            source,
+            exclude,
+            one_file_system,
+            read_all,
+            before,
+            after,
+            encryption,
+            durability,
+            tags,
+            ..Plan::default()
+        }
+    }
+}
+
+/// What opens an encrypted snapshot.
+#[derive(Debug, clap::Args)]
+pub(super) struct KeyOptions {
+    /// The file with a secret key of age, if the snapshot is encrypted for recipients
+    #[arg(long, value_name = "FILE")]
+    identity: Option<PathBuf>,
+    /// The file with the passphrase, if the snapshot is encrypted with one
+    #[arg(long, value_name = "FILE", conflicts_with = "identity")]
+    passphrase_file: Option<PathBuf>,
+}
+
+impl KeyOptions {
+    pub(super) async fn open(&self, node: &Node, entry: &EntryInfo) -> Result<Snapshot, Failure> {
+        let cid = entry.cid.ok_or_else(|| {
+            Failure::usage(format!(
+                "a program has registered {} without a list of files",
+                entry.reference
+            ))
+        })?;
+        let unlock = self.identity.clone().map(Unlock::IdentityFile);
+        let unlock = unlock.or(self.passphrase_file.clone().map(Unlock::PassphraseFile));
+        Snapshot::open(node, cid, &unlock.unwrap_or_default()).await
+    }
+}

@@ -1,0 +1,154 @@
+//! `polity snapshot restore`
+
+use super::{super::Context, node, options::KeyOptions, print_problems, progress_bar};
+use crate::{connect, content::bar::rate};
+use api::EntryInfo;
+use client::{
+    content::{
+        list::unreadable,
+        prefetch::{PREFETCH_BLOCKS, Prefetcher},
+    },
+    exit::Exit,
+    failure::Failure,
+    text,
+};
+use objects::FileWalker;
+use serde_json::json;
+use snapshot::{Node, Problem, RestoreOptions};
+use std::{
+    io::Write,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+const AFTER: &str = "\
+The command checks every byte. It skips files that are there already, so you can
+repeat it after an interruption, and replaces files that differ only with
+--force. It deletes nothing else. What it cannot restore it lists, with exit
+code 123. Only root can restore owners.
+
+Examples:
+  polity snapshot restore thesis                  to the directory thesis
+  polity snapshot restore thesis@-1 -o old --only '*.tex'
+  polity snapshot restore etc -o etc --identity key.txt
+  polity snapshot restore db -o - | psql shop";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// NAME, NAME@-1 or NAME@TIME
+    #[arg(value_name = "SNAPSHOT")]
+    name: String,
+    /// The directory to write to; - prints the only file. Default: the last part of the name
+    #[arg(short, long, value_name = "DIR|-")]
+    output: Option<PathBuf>,
+    /// Restore only what matches: '*.tex' at any depth, 'src/main' from the top
+    #[arg(long, value_name = "GLOB")]
+    only: Vec<String>,
+    /// Replace files that differ, and reset the metadata of the others
+    #[arg(long)]
+    force: bool,
+    /// Restore owners, set-id bits, devices and system attributes, although somebody else took it
+    #[arg(long)]
+    trust: bool,
+    #[command(flatten)]
+    key: KeyOptions,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (node, out) = (node(context)?, context.out);
+    let entry = snapshot::find(&node, &args.name).await?;
+    let target = args.output.unwrap_or_else(|| default_target(&entry));
+    if target == Path::new("-") && out.json {
+        return Err(Failure::usage("-o - and --json both write to stdout"));
+    }
+    if entry.cid.is_none() {
+        return join_chunks(&node, &entry, (&target, args.force), context).await;
+    }
+    let opened = args.key.open(&node, &entry).await?;
+    if target == Path::new("-") {
+        snapshot::write_only_file(opened, args.only, move |bytes| out.bytes(bytes)).await?;
+        return Ok(Exit::Success);
+    }
+    let is_own = entry.holder.unwrap_or(entry.owner) == node.status().await?.owner;
+    let options = RestoreOptions {
+        target: target.clone(),
+        only: args.only,
+        force: args.force,
+        trusted: args.trust || is_own,
+    };
+    let (bar, progress) = progress_bar(out);
+    let restored = snapshot::restore(opened, options, progress).await;
+    let (time, restored) = (bar.close(), restored?);
+    let differs =
+        |path: &String| Problem { path: path.clone(), reason: "something else is there".into() };
+    print_problems("Note", &restored.notes, out);
+    print_problems("Not restored", &restored.problems, out);
+    print_problems(
+        "Not restored without --force",
+        &restored.in_the_way.iter().map(differs).collect::<Vec<_>>(),
+        out,
+    );
+    let there = (restored.unchanged > 0)
+        .then(|| format!("; {} already there", text::format_number(restored.unchanged)));
+    let files = text::plural(restored.files as usize, "file");
+    out.print_message(format!(
+        "{}: {files}, {}{}",
+        entry.reference,
+        rate(restored.bytes, time),
+        there.unwrap_or_default()
+    ));
+    let whole = json!({ "snapshot": entry.reference, "path": target.to_string_lossy(), "restored": restored });
+    out.data(&whole, || text::path(&target))?;
+    Ok(if restored.problems.is_empty() && restored.in_the_way.is_empty() {
+        Exit::Success
+    } else {
+        Exit::Unverified
+    })
+}
+
+/// Another owner's name must not choose a hidden directory, such as `.ssh`.
+fn default_target(entry: &EntryInfo) -> PathBuf {
+    let last = entry.name.rsplit('/').next().unwrap_or_default().trim_start_matches(['.', '-']);
+    if last.is_empty() { "snapshot" } else { last }.into()
+}
+
+/// Writes the chunks that a program has uploaded as one file.
+async fn join_chunks(
+    node: &Node,
+    entry: &EntryInfo,
+    (target, force): (&Path, bool),
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let (chunks, failed) =
+        (snapshot::uploaded_chunks(node, entry).await?, |error| Failure::file(target, &error));
+    if !force && target.symlink_metadata().is_ok() {
+        return Err(Failure::usage(format!("{} exists", text::path(target)))
+            .next("name another file with -o, or add --force"));
+    }
+    let file = (target != Path::new("-"))
+        .then(|| tempfile::NamedTempFile::new_in(disk::parent_dir(target)));
+    let mut file = file.transpose().map_err(failed)?;
+    let mut prefetcher = Prefetcher::new(Arc::new(connect::node(&context.data()?)?));
+    for mut walker in chunks.into_iter().map(|cid| FileWalker::new(cid, u64::MAX)) {
+        while let Some(wanted) = walker.wanted() {
+            let upcoming: Vec<_> = walker.upcoming().take(PREFETCH_BLOCKS).collect();
+            let bytes = walker
+                .give(wanted, prefetcher.next(wanted, &upcoming).await?)
+                .map_err(unreadable)?;
+            match &mut file {
+                Some(file) => file.write_all(&bytes).map_err(failed)?,
+                None => context.out.bytes(&bytes)?,
+            }
+        }
+    }
+    if let Some(file) = file {
+        file.as_file().sync_all().map_err(failed)?;
+        file.persist(target).map_err(|error| failed(error.error))?;
+        context.out.data(
+            &json!({ "snapshot": entry.reference, "path": target.to_string_lossy() }),
+            || text::path(target),
+        )?;
+    }
+    Ok(Exit::Success)
+}

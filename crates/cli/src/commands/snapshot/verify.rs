@@ -1,0 +1,32 @@
+//! `polity snapshot verify`
+
+use super::{super::Context, node, options::KeyOptions, print_problems, progress_bar};
+use client::{exit::Exit, failure::Failure, text};
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct Args {
+    /// NAME, NAME@-1 or NAME@TIME
+    #[arg(value_name = "SNAPSHOT")]
+    name: String,
+    #[command(flatten)]
+    key: KeyOptions,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (node, (bar, progress)) = (node(context)?, progress_bar(context.out));
+    let entry = snapshot::find(&node, &args.name).await?;
+    let verified = snapshot::verify(args.key.open(&node, &entry).await?, progress).await;
+    bar.close();
+    let verified = verified?;
+    print_problems("Cannot be restored", &verified.problems, context.out);
+    let (files, segments) = (
+        text::plural(verified.files as usize, "file"),
+        text::plural(verified.segments as usize, "segment"),
+    );
+    let (lost, damaged) = (verified.problems.len(), verified.damaged_segments.len());
+    context.out.data(&verified, || match lost + damaged {
+        0 => format!("{} is whole: {files} in {segments}", entry.reference),
+        _ => format!("{} is damaged: {lost} of {files}, {damaged} of {segments}", entry.reference),
+    })?;
+    Ok(if lost + damaged == 0 { Exit::Success } else { Exit::Unverified })
+}

@@ -1,0 +1,194 @@
+//! `/storage`: objects and the chunks of snapshots. They are files in the store with the names
+//! `objects/ID` and `chunks/SNAPSHOT/INDEX`.
+
+use super::{Call, Content, Node, Route, answer, json, route};
+use crate::{
+    files,
+    handlers::{HandlerResult, malformed},
+    upload,
+};
+use api::{
+    ApiError, Code, StoredFile, path,
+    request::list::{GetStatus, RemoveName, SetName},
+};
+use axum::{body::Body, extract::State, http::Method};
+use data_encoding::{BASE64, HEXLOWER};
+use identity::Digest;
+use objects::Cid;
+use protocol::catalog::Name;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// A chunk of 64 MiB in Base64, with line breaks and the other fields.
+const CHUNK_REQUEST_BYTES: usize = 90 << 20;
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct StoredObject {
+    /// Its name in the catalog.
+    name: String,
+    cid: Cid,
+    size: u64,
+    /// The SHA-256 of its bytes, in hexadecimal.
+    hash: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct NewChunk {
+    snapshot_id: String,
+    chunk_index: u32,
+    /// At most 64 MiB, in Base64.
+    data: String,
+    /// The SHA-256 of the data, in hexadecimal. It may begin with `sha256-` or `sha256:`.
+    hash: String,
+}
+
+pub(super) fn routes() -> Vec<Route> {
+    let (object, stored) = ("/storage/objects/{*object_id}", json::<StoredObject>());
+    vec![
+        route(
+            (Method::PUT, object),
+            (
+                "PutObject",
+                "Stores an object of any size under an id. An id that is a CID or a SHA-256 in hexadecimal must match the content.",
+            ),
+            (Content::Bytes, stored),
+            put_object,
+        ),
+        route(
+            (Method::GET, object),
+            (
+                "GetObject",
+                "Gets an object by its id or its CID, or the part that the header `Range` names.",
+            ),
+            (Content::Nothing, Content::Bytes),
+            get_object,
+        ),
+        route(
+            (Method::DELETE, object),
+            ("DeleteObject", "Deletes the id of an object. The node frees its space later."),
+            (Content::Nothing, Content::Nothing),
+            |mut call: Call| async move {
+                let name = object_name(&call.path::<String>().await?)?;
+                call.node.ask(RemoveName { name: call.node.own(&name).await? }).await?;
+                answer(&())
+            },
+        ),
+        route(
+            (Method::POST, "/storage/chunks"),
+            (
+                "PutChunk",
+                "Checks a chunk of a snapshot against its hash, and stores it. Other data under the same index gets 409.",
+            ),
+            (json::<NewChunk>(), stored),
+            put_chunk,
+        ),
+        route(
+            (Method::GET, "/storage/chunks/{snapshot_id}/{chunk_index}"),
+            ("GetChunk", "Gets a chunk of a snapshot."),
+            (Content::Nothing, Content::Bytes),
+            |mut call: Call| async move {
+                let (snapshot, index): (String, u32) = call.path().await?;
+                let cid = call.node.content_of(&chunk_name(&snapshot, index)?).await?;
+                send(call, cid).await
+            },
+        ),
+    ]
+}
+
+fn object_name(id: &str) -> Result<Name, ApiError> {
+    format!("objects/{id}").parse().map_err(malformed)
+}
+
+fn chunk_name(snapshot: &str, index: u32) -> Result<Name, ApiError> {
+    format!("chunks/{snapshot}/{index}").parse().map_err(malformed)
+}
+
+impl Node {
+    /// The full name, because another owner could be called `objects`.
+    async fn own(&self, name: &Name) -> Result<String, ApiError> {
+        Ok(format!("{}/{name}", self.ask(GetStatus {}).await?.owner))
+    }
+
+    async fn content_of(&self, name: &Name) -> Result<Cid, ApiError> {
+        let cid = self.entry_if_any(&self.own(name).await?).await?.and_then(|entry| entry.cid);
+        cid.ok_or_else(|| ApiError::new(Code::NotFound, format!("nothing is stored as {name}")))
+    }
+
+    /// The request that names a stored file, and the answer for the client.
+    async fn naming(
+        &self,
+        name: &Name,
+        file: StoredFile,
+        hash: String,
+    ) -> Result<(SetName, StoredObject), ApiError> {
+        let StoredFile { cid, size_bytes: size } = file;
+        let metadata = [("size".into(), size.into()), ("sha256".into(), hash.clone().into())];
+        let (full, metadata) = (self.own(name).await?, metadata.into_iter().collect());
+        let request = SetName { name: full, cid: Some(cid), metadata, ..SetName::default() };
+        Ok((request, StoredObject { name: name.to_string(), cid, size, hash }))
+    }
+}
+
+async fn put_object(mut call: Call) -> HandlerResult {
+    let id: String = call.path().await?;
+    let (name, Call { node, request }) = (object_name(&id)?, call);
+    node.caller.check_write(&name)?;
+    let hasher = Arc::new(Mutex::new(Sha256::new()));
+    let shared = hasher.clone();
+    let see =
+        move |piece: &[u8]| shared.lock().unwrap_or_else(PoisonError::into_inner).update(piece);
+    let file = upload::store(&node.state, request.into_body(), see).await?;
+    let hash =
+        HEXLOWER.encode(&hasher.lock().unwrap_or_else(PoisonError::into_inner).finalize_reset());
+    let is_hash = id.len() == hash.len() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if (is_hash && !id.eq_ignore_ascii_case(&hash))
+        || id.parse().is_ok_and(|cid: Cid| cid != file.cid)
+    {
+        let message = format!("the id is another hash than the content's: {hash}, or {}", file.cid);
+        return Err(ApiError::new(Code::ContentMismatch, message).into());
+    }
+    let (request, stored) = node.naming(&name, file, hash).await?;
+    node.ask(request).await?;
+    answer(&stored)
+}
+
+async fn get_object(mut call: Call) -> HandlerResult {
+    let id: String = call.path().await?;
+    let cid = match id.parse() {
+        Ok(cid) => cid,
+        Err(_) => call.node.content_of(&object_name(&id)?).await?,
+    };
+    send(call, cid).await
+}
+
+async fn send(Call { node, mut request }: Call, cid: Cid) -> HandlerResult {
+    *request.uri_mut() = format!("{}/{cid}", path::FILES_PATH).parse().map_err(malformed)?;
+    files::file(State(node.state), request).await
+}
+
+async fn put_chunk(call: Call) -> HandlerResult {
+    let _permit = call.node.state.chunks.clone().acquire_owned().await;
+    let (node, NewChunk { snapshot_id, chunk_index, mut data, hash }) =
+        call.body(CHUNK_REQUEST_BYTES).await?;
+    let name = chunk_name(&snapshot_id, chunk_index)?;
+    node.caller.check_write(&name)?;
+    // The program base64 breaks its lines.
+    data.retain(|character| !character.is_ascii_whitespace());
+    let data =
+        BASE64.decode(data.as_bytes()).map_err(|_| malformed("the data is not in Base64"))?;
+    let found = HEXLOWER.encode(Digest::plain(&data).as_bytes());
+    let claimed = ["sha256-", "sha256:"].iter().find_map(|start| hash.strip_prefix(start));
+    if !claimed.unwrap_or(&hash).eq_ignore_ascii_case(&found) {
+        let message = format!("the SHA-256 of the data is {found}, and not the given hash");
+        return Err(ApiError::new(Code::ContentMismatch, message)
+            .next("send the chunk again")
+            .into());
+    }
+    let file = upload::store(&node.state, Body::from(data), |_| {}).await?;
+    let (request, stored) = node.naming(&name, file, found).await?;
+    node.set_once(request).await?;
+    answer(&stored)
+}

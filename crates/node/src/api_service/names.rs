@@ -1,0 +1,205 @@
+//! The requests about names and the records of the catalog.
+
+use super::{ApiService, maintenance::incomplete};
+use crate::{
+    catalog::{Change, Naming, refused},
+    maintenance::FetchOptions,
+};
+use ::catalog::{CheckedRecord, Key, Query};
+use api::{
+    ApiError, Code, EntryInfo, Metadata, NameInfo, NamePage, RecordPage, SignedRecord, path,
+    request::{
+        Caller, Scope,
+        list::{GetName, ListRecords, SearchNames, SetName},
+    },
+};
+use data_encoding::BASE64;
+use protocol::catalog::{CATALOG_RULES, Entry};
+
+const USUAL_PAGE: usize = 100;
+/// The longest name with its owner, its version and a path below it.
+const TEXT_BYTES: usize = 4_096;
+
+impl ApiService {
+    pub(super) fn with_naming<T>(
+        &self,
+        read: impl FnOnce(&Naming<'_>) -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
+        let (me, ledger) = (self.catalog.owner()?, self.home.chain.ledger());
+        read(&Naming { me, ledger: &ledger, catalog: &self.catalog.lock() })
+    }
+
+    /// The key of a name, if the caller may write it.
+    pub(super) fn writable_key(&self, caller: &Caller, name: &str) -> Result<Key, ApiError> {
+        let key = self.with_naming(|naming| naming.key(bounded(name)?))?;
+        if key.name.is_reserved() {
+            let message = format!("{} begins with a dot, as only the names of nodes do", key.name);
+            return Err(ApiError::new(Code::Malformed, message));
+        }
+        // The grants in this node's directory are for its owner, and not for that owner's guests.
+        match key.owner == self.catalog.owner()? {
+            true => caller.check_write(&key.name)?,
+            false => caller.check(Scope::Submit)?,
+        }
+        Ok(key)
+    }
+
+    pub(super) async fn write_name(&self, change: Change) -> Result<EntryInfo, ApiError> {
+        self.home.require_rules(CATALOG_RULES).await?;
+        let before = self.catalog.lock().entry(&change.key).cloned();
+        let record = self.catalog.write(change).await?;
+        if let Some(before) = before {
+            self.release_segments(&before).await?;
+        }
+        self.with_naming(|naming| Ok(naming.describe(&record)))
+    }
+
+    /// Lets other nodes drop the shards that only a snapshot needed which is gone now.
+    async fn release_segments(&self, gone: &CheckedRecord) -> Result<(), ApiError> {
+        let protected_root = |record: &CheckedRecord| {
+            self.with_naming(|naming| Ok(snapshot::protected_root(&naming.describe(record))))
+        };
+        let Some(root) = protected_root(gone)? else { return Ok(()) };
+        let others: Vec<_> = self
+            .catalog
+            .lock()
+            .versions(gone.key.owner, &gone.key.name)
+            .into_iter()
+            .cloned()
+            .collect();
+        let others = others.iter().filter_map(|record| protected_root(record).transpose());
+        match snapshot::parts_only_in(self, root, others.collect::<Result<_, _>>()?).await {
+            Ok(objects) => self.catalog.release(objects).await,
+            // A snapshot whose content is lost can be deleted nevertheless.
+            Err(error) => {
+                tracing::warn!(%root, %error, "the shards of a deleted snapshot stay on other nodes");
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) async fn set_name(
+        &self,
+        caller: Caller,
+        request: SetName,
+    ) -> Result<EntryInfo, ApiError> {
+        let SetName { name, entry_type, cid, tags, metadata, only_if_absent, fetch } = request;
+        let key = self.writable_key(&caller, &name)?;
+        if let Some(root) = cid.filter(|_| fetch) {
+            let options = FetchOptions { below: true, first: &[] };
+            let fetched = self.maintenance.fetch(root, options, |_, _| {}).await;
+            fetched.map_err(|gone| incomplete("the name is not set, content is missing", gone))?;
+        }
+        let entry = Some(Entry { entry_type, cid, tags, metadata: metadata_text(metadata) });
+        self.write_name(Change { key, entry, holder: caller.holder(), only_if_absent }).await
+    }
+
+    pub(super) async fn check_name(
+        &self,
+        caller: Caller,
+        name: String,
+    ) -> Result<String, ApiError> {
+        let key = self.writable_key(&caller, &name)?;
+        self.home.require_rules(CATALOG_RULES).await?;
+        self.catalog.check(Change::new(key.clone(), Some(Entry::default())))?;
+        Ok(key.to_string())
+    }
+
+    pub(super) async fn remove_name(
+        &self,
+        caller: Caller,
+        name: String,
+    ) -> Result<EntryInfo, ApiError> {
+        let key = self.writable_key(&caller, &name)?;
+        self.with_naming(|naming| {
+            let (found, _) = naming.find(&name, false)?;
+            if *found.key == key {
+                return Ok(());
+            }
+            let latest = naming.describe(found).reference;
+            Err(ApiError::new(Code::NotFound, format!("{name} has only entries with versions"))
+                .next(format!("name one of them, such as {latest}")))
+        })?;
+        self.write_name(Change { holder: caller.holder(), ..Change::new(key, None) }).await
+    }
+
+    pub(super) fn find_name(&self, request: &GetName) -> Result<NameInfo, ApiError> {
+        self.with_naming(|naming| {
+            let (found, path) = naming.find(bounded(&request.name)?, request.with_path)?;
+            let others = naming.catalog.records_of(&found.key).iter().rev().skip(1);
+            Ok(NameInfo {
+                entry: naming.describe(found),
+                path: path.split('/').filter(|it| !it.is_empty()).map(String::from).collect(),
+                lost: others.map(|record| naming.describe(record)).collect(),
+                versions: naming.versions(found.key.owner, &found.key.name, path::ENTRIES),
+            })
+        })
+    }
+
+    pub(super) fn search_names(&self, request: SearchNames) -> Result<NamePage, ApiError> {
+        let mut query: Query = bounded(&request.query)?.parse().map_err(refused)?;
+        let limit = page_size(request.limit)?;
+        self.with_naming(|naming| {
+            if let Some(under) = &request.under {
+                let (owner, prefix) = naming.split_owner(bounded(under)?)?;
+                query.owner = Some(owner);
+                if !prefix.is_empty() {
+                    query.prefix = prefix.into();
+                }
+            }
+            if let Some(text) = &query.owner_text {
+                query.owner = Some(naming.owner_called(text)?.ok_or_else(|| {
+                    ApiError::new(Code::NotFound, format!("no owner is called '{text}'"))
+                        .next("see which there are with: polity node list")
+                })?);
+            }
+            let after = request.after.as_deref().map(|text| naming.key(text)).transpose()?;
+            let page = naming.catalog.search(&query, after.as_ref(), limit);
+            let entries = page.entries.iter().map(|record| naming.describe(record)).collect();
+            Ok(NamePage { entries, next: page.next.map(|key| key.to_string()) })
+        })
+    }
+
+    pub(super) fn list_records(&self, request: ListRecords) -> Result<RecordPage, ApiError> {
+        let limit = page_size(request.limit)?;
+        self.with_naming(|naming| {
+            let mut following = naming.catalog.records(request.after);
+            let page: Vec<_> = following.by_ref().take(limit).collect();
+            let next = following.next().and(page.last()).map(|last| last.id);
+            let records = page.into_iter().map(|record| SignedRecord {
+                entry: naming.describe(record),
+                record: BASE64.encode(record.bytes()),
+            });
+            Ok(RecordPage { records: records.collect(), next })
+        })
+    }
+
+    pub(super) async fn merge_record(&self, record: String) -> Result<bool, ApiError> {
+        let bytes = BASE64.decode(record.as_bytes());
+        let bytes =
+            bytes.map_err(|_| ApiError::new(Code::Malformed, "the record is not in Base64"))?;
+        self.catalog.merge_from_client(bytes.into()).await
+    }
+}
+
+pub(super) fn metadata_text(metadata: Metadata) -> String {
+    if metadata.is_empty() {
+        String::new()
+    } else {
+        serde_json::Value::Object(metadata).to_string()
+    }
+}
+
+fn bounded(text: &str) -> Result<&str, ApiError> {
+    let message = || format!("a name or a query has at most {TEXT_BYTES} bytes");
+    Some(text)
+        .filter(|it| it.len() <= TEXT_BYTES)
+        .ok_or_else(|| ApiError::new(Code::TooLarge, message()))
+}
+
+fn page_size(limit: Option<u32>) -> Result<usize, ApiError> {
+    match limit.map_or(USUAL_PAGE, |limit| limit as usize) {
+        0 => Err(ApiError::new(Code::Malformed, "the limit is at least 1")),
+        limit => Ok(limit.min(path::ENTRIES)),
+    }
+}

@@ -1,0 +1,213 @@
+//! This node's replica of the catalog: it stores records, writes the owner's, and exchanges them with
+//! peers.
+//!
+//! Nothing here needs a quorum. The ledger only says which nodes write for which owner.
+
+mod gossip;
+mod journal;
+mod naming;
+mod peers;
+mod releases;
+mod serve;
+mod sync;
+mod write;
+
+pub(crate) use naming::Naming;
+pub(crate) use write::Change;
+
+use crate::{
+    api_service::internal, chain::Chain, durability::Members, startup::StartupContext,
+    task_set::TaskSet,
+};
+use ::catalog::{Catalog, CheckedRecord, Config, Refusal};
+use api::{ApiError, Code};
+use bytes::Bytes;
+use client::data::DataDir;
+use identity::{PublicKey, SecretKey};
+use journal::RecordJournal;
+use objects::Cid;
+use peers::Peers;
+use protocol::port::{Clock, Gossip, Streams};
+use std::{
+    ops::Deref,
+    sync::{Arc, Mutex, MutexGuard},
+};
+use storage::{Store, erasure::ShardManager};
+use tokio::sync::{Notify, OwnedMutexGuard, mpsc};
+
+/// The replica. A cheap copy.
+#[derive(Clone)]
+pub(crate) struct Replica(Arc<Shared>);
+
+pub(crate) struct Shared {
+    catalog: Mutex<Catalog>,
+    /// Whoever changes the catalog holds this until the change is durable and merged.
+    journal: Arc<tokio::sync::Mutex<RecordJournal>>,
+    peers: Peers,
+    to_publish: mpsc::Sender<Bytes>,
+    /// Signals that gossip has lost a record of this node.
+    unpublished: Notify,
+    /// Signals a record that releases a protected object.
+    released: Notify,
+    config: Config,
+    key: SecretKey,
+    chain: Chain,
+    clock: Arc<dyn Clock>,
+    streams: Arc<dyn Streams>,
+    data: DataDir,
+}
+
+impl Deref for Replica {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.0
+    }
+}
+
+/// What became of a record from elsewhere: whether it was new, or why it was refused.
+type Merged = Result<bool, Refusal>;
+
+impl Replica {
+    /// Reads the stored records, and starts all tasks.
+    pub(crate) async fn start(
+        startup: &StartupContext,
+        (Members { chain, peers: streams, .. }, gossip): (Members, Arc<dyn Gossip>),
+        (store, shard_manager): (Store, ShardManager),
+        tasks: &mut TaskSet,
+    ) -> anyhow::Result<Self> {
+        let (data, config) = (startup.options.data.clone(), startup.config.catalog);
+        let (journal, catalog) =
+            RecordJournal::open(data.root().join("catalog"), config, startup.clock.now()).await?;
+        let (to_publish, published) = mpsc::channel(gossip::QUEUE_RECORDS);
+        let replica = Self(Arc::new(Shared {
+            catalog: Mutex::new(catalog),
+            journal: Arc::new(journal.into()),
+            peers: Peers::default(),
+            to_publish,
+            unpublished: Notify::new(),
+            released: Notify::new(),
+            config,
+            key: startup.key.clone(),
+            chain,
+            clock: startup.clock.clone(),
+            streams,
+            data,
+        }));
+        tasks.spawn("the catalog for other nodes", replica.clone().serve()?);
+        tasks.spawn("the news of the catalog", replica.clone().gossip(gossip, published));
+        tasks.spawn("the repair of the catalog", replica.clone().reconcile_regularly());
+        let releasing = replica.clone().drop_released_shards(store, shard_manager);
+        tasks.spawn("the release of protected content", releasing);
+        Ok(replica)
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Catalog> {
+        self.catalog.lock().expect("no change of the catalog panics")
+    }
+
+    /// The owner of this node.
+    pub(crate) fn owner(&self) -> Result<PublicKey, ApiError> {
+        let owner = self.chain.ledger().roster().node(&self.key.public()).map(|node| node.owner);
+        owner.ok_or_else(|| {
+            ApiError::new(Code::NotAdmitted, "this node is not admitted to its network")
+                .next("see why with: polity status")
+        })
+    }
+
+    /// The content that this node keeps if it has it: what its owner has named.
+    pub(crate) fn named_content(&self) -> Vec<Cid> {
+        let (owner, catalog) = (self.owner().ok(), self.lock());
+        let is_own = |record: &&Arc<CheckedRecord>| {
+            record.writer == self.key.public()
+                || owner.is_some_and(|it| it == record.key.owner || Some(it) == record.holder)
+        };
+        catalog.records(None).filter(is_own).filter_map(|record| record.cid).collect()
+    }
+
+    /// Checks records from elsewhere, and merges those that are `wanted`, valid and new.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    async fn merge_all(
+        &self,
+        records: Vec<Bytes>,
+        wanted: impl Fn(&CheckedRecord) -> bool,
+    ) -> Result<Vec<Merged>, ApiError> {
+        let network = self.chain.network();
+        let read = tokio::task::spawn_blocking(move || CheckedRecord::read_all(&records, network));
+        let read = read.await.map_err(internal)?;
+        let journal = self.journal.clone().lock_owned().await;
+        let (ledger, now, mut new) = (self.chain.ledger(), self.clock.now(), Vec::new());
+        let admit = |record: Result<CheckedRecord, Refusal>| {
+            let record = record?;
+            let writer = ledger.catalog_writer(&record.writer);
+            let is_new = wanted(&record) && self.lock().admits(&record, writer, now)?;
+            new.extend(is_new.then_some(record));
+            Ok(is_new)
+        };
+        let results = read.into_iter().map(admit).collect();
+        self.commit(journal, new).await?;
+        Ok(results)
+    }
+
+    /// Merges a record that a client brings, and passes it on.
+    pub(crate) async fn merge_from_client(&self, record: Bytes) -> Result<bool, ApiError> {
+        let now = self.clock.now();
+        let clock = self.lock().history().clock.clone();
+        let wanted = |record: &CheckedRecord| !record.may_be_deleted(&clock, now);
+        let merged = self.merge_all(vec![record.clone()], wanted).await?.remove(0);
+        let is_new = merged.map_err(refused)?;
+        if is_new {
+            self.publish(record);
+        }
+        Ok(is_new)
+    }
+
+    /// Makes admitted records durable, and merges them.
+    async fn commit(
+        &self,
+        mut journal: OwnedMutexGuard<RecordJournal>,
+        records: Vec<CheckedRecord>,
+    ) -> Result<(), ApiError> {
+        let replica = self.clone();
+        run_to_end(async move {
+            journal.append(&records).await?;
+            let has_release = records.iter().any(releases::is_release);
+            let mut catalog = replica.lock();
+            records.into_iter().for_each(|record| catalog.merge(record));
+            catalog.expire(replica.clock.now());
+            if has_release {
+                replica.released.notify_one();
+            }
+            Ok(())
+        })
+        .await
+    }
+}
+
+/// Runs a write to its end even if the client that asked for it goes away.
+async fn run_to_end(
+    write: impl Future<Output = Result<(), ApiError>> + Send + 'static,
+) -> Result<(), ApiError> {
+    tokio::spawn(write).await.map_err(internal)?
+}
+
+pub(crate) fn refused(refusal: Refusal) -> ApiError {
+    let error = |code| ApiError::new(code, refusal.to_string());
+    match refusal {
+        Refusal::Unreadable(_) | Refusal::Protocol(_) => error(Code::Malformed),
+        Refusal::Query(_) => {
+            error(Code::Malformed).next("write it as: type=dataset size>1G tag=raw")
+        }
+        Refusal::TooLarge(_) | Refusal::TooManyValues => {
+            error(Code::TooLarge).next("store the details as content, and name its CID")
+        }
+        Refusal::Forged(_) => error(Code::BadSignature),
+        Refusal::NotAWriter { .. } => error(Code::NotAdmitted),
+        Refusal::FromTheFuture(_) => error(Code::Expired).next("look at the clock: polity doctor"),
+        Refusal::Full(_) => error(Code::Refused).next(
+            "raise owner_records or owner_bytes under [catalog] in config.toml of every node",
+        ),
+    }
+}

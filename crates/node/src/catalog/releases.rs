@@ -1,0 +1,70 @@
+//! Gives up the protection of objects.
+//!
+//! A release is the deletion of the name `.released/CID`. It reaches the holders of shards as any
+//! record does, also those that are away for weeks, and leaves the catalog after 90 days.
+
+use super::{Change, Replica};
+use ::catalog::{CheckedRecord, Key};
+use api::{ApiError, USER_LABEL};
+use identity::PublicKey;
+use objects::Cid;
+use storage::{Store, erasure::ShardManager};
+
+const PREFIX: &str = ".released/";
+/// A node can learn of a manifest after its release.
+const CHECK_MS: u64 = 3_600_000;
+
+pub(super) fn is_release(record: &CheckedRecord) -> bool {
+    record.key.name.as_str().starts_with(PREFIX)
+}
+
+fn key_of(owner: PublicKey, object: Cid) -> Key {
+    let name = format!("{PREFIX}{object}").parse().expect("a CID has only letters and digits");
+    Key { owner, name, version: None }
+}
+
+impl Replica {
+    pub(crate) async fn release(&self, objects: Vec<Cid>) -> Result<(), ApiError> {
+        let owner = self.owner()?;
+        let deletions = objects.into_iter().map(|object| Change::new(key_of(owner, object), None));
+        self.write_all(deletions.collect()).await.map(drop)
+    }
+
+    pub(super) async fn drop_released_shards(
+        self,
+        store: Store,
+        shard_manager: ShardManager,
+    ) -> anyhow::Result<()> {
+        loop {
+            if let Err(error) = self.drop_all_released(&store, &shard_manager).await {
+                tracing::warn!(%error, "released shards could not be dropped");
+            }
+            tokio::select! {
+                () = self.released.notified() => {}
+                () = self.clock.pause(CHECK_MS) => {}
+            }
+        }
+    }
+
+    async fn drop_all_released(
+        &self,
+        store: &Store,
+        shard_manager: &ShardManager,
+    ) -> anyhow::Result<()> {
+        for (cid, manifest) in shard_manager.manifests() {
+            let Some((owner, _)) = self.chain.ledger().catalog_writer(&manifest.by) else {
+                continue;
+            };
+            let (root, created) = (manifest.payload.root, manifest.payload.created);
+            let release = self.lock().records_of(&key_of(owner, root)).last().map(|it| it.number);
+            // An object can be protected again after its release.
+            if release.is_some_and(|number| number.time() > created) {
+                if manifest.by == self.key.public() {
+                    store.unpin(USER_LABEL.to_string().try_into()?, root).await?;
+                }
+                shard_manager.forget(cid).await?;
+            }
+        }
+        Ok(())
+    }
+}

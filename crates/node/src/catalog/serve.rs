@@ -1,0 +1,56 @@
+//! Answers the peers that reconcile their catalogs with this one, or that forward a write.
+
+use super::{
+    Replica,
+    sync::{CATALOG, Connection, SESSION_TIMEOUT},
+};
+use crate::stream_permits::{StreamLimits, StreamPermits};
+use anyhow::ensure;
+use identity::PublicKey;
+use protocol::{
+    catalog::sync::{REQUEST_ITEMS, SyncReply, SyncRequest},
+    port::{Incoming, StreamError},
+};
+
+/// One peer may reconcile, and forward the writes of several clients.
+const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 256, strangers: 0, per_peer: 64 };
+
+impl Replica {
+    pub(super) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
+        let incoming = self.streams.accept(CATALOG)?;
+        let permits =
+            StreamPermits::new(self.streams.clone(), self.chain.is_admitted(), STREAM_LIMITS);
+        let handle = move |Incoming { peer, stream }, permit| {
+            let replica = self.clone();
+            async move {
+                let answering = replica.answer_all(peer, Connection(stream));
+                let answered = tokio::time::timeout(SESSION_TIMEOUT, answering).await;
+                if let Err(error) = answered.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                    tracing::debug!(?peer, %error, "a peer's reconciliation ended early");
+                }
+                drop(permit);
+            }
+        };
+        Ok(async move {
+            permits.serve(incoming, |next| next.peer, handle).await;
+            Ok(())
+        })
+    }
+
+    async fn answer_all(&self, peer: PublicKey, mut connection: Connection) -> anyhow::Result<()> {
+        while let Some(request) = connection.receive().await? {
+            let reply = match request {
+                SyncRequest::Write(write) => self.write_for(peer, *write).await,
+                SyncRequest::Put(records) => {
+                    ensure!(records.len() <= REQUEST_ITEMS, "it sent too many records at once");
+                    let results = self.merge_all(records, |_| true).await?;
+                    results.iter().for_each(|merged| self.note_merged(peer, merged));
+                    SyncReply::Merged(results.iter().filter(|it| **it == Ok(true)).count() as u32)
+                }
+                request => self.lock().answer(&request, self.clock.now())?,
+            };
+            connection.send(&reply).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,193 @@
+//! Writes records: signs those of this node's owner, and forwards the others to a node of theirs.
+
+use super::{Replica, refused, sync::Connection};
+use ::catalog::{CheckedRecord, Key};
+use api::{ApiError, Code};
+use bytes::Bytes;
+use identity::PublicKey;
+use protocol::{
+    catalog::{
+        Entry, Record,
+        sync::{ForwardedWrite, SyncReply, SyncRequest},
+    },
+    fleet::{GrantChain, Permission},
+    printable,
+};
+use std::sync::Arc;
+
+/// Nodes of the owner that are tried for one write.
+const FORWARD_ATTEMPTS: usize = 3;
+
+/// A write before it has a number.
+pub(crate) struct Change {
+    pub(crate) key: Key,
+    /// A deletion has none.
+    pub(crate) entry: Option<Entry>,
+    pub(crate) holder: Option<PublicKey>,
+    pub(crate) only_if_absent: bool,
+}
+
+impl Change {
+    /// A write of the owner itself.
+    pub(crate) fn new(key: Key, entry: Option<Entry>) -> Self {
+        Self { key, entry, holder: None, only_if_absent: false }
+    }
+}
+
+impl Replica {
+    /// Writes one record, here or on a node of its owner.
+    pub(crate) async fn write(&self, change: Change) -> Result<CheckedRecord, ApiError> {
+        if change.key.owner == self.owner()? {
+            return Ok(self.write_all(vec![change]).await?.remove(0));
+        }
+        self.forward(change).await
+    }
+
+    /// Signs and stores records of this node's owner: all of them, or none.
+    pub(super) async fn write_all(
+        &self,
+        changes: Vec<Change>,
+    ) -> Result<Vec<CheckedRecord>, ApiError> {
+        let journal = self.journal.clone().lock_owned().await;
+        let records = changes.into_iter().map(|change| self.sign(change));
+        let records = records.collect::<Result<Vec<_>, _>>()?;
+        self.commit(journal, records.clone()).await?;
+        records.iter().for_each(|record| self.publish(Bytes::copy_from_slice(record.bytes())));
+        Ok(records)
+    }
+
+    /// Checks that the catalog would take a write.
+    pub(crate) fn check(&self, change: Change) -> Result<(), ApiError> {
+        let owner = self.owner()?;
+        if change.key.owner != owner {
+            self.held_grant(&change.key)?;
+        }
+        self.sign(Change { key: Key { owner, ..change.key }, ..change }).map(drop)
+    }
+
+    fn sign(&self, change: Change) -> Result<CheckedRecord, ApiError> {
+        let (me, now, ledger) = (self.key.public(), self.clock.now(), self.chain.ledger());
+        let mut catalog = self.lock();
+        if change.only_if_absent && catalog.entry(&change.key).is_some() {
+            return Err(exists(&change.key));
+        }
+        let number = catalog.next_number(&me, &change.key, now);
+        let Change { key: Key { owner, name, version }, entry, holder, .. } = change;
+        let record = Record { owner, name, version, number, holder, entry };
+        let record = CheckedRecord::sign(record, ledger.network(), &self.key).map_err(refused)?;
+        catalog.admits(&record, ledger.catalog_writer(&me), now).map_err(refused)?;
+        Ok(record)
+    }
+
+    async fn forward(&self, change: Change) -> Result<CheckedRecord, ApiError> {
+        let Change { key, entry, only_if_absent, .. } = change;
+        let grant = self.held_grant(&key)?;
+        let (name, version) = (key.name.clone(), key.version.clone());
+        let write = ForwardedWrite { grant, name, version, entry, only_if_absent };
+        let request = SyncRequest::Write(Box::new(write));
+        let ledger = self.chain.ledger();
+        let mut nodes = self.streams.peers();
+        nodes.retain(|node| ledger.roster().node(node).is_some_and(|it| it.owner == key.owner));
+        let mut problem = "none is connected".to_string();
+        for node in nodes.into_iter().take(FORWARD_ATTEMPTS) {
+            let asked = async { Connection::open(&*self.streams, node).await?.ask(&request).await };
+            match asked.await {
+                Ok(SyncReply::Written(bytes)) => return self.take_written(bytes, &key).await,
+                Ok(SyncReply::Exists) => return Err(exists(&key)),
+                Ok(SyncReply::Refused(reason)) => {
+                    let message = format!(
+                        "the node of the name's owner refuses: {}",
+                        printable(&reason, 300)
+                    );
+                    return Err(ApiError::new(Code::Refused, message));
+                }
+                Ok(_) => problem = "it broke the protocol".into(),
+                Err(error) => problem = error.to_string(),
+            }
+        }
+        let message = format!("a node of the name's owner must sign this, and {problem}");
+        Err(ApiError::new(Code::Unavailable, message).next("see who is there: polity node list"))
+    }
+
+    /// Merges the record that another node has signed on request.
+    async fn take_written(&self, bytes: Bytes, key: &Key) -> Result<CheckedRecord, ApiError> {
+        self.merge_all(vec![bytes.clone()], |_| true).await?.remove(0).map_err(refused)?;
+        let record = CheckedRecord::read_stored(&bytes).map_err(refused)?;
+        let other = || ApiError::new(Code::Refused, "the owner's node has written another name");
+        Some(record).filter(|record| *record.key == *key).ok_or_else(other)
+    }
+
+    /// A grant in this node's directory with which its owner may write a name of another one.
+    fn held_grant(&self, key: &Key) -> Result<GrantChain, ApiError> {
+        let grants = self.data.grants().map_err(crate::api_service::internal)?;
+        let (me, mut problem) = (self.owner()?, format!("you hold no grant to write {}", key.name));
+        for chain in grants.into_iter().rev() {
+            match self.check_grant(&chain, me, key) {
+                Ok(true) => return Ok(chain),
+                Ok(false) => {}
+                Err(refusal) => problem = refusal.to_string(),
+            }
+        }
+        Err(ApiError::new(Code::Refused, format!("the name is another owner's: {problem}")).next(
+            format!("ask that owner for the output of: polity grant {me} --may write:{}", key.name),
+        ))
+    }
+
+    /// Whether a chain is meant to let `holder` write a key.
+    ///
+    /// # Errors
+    /// If it is, but does not hold now.
+    fn check_grant(
+        &self,
+        chain: &GrantChain,
+        holder: PublicKey,
+        key: &Key,
+    ) -> Result<bool, ledger::Refusal> {
+        let (ledger, grant) = (self.chain.ledger(), &chain.last().payload);
+        let is_meant = ledger.principal(&chain.root_key()) == key.owner
+            && ledger.principal(&grant.holder) == holder
+            && grant.allows(&Permission::Write(key.name.clone()));
+        if is_meant {
+            chain.check(ledger.network())?;
+            ledger.check_grants(chain, ledger.next_time(self.clock.now()))?;
+        }
+        Ok(is_meant)
+    }
+
+    /// Writes for the owner of a peer, if its grant holds now.
+    pub(super) async fn write_for(&self, peer: PublicKey, write: ForwardedWrite) -> SyncReply {
+        let written = async {
+            let ForwardedWrite { grant, name, version, entry, only_if_absent } = write;
+            let key = Key { owner: self.owner()?, name, version };
+            let holder = self.chain.ledger().roster().node(&peer).map(|node| node.owner);
+            let allowed = holder.map_or(Ok(false), |holder| self.check_grant(&grant, holder, &key));
+            let refuse = |reason: String| ApiError::new(Code::Refused, reason);
+            if !allowed.map_err(|refusal| refuse(refusal.to_string()))? {
+                return Err(refuse("the grant does not allow this write".into()));
+            }
+            Ok(self.write_all(vec![Change { key, entry, holder, only_if_absent }]).await?.remove(0))
+        };
+        match written.await {
+            Ok(record) => SyncReply::Written(Bytes::copy_from_slice(record.bytes())),
+            Err(error) if error.code == Code::Duplicate => SyncReply::Exists,
+            Err(error) => SyncReply::Refused(error.message),
+        }
+    }
+
+    /// Writes records of this node again, with new numbers.
+    pub(super) async fn write_anew(
+        &self,
+        records: Vec<Arc<CheckedRecord>>,
+    ) -> Result<(), ApiError> {
+        let change = |record: Arc<CheckedRecord>| Change {
+            holder: record.holder,
+            ..Change::new((*record.key).clone(), record.decode().entry)
+        };
+        self.write_all(records.into_iter().map(change).collect()).await.map(drop)
+    }
+}
+
+fn exists(key: &Key) -> ApiError {
+    let version = key.version.as_ref().map(|version| format!("@{version}")).unwrap_or_default();
+    ApiError::new(Code::Duplicate, format!("{}{version} exists already", key.name))
+}

@@ -1,0 +1,277 @@
+//! Takes a snapshot: reads what has changed, stores it, spreads it, and gives it its name last.
+
+mod cutter;
+mod file;
+mod hooks;
+mod packer;
+mod parent;
+mod reader;
+mod walk;
+
+use crate::{
+    Encryption, Node, Problem, Progress, Summary, blocking,
+    codec::Codec,
+    entry::protected_parts,
+    format::{self, Root},
+    patterns::Patterns,
+    store::{Store, read_root},
+};
+use api::{
+    Code, EntryInfo, MaintenanceReport, MaintenanceTask,
+    request::{
+        call,
+        list::{CheckName, GetName, SetName},
+    },
+};
+use client::{
+    DataDir, Failure,
+    content::{blocks::Take, maintenance, send},
+    machine,
+};
+use hooks::Pause;
+use identity::Digest;
+use objects::Cid;
+use packer::Packer;
+use parent::Parent;
+use protocol::{
+    Durability, Time,
+    catalog::{EntryType, Name, Version},
+};
+use serde::{Deserialize, Serialize};
+use std::{path::PathBuf, sync::Arc};
+
+/// Snapshots of one name that can be taken within one second.
+const VERSION_ATTEMPTS: u64 = 60;
+
+/// What to save, and how.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Plan {
+    pub name: String,
+    pub source: Source,
+    pub exclude: Vec<String>,
+    pub one_file_system: bool,
+    /// Reads also the files that look unchanged.
+    pub read_all: bool,
+    /// Uses nothing of earlier snapshots, not even their key.
+    pub fresh: bool,
+    /// Commands for the shell, before the first file is read and after the last.
+    pub before: Option<String>,
+    pub after: Option<String>,
+    /// Where commands run, if not in the working directory.
+    pub directory: Option<PathBuf>,
+    pub encryption: Encryption,
+    pub durability: Option<Durability>,
+    pub tags: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Source {
+    Paths(Vec<PathBuf>),
+    #[default]
+    Stdin,
+    /// What a command for the shell prints, if it succeeds.
+    Command(String),
+}
+
+#[derive(Debug)]
+pub struct Created {
+    pub entry: EntryInfo,
+    /// Files that were not read, because they look as they did in the last snapshot.
+    pub unchanged: u64,
+    /// Files that are not in the snapshot.
+    pub left_out: Vec<Problem>,
+    /// What the user should know about files that are in it, or that were skipped on purpose.
+    pub notes: Vec<Problem>,
+    /// The report about the part that survives the fewest losses.
+    pub weakest: Option<MaintenanceReport>,
+    /// The snapshot is whole, but the command `after` has failed.
+    pub after_failure: Option<Failure>,
+}
+
+/// What reading and storing have made.
+struct Stored {
+    cid: Cid,
+    root: Root,
+    scan: reader::Scan,
+}
+
+impl Plan {
+    /// Checks what can be checked without reading the data.
+    ///
+    /// # Errors
+    /// The first thing that is wrong.
+    pub fn check(&self) -> Result<(), Failure> {
+        if self.name.contains('@') {
+            return Err(Failure::usage("a new snapshot gets the time as its version")
+                .next("leave out the @"));
+        }
+        self.name.parse::<Name>().map_err(|error| Failure::usage(error.to_string()))?;
+        let entry = protocol::catalog::Entry {
+            tags: self.tags.iter().cloned().collect(),
+            ..Default::default()
+        };
+        entry.check_tags().map_err(|error| Failure::usage(error.to_string()))?;
+        Patterns::new(&self.exclude)?;
+        // The command `before` may make the paths.
+        if let (Source::Paths(paths), None) = (&self.source, &self.before) {
+            walk::resolve(paths)?;
+        }
+        Ok(())
+    }
+}
+
+/// # Errors
+/// If there is no snapshot. The blocks that were stored so far make the next attempt faster.
+pub async fn create(
+    node: &Node,
+    data: &DataDir,
+    plan: &Plan,
+    progress: Progress,
+) -> Result<Created, Failure> {
+    plan.check()?;
+    let last = last_entry(node, &plan.name).await?;
+    // The same name can be written with its owner or without.
+    let target = call(&**node, CheckName { name: plan.name.clone() }).await?;
+    let series = Digest::of("polity snapshot series", &[target.as_bytes()]);
+    let (codec, key, parent, mut notes) =
+        prepare(node, data, plan, (series, last.as_ref())).await?;
+    let (started, pause) = (machine::now(), Pause::begin(plan).await?);
+    let (own_plan, own_data) = (plan.clone(), data.clone());
+    let produce = move |take: &Take<'_>| {
+        let packer = Packer::new(&codec, series, &parent, take);
+        let scan = reader::read(&own_plan, &own_data, (&parent, &packer), &progress)?;
+        let (cid, root) = packer.finish(&scan.items, &format::encode_index(&scan.items)?, key)?;
+        Ok(Stored { cid, root, scan })
+    };
+    let sent = send::send_missing(node.clone(), produce).await;
+    let after_failure = pause.end().await.err();
+    let (Stored { cid, root, scan }, sent) = sent?;
+    let files = || scan.items.iter().filter_map(format::Item::file);
+    let summary = Summary {
+        size: files().map(|content| content.size).sum(),
+        files: files().count() as u64,
+        added: sent.new_bytes,
+        created: Version::at(started).to_string(),
+        encrypted: root.key.is_some(),
+        durability: plan.durability.map(|it| it.to_string()),
+        left_out: scan.left_out.len() as u64,
+    };
+    let weakest = match plan.durability {
+        Some(durability) => protect(node, protected_parts(cid, root), durability).await?,
+        None => None,
+    };
+    let entry = give_name(node, plan, (cid, &summary), (started, last.as_ref())).await?;
+    notes.extend(scan.notes);
+    Ok(Created {
+        entry,
+        unchanged: scan.unchanged,
+        left_out: scan.left_out,
+        notes,
+        weakest,
+        after_failure,
+    })
+}
+
+async fn last_entry(node: &Node, name: &str) -> Result<Option<EntryInfo>, Failure> {
+    let entry = match call(&**node, GetName { name: name.into(), with_path: false }).await {
+        Err(error) if error.code == Code::NotFound => return Ok(None),
+        found => found?.entry,
+    };
+    // An entry without a version would hide every snapshot of its name.
+    if entry.entry_type != EntryType::Snapshot || entry.version.is_none() {
+        let message = format!("{} is the name of something else", entry.reference);
+        return Err(Failure::usage(message).next("choose another name"));
+    }
+    Ok(Some(entry))
+}
+
+type Prepared = (Arc<Codec>, Option<bytes::Bytes>, Parent, Vec<Problem>);
+
+/// Finds the key, and reads the last snapshot. If that is lost, all files are read again.
+async fn prepare(
+    node: &Node,
+    data: &DataDir,
+    plan: &Plan,
+    (series, last): (Digest, Option<&EntryInfo>),
+) -> Result<Prepared, Failure> {
+    let last = last.filter(|_| !plan.fresh);
+    let unusable =
+        |failure: Failure| Problem::new(b"", format!("all files are read, because {failure}"));
+    let (mut notes, mut root) = (Vec::new(), None);
+    if let Some(cid) = last.and_then(|entry| entry.cid) {
+        match read_root(&**node, cid).await {
+            Ok(read) => root = Some((cid, read)),
+            Err(failure) => notes.push(unusable(failure)),
+        }
+    }
+    if plan.encryption == Encryption::None && last.is_some_and(|it| Summary::of(it).encrypted) {
+        return Err(Failure::usage("the last snapshot of this name is encrypted")
+            .next("add --recipient or --passphrase-file; or --fresh, to go on without a key"));
+    }
+    let (store, data, plan) = (Store::new(node), data.clone(), plan.clone());
+    blocking(move || {
+        let last_key = root.as_ref().and_then(|(_, root)| root.key.as_ref());
+        let key = plan.encryption.key_for((&data, series), last_key, plan.fresh)?;
+        let codec = Arc::new(Codec::new(key.as_ref().map(|key| &key.secret)));
+        let wrapped = key.map(|key| key.wrapped);
+        let parent = root
+            .filter(|(_, root)| root.key == wrapped)
+            .map(|root| Parent::read(store, root, codec.clone()));
+        let parent = parent.transpose().unwrap_or_else(|failure| {
+            notes.push(unusable(failure));
+            None
+        });
+        Ok((codec, wrapped, parent.unwrap_or_default(), notes))
+    })
+    .await
+}
+
+/// Spreads each part over nodes. Parts of earlier snapshots are in their places already.
+async fn protect(
+    node: &Node,
+    parts: impl Iterator<Item = Cid>,
+    durability: Durability,
+) -> Result<Option<MaintenanceReport>, Failure> {
+    let mut reports = Vec::new();
+    for root in parts {
+        reports.push(
+            maintenance::run(&**node, MaintenanceTask::Protect { root, durability }, |_, _| {})
+                .await?,
+        );
+    }
+    Ok(reports.into_iter().min_by_key(|report| match report {
+        MaintenanceReport::Protected { tolerance, .. } => Some((tolerance.nodes, tolerance.owners)),
+        _ => None,
+    }))
+}
+
+async fn give_name(
+    node: &Node,
+    plan: &Plan,
+    (cid, summary): (Cid, &Summary),
+    (started, last): (Time, Option<&EntryInfo>),
+) -> Result<EntryInfo, Failure> {
+    // The new snapshot must be the latest, also if the last one came from a clock that is ahead.
+    let last = last.and_then(|it| chrono::DateTime::parse_from_rfc3339(it.version.as_ref()?).ok());
+    let first =
+        started.max(Time(last.map_or(0, |time| time.timestamp_millis().max(0) as u64 + 1_000)));
+    let request = SetName {
+        name: String::new(),
+        entry_type: EntryType::Snapshot,
+        cid: Some(cid),
+        tags: plan.tags.iter().cloned().collect(),
+        metadata: summary.to_metadata()?,
+        only_if_absent: true,
+        fetch: true,
+    };
+    for attempt in 0..VERSION_ATTEMPTS {
+        let name = format!("{}@{}", plan.name, Version::at(first.after_ms(1_000 * attempt)));
+        match call(&**node, SetName { name, ..request.clone() }).await {
+            Err(error) if error.code == Code::Duplicate => {}
+            named => return Ok(named?),
+        }
+    }
+    Err(Failure::usage("too many snapshots of this name are taken at the same time"))
+}

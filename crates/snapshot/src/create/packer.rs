@@ -1,0 +1,174 @@
+//! Packs new pieces into chunks, chunks into segments, and at last makes the root.
+
+use super::{
+    cutter::{Cutter, INDEX_PIECES},
+    parent::Parent,
+};
+use crate::{
+    codec::{Codec, Sealer},
+    format::{
+        FORMAT, FileContent, Header, Item, Root, SEGMENT_BYTES, SEGMENT_PIECES, Segment, Table,
+    },
+};
+use bytes::Bytes;
+use client::{Failure, content::blocks::Take};
+use identity::{Digest, canonical};
+use objects::{Block, Cid, Hash, NODE_BYTES};
+use sha2::{Digest as _, Sha256};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+/// Small pieces gather in a chunk until it has so many bytes, or so many pieces.
+pub(super) const BUNDLE_BYTES: usize = 1 << 20;
+pub(super) const BUNDLE_PIECES: usize = 1_024;
+
+/// Shared by all threads of a run.
+pub(super) struct Packer<'a> {
+    pub(super) codec: &'a Codec,
+    series: Digest,
+    parent: &'a Parent,
+    take: &'a Take<'a>,
+    new_pieces: Mutex<HashSet<Digest>>,
+    segments: Mutex<Segments>,
+}
+
+#[derive(Default)]
+struct Segments {
+    finished: Vec<Cid>,
+    open: OpenSegment,
+}
+
+#[derive(Default)]
+struct OpenSegment {
+    chunks: Vec<Cid>,
+    table: Table,
+    hasher: Sha256,
+    size_bytes: u64,
+    pieces: usize,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // A panic ends the run when its thread is joined.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<'a> Packer<'a> {
+    pub(super) fn new(
+        codec: &'a Codec,
+        series: Digest,
+        parent: &'a Parent,
+        take: &'a Take<'a>,
+    ) -> Self {
+        Self {
+            codec,
+            series,
+            parent,
+            take,
+            new_pieces: Mutex::default(),
+            segments: Mutex::default(),
+        }
+    }
+
+    /// Stores those of some pieces that are new, as one chunk. Returns the ids of all.
+    pub(super) fn add(
+        &self,
+        sealer: &mut Sealer<'_>,
+        pieces: &[impl AsRef<[u8]>],
+    ) -> Result<Vec<Digest>, Failure> {
+        let ids: Vec<_> = pieces.iter().map(|piece| self.codec.id(piece.as_ref())).collect();
+        let mut known = lock(&self.new_pieces);
+        let is_new =
+            |(id, _): &(&Digest, &[u8])| self.parent.segment_of(id).is_none() && known.insert(**id);
+        let (new_ids, new): (Vec<&Digest>, Vec<&[u8]>) =
+            ids.iter().zip(pieces.iter().map(AsRef::as_ref)).filter(is_new).unzip();
+        drop(known);
+        let sealed = match new[..] {
+            [] => return Ok(ids),
+            [only] => sealer.seal(only)?,
+            _ => sealer.seal(&new.concat())?,
+        };
+        let row =
+            new_ids.into_iter().zip(new).map(|(id, piece)| (*id, piece.len() as u32)).collect();
+        let block = raw_block(sealed);
+        self.list(sealer, &block, row)?;
+        (self.take)(block).map(|()| ids)
+    }
+
+    fn list(
+        &self,
+        sealer: &mut Sealer<'_>,
+        chunk: &Block,
+        row: Vec<(Digest, u32)>,
+    ) -> Result<(), Failure> {
+        let mut segments = lock(&self.segments);
+        let size_bytes = chunk.bytes.len() as u64;
+        if segments.open.size_bytes + size_bytes > SEGMENT_BYTES
+            || segments.open.pieces >= SEGMENT_PIECES
+        {
+            self.close(sealer, &mut segments)?;
+        }
+        let open = &mut segments.open;
+        open.hasher.update(&chunk.bytes);
+        (open.size_bytes, open.pieces) = (open.size_bytes + size_bytes, open.pieces + row.len());
+        open.chunks.push(chunk.cid);
+        open.table.push(row);
+        Ok(())
+    }
+
+    fn close(&self, sealer: &mut Sealer<'_>, segments: &mut Segments) -> Result<(), Failure> {
+        let OpenSegment { chunks, table, hasher, size_bytes, .. } =
+            std::mem::take(&mut segments.open);
+        if chunks.is_empty() {
+            return Ok(());
+        }
+        let table = raw_block(sealer.seal(&canonical::encode(&table))?);
+        let sha256 = Digest(hasher.finalize().into());
+        let segment = Segment { series: self.series, chunks, sha256, size_bytes, table: table.cid };
+        let segment = Block::of(objects::Codec::DagCbor, canonical::encode(&segment));
+        segments.finished.push(segment.cid);
+        [table, segment].into_iter().try_for_each(self.take)
+    }
+
+    /// Stores the index and the root.
+    pub(super) fn finish(
+        self,
+        items: &[Item],
+        index: &[u8],
+        key: Option<Bytes>,
+    ) -> Result<(Cid, Root), Failure> {
+        let mut sealer = self.codec.sealer()?;
+        let (mut cutter, mut ids) =
+            (Cutter::new(index, INDEX_PIECES, self.codec.cut_seed()), Vec::new());
+        let (mut bundle, mut bytes) = (Vec::new(), 0);
+        while let Some(piece) = cutter.next_piece().map_err(Failure::internal)? {
+            bytes += piece.len();
+            bundle.push(piece);
+            if bytes >= BUNDLE_BYTES {
+                ids.extend(self.add(&mut sealer, &std::mem::take(&mut bundle))?);
+                bytes = 0;
+            }
+        }
+        ids.extend(self.add(&mut sealer, &bundle)?);
+        let mut segments = lock(&self.segments);
+        self.close(&mut sealer, &mut segments)?;
+        let used = items.iter().filter_map(Item::file).flat_map(FileContent::pieces).chain(&ids);
+        let reused: BTreeSet<_> = used.filter_map(|id| self.parent.segment_of(id)).collect();
+        let segments = reused.into_iter().chain(segments.finished.iter().copied()).collect();
+        let header = sealer.seal(&canonical::encode(&Header { index: ids }))?;
+        let root = Root { format: FORMAT, segments, key, header };
+        let block = Block::of(objects::Codec::DagCbor, canonical::encode(&root));
+        if block.bytes.len() > NODE_BYTES {
+            return Err(Failure::usage("the snapshot is too large").next("split it into several"));
+        }
+        let cid = block.cid;
+        (self.take)(Block { cid: Root::unlinked(cid), bytes: block.bytes.clone() })?;
+        (self.take)(block).map(|()| (cid, root))
+    }
+}
+
+/// Client and node both hash every chunk, and BLAKE3 does that in less than half the time.
+fn raw_block(bytes: Bytes) -> Block {
+    Block { cid: Cid::with(Hash::Blake3, objects::Codec::Raw, &bytes), bytes }
+}

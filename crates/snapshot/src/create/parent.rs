@@ -1,0 +1,68 @@
+//! What a new snapshot can take over from the last one.
+
+use crate::{
+    Snapshot,
+    codec::Codec,
+    format::{FileContent, Item, Root, names},
+    store::Store,
+};
+use client::Failure;
+use identity::Digest;
+use objects::Cid;
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
+
+#[derive(Default)]
+pub(super) struct Parent {
+    items: Vec<Item>,
+    segments: Vec<Cid>,
+    /// The segment of each piece that need not be stored again.
+    pieces: HashMap<Digest, u32>,
+}
+
+impl Parent {
+    /// Reads a snapshot. It passes on only the segments that this node has whole, and of which it uses
+    /// at least half. So what later snapshots keep of deleted files stays below their own size.
+    pub(super) fn read(
+        store: Store,
+        root: (Cid, Root),
+        codec: Arc<Codec>,
+    ) -> Result<Self, Failure> {
+        let Snapshot { store, segments, pieces, index, items, .. } =
+            Snapshot::read(store, root, codec)?;
+        let used: HashSet<_> = items
+            .iter()
+            .filter_map(Item::file)
+            .flat_map(FileContent::pieces)
+            .chain(&index)
+            .collect();
+        let mut surplus = vec![0_i64; segments.len()];
+        for (id, location) in &pieces {
+            surplus[location.segment as usize] +=
+                i64::from(location.length) * if used.contains(id) { 1 } else { -1 };
+        }
+        let mut is_reusable = Vec::with_capacity(segments.len());
+        for ((_, segment), surplus) in segments.iter().zip(surplus) {
+            is_reusable.push(surplus >= 0 && store.has_all(&segment.chunks)?);
+        }
+        let pieces = pieces.into_iter().map(|(id, location)| (id, location.segment));
+        let pieces = pieces.filter(|(_, segment)| is_reusable[*segment as usize]).collect();
+        Ok(Self { items, segments: segments.into_iter().map(|(cid, _)| cid).collect(), pieces })
+    }
+
+    pub(super) fn segment_of(&self, piece: &Digest) -> Option<Cid> {
+        self.pieces.get(piece).map(|segment| self.segments[*segment as usize])
+    }
+
+    /// The stored content of a file, if the file looks as it did then.
+    pub(super) fn unchanged(&self, item: &Item) -> Option<&FileContent> {
+        let at = self.items.binary_search_by(|old| names(&old.path).cmp(names(&item.path))).ok()?;
+        let (old, now) = (self.items[at].file()?, item.file()?);
+        let is_same = old.stamp.is_some()
+            && (old.stamp, old.size, self.items[at].meta.modified)
+                == (now.stamp, now.size, item.meta.modified);
+        (is_same && old.pieces().all(|id| self.pieces.contains_key(id))).then_some(old)
+    }
+}

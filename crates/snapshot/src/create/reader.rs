@@ -1,0 +1,313 @@
+//! Reads the content of a snapshot. One thread cuts large files and streams; the others read small
+//! files, and seal all pieces.
+
+use super::{
+    Plan, Source,
+    cutter::{Cutter, FILE_PIECES, SMALL_FILE_BYTES},
+    file::{OpenFile, PENDING, ReadFile, read_small},
+    hooks,
+    packer::{BUNDLE_BYTES, BUNDLE_PIECES, Packer},
+    parent::Parent,
+    walk,
+};
+use crate::{
+    Problem, Progress,
+    codec::Sealer,
+    format::{Extent, FileContent, Item, Kind, Meta},
+    worker_count,
+};
+use bytes::Bytes;
+use client::{DataDir, Failure, machine};
+use identity::Digest;
+use std::{
+    collections::{BTreeSet, HashMap},
+    ffi::OsStr,
+    fs::File,
+    io::{self, Read},
+    os::unix::ffi::OsStrExt,
+    path::PathBuf,
+    process::Stdio,
+    sync::{Arc, Mutex, PoisonError, mpsc},
+};
+
+/// The items of a snapshot, and what happened to those that are not simply in it.
+#[derive(Default)]
+pub(super) struct Scan {
+    pub(super) items: Vec<Item>,
+    pub(super) unchanged: u64,
+    pub(super) left_out: Vec<Problem>,
+    pub(super) notes: Vec<Problem>,
+}
+
+impl Scan {
+    pub(super) fn note_unreadable(&mut self, path: &[u8], error: &io::Error) {
+        match error.kind() {
+            io::ErrorKind::NotFound => {
+                self.notes.push(Problem::new(path, "it was deleted meanwhile"))
+            }
+            _ => self.left_out.push(Problem::io(path, error)),
+        }
+    }
+}
+
+/// Work for a thread. Numbers are positions among the items, and among the extents of one.
+enum Job {
+    SmallFiles(Vec<(usize, PathBuf)>),
+    Piece(usize, usize, Bytes),
+}
+
+/// What the threads have found.
+#[derive(Default)]
+struct Results {
+    files: Vec<(usize, io::Result<ReadFile>)>,
+    pieces: Vec<(usize, usize, Digest)>,
+}
+
+/// Hands jobs to the threads.
+struct Feeder<'a> {
+    jobs: mpsc::SyncSender<Job>,
+    seed: u64,
+    progress: &'a (dyn Fn(u64) + Sync),
+}
+
+pub(super) fn read(
+    plan: &Plan,
+    data: &DataDir,
+    (parent, packer): (&Parent, &Packer<'_>),
+    progress: &Progress,
+) -> Result<Scan, Failure> {
+    let Source::Paths(paths) = &plan.source else {
+        let mut scan = Scan::default();
+        let results = with_workers(packer, &|bytes| progress(bytes, None), |feeder| {
+            scan.items.push(read_stream(plan, feeder)?);
+            Ok(Vec::new())
+        })?;
+        apply(&mut scan, results, &[]);
+        return Ok(scan);
+    };
+    let (top, mut scan) = walk::list(plan, paths, data)?;
+    let (mut wanted, mut first_names, mut further_names) = (Vec::new(), HashMap::new(), Vec::new());
+    for (at, item) in scan.items.iter_mut().enumerate() {
+        let old = parent.unchanged(item).filter(|_| !plan.read_all);
+        let Kind::File(content) = &mut item.kind else { continue };
+        let first = content.linked.map_or(at, |inode| *first_names.entry(inode).or_insert(at));
+        match old {
+            _ if first != at => further_names.push((at, first)),
+            Some(old) => content.extents.clone_from(&old.extents),
+            None => wanted.push((at, content.size)),
+        }
+        scan.unchanged += u64::from(old.is_some());
+    }
+    let total = wanted.iter().map(|(_, size)| size).sum();
+    let path_of = |at: usize| top.join(OsStr::from_bytes(&scan.items[at].path));
+    let results = with_workers(packer, &|bytes| progress(bytes, Some(total)), |feeder| {
+        feeder.read_files(wanted.iter().map(|(at, size)| (*at, path_of(*at), *size)))
+    })?;
+    apply(&mut scan, results, &further_names);
+    Ok(scan)
+}
+
+/// Runs `feed` on this thread, and its jobs on the others.
+fn with_workers(
+    packer: &Packer<'_>,
+    progress: &(dyn Fn(u64) + Sync),
+    feed: impl FnOnce(&Feeder<'_>) -> Result<Vec<(usize, io::Result<ReadFile>)>, Failure>,
+) -> Result<Results, Failure> {
+    let (jobs, queue) = mpsc::sync_channel(2 * worker_count());
+    // Feeding fails when the last thread has dropped the queue.
+    let queue = Arc::new(Mutex::new(queue));
+    std::thread::scope(|scope| {
+        let spawn = |queue: Arc<Mutex<mpsc::Receiver<Job>>>| {
+            scope.spawn(move || {
+                let (mut sealer, mut results) = (packer.codec.sealer()?, Results::default());
+                let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
+                while let Some(job) = next() {
+                    progress(work(job, (packer, &mut sealer), &mut results)?);
+                }
+                Ok::<_, Failure>(results)
+            })
+        };
+        let workers: Vec<_> = std::iter::repeat_n(queue, worker_count()).map(spawn).collect();
+        let fed = feed(&Feeder { jobs, seed: packer.codec.cut_seed(), progress });
+        let mut all = Results::default();
+        for worker in workers {
+            let results = worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+            all.files.extend(results.files);
+            all.pieces.extend(results.pieces);
+        }
+        all.files.extend(fed?);
+        Ok(all)
+    })
+}
+
+/// Returns the bytes that are done.
+fn work(
+    job: Job,
+    (packer, sealer): (&Packer<'_>, &mut Sealer<'_>),
+    results: &mut Results,
+) -> Result<u64, Failure> {
+    let (mut places, mut pieces) = (Vec::new(), Vec::new());
+    match job {
+        Job::Piece(item, extent, piece) => {
+            places.push((item, extent));
+            pieces.push(piece);
+        }
+        Job::SmallFiles(files) => {
+            for (item, path) in files {
+                let mut parts = Vec::new();
+                let read = read_small(&path, &mut parts);
+                if read.is_ok() {
+                    places.extend((0..parts.len()).map(|extent| (item, extent)));
+                    pieces.append(&mut parts);
+                }
+                results.files.push((item, read));
+            }
+        }
+    }
+    // Files may have grown since they were listed, and need more than one chunk.
+    let mut ids = Vec::with_capacity(pieces.len());
+    let mut rest = &pieces[..];
+    while !rest.is_empty() {
+        let sums =
+            rest.iter().scan(0, |sum, piece| Some(std::mem::replace(sum, *sum + piece.len())));
+        let (bundle, later) =
+            rest.split_at(sums.take_while(|before| *before < BUNDLE_BYTES).count());
+        ids.extend(packer.add(sealer, bundle)?);
+        rest = later;
+    }
+    results
+        .pieces
+        .extend(places.into_iter().zip(ids).map(|((item, extent), id)| (item, extent, id)));
+    Ok(pieces.iter().map(|piece| piece.len() as u64).sum())
+}
+
+/// Puts what was read into the items, and removes those that could not be read.
+fn apply(scan: &mut Scan, mut results: Results, further_names: &[(usize, usize)]) {
+    let mut unread = BTreeSet::new();
+    results.files.sort_by_key(|(at, _)| *at);
+    for (at, read) in results.files {
+        let item = &mut scan.items[at];
+        match read {
+            Ok(ReadFile { content, meta, has_changed }) => {
+                item.kind = Kind::File(content);
+                item.meta = Meta { xattrs: std::mem::take(&mut item.meta.xattrs), ..meta };
+                scan.notes.extend(
+                    has_changed.then(|| Problem::new(&item.path, "it changed while it was read")),
+                );
+            }
+            Err(error) => {
+                let path = item.path.clone();
+                scan.note_unreadable(&path, &error);
+                unread.insert(at);
+            }
+        }
+    }
+    for (at, extent, id) in results.pieces.into_iter().filter(|(at, ..)| !unread.contains(at)) {
+        if let Kind::File(content) = &mut scan.items[at].kind {
+            content.extents[extent] = Extent::Piece(id);
+        }
+    }
+    for (at, first) in further_names.iter().copied() {
+        let Item { kind, meta, .. } = scan.items[first].clone();
+        (scan.items[at].kind, scan.items[at].meta) = (kind, meta);
+        if unread.contains(&first) {
+            scan.left_out
+                .push(Problem::new(&scan.items[at].path, "another name of it could not be read"));
+            unread.insert(at);
+        }
+    }
+    let mut positions = 0..;
+    scan.items.retain(|_| positions.next().is_some_and(|at| !unread.contains(&at)));
+}
+
+impl Feeder<'_> {
+    fn send(&self, job: Job) -> io::Result<()> {
+        self.jobs.send(job).map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
+    }
+
+    /// Reads the large ones of some files, and passes the small ones on in bundles.
+    fn read_files(
+        &self,
+        files: impl Iterator<Item = (usize, PathBuf, u64)>,
+    ) -> Result<Vec<(usize, io::Result<ReadFile>)>, Failure> {
+        let (mut large, mut bundle, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for (item, path, size) in files {
+            if size > SMALL_FILE_BYTES {
+                let cut = |data: io::Take<&File>, extents: &mut Vec<Extent>| {
+                    self.cut(item, data, extents)
+                };
+                match OpenFile::open(&path).and_then(|file| file.read_with(cut)) {
+                    // The threads have ended, and tell why.
+                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                        return Err(Failure::internal(error));
+                    }
+                    read => {
+                        let holes = read.iter().flat_map(|it| &it.content.extents);
+                        (self.progress)(
+                            holes
+                                .map(|it| if let Extent::Hole(bytes) = it { *bytes } else { 0 })
+                                .sum(),
+                        );
+                        large.push((item, read));
+                    }
+                }
+                continue;
+            }
+            bundle.push((item, path));
+            bytes += size as usize;
+            if bytes >= BUNDLE_BYTES || bundle.len() == BUNDLE_PIECES {
+                self.send(Job::SmallFiles(std::mem::take(&mut bundle)))
+                    .map_err(Failure::internal)?;
+                bytes = 0;
+            }
+        }
+        self.send(Job::SmallFiles(bundle)).map_err(Failure::internal)?;
+        Ok(large)
+    }
+
+    /// Cuts data into pieces, adds an extent for each, and returns their bytes.
+    fn cut(&self, item: usize, data: impl Read, extents: &mut Vec<Extent>) -> io::Result<u64> {
+        let (mut cutter, mut total) = (Cutter::new(data, FILE_PIECES, self.seed), 0);
+        while let Some(piece) = cutter.next_piece()? {
+            total += piece.len() as u64;
+            self.send(Job::Piece(item, extents.len(), piece))?;
+            extents.push(PENDING);
+        }
+        Ok(total)
+    }
+}
+
+/// Reads stdin or the output of a command, as a file with the last part of the snapshot's name.
+fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
+    let mut content = FileContent::default();
+    let read = match &plan.source {
+        Source::Command(line) => {
+            let failed =
+                |error| hooks::check("--stdout-of", Err(error)).expect_err("it is an error");
+            let mut child =
+                hooks::shell(plan, line).stdout(Stdio::piped()).spawn().map_err(failed)?;
+            let read =
+                feeder.cut(0, child.stdout.take().expect("it is piped"), &mut content.extents);
+            let status = hooks::check("--stdout-of", child.wait());
+            read.is_ok().then_some(status).transpose()?;
+            read
+        }
+        Source::Stdin | Source::Paths(_) => feeder.cut(0, io::stdin().lock(), &mut content.extents),
+    };
+    content.size = read.map_err(|error| Failure::file("stdin".as_ref(), &error))?;
+    if content.size == 0 {
+        return Err(
+            Failure::usage("there is no data to save").next("did the program that makes it fail?")
+        );
+    }
+    let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+    let meta = Meta {
+        mode: 0o600,
+        uid,
+        gid,
+        modified: ((machine::now().0 / 1_000) as i64, 0),
+        xattrs: Vec::new(),
+    };
+    let name = plan.name.rsplit('/').next().unwrap_or_default();
+    Ok(Item { path: name.as_bytes().into(), kind: Kind::File(content), meta })
+}

@@ -1,0 +1,129 @@
+//! Snapshots as entries of the catalog.
+
+use crate::{Node, format::Root, store::read_root};
+use api::{
+    Code, EntryInfo, Metadata,
+    request::{
+        RequestHandler, call,
+        list::{GetName, SearchNames},
+    },
+};
+use client::{Failure, names};
+use objects::Cid;
+use protocol::catalog::EntryType;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The metadata of a snapshot's entry. Every member of the network can read it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Summary {
+    /// The bytes of all files.
+    pub size: u64,
+    pub files: u64,
+    /// The bytes that this snapshot added to the store.
+    pub added: u64,
+    pub created: String,
+    pub encrypted: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub durability: Option<String>,
+    /// Files that could not be read.
+    pub left_out: u64,
+}
+
+impl Summary {
+    /// What an entry says. Other programs can have registered it with other metadata.
+    pub fn of(entry: &EntryInfo) -> Self {
+        serde_json::from_value(entry.metadata.clone().into()).unwrap_or_default()
+    }
+
+    pub(crate) fn to_metadata(&self) -> Result<Metadata, Failure> {
+        serde_json::to_value(self).and_then(serde_json::from_value).map_err(Failure::internal)
+    }
+}
+
+/// The snapshot that a text such as `data`, `data@-1` or `data@2027-01-31` means.
+///
+/// # Errors
+/// If there is none, or the name is that of something else.
+pub async fn find(node: &Node, name: &str) -> Result<EntryInfo, Failure> {
+    let entry = match call(&**node, GetName { name: name.into(), with_path: false }).await {
+        Err(error) if error.code == Code::NotFound && !name.contains('@') => {
+            let missing = format!("there is no snapshot {}", client::text::escape(name));
+            return Err(Failure { message: missing, ..error.into() }
+                .next("see which there are with: polity snapshot list"));
+        }
+        found => found?.entry,
+    };
+    if entry.entry_type != EntryType::Snapshot {
+        return Err(Failure::usage(format!(
+            "{} has the type {}, and is no snapshot",
+            entry.reference, entry.entry_type
+        )));
+    }
+    Ok(entry)
+}
+
+/// All snapshots with the owner and the name of this one, the oldest first.
+///
+/// # Errors
+/// If the node fails.
+pub async fn history(node: &Node, one: &EntryInfo) -> Result<Vec<EntryInfo>, Failure> {
+    let under = Some(format!("{}/{}", one.owner, one.name));
+    let search = SearchNames { query: "type=snapshot".into(), under, ..SearchNames::default() };
+    let mut all = names::search_all(&**node, search, usize::MAX).await?;
+    all.retain(|entry| entry.name == one.name);
+    Ok(all)
+}
+
+/// The files that a program has uploaded to `/storage/chunks` for a snapshot, in their order.
+///
+/// # Errors
+/// If there is none, or one between them is missing.
+pub async fn uploaded_chunks(node: &Node, snapshot: &EntryInfo) -> Result<Vec<Cid>, Failure> {
+    let prefix = format!("chunks/{}/", snapshot.name);
+    let under = Some(format!("{}/{prefix}", snapshot.owner));
+    let search = SearchNames { under, ..SearchNames::default() };
+    let numbered = |entry: EntryInfo| {
+        Some((entry.name.strip_prefix(&prefix)?.parse::<usize>().ok()?, entry.cid?))
+    };
+    let all = names::search_all(&**node, search, usize::MAX).await?;
+    let chunks: BTreeSet<_> = all.into_iter().filter_map(numbered).collect();
+    let present = (0..).zip(&chunks).take_while(|(expected, (index, _))| expected == index).count();
+    if chunks.is_empty() || present < chunks.len() {
+        let message =
+            format!("{} has no CID, and its chunk {present} was not uploaded", snapshot.reference);
+        return Err(Failure::new(client::Exit::Unverified, message));
+    }
+    Ok(chunks.into_iter().map(|(_, cid)| cid).collect())
+}
+
+/// The root of a snapshot that was spread over nodes.
+pub fn protected_root(entry: &EntryInfo) -> Option<Cid> {
+    entry.cid.filter(|_| {
+        entry.entry_type == EntryType::Snapshot && Summary::of(entry).durability.is_some()
+    })
+}
+
+/// The objects of a snapshot that are spread over nodes one by one.
+pub(crate) fn protected_parts(cid: Cid, root: Root) -> impl Iterator<Item = Cid> {
+    root.segments.into_iter().chain([Root::unlinked(cid)])
+}
+
+/// The protected objects of one snapshot that none of the others needs.
+///
+/// # Errors
+/// If a root cannot be read.
+pub async fn parts_only_in(
+    node: &impl RequestHandler,
+    one: Cid,
+    others: Vec<Cid>,
+) -> Result<Vec<Cid>, Failure> {
+    let mut parts: BTreeSet<_> = protected_parts(one, read_root(node, one).await?).collect();
+    for other in others {
+        for part in protected_parts(other, read_root(node, other).await?) {
+            parts.remove(&part);
+        }
+    }
+    Ok(parts.into_iter().collect())
+}

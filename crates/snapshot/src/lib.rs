@@ -1,0 +1,74 @@
+//! Saves directories and streams as snapshots in a node's store, compares them, and restores them.
+//!
+//! A snapshot is an entry `NAME@TIME` of the catalog. Its files are cut into pieces by their content,
+//! pieces are compressed into chunks, and segments list the chunks (see `format`). [`create`] stores
+//! only the pieces that the snapshot before it lacks. [`Snapshot`] reads one, for [`restore`], [`diff`]
+//! and [`verify`]. [`retention`] says which ones to keep, and [`schedule`] when to take the next.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod codec;
+mod create;
+mod diff;
+mod encryption;
+mod entry;
+mod format;
+mod patterns;
+mod restore;
+pub mod retention;
+pub mod schedule;
+mod snapshot;
+mod store;
+mod verify;
+
+pub use create::{Created, Plan, Source, create};
+pub use diff::{Change, Difference, diff};
+pub use encryption::{Encryption, Unlock};
+pub use entry::{Summary, find, history, parts_only_in, protected_root, uploaded_chunks};
+pub use format::Segment;
+pub use restore::{RestoreOptions, Restored, restore, write_only_file};
+pub use snapshot::{Snapshot, segments};
+pub use verify::{Verified, verify};
+
+use client::Failure;
+use serde::Serialize;
+use std::sync::Arc;
+
+/// The node whose store and catalog have the snapshots.
+pub type Node = Arc<dyn api::NodeApi>;
+/// Receives the bytes that are done since its last call, and all that there are to do, if known.
+pub type Progress = Arc<dyn Fn(u64, Option<u64>) + Send + Sync>;
+
+/// What went wrong with one file. The others are not affected.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Problem {
+    pub path: String,
+    pub reason: String,
+}
+
+impl Problem {
+    fn new(path: &[u8], reason: impl ToString) -> Self {
+        Self { path: shown(path), reason: reason.to_string() }
+    }
+
+    fn io(path: &[u8], error: &std::io::Error) -> Self {
+        Self::new(path, client::whole_file::plain(error))
+    }
+}
+
+/// A path within a snapshot as text.
+fn shown(path: &[u8]) -> String {
+    if path.is_empty() { ".".into() } else { String::from_utf8_lossy(path).into_owned() }
+}
+
+/// Runs work that reads or writes files, on a thread for that.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work).await.map_err(Failure::internal)?
+}
+
+/// Threads that compress or write. Each has some megabytes under way.
+fn worker_count() -> usize {
+    std::thread::available_parallelism().map_or(2, usize::from).clamp(2, 8)
+}

@@ -1,0 +1,185 @@
+//! The directory to which a snapshot is restored: what is there already, and how items get their names.
+
+use super::{RestoreOptions, content, metadata::Setter};
+use crate::{
+    Problem, Snapshot,
+    format::{Item, Kind},
+};
+use client::Failure;
+use identity::Digest;
+use objects::Cid;
+use rustix::{
+    fs::{CWD, FileType, Mode, RenameFlags},
+    io::Errno,
+};
+use std::{
+    ffi::OsStr,
+    fs::{self, DirBuilder, Metadata},
+    io,
+    os::unix::{
+        ffi::OsStrExt,
+        fs::{DirBuilderExt, FileTypeExt, MetadataExt},
+    },
+    path::{Path, PathBuf},
+};
+
+/// The mode of a directory until its content is there. Nobody else can enter it, and the sticky bit
+/// tells the next attempt that this one made it.
+const UNFINISHED: u32 = 0o1700;
+
+pub(super) struct Target<'a> {
+    pub(super) options: &'a RestoreOptions,
+    pub(super) setter: Setter,
+    snapshot: Cid,
+}
+
+/// What is at the path of an item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Present {
+    Nothing,
+    /// The same kind with the same content.
+    Same,
+    Other,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Directory {
+    /// This run has made it, so it is empty.
+    New,
+    Unfinished,
+    Existing,
+}
+
+impl<'a> Target<'a> {
+    pub(super) fn new(options: &'a RestoreOptions, snapshot: Cid) -> Self {
+        Self { options, setter: Setter::new(options.trusted), snapshot }
+    }
+
+    pub(super) fn path(&self, item: &Item) -> PathBuf {
+        self.options.target.join(OsStr::from_bytes(&item.path))
+    }
+
+    /// Where an item is until it is whole. Another attempt at the same snapshot finds it there.
+    pub(super) fn partial_path(&self, item: &Item) -> PathBuf {
+        let id =
+            Digest::of("polity partial file", &[self.snapshot.digest().as_bytes(), &item.path]);
+        let parent = self.options.target.join(OsStr::from_bytes(item.parent()));
+        parent.join(format!(".polity-part-{:.16}", id.to_string()))
+    }
+
+    /// Makes the target itself. Only if the snapshot has its metadata does it get the unfinished mode.
+    pub(super) fn make_top(&self, has_metadata: bool) -> Result<Directory, Failure> {
+        let path = &self.options.target;
+        let make = || match fs::metadata(path) {
+            Ok(present) if present.is_dir() => Ok(existing(&present)),
+            Ok(_) => Err(io::ErrorKind::NotADirectory.into()),
+            Err(_) => {
+                fs::create_dir_all(disk::parent_dir(path))?;
+                let mode = if has_metadata { UNFINISHED } else { 0o777 };
+                DirBuilder::new().mode(mode).create(path).map(|()| Directory::New)
+            }
+        };
+        make().map_err(|error| Failure::file(path, &error))
+    }
+
+    pub(super) fn look(&self, snapshot: &Snapshot, item: &Item) -> io::Result<Present> {
+        let path = self.path(item);
+        let present = match fs::symlink_metadata(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Present::Nothing),
+            present => present?,
+        };
+        let found = present.file_type();
+        let is_same = match &item.kind {
+            Kind::Directory => found.is_dir(),
+            Kind::File(file) => {
+                found.is_file()
+                    && present.len() == file.size
+                    && content::is_in(snapshot, file, &path)?
+            }
+            Kind::Symlink(to) => {
+                found.is_symlink() && fs::read_link(&path)?.as_os_str().as_bytes() == &to[..]
+            }
+            Kind::Fifo => found.is_fifo(),
+            Kind::CharacterDevice(number) => found.is_char_device() && present.rdev() == *number,
+            Kind::BlockDevice(number) => found.is_block_device() && present.rdev() == *number,
+        };
+        Ok(if is_same { Present::Same } else { Present::Other })
+    }
+
+    pub(super) fn make_directory(&self, item: &Item, present: Present) -> io::Result<Directory> {
+        let path = self.path(item);
+        match present {
+            Present::Same => return Ok(existing(&fs::symlink_metadata(&path)?)),
+            Present::Other => fs::remove_file(&path)?,
+            Present::Nothing => {}
+        }
+        DirBuilder::new().mode(UNFINISHED).create(&path).map(|()| Directory::New)
+    }
+
+    /// Makes a link, a pipe or a device. `first` is the item of which this one is a further name.
+    pub(super) fn make_special(&self, item: &Item, first: Option<&Item>) -> io::Result<()> {
+        let partial = self.partial_path(item);
+        remove_if_present(&partial)?;
+        let node =
+            |kind, number| Ok(rustix::fs::mknodat(CWD, &partial, kind, Mode::empty(), number)?);
+        match (&item.kind, first) {
+            (_, Some(first)) => fs::hard_link(self.path(first), &partial),
+            (Kind::Symlink(to), _) => std::os::unix::fs::symlink(OsStr::from_bytes(to), &partial),
+            (Kind::Fifo, _) => node(FileType::Fifo, 0),
+            (Kind::CharacterDevice(number), _) if self.options.trusted => {
+                node(FileType::CharacterDevice, *number)
+            }
+            (Kind::BlockDevice(number), _) if self.options.trusted => {
+                node(FileType::BlockDevice, *number)
+            }
+            _ => Err(io::Error::other("a device in another owner's snapshot needs --trust")),
+        }?;
+        let set = if first.is_some() { Ok(()) } else { self.setter.set_by_path(item, &partial) };
+        let placed = set.and_then(|()| self.place(item, &partial));
+        remove_if_present(&partial).and(placed)
+    }
+
+    /// Gives a whole item its name.
+    pub(super) fn place(&self, item: &Item, partial: &Path) -> io::Result<()> {
+        let path = self.path(item);
+        if self.options.force {
+            return match fs::rename(partial, &path) {
+                Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
+                    fs::remove_dir(&path).and_then(|()| fs::rename(partial, &path))
+                }
+                renamed => renamed,
+            };
+        }
+        match rustix::fs::renameat_with(CWD, partial, CWD, &path, RenameFlags::NOREPLACE) {
+            // Network file systems lack the flag.
+            Err(Errno::INVAL | Errno::NOSYS) if fs::symlink_metadata(&path).is_err() => {
+                fs::rename(partial, &path)
+            }
+            renamed => Ok(renamed?),
+        }
+    }
+
+    pub(super) fn set_metadata(&self, item: &Item) -> io::Result<()> {
+        self.setter.set_by_path(item, &self.path(item))
+    }
+
+    /// Gives its metadata to an item that was there already, if the user has asked for that.
+    pub(super) fn refresh(&self, item: &Item) -> io::Result<()> {
+        if self.options.force { self.set_metadata(item) } else { Ok(()) }
+    }
+
+    pub(super) fn take_notes(&self) -> Vec<Problem> {
+        self.setter.take_notes()
+    }
+}
+
+fn existing(metadata: &Metadata) -> Directory {
+    // A directory inherits the set-group-id bit.
+    let is_ours = metadata.mode() & 0o5777 == UNFINISHED;
+    if is_ours { Directory::Unfinished } else { Directory::Existing }
+}
+
+pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
+    fs::remove_file(path)
+        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}

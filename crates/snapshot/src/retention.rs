@@ -1,0 +1,129 @@
+//! Which snapshots of a name stay.
+
+use crate::{Node, history};
+use api::{
+    EntryInfo,
+    request::{call, list::RemoveName},
+};
+use chrono::{DateTime, Datelike, Local, NaiveDate};
+use client::Failure;
+use serde::{Deserialize, Serialize};
+use std::{fmt, str::FromStr};
+
+/// Keeps the latest snapshots, and the last one of each of the latest days, weeks and months that have
+/// any. Days are those of this machine's time zone, and weeks begin on Monday.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Policy {
+    latest: usize,
+    days: usize,
+    weeks: usize,
+    months: usize,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self { latest: 0, days: 7, weeks: 4, months: 12 }
+    }
+}
+
+impl FromStr for Policy {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut policy = Self { latest: 0, days: 0, weeks: 0, months: 0 };
+        for part in text.split(',').map(str::trim) {
+            let (count, unit) = part.split_at(part.find(['d', 'w', 'm']).unwrap_or(part.len()));
+            let wrong = || {
+                "write days, weeks and months as 7d,4w,12m; a bare 3 keeps the latest three"
+                    .to_string()
+            };
+            let field = match unit {
+                "" => &mut policy.latest,
+                "d" => &mut policy.days,
+                "w" => &mut policy.weeks,
+                "m" => &mut policy.months,
+                _ => return Err(wrong()),
+            };
+            *field = count.parse().map_err(|_| wrong())?;
+        }
+        Ok(policy)
+    }
+}
+
+impl fmt::Display for Policy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = [(self.latest, ""), (self.days, "d"), (self.weeks, "w"), (self.months, "m")];
+        let parts = parts
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, unit)| format!("{count}{unit}"));
+        f.write_str(&parts.collect::<Vec<_>>().join(","))
+    }
+}
+
+impl Policy {
+    /// For the days of snapshots, the latest first, whether each stays. The latest always does.
+    fn keeps(&self, days: &[NaiveDate]) -> Vec<bool> {
+        let mut keeps: Vec<_> = (0..days.len()).map(|at| at < self.latest.max(1)).collect();
+        type Period = fn(&NaiveDate) -> (i32, u32);
+        let periods: [(usize, Period); 3] = [
+            (self.days, |day| (day.year(), day.ordinal())),
+            (self.weeks, |day| (day.iso_week().year(), day.iso_week().week())),
+            (self.months, |day| (day.year(), day.month())),
+        ];
+        for (count, period) in periods {
+            let is_last = |at: &usize| *at == 0 || period(&days[*at]) != period(&days[at - 1]);
+            (0..days.len()).filter(is_last).take(count).for_each(|at| keeps[at] = true);
+        }
+        keeps
+    }
+}
+
+/// Deletes the snapshots of a name that a policy does not keep, and returns them. Entries whose
+/// version is no time stay.
+///
+/// # Errors
+/// If the node refuses.
+pub async fn prune(
+    node: &Node,
+    one: &EntryInfo,
+    policy: Policy,
+    dry_run: bool,
+) -> Result<Vec<EntryInfo>, Failure> {
+    let dated = |entry: EntryInfo| {
+        let time = DateTime::parse_from_rfc3339(entry.version.as_ref()?).ok()?;
+        Some((time.with_timezone(&Local).date_naive(), entry))
+    };
+    let (days, entries): (Vec<_>, Vec<_>) =
+        history(node, one).await?.into_iter().rev().filter_map(dated).unzip();
+    let gone = entries.into_iter().zip(policy.keeps(&days)).filter(|(_, keeps)| !keeps);
+    let gone: Vec<_> = gone.map(|(entry, _)| entry).rev().collect();
+    for entry in gone.iter().filter(|_| !dry_run) {
+        call(&**node, RemoveName { name: entry.full_name() }).await?;
+    }
+    Ok(gone)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_years_of_two_snapshots_a_day_thin_out() {
+        let today = NaiveDate::from_ymd_opt(2026, 12, 26).unwrap();
+        let days: Vec<_> = today.iter_days().rev().take(730).flat_map(|day| [day, day]).collect();
+        let kept = |policy: Policy| {
+            let kept = days.iter().zip(policy.keeps(&days)).filter(|(_, keeps)| *keeps);
+            kept.map(|(day, _)| day.format("%m-%d").to_string()).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(
+            kept(Policy::default()),
+            "12-26 12-25 12-24 12-23 12-22 12-21 12-20 12-13 12-06 11-30 10-31 09-30 08-31 07-31 \
+             06-30 05-31 04-30 03-31 02-28 01-31"
+        );
+        assert_eq!(kept("3".parse().unwrap()), "12-26 12-26 12-25");
+        assert_eq!(kept("0d".parse().unwrap()), "12-26");
+        assert_eq!("7d,4w,12m".parse(), Ok(Policy::default()));
+        assert!(["", "7days", "d", "1y"].iter().all(|text| text.parse::<Policy>().is_err()));
+    }
+}

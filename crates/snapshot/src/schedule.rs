@@ -1,0 +1,209 @@
+//! Snapshots that a node takes every day.
+//!
+//! A schedule is a file in the node's data directory and no request of the API: it reads files and runs
+//! commands as the node's user, which no token allows.
+
+use crate::{
+    Node, Plan, create,
+    retention::{self, Policy},
+};
+use chrono::{DateTime, Days, Local, NaiveTime, TimeDelta, TimeZone};
+use client::{DataDir, Failure, whole_file};
+use disk::{Disk, RealDisk};
+use identity::Digest;
+use protocol::Time;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+const DIR: &str = "schedules";
+const FILE_BYTES: u64 = 16 << 20;
+/// The pause before a snapshot that failed is tried again.
+const RETRY_MS: u64 = 3_600_000;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Schedule {
+    pub plan: Plan,
+    /// The hour and the minute, in the time zone of the node's machine.
+    pub at: (u32, u32),
+    pub keep: Policy,
+    /// When the schedule was made.
+    pub since: Time,
+    /// Whether the first snapshot is due at once.
+    pub begins_now: bool,
+    /// Only the node writes this, into a file of its own.
+    #[serde(skip)]
+    pub last_run: Option<Run>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run {
+    pub started: Time,
+    /// The snapshot, unless the run failed.
+    pub snapshot: Option<String>,
+    pub problem: Option<String>,
+}
+
+impl Schedule {
+    /// When the next snapshot is due. A time that the node has missed is in the past.
+    pub fn next_run(&self, now: Time) -> Time {
+        match self.last_run.as_ref().filter(|run| run.started >= self.since) {
+            None if self.begins_now => self.since.min(now),
+            None => self.first_after(self.since.min(now), &Local),
+            Some(Run { started, snapshot: None, .. }) => now.min(*started).after_ms(RETRY_MS),
+            // The clock may have been ahead at the last run.
+            Some(Run { started, .. }) => self.first_after(now.min(*started), &Local),
+        }
+    }
+
+    fn first_after(&self, time: Time, zone: &impl TimeZone) -> Time {
+        let after =
+            DateTime::from_timestamp_millis(time.0 as i64).unwrap_or_default().with_timezone(zone);
+        let at = NaiveTime::from_hms_opt(self.at.0, self.at.1, 0).unwrap_or_default();
+        let on_day = |days| {
+            let local = (after.date_naive() + Days::new(days)).and_time(at);
+            // When summer time begins, the hour may be missing. When it ends, the first one counts.
+            let find = |local| {
+                let found = zone.from_local_datetime(&local);
+                [found.clone().earliest(), found.latest()].into_iter().flatten().min()
+            };
+            find(local).or_else(|| find(local + TimeDelta::hours(1)))
+        };
+        let next = (0..3).filter_map(on_day).find(|next| *next > after);
+        next.map_or(time.after_ms(86_400_000), |next| Time(next.timestamp_millis() as u64))
+    }
+
+    /// Takes the snapshot, deletes those that the policy does not keep, and notes the result.
+    ///
+    /// # Errors
+    /// If the result cannot be noted.
+    pub async fn run(&self, node: &Node, data: &DataDir, started: Time) -> Result<Run, Failure> {
+        let mut run = Run { started, snapshot: None, problem: None };
+        let done = async {
+            let created = create(node, data, &self.plan, Arc::new(|_, _| {})).await?;
+            run.snapshot = Some(created.entry.reference.clone());
+            // Snapshots that lack files must not push out those that have them.
+            if let Some(first) = created.left_out.first() {
+                let (count, path, reason) = (created.left_out.len(), &first.path, &first.reason);
+                return Err(Failure::usage(format!("{count} left out, such as {path}: {reason}")));
+            }
+            retention::prune(node, &created.entry, self.keep, false).await?;
+            created.after_failure.map_or(Ok(()), Err)
+        };
+        let done = done.await;
+        run.problem = done.err().map(|failure| failure.message);
+        write(&file_of(data, &self.plan.name).with_extension("run"), &run)?;
+        Ok(run)
+    }
+
+    /// Stores the schedule, in the place of any other one for its name.
+    ///
+    /// # Errors
+    /// An error of the file system.
+    pub fn save(&self, data: &DataDir) -> Result<(), Failure> {
+        write(&file_of(data, &self.plan.name), self)
+    }
+}
+
+fn file_of(data: &DataDir, name: &str) -> PathBuf {
+    data.root()
+        .join(DIR)
+        .join(format!("{}.json", Digest::of("polity schedule", &[name.as_bytes()])))
+}
+
+fn files(data: &DataDir) -> Result<Vec<PathBuf>, Failure> {
+    let dir = data.root().join(DIR);
+    let names = if_present(RealDisk.names(&dir)).map_err(|error| Failure::file(&dir, &error))?;
+    let names = names.into_iter().flatten().filter(|name| name.ends_with(".json"));
+    Ok(names.map(|name| dir.join(name)).collect())
+}
+
+/// Whether a directory has schedules, or may have some that cannot be read.
+pub fn exists(data: &DataDir) -> bool {
+    !files(data).is_ok_and(|files| files.is_empty())
+}
+
+/// All schedules, sorted by name.
+///
+/// # Errors
+/// If a file cannot be read.
+pub fn all(data: &DataDir) -> Result<Vec<Schedule>, Failure> {
+    let mut all = Vec::new();
+    for path in files(data)? {
+        let last_run = read(&path.with_extension("run"))?;
+        all.extend(read(&path)?.map(|schedule| Schedule { last_run, ..schedule }));
+    }
+    all.sort_by(|one, other| one.plan.name.cmp(&other.plan.name));
+    Ok(all)
+}
+
+/// Removes the schedule of a name, and returns whether there was one.
+///
+/// # Errors
+/// An error of the file system.
+pub fn remove(data: &DataDir, name: &str) -> Result<bool, Failure> {
+    let remove = |path: PathBuf| {
+        if_present(fs::remove_file(&path)).map_err(|error| Failure::file(&path, &error))
+    };
+    remove(file_of(data, name).with_extension("run"))?;
+    Ok(remove(file_of(data, name))?.is_some())
+}
+
+fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Failure> {
+    let bytes = if_present(whole_file::read_bounded(path, FILE_BYTES));
+    let bytes = bytes.map_err(|error| Failure::file(path, &error))?;
+    let value = bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose();
+    value.map_err(|error| {
+        Failure::file(path, &error.into()).next("remove this file, and schedule again")
+    })
+}
+
+/// The commands of a schedule may have passwords, so only the user can read it.
+fn write(path: &Path, value: &impl Serialize) -> Result<(), Failure> {
+    let bytes =
+        serde_json::to_vec_pretty(value).map_err(|error| Failure::usage(error.to_string()))?;
+    let written = RealDisk
+        .make_dir(disk::parent_dir(path))
+        .and_then(|()| whole_file::replace(path, &bytes, 0o600));
+    written.map_err(|error| Failure::file(path, &error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chrono::FixedOffset;
+
+    const HOUR: u64 = 3_600_000;
+
+    fn at_two(since: Time) -> Schedule {
+        let (plan, keep) = (Plan::default(), Policy::default());
+        Schedule { plan, at: (2, 0), keep, since, begins_now: false, last_run: None }
+    }
+
+    #[test]
+    fn the_next_time_is_in_the_zone_of_the_machine() {
+        let (schedule, zone) = (at_two(Time(0)), FixedOffset::east_opt(3_600).unwrap());
+        assert_eq!(schedule.first_after(Time(24 * HOUR), &zone), Time(25 * HOUR));
+        assert_eq!(schedule.first_after(Time(25 * HOUR), &zone), Time(49 * HOUR));
+    }
+
+    #[test]
+    fn a_missed_run_is_made_up_for_once_and_a_failed_one_is_repeated() {
+        let (mut schedule, now) = (at_two(Time(24 * HOUR)), Time(240 * HOUR));
+        assert!(schedule.next_run(now) < now);
+        schedule.last_run = Some(Run { started: now, snapshot: None, problem: Some("no".into()) });
+        assert_eq!(schedule.next_run(now), now.after_ms(HOUR));
+        schedule.last_run = Some(Run { started: now, snapshot: Some("a".into()), problem: None });
+        assert!((1..=25 * HOUR).contains(&schedule.next_run(now).since_ms(now)));
+    }
+}
