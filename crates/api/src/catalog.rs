@@ -56,7 +56,7 @@ pub struct NameInfo {
     /// What followed the name in the request: a path into its content.
     pub path: Vec<String>,
     /// The records of other writers that lost against the entry, the highest first.
-    pub lost: Vec<EntryInfo>,
+    pub superseded: Vec<EntryInfo>,
     /// The highest versions of the name, the highest first.
     pub versions: Vec<String>,
 }
@@ -139,6 +139,7 @@ pub enum ReplicaAgreement {
     Outdated,
     /// The peer did not answer, or broke the protocol.
     Failed,
+    NotConnected,
 }
 
 /// A signed request that is final on the ledger.

@@ -2,7 +2,7 @@
 //!
 //! Usage: `catalog_bench ENTRIES`. It prints one JSON object.
 
-use catalog::{Catalog, CheckedRecord, Config, History, Next, Query, Reconciliation};
+use catalog::{Catalog, CheckedRecord, Config, Next, Query, Reconciliation, SyncState};
 use identity::{Digest, NetworkId, PublicKey, SecretKey, canonical};
 use protocol::{
     Time,
@@ -23,7 +23,8 @@ const QUERIES: u64 = 6_000;
 fn main() -> Result<(), Box<dyn Error>> {
     let entries: u64 = std::env::args().nth(1).ok_or("usage: catalog_bench ENTRIES")?.parse()?;
     let (key, step) = (SecretKey::from_seed([1; 32]), entries / DIFFERENCES * 2);
-    let [mut own, mut peer] = [(); 2].map(|()| Catalog::new(Config::default(), History::new(NOW)));
+    let [mut own, mut peer] =
+        [(); 2].map(|()| Catalog::new(Config::default(), SyncState::new(NOW)));
     let before = resident_bytes()?;
     for n in 0..entries {
         let record = CheckedRecord::sign(dataset(n)?, NETWORK, &key)?;

@@ -8,14 +8,12 @@ use serde::{Deserialize, Serialize};
 pub struct Config {
     /// Pause between two reconciliations, each with the next peer, in milliseconds. Default: 30000.
     pub reconcile_ms: u64,
-    /// Records that the node keeps of one owner, deletions included. Default: 2000000.
-    pub owner_records: u64,
-    /// Bytes of these records. Default: 1073741824.
+    /// Memory for the records of one owner, deletions included, in bytes. Default: 4294967296.
     pub owner_bytes: u64,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Self { reconcile_ms: 30_000, owner_records: 2_000_000, owner_bytes: 1 << 30 }
+        Self { reconcile_ms: 30_000, owner_bytes: 4 << 30 }
     }
 }

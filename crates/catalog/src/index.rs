@@ -1,6 +1,6 @@
 //! The index of the entries that win: for each term, the entries that have it, sorted by key.
 
-use crate::{CheckedRecord, Key, term::Term};
+use crate::{CheckedRecord, EntryKey, term::Term};
 use std::{
     borrow::Borrow,
     cmp::Ordering,
@@ -49,8 +49,8 @@ impl Index {
 #[derive(Debug)]
 pub(crate) struct ByKey(pub(crate) Arc<CheckedRecord>);
 
-impl Borrow<Key> for ByKey {
-    fn borrow(&self) -> &Key {
+impl Borrow<EntryKey> for ByKey {
+    fn borrow(&self) -> &EntryKey {
         &self.0.key
     }
 }

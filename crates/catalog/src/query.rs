@@ -24,8 +24,8 @@ pub struct Query {
     /// The value of `owner=`, which only the ledger can turn into a key.
     pub owner_text: Option<String>,
     pub owner: Option<PublicKey>,
-    pub prefix: String,
-    pub(crate) name: Option<String>,
+    pub(crate) prefix: String,
+    names: Vec<String>,
     pub(crate) versions: Vec<VersionChoice>,
     pub(crate) conditions: Vec<Condition>,
 }
@@ -53,15 +53,26 @@ impl Query {
             && self.owner.is_none_or(|owner| owner == key.owner)
             && key.name.as_str().starts_with(&self.prefix)
             && (!key.name.is_reserved() || self.prefix.starts_with('.'))
-            && self.name.as_ref().is_none_or(|name| name == key.name.as_str())
+            && self.names.iter().all(|name| name == key.name.as_str())
             && self.versions.iter().all(has_version)
     }
 
+    /// Adds the condition that names begin with a text.
+    ///
+    /// # Errors
+    /// If no name can meet both this and the earlier conditions.
+    pub fn narrow_prefix(&mut self, prefix: &str) -> Result<(), String> {
+        if prefix.starts_with(&self.prefix) {
+            self.prefix = prefix.into();
+        }
+        let contradiction = || "no name begins with two different texts".into();
+        self.prefix.starts_with(prefix).then_some(()).ok_or_else(contradiction)
+    }
+
     fn add(&mut self, word: &str) -> Result<(), String> {
-        let Some(at) = word.find(['=', '<', '>', '!']) else {
-            self.prefix = word.into();
-            return Ok(());
-        };
+        let at = word
+            .find(['=', '<', '>', '!'])
+            .ok_or("it is no condition; put prefix= or tag= before it")?;
         let (field, rest) = word.split_at(at);
         let operator = OPERATORS.into_iter().find(|it| rest.starts_with(it) && !field.is_empty());
         let operator = operator.ok_or("write a field, one of = != < <= > >=, and a value")?;
@@ -69,11 +80,20 @@ impl Query {
         let reason = |error: protocol::Error| error.to_string();
         match (field, operator) {
             ("owner", "=") => self.owner_text = Some(text.into()),
-            ("prefix", "=") => self.prefix = text.into(),
-            ("name", "=") => (self.prefix, self.name) = (text.into(), Some(text.into())),
-            ("version", "=") => self.versions.push(text.parse().map_err(reason)?),
-            ("version", "<" | "<=" | ">" | ">=") => {
-                self.versions.push(rest.parse().map_err(reason)?)
+            ("prefix", "=") => self.narrow_prefix(text)?,
+            ("name", "=") => {
+                self.narrow_prefix(text)?;
+                self.names.push(text.into());
+            }
+            ("version", "=" | "<" | "<=" | ">" | ">=") => {
+                let hint =
+                    |reason| format!("{reason}; a field of the metadata is metadata.version");
+                match rest.trim_start_matches('=').parse().map_err(reason).map_err(hint)? {
+                    VersionChoice::BeforeLatest(_) => {
+                        return Err("a query takes a version or a range".into());
+                    }
+                    choice => self.versions.push(choice),
+                }
             }
             ("type", "=" | "!=") => {
                 let known: EntryType = text.parse().map_err(reason)?;

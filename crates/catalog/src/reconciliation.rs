@@ -54,6 +54,7 @@ struct Hellos {
 struct Hello {
     root: Digest,
     outdated: bool,
+    began: Time,
     clock: VectorClock,
 }
 
@@ -89,12 +90,13 @@ impl Reconciliation {
         if own.outdated {
             let record = |id: &Digest| catalog.records.get(id);
             let is_gone = |id: &mut Digest| {
-                record(id).is_some_and(|it| it.may_be_deleted(&peer.clock, self.started))
+                record(id)
+                    .is_some_and(|it| it.may_be_deleted((&peer.clock, peer.began), self.started))
             };
             let ids: Vec<_> = self.to_put.extract_if(.., is_gone).collect();
             let is_unsent = |it: &&Arc<CheckedRecord>| {
                 let is_winner = catalog.entry(&it.key).is_some_and(|winner| winner.id == it.id);
-                is_winner && it.writer == self.me && it.number.time() >= catalog.history.sent
+                is_winner && it.writer == self.me && it.number.time() >= catalog.sync_state.sent
             };
             let unsent = ids.iter().filter_map(record).filter(is_unsent).cloned().collect();
             if !ids.is_empty() {
@@ -115,15 +117,16 @@ impl Reconciliation {
         let peer_root = self.last_root.unwrap_or(peer.root);
         // All records were exchanged, even if new ones keep the roots apart.
         if !peer.outdated {
-            catalog.history.current = self.started;
+            catalog.sync_state.current = self.started;
         }
         if root != peer_root {
             return Next::Different { moved: root != own.root || peer_root != peer.root };
         }
-        catalog.history.sent = self.started;
+        catalog.sync_state.sent = self.started;
+        catalog.sync_state.began = own.began.min(peer.began);
         // The clock must also cover the records that were deleted before this node joined.
         for (writer, number) in &peer.clock.0 {
-            catalog.history.clock.raise(*writer, RecordNumber::at(self.started).min(*number));
+            catalog.sync_state.clock.raise(*writer, RecordNumber::at(self.started).min(*number));
         }
         Next::Equal
     }
@@ -139,7 +142,7 @@ impl Reconciliation {
         reply: SyncReply,
     ) -> Result<Vec<Bytes>, Refusal> {
         match (request, reply) {
-            (SyncRequest::Hello(own_root), SyncReply::Hello { root, outdated, clock }) => {
+            (SyncRequest::Hello(own_root), SyncReply::Hello { root, outdated, began, clock }) => {
                 if self.hellos.is_some() {
                     self.last_root = Some(root);
                     return Ok(Vec::new());
@@ -147,9 +150,10 @@ impl Reconciliation {
                 let own = Hello {
                     root: own_root,
                     outdated: catalog.is_outdated(self.started),
-                    clock: catalog.history.clock.clone(),
+                    began: catalog.sync_state.began,
+                    clock: catalog.sync_state.clock.clone(),
                 };
-                self.hellos = Some(Hellos { own, peer: Hello { root, outdated, clock } });
+                self.hellos = Some(Hellos { own, peer: Hello { root, outdated, began, clock } });
                 self.to_compare.push(Prefix::default());
             }
             (SyncRequest::Compare(prefixes), SyncReply::Branches(branches))
@@ -172,8 +176,9 @@ impl Reconciliation {
 
     /// Whether to take a record of the peer. An outdated peer may still have deleted ones.
     pub fn wants(&self, record: &CheckedRecord) -> bool {
-        let is_gone =
-            |it: &Hellos| it.peer.outdated && record.may_be_deleted(&it.own.clock, self.started);
+        let is_gone = |it: &Hellos| {
+            it.peer.outdated && record.may_be_deleted((&it.own.clock, it.own.began), self.started)
+        };
         !self.hellos.as_ref().is_some_and(is_gone)
     }
 
@@ -220,9 +225,17 @@ impl Catalog {
         match request {
             SyncRequest::Hello(other) => {
                 let root = self.root();
-                let clock =
-                    (root != *other).then(|| self.history.clock.clone()).unwrap_or_default();
-                Ok(SyncReply::Hello { root, outdated: self.is_outdated(now), clock })
+                let clock = if root == *other {
+                    VectorClock::default()
+                } else {
+                    self.sync_state.clock.clone()
+                };
+                Ok(SyncReply::Hello {
+                    root,
+                    outdated: self.is_outdated(now),
+                    began: self.sync_state.began,
+                    clock,
+                })
             }
             SyncRequest::Compare(prefixes)
                 if prefixes.len() <= REQUEST_ITEMS

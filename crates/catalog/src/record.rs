@@ -12,15 +12,19 @@ use protocol::{
 };
 use std::{fmt, sync::Arc};
 
+/// The memory of a record beside its bytes, and that of a term in the index beside its text.
+const RECORD_BYTES: usize = 600;
+const TERM_BYTES: usize = 200;
+
 /// Identifies an entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Key {
+pub struct EntryKey {
     pub owner: PublicKey,
     pub name: Name,
     pub version: Option<Version>,
 }
 
-impl fmt::Display for Key {
+impl fmt::Display for EntryKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.owner, self.name)?;
         self.version.as_ref().map_or(Ok(()), |version| write!(f, "@{version}"))
@@ -30,7 +34,7 @@ impl fmt::Display for Key {
 /// A well-formed record with a valid signature.
 #[derive(Clone, Debug)]
 pub struct CheckedRecord {
-    pub key: Arc<Key>,
+    pub key: Arc<EntryKey>,
     pub id: Digest,
     pub number: RecordNumber,
     pub writer: PublicKey,
@@ -81,7 +85,7 @@ impl CheckedRecord {
         let Record { owner, name, version, number, holder, entry } = signed.payload;
         let terms = entry.as_ref().map(Term::all_of).transpose()?.unwrap_or_default();
         Ok(Self {
-            key: Arc::new(Key { owner, name, version }),
+            key: Arc::new(EntryKey { owner, name, version }),
             id: Digest::of("polity catalog record", &[bytes]),
             number,
             writer: signed.by,
@@ -107,10 +111,17 @@ impl CheckedRecord {
         self.terms.is_empty()
     }
 
-    /// Whether a replica with this clock may lack the record because it was deleted: the replica has
-    /// seen later records of the writer, and this one is so old that its deletion can be gone.
-    pub fn may_be_deleted(&self, clock: &VectorClock, now: Time) -> bool {
-        now.since_ms(self.number.time()) > DELETION_KEPT_MS && clock.of(&self.writer) >= self.number
+    /// Whether a replica may lack the record because it was deleted: the replica has seen later records
+    /// of the writer, and both are so old that a deletion can be gone.
+    pub fn may_be_deleted(&self, (clock, began): (&VectorClock, Time), now: Time) -> bool {
+        now.since_ms(self.number.time().max(began)) > DELETION_KEPT_MS
+            && clock.of(&self.writer) >= self.number
+    }
+
+    /// About what the record takes in a replica, if it shares no term with another one.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        let terms: usize = self.terms.iter().map(|term| TERM_BYTES + term.text_bytes()).sum();
+        (RECORD_BYTES + self.bytes.len() + terms) as u64
     }
 
     /// The highest rank wins. The id decides only if a writer has used a number twice.

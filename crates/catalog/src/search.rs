@@ -1,7 +1,7 @@
 //! Answers a query in the order of the keys, from the part of the index that has the fewest entries.
 
 use crate::{
-    Catalog, CheckedRecord, Key, Query,
+    Catalog, CheckedRecord, EntryKey, Query,
     index::{ByKey, Postings},
     query::TermRange,
 };
@@ -20,20 +20,20 @@ type Records<'a> = Box<dyn Iterator<Item = &'a Arc<CheckedRecord>> + 'a>;
 pub struct Page {
     pub entries: Vec<Arc<CheckedRecord>>,
     /// The key after which the search continues, unless it is complete.
-    pub next: Option<Arc<Key>>,
+    pub next: Option<Arc<EntryKey>>,
 }
 
 impl Catalog {
     /// Finds at most `limit` entries whose keys follow `after`.
-    pub fn search(&self, query: &Query, after: Option<&Key>, limit: usize) -> Page {
+    pub fn search(&self, query: &Query, after: Option<&EntryKey>, limit: usize) -> Page {
         let helpful = query.conditions.iter().filter(|condition| !condition.negated);
         let sources = helpful.filter_map(|condition| self.postings(&condition.ranges));
         let source = sources.min_by_key(|postings| size(postings));
         let mut page = Page { entries: Vec::new(), next: None };
-        let (mut scanned, mut last) = (0, None::<&Arc<Key>>);
+        let (mut scanned, mut last) = (0, None::<&Arc<EntryKey>>);
         let owners = self.owners(query, after);
         let candidates = owners.flat_map(|owner| {
-            let first = Key { owner, name: Name::lower_bound(&query.prefix), version: None };
+            let first = EntryKey { owner, name: Name::lower_bound(&query.prefix), version: None };
             let start = match after {
                 Some(after) if *after >= first => Bound::Excluded(after.clone()),
                 _ => Bound::Included(first),
@@ -56,7 +56,7 @@ impl Catalog {
     }
 
     /// The owners whose names a page may have.
-    fn owners(&self, query: &Query, after: Option<&Key>) -> impl Iterator<Item = PublicKey> {
+    fn owners(&self, query: &Query, after: Option<&EntryKey>) -> impl Iterator<Item = PublicKey> {
         let (only, first) = (query.owner, after.map(|key| key.owner));
         let all = self.owners_with_records();
         all.filter(move |owner| only.is_none_or(|only| only == *owner) && Some(*owner) >= first)
@@ -69,13 +69,19 @@ impl Catalog {
         (all.len() <= 1 || size(&all) <= SORTED_ENTRIES).then_some(all)
     }
 
-    fn candidates<'a>(&'a self, source: Option<&[&'a Postings]>, start: Bound<Key>) -> Records<'a> {
+    fn candidates<'a>(
+        &'a self,
+        source: Option<&[&'a Postings]>,
+        start: Bound<EntryKey>,
+    ) -> Records<'a> {
         let range = (start, Bound::Unbounded);
         match source {
-            None => Box::new(self.keys.range::<Key, _>(range).filter_map(|(_, all)| all.last())),
-            Some([only]) => Box::new(only.range::<Key, _>(range).map(|ByKey(record)| record)),
+            None => {
+                Box::new(self.keys.range::<EntryKey, _>(range).filter_map(|(_, all)| all.last()))
+            }
+            Some([only]) => Box::new(only.range::<EntryKey, _>(range).map(|ByKey(record)| record)),
             Some(several) => {
-                let rest = several.iter().flat_map(|it| it.range::<Key, _>(range.clone()));
+                let rest = several.iter().flat_map(|it| it.range::<EntryKey, _>(range.clone()));
                 let mut sorted: Vec<_> = rest.collect();
                 sorted.sort_unstable();
                 sorted.dedup();

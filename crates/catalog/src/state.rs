@@ -1,11 +1,16 @@
 //! One replica of the catalog, and the rule by which records merge.
 
-use crate::{CheckedRecord, Config, Key, Refusal, index::Index, merkle::MerkleSet};
+use crate::{
+    CheckedRecord, Config, EntryKey, Refusal,
+    index::{ByKey, Index},
+    merkle::MerkleSet,
+    term::{Field, Term},
+};
 use identity::{Digest, PublicKey};
 use protocol::{
     Time,
     catalog::{
-        DELETION_KEPT_MS, Name, RecordNumber, VersionChoice,
+        CLOCK_DRIFT_MS, DELETION_KEPT_MS, Name, RecordNumber, VersionChoice,
         sync::{Prefix, VectorClock},
     },
 };
@@ -15,48 +20,49 @@ use std::{
     sync::Arc,
 };
 
-/// By how much the clock of a writer may be ahead.
-const CLOCK_DRIFT_MS: u64 = 600_000;
 /// A replica counts as outdated a day before the first deletion that it has missed can be gone.
 const OUTDATED_MS: u64 = DELETION_KEPT_MS - 86_400_000;
 
 /// What a replica knows beyond its records. A node stores it beside them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct History {
+pub struct SyncState {
     pub clock: VectorClock,
+    /// When the oldest replica began whose state this one has taken. Only from then on does the lack of
+    /// a record show that it was deleted.
+    pub began: Time,
     /// When the replica was last equal to one that was not outdated.
     pub current: Time,
     /// Another replica has got the records that this node wrote until then.
     pub sent: Time,
 }
 
-impl History {
+impl SyncState {
     pub fn new(now: Time) -> Self {
-        Self { clock: VectorClock::default(), current: now, sent: Time(0) }
+        Self { clock: VectorClock::default(), began: now, current: now, sent: Time(0) }
     }
 }
 
 #[derive(Debug)]
 pub struct Catalog {
     config: Config,
-    pub(crate) history: History,
+    pub(crate) sync_state: SyncState,
     /// The records of each key by rising rank. Only the first can be a deletion.
-    pub(crate) keys: BTreeMap<Arc<Key>, Vec<Arc<CheckedRecord>>>,
+    pub(crate) keys: BTreeMap<Arc<EntryKey>, Vec<Arc<CheckedRecord>>>,
     pub(crate) index: Index,
     pub(crate) records: MerkleSet,
     deletions: BTreeSet<(RecordNumber, Digest)>,
-    /// The number and the bytes of each owner's records.
-    usage: BTreeMap<PublicKey, (u64, u64)>,
+    /// The memory that the records of each owner take.
+    usage: BTreeMap<PublicKey, u64>,
     /// The writers that have signed two records of one key with the same number.
     equivocators: BTreeSet<PublicKey>,
 }
 
 impl Catalog {
-    pub fn new(config: Config, history: History) -> Self {
+    pub fn new(config: Config, sync_state: SyncState) -> Self {
         Self {
             config,
-            history,
+            sync_state,
             keys: BTreeMap::new(),
             index: Index::default(),
             records: MerkleSet::default(),
@@ -90,11 +96,11 @@ impl Catalog {
         };
         let has_twin = known.iter().any(is_twin);
         let is_new = !known.iter().any(|old| replaces(old, record));
-        let grows = !known.iter().any(|old| replaces(record, old));
+        let freed: u64 =
+            known.iter().filter(|old| replaces(record, old)).map(|old| old.memory_bytes()).sum();
         self.equivocators.extend(has_twin.then_some(record.writer));
-        let (records, bytes) = self.usage.get(&owner).copied().unwrap_or_default();
-        let is_full = bytes >= self.config.owner_bytes && !record.is_deletion();
-        if is_new && (is_full || (grows && records >= self.config.owner_records)) {
+        let is_full = self.usage.get(&owner).is_some_and(|bytes| *bytes >= self.config.owner_bytes);
+        if is_new && is_full && record.memory_bytes() > freed {
             return Err(Refusal::Full(owner));
         }
         Ok(is_new)
@@ -102,7 +108,7 @@ impl Catalog {
 
     /// Merges a record that was admitted.
     pub fn merge(&mut self, mut record: CheckedRecord) {
-        self.history.clock.raise(record.writer, record.number);
+        self.sync_state.clock.raise(record.writer, record.number);
         if let Some((key, known)) = self.keys.get_key_value(&record.key) {
             if known.iter().any(|old| replaces(old, &record)) {
                 return;
@@ -111,8 +117,7 @@ impl Catalog {
         }
         self.index.share_terms(&mut record);
         let record = Arc::new(record);
-        let (count, bytes) = self.usage.entry(record.key.owner).or_default();
-        (*count, *bytes) = (*count + 1, *bytes + record.bytes().len() as u64);
+        *self.usage.entry(record.key.owner).or_default() += record.memory_bytes();
         self.deletions.extend(record.is_deletion().then_some((record.number, record.id)));
         self.records.insert(record.clone());
         self.change(&record.key, Some(&record), |old| replaces(&record, old));
@@ -136,10 +141,10 @@ impl Catalog {
 
     /// Drops the records that a writer signed after a time, and returns whether it had any.
     pub fn forget_after(&mut self, writer: PublicKey, time: Time) -> bool {
-        if self.history.clock.of(&writer).time() <= time {
+        if self.sync_state.clock.of(&writer).time() <= time {
             return false;
         }
-        self.history.clock.0.insert(writer, RecordNumber::at(time));
+        self.sync_state.clock.0.insert(writer, RecordNumber::at(time));
         let late = self.records(None).filter(|it| it.writer == writer && it.number.time() > time);
         let late: Vec<_> = late.map(|record| record.id).collect();
         late.iter().for_each(|id| self.forget(id));
@@ -149,15 +154,14 @@ impl Catalog {
     /// Adds a record to a key and removes others, and keeps the index in step.
     fn change(
         &mut self,
-        key: &Arc<Key>,
+        key: &Arc<EntryKey>,
         added: Option<&Arc<CheckedRecord>>,
         is_removed: impl Fn(&CheckedRecord) -> bool,
     ) {
         let records = self.keys.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
         records.last().inspect(|winner| self.index.remove(winner));
         for old in records.extract_if(.., |old| is_removed(old)) {
-            let (count, bytes) = self.usage.entry(key.owner).or_default();
-            (*count, *bytes) = (*count - 1, *bytes - old.bytes().len() as u64);
+            *self.usage.entry(key.owner).or_default() -= old.memory_bytes();
             self.deletions.remove(&(old.number, old.id));
             self.records.remove(&old.id);
         }
@@ -170,21 +174,21 @@ impl Catalog {
     }
 
     /// The number for the next record of a writer.
-    pub fn next_number(&self, writer: &PublicKey, key: &Key, now: Time) -> RecordNumber {
+    pub fn next_number(&self, writer: &PublicKey, key: &EntryKey, now: Time) -> RecordNumber {
         let of_key = self.records_of(key).last().map(|winner| winner.number).unwrap_or_default();
         // A clock that was far ahead must not keep this writer from writing other names.
-        let own = self.history.clock.of(writer);
+        let own = self.sync_state.clock.of(writer);
         let own = if own.time() > now.after_ms(CLOCK_DRIFT_MS) { of_key } else { own };
         RecordNumber(of_key.max(own).0.saturating_add(1)).max(RecordNumber::at(now))
     }
 
     /// The records of a key. The last one wins.
-    pub fn records_of(&self, key: &Key) -> &[Arc<CheckedRecord>] {
+    pub fn records_of(&self, key: &EntryKey) -> &[Arc<CheckedRecord>] {
         self.keys.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// The entry of a key, unless it is deleted.
-    pub fn entry(&self, key: &Key) -> Option<&Arc<CheckedRecord>> {
+    pub fn entry(&self, key: &EntryKey) -> Option<&Arc<CheckedRecord>> {
         self.records_of(key).last().filter(|winner| !winner.is_deletion())
     }
 
@@ -194,16 +198,17 @@ impl Catalog {
         owner: PublicKey,
         prefix: &str,
     ) -> impl Iterator<Item = &Arc<CheckedRecord>> {
-        let first = Key { owner, name: Name::lower_bound(prefix), version: None };
-        let winners = self.keys.range::<Key, _>(first..).filter_map(|(_, records)| records.last());
+        let first = EntryKey { owner, name: Name::lower_bound(prefix), version: None };
+        let winners =
+            self.keys.range::<EntryKey, _>(first..).filter_map(|(_, records)| records.last());
         winners
             .take_while(move |it| it.key.owner == owner && it.key.name.as_str().starts_with(prefix))
     }
 
     /// The entries of a name: the one without a version, then its versions, the highest last.
     pub fn versions(&self, owner: PublicKey, name: &Name) -> Vec<&Arc<CheckedRecord>> {
-        let first = Key { owner, name: name.clone(), version: None };
-        let of_name = self.keys.range::<Key, _>(first..);
+        let first = EntryKey { owner, name: name.clone(), version: None };
+        let of_name = self.keys.range::<EntryKey, _>(first..);
         let of_name = of_name.take_while(|(key, _)| key.owner == owner && key.name == *name);
         of_name.filter_map(|(_, all)| all.last().filter(|winner| !winner.is_deletion())).collect()
     }
@@ -253,17 +258,33 @@ impl Catalog {
         self.records.hash(Prefix::default())
     }
 
-    pub fn history(&self) -> &History {
-        &self.history
+    pub fn sync_state(&self) -> &SyncState {
+        &self.sync_state
     }
 
     pub fn equivocators(&self) -> &BTreeSet<PublicKey> {
         &self.equivocators
     }
 
+    /// Notes that most nodes of the network have this replica's state. That makes it current even if
+    /// all of them were away.
+    pub fn confirm(&mut self, now: Time) {
+        self.sync_state.current = now;
+    }
+
+    /// Whether an owner has an entry whose name begins with `prefix`. Deletions do not slow this down.
+    pub fn has_names(&self, owner: PublicKey, prefix: &str) -> bool {
+        let first = EntryKey { owner, name: Name::lower_bound(prefix), version: None };
+        let is_inside =
+            |ByKey(it): &ByKey| it.key.owner == owner && it.key.name.as_str().starts_with(prefix);
+        let mut by_type =
+            self.index.range(Term::text(Field::Type, "")..Term::text(Field::Type, "~"));
+        by_type.any(|entries| entries.range::<EntryKey, _>(&first..).next().is_some_and(is_inside))
+    }
+
     /// Whether the replica may have missed deletions that the others have dropped by now.
     pub fn is_outdated(&self, now: Time) -> bool {
-        now.since_ms(self.history.current) > OUTDATED_MS
+        now.since_ms(self.sync_state.current) > OUTDATED_MS
     }
 }
 

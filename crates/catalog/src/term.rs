@@ -33,6 +33,11 @@ impl Term {
         Self { field, value: Value::Text(text.into()) }
     }
 
+    pub(crate) fn text_bytes(&self) -> usize {
+        let path = if let Field::Metadata(path) = &self.field { path.len() } else { 0 };
+        path + if let Value::Text(text) = &self.value { text.len() } else { 0 }
+    }
+
     /// The type, the tags, and every value in the metadata.
     pub(crate) fn all_of(entry: &Entry) -> Result<Vec<Self>, Refusal> {
         entry.check_tags().map_err(unreadable)?;

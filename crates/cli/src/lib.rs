@@ -15,6 +15,7 @@ mod commands;
 mod connect;
 mod content;
 mod id_lookup;
+mod interruption;
 mod job;
 mod launch;
 mod out;

@@ -65,13 +65,16 @@ impl Connect for Tcp {
 async fn open(data: &DataDir) -> io::Result<Stream> {
     let api = data.api().map_err(io::Error::other)?;
     let api = api.ok_or(io::ErrorKind::NotConnected)?;
-    let stream = tokio::net::TcpStream::connect(api.addr).await?;
+    let host = api.host.unwrap_or_else(|| api.addr.ip().to_string());
+    let stream = tokio::net::TcpStream::connect((&*host, api.addr.port())).await?;
     stream.set_nodelay(true)?;
     let Some(authority) = data.api_authority().map_err(io::Error::other)? else {
         return Ok(Box::new(stream.compat()));
     };
     let connector = tls::connector(&authority).map_err(io::Error::other)?;
-    Ok(Box::new(connector.connect(api.addr.ip().into(), stream).await?.compat()))
+    Ok(Box::new(
+        connector.connect(host.try_into().map_err(io::Error::other)?, stream).await?.compat(),
+    ))
 }
 
 /// A client for the node that runs in a directory.

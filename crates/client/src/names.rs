@@ -52,6 +52,7 @@ impl FromStr for ContentName {
             first.len() > 40 && ["baf", "Qm"].iter().any(|start| first.starts_with(start));
         let is_name = !is_like_cid
             && !text.starts_with("ipfs://")
+            && !first.contains(|it: char| it.is_control() || it == '\\')
             && !first.is_empty()
             && !first.starts_with('.');
         text.parse()

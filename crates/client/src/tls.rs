@@ -84,7 +84,6 @@ impl Authority {
         params.distinguished_name = named("Polity node".into());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate().map_err(Failure::internal)?;
         let certificate =

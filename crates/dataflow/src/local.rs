@@ -78,14 +78,6 @@ pub(crate) fn cannot<'a>(verb: &'a str, path: &'a Path) -> impl Fn(io::Error) ->
     }
 }
 
-/// `None` in place of the error that a file is missing.
-pub(crate) fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        result => result.map(Some),
-    }
-}
-
 /// A checksum of both ends of the first `length` bytes of a file, or `None` if the file is shorter.
 pub(crate) fn fingerprint(file: &File, length: u64) -> io::Result<Option<u32>> {
     let count = length.min(FINGERPRINT_BYTES);

@@ -1,7 +1,7 @@
 //! Serves the API over HTTP, and content to tools of IPFS.
 //!
 //! [`serve`] offers an [`api::NodeApi`] as a REST API on loopback, under the paths of
-//! [`api::path`] and those of the DeCube paper, and [`serve_tls`] does so beyond loopback.
+//! [`api::path`] and the DeCube API, and [`serve_tls`] does so beyond loopback.
 //! [`ipfs::serve`] offers the node's content to IPFS tools, on a listener of its
 //! own. Both parse requests, enforce size and time limits and translate; no rule of the protocol
 //! lives here.

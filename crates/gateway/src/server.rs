@@ -335,10 +335,10 @@ mod tests {
             };
             routes.0.extend(forms.map(|path| (method.to_lowercase(), path)));
         }
-        let of_paper = |route: decube::Route| {
+        let of_decube = |route: decube::Route| {
             (route.method.as_str().to_lowercase(), route.path.replace('*', ""))
         };
-        routes.0.extend(decube::routes().into_iter().map(of_paper));
+        routes.0.extend(decube::routes().into_iter().map(of_decube));
         let document = openapi::document();
         let paths = document["paths"].as_object().unwrap();
         let described = paths.iter().flat_map(|(path, operations)| {

@@ -1,39 +1,59 @@
-//! Takes the snapshots that `polity snapshot schedule` has planned, one after the other.
+//! Takes the snapshots that `polity snapshot schedule` has planned. One that hangs holds up no other.
 
 use api::NodeApi;
 use client::data::DataDir;
+use futures::{StreamExt, stream::FuturesUnordered};
 use protocol::port::Clock;
 use snapshot::schedule::{self, Schedule};
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// How often the node looks for new schedules, and whether one is due.
 const CHECK_MS: u64 = 5_000;
-/// The pause after schedules could not be read, so that the log does not fill up.
+/// The pause after the files of schedules could not be read or written, so that the log does not fill up.
 const FAILED_MS: u64 = 600_000;
+/// Each snapshot takes memory and all cores.
+const RUNS_AT_ONCE: usize = 3;
 
 pub(crate) async fn run(
     node: Arc<dyn NodeApi>,
     data: DataDir,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<()> {
+    let (mut runs, mut running, mut pause_ms) =
+        (FuturesUnordered::new(), BTreeSet::new(), CHECK_MS);
     loop {
-        clock.pause(CHECK_MS).await;
-        if let Err(error) = run_due(&node, &data, &*clock).await {
+        tokio::select! {
+            () = clock.pause(pause_ms) => pause_ms = CHECK_MS,
+            Some(name) = runs.next() => drop(running.take(&name)),
+        }
+        let all = schedule::all(&data).unwrap_or_else(|error| {
             tracing::warn!(%error, "scheduled snapshots cannot be taken");
-            clock.pause(FAILED_MS).await;
+            pause_ms = FAILED_MS;
+            Vec::new()
+        });
+        for schedule in all.into_iter().filter(|it| it.next_run(clock.now()) <= clock.now()) {
+            if running.len() < RUNS_AT_ONCE && running.insert(schedule.plan.name.clone()) {
+                runs.push(take(schedule, &node, &data, &*clock));
+            }
         }
     }
 }
 
-async fn run_due(node: &Arc<dyn NodeApi>, data: &DataDir, clock: &dyn Clock) -> anyhow::Result<()> {
-    let is_due = |schedule: &Schedule| schedule.next_run(clock.now()) <= clock.now();
-    for schedule in schedule::all(data)?.into_iter().filter(is_due) {
-        let run = schedule.run(node, data, clock.now()).await?;
-        let name = &schedule.plan.name;
-        match run.problem {
-            None => tracing::info!(name, "took a scheduled snapshot"),
-            Some(problem) => tracing::warn!(name, problem, "a scheduled snapshot has a problem"),
+/// Returns the name of the schedule.
+async fn take(
+    schedule: Schedule,
+    node: &Arc<dyn NodeApi>,
+    data: &DataDir,
+    clock: &dyn Clock,
+) -> String {
+    let name = &schedule.plan.name;
+    match schedule.run(node, data, clock.now()).await.map(|run| run.problem) {
+        Ok(None) => tracing::info!(name, "took a scheduled snapshot"),
+        Ok(Some(problem)) => tracing::warn!(name, problem, "a scheduled snapshot has a problem"),
+        Err(error) => {
+            tracing::warn!(name, %error, "the run of a schedule cannot be noted");
+            clock.pause(FAILED_MS).await;
         }
     }
-    Ok(())
+    schedule.plan.name
 }

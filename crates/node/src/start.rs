@@ -8,7 +8,7 @@ mod tx_routes;
 
 use crate::{
     api_service::{ApiService, CheckedPrograms, KeyedOrders, StoredInterpreters},
-    catalog::Replica,
+    catalog::CatalogService,
     chain::{self, Chain, RecoveryExchange},
     durability::{self, Members, Pins},
     engine_settings::{engine_fingerprint, with_packaged_programs},
@@ -174,7 +174,7 @@ impl Node {
         let durability_service = durability::start(&shard_manager, &members, serve_filter)?;
         let stores = (home.store.clone(), shard_manager.clone());
         let catalog =
-            Replica::start(&startup, (members.clone(), gossip), stores, &mut tasks).await?;
+            CatalogService::start(&startup, (members.clone(), gossip), stores, &mut tasks).await?;
         let config = startup.config.maintenance.clone();
         let maintenance = Maintenance {
             home: home.clone(),

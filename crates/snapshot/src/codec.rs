@@ -4,7 +4,7 @@
 //! AES-256-GCM. The nonce is a keyed hash of the plain text, so that a repeated run makes the same blocks
 //! and different texts never share a nonce.
 
-use crate::format::{PLAIN_BYTES, malformed};
+use crate::format::{PLAIN_BYTES, malformed, too_many_files};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use bytes::Bytes;
 use client::Failure;
@@ -18,13 +18,13 @@ const ZSTD_LEVEL: i32 = 1;
 
 pub(crate) type SecretBytes = Zeroizing<[u8; 32]>;
 
-pub(crate) struct Codec {
+pub(crate) struct ChunkCodec {
     id_key: SecretBytes,
     nonce_key: SecretBytes,
     cipher: Option<LessSafeKey>,
 }
 
-impl Codec {
+impl ChunkCodec {
     pub(crate) fn new(key: Option<&SecretBytes>) -> Self {
         let derive =
             |context| Zeroizing::new(blake3::derive_key(context, key.map_or(&[], |it| &it[..])));
@@ -78,7 +78,7 @@ impl Codec {
 
 /// Seals on one thread, and keeps its buffers.
 pub(crate) struct Sealer<'a> {
-    codec: &'a Codec,
+    codec: &'a ChunkCodec,
     compressor: zstd::bulk::Compressor<'static>,
     compressed: Vec<u8>,
 }
@@ -86,9 +86,7 @@ pub(crate) struct Sealer<'a> {
 impl Sealer<'_> {
     pub(crate) fn seal(&mut self, plain: &[u8]) -> Result<Bytes, Failure> {
         if plain.len() > PLAIN_BYTES {
-            return Err(
-                Failure::usage("the snapshot has too many files").next("split it into several")
-            );
+            return Err(too_many_files());
         }
         self.compressed.clear();
         self.compressed.reserve(zstd::zstd_safe::compress_bound(plain.len()));
@@ -120,9 +118,9 @@ mod tests {
 
     #[test]
     fn sealed_bytes_open_only_whole_and_with_their_key() {
-        let [one, other] = [1, 2].map(|byte| Codec::new(Some(&Zeroizing::new([byte; 32]))));
+        let [one, other] = [1, 2].map(|byte| ChunkCodec::new(Some(&Zeroizing::new([byte; 32]))));
         for plain in [&b""[..], b"a secret", &[7; 100_000]] {
-            for codec in [&Codec::new(None), &one] {
+            for codec in [&ChunkCodec::new(None), &one] {
                 let sealed = codec.sealer().unwrap().seal(plain).unwrap();
                 assert_eq!(codec.open(sealed).unwrap(), plain);
             }
@@ -136,6 +134,6 @@ mod tests {
     #[test]
     fn a_frame_that_unpacks_beyond_the_bound_is_refused() {
         let frame = zstd::bulk::compress(&vec![0; PLAIN_BYTES + 1], 1).unwrap();
-        assert!(Codec::new(None).open([&[ZSTD], &frame[..]].concat().into()).is_err());
+        assert!(ChunkCodec::new(None).open([&[ZSTD], &frame[..]].concat().into()).is_err());
     }
 }

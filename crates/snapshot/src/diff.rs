@@ -2,7 +2,7 @@
 
 use crate::{
     Snapshot,
-    format::{Item, Kind, names},
+    format::{Item, ItemKind, names},
     shown,
 };
 use serde::Serialize;
@@ -44,7 +44,7 @@ pub fn diff(old: &Snapshot, new: &Snapshot) -> Vec<Difference> {
             (None, Some(new)) => (Some(Change::Added), new),
             (None, None) => return differences,
         };
-        let slash = if item.kind == Kind::Directory { "/" } else { "" };
+        let slash = if item.kind == ItemKind::Directory { "/" } else { "" };
         differences
             .extend(change.map(|change| Difference { change, path: shown(&item.path) + slash }));
     }
@@ -57,7 +57,7 @@ fn change_of(old: &Item, new: &Item) -> Option<Change> {
     };
     // The time of a directory follows from the changes in it, which are listed themselves.
     let mut meta = old.meta.clone();
-    if new.kind == Kind::Directory {
+    if new.kind == ItemKind::Directory {
         meta.modified = new.meta.modified;
     }
     if has_same_content {

@@ -1,7 +1,8 @@
 //! The key of encrypted snapshots, which age wraps for recipients or under a passphrase.
 //!
-//! Snapshots of one name share their key, because the next one must read the last. The machine that
-//! saves for recipients has no identity to unwrap it, and keeps it in its data directory instead.
+//! A snapshot has the key of the last one, because it must read that. The machine that saves for
+//! recipients has no identity to unwrap the key, and keeps it in its data directory instead. So another
+//! machine, or other recipients, begin with a new key.
 
 use crate::{codec::SecretBytes, format};
 use age::{pq, secrecy::SecretString, x25519};
@@ -35,12 +36,19 @@ pub enum Encryption {
 }
 
 /// What a reader has to open a snapshot.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub enum Unlock {
     #[default]
     Nothing,
-    IdentityFile(PathBuf),
-    PassphraseFile(PathBuf),
+    Identities(SecretFile),
+    Passphrase(SecretFile),
+}
+
+/// A file with a secret. It is read once, because it may be a pipe.
+#[derive(Clone)]
+pub struct SecretFile {
+    path: PathBuf,
+    text: Zeroizing<String>,
 }
 
 pub(crate) struct SeriesKey {
@@ -67,13 +75,14 @@ impl Encryption {
                     // The text is not repeated, because it may be the secret key.
                     any.map_err(|_| {
                         Failure::usage("a recipient is a public key of age, which begins with age1")
-                            .next("make one with: age-keygen -o key.txt")
+                            .next("make a key with 'age-keygen -o key.txt'; 'age-keygen -y key.txt' prints its recipient")
                     })
                 };
                 all.iter().map(parse).collect()
             }
             Self::PassphraseFile(path) => {
-                let mut recipient = age::scrypt::Recipient::new(read_passphrase(path)?);
+                let mut recipient =
+                    age::scrypt::Recipient::new(SecretFile::read(path)?.passphrase()?);
                 recipient.set_work_factor(WORK_FACTOR);
                 Ok(vec![Box::new(recipient)])
             }
@@ -91,7 +100,7 @@ impl Encryption {
         match (self, last) {
             (Self::None, _) => Ok(None),
             (Self::PassphraseFile(path), Some(wrapped)) => {
-                let secret = Unlock::PassphraseFile(path.clone()).unwrap_key(wrapped);
+                let secret = Unlock::Passphrase(SecretFile::read(path)?).unwrap_key(wrapped);
                 let secret = secret.map_err(|failure| failure.next(to_change))?;
                 Ok(Some(SeriesKey { secret, wrapped: wrapped.clone() }))
             }
@@ -113,13 +122,12 @@ impl Encryption {
         Ok(SeriesKey { secret, wrapped: writer.finish().map_err(Failure::internal)?.into() })
     }
 
-    /// The key in a file: its 32 bytes, then its wrapped form. This makes the file if there is none.
+    /// The key in a file: its 32 bytes, its wrapped form, and the hash of both. This makes the file if
+    /// there is none.
     fn kept_key(&self, path: &Path, fresh: bool) -> Result<SeriesKey, Failure> {
         let failed = |error: io::Error| Failure::file(path, &error);
-        let kept = match whole_file::read_bounded(path, FILE_BYTES) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Zeroizing::default(),
-            read => Zeroizing::new(read.map_err(failed)?),
-        };
+        let kept = disk::if_present(whole_file::read_bounded(path, FILE_BYTES)).map_err(failed)?;
+        let kept = Zeroizing::new(kept.unwrap_or_default());
         // A damaged key would make snapshots that no recipient can open.
         let whole = kept.split_last_chunk().filter(|(bytes, sum)| Digest::plain(bytes).0 == **sum);
         if let Some((secret, wrapped)) =
@@ -147,15 +155,15 @@ fn key_file(data: &DataDir, series: Digest, recipients: &[String]) -> PathBuf {
 
 impl Unlock {
     pub(crate) fn unwrap_key(&self, wrapped: &[u8]) -> Result<SecretBytes, Failure> {
-        let decryptor = age::Decryptor::new(wrapped).map_err(format::malformed)?;
+        let decryptor = age::Decryptor::new_buffered(wrapped).map_err(format::malformed)?;
         let (identities, path): (Vec<Box<dyn age::Identity>>, _) =
             match (self, decryptor.is_scrypt()) {
-                (Self::PassphraseFile(path), true) => {
-                    let mut identity = age::scrypt::Identity::new(read_passphrase(path)?);
+                (Self::Passphrase(file), true) => {
+                    let mut identity = age::scrypt::Identity::new(file.passphrase()?);
                     identity.set_max_work_factor(WORK_FACTOR + 3);
-                    (vec![Box::new(identity)], path)
+                    (vec![Box::new(identity)], &file.path)
                 }
-                (Self::IdentityFile(path), false) => (read_identities(path)?, path),
+                (Self::Identities(file), false) => (file.identities()?, &file.path),
                 (_, true) => {
                     let failure = Failure::usage("the snapshot is encrypted with a passphrase");
                     return Err(failure.next("add: --passphrase-file FILE"));
@@ -176,34 +184,44 @@ impl Unlock {
     }
 }
 
-fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
-    // Unlike most files, this one may be a pipe.
-    let mut bytes = Vec::with_capacity(4_096);
-    let read =
-        std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES).read_to_end(&mut bytes));
-    read.map_err(|error| Failure::file(path, &error))?;
-    let text = text_file::decode(bytes).map(Zeroizing::new);
-    text.map_err(|why| Failure::usage(format!("{}: {why}", text::path(path))))
-}
-
-/// The first line of a file.
-fn read_passphrase(path: &Path) -> Result<SecretString, Failure> {
-    let text = read_text(path)?;
-    let line = text.split(['\r', '\n']).next().filter(|line| !line.is_empty());
-    let empty =
-        || Failure::usage(format!("{}: its first line has no passphrase", text::path(path)));
-    line.map(SecretString::from).ok_or_else(empty)
-}
-
-fn read_identities(path: &Path) -> Result<Vec<Box<dyn age::Identity>>, Failure> {
-    let text = read_text(path)?;
-    let parse = |line: &str| {
-        let classic = line.parse::<x25519::Identity>().ok().map(|it| Box::new(it) as _);
-        classic.or_else(|| line.parse::<pq::Identity>().ok().map(|it| Box::new(it) as _))
-    };
-    let keys: Vec<_> = text.lines().map(str::trim).filter_map(parse).collect();
-    if keys.is_empty() {
-        return Err(Failure::usage(format!("{} has no line AGE-SECRET-KEY-…", text::path(path))));
+impl SecretFile {
+    /// # Errors
+    /// If the file cannot be read, or is no text.
+    pub fn read(path: &Path) -> Result<Self, Failure> {
+        let mut bytes = Vec::with_capacity(4_096);
+        let read = std::fs::File::open(path)
+            .and_then(|file| file.take(FILE_BYTES).read_to_end(&mut bytes));
+        read.map_err(|error| Failure::file(path, &error))?;
+        let text = text_file::decode(bytes).map(Zeroizing::new);
+        let text = text.map_err(|why| Failure::usage(format!("{}: {why}", text::path(path))))?;
+        Ok(Self { path: path.into(), text })
     }
-    Ok(keys)
+
+    /// The first line.
+    fn passphrase(&self) -> Result<SecretString, Failure> {
+        let path = text::path(&self.path);
+        // The first line of a key file is a comment with the time, which is easy to guess.
+        if self.text.contains("AGE-SECRET-KEY-") {
+            return Err(Failure::usage(format!("{path} has a key of age, and no passphrase"))
+                .next("encrypt with --recipient, and restore with --identity"));
+        }
+        let line = self.text.split(['\r', '\n']).next().filter(|line| !line.is_empty());
+        let empty = || Failure::usage(format!("{path}: its first line has no passphrase"));
+        line.map(SecretString::from).ok_or_else(empty)
+    }
+
+    fn identities(&self) -> Result<Vec<Box<dyn age::Identity>>, Failure> {
+        let parse = |line: &str| {
+            let classic = line.parse::<x25519::Identity>().ok().map(|it| Box::new(it) as _);
+            classic.or_else(|| line.parse::<pq::Identity>().ok().map(|it| Box::new(it) as _))
+        };
+        let keys: Vec<_> = self.text.lines().map(str::trim).filter_map(parse).collect();
+        if keys.is_empty() {
+            return Err(Failure::usage(format!(
+                "{} has no line AGE-SECRET-KEY-…",
+                text::path(&self.path)
+            )));
+        }
+        Ok(keys)
+    }
 }

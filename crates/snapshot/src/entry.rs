@@ -1,16 +1,20 @@
 //! Snapshots as entries of the catalog.
 
-use crate::{Node, format::Root, store::read_root};
+use crate::{
+    Node,
+    blocks::read_root,
+    format::{self, Root, Segment},
+};
 use api::{
     Code, EntryInfo, Metadata,
     request::{
         RequestHandler, call,
-        list::{GetName, SearchNames},
+        list::{GetBlock, GetName, SearchNames},
     },
 };
 use client::{Failure, names};
 use objects::Cid;
-use protocol::catalog::EntryType;
+use protocol::{Durability, catalog::EntryType};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -27,6 +31,9 @@ pub struct Summary {
     pub encrypted: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub durability: Option<String>,
+    /// How many lost nodes the snapshot survived when it was spread.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub survives: Option<u64>,
     /// Files that could not be read.
     pub left_out: u64,
 }
@@ -35,6 +42,15 @@ impl Summary {
     /// What an entry says. Other programs can have registered it with other metadata.
     pub fn of(entry: &EntryInfo) -> Self {
         serde_json::from_value(entry.metadata.clone().into()).unwrap_or_default()
+    }
+
+    /// Says so if too few nodes were there for the durability that was asked for.
+    pub fn shortfall(&self) -> Option<String> {
+        let durability: Durability = self.durability.as_ref()?.parse().ok()?;
+        let survives =
+            usize::try_from(self.survives?).ok().filter(|it| *it < durability.parity())?;
+        let nodes = client::text::plural(survives, "lost node");
+        Some(format!("too few nodes were connected for {durability}, so it survives {nodes}"))
     }
 
     pub(crate) fn to_metadata(&self) -> Result<Metadata, Failure> {
@@ -81,7 +97,7 @@ pub async fn history(node: &Node, one: &EntryInfo) -> Result<Vec<EntryInfo>, Fai
 /// # Errors
 /// If there is none, or one between them is missing.
 pub async fn uploaded_chunks(node: &Node, snapshot: &EntryInfo) -> Result<Vec<Cid>, Failure> {
-    let prefix = format!("chunks/{}/", snapshot.name);
+    let prefix = format!("{}/chunks/", snapshot.name);
     let under = Some(format!("{}/{prefix}", snapshot.owner));
     let search = SearchNames { under, ..SearchNames::default() };
     let numbered = |entry: EntryInfo| {
@@ -106,24 +122,37 @@ pub fn protected_root(entry: &EntryInfo) -> Option<Cid> {
 }
 
 /// The objects of a snapshot that are spread over nodes one by one.
-pub(crate) fn protected_parts(cid: Cid, root: Root) -> impl Iterator<Item = Cid> {
-    root.segments.into_iter().chain([Root::unlinked(cid)])
+pub(crate) fn protected_objects(root: Cid, segments: Vec<Cid>) -> impl Iterator<Item = Cid> {
+    segments.into_iter().chain([Root::unlinked(root)])
 }
 
-/// The protected objects of one snapshot that none of the others needs.
+/// The protected objects of a snapshot that no other one of its name needs. `full_name` has the owner's
+/// key, and no version.
+///
+/// An entry can point at the snapshot of another name, or at a root that lists its segments. Those
+/// belong to that name, and are never returned.
 ///
 /// # Errors
-/// If a root cannot be read.
-pub async fn parts_only_in(
+/// If a root or a segment cannot be read.
+pub async fn objects_only_in(
     node: &impl RequestHandler,
+    full_name: &str,
     one: Cid,
     others: Vec<Cid>,
 ) -> Result<Vec<Cid>, Failure> {
-    let mut parts: BTreeSet<_> = protected_parts(one, read_root(node, one).await?).collect();
-    for other in others {
-        for part in protected_parts(other, read_root(node, other).await?) {
-            parts.remove(&part);
-        }
+    let (series, root) = (format::series_of(full_name), read_root(node, one).await?);
+    if root.series != series || others.contains(&one) {
+        return Ok(Vec::new());
     }
-    Ok(parts.into_iter().collect())
+    let mut unused: BTreeSet<_> = root.segments.into_iter().collect();
+    for other in others {
+        let needed: BTreeSet<_> = read_root(node, other).await?.segments.into_iter().collect();
+        unused.retain(|segment| !needed.contains(segment));
+    }
+    let mut own = Vec::new();
+    for cid in unused {
+        let segment: Segment = format::decode(&call(node, GetBlock { cid }).await?)?;
+        own.extend((segment.series == series).then_some(cid));
+    }
+    Ok(protected_objects(one, own).collect())
 }

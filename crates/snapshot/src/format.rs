@@ -22,10 +22,18 @@ pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
 pub(crate) const SEGMENT_PIECES: usize = 65_536;
 /// The most bytes of a chunk, a table or a header before it is compressed.
 pub(crate) const PLAIN_BYTES: usize = (4 << 20) - 1_024;
+/// The largest index: that of about five million files.
+pub(crate) const INDEX_BYTES: u64 = 1 << 30;
+
+/// Identifies the snapshots of one name. `full_name` has the owner's key, and no version.
+pub(crate) fn series_of(full_name: &str) -> Digest {
+    Digest::of("polity snapshot series", &[full_name.as_bytes()])
+}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Root {
     pub(crate) format: u32,
+    pub(crate) series: Digest,
     pub(crate) segments: Vec<Cid>,
     /// The key of the snapshot as a file of age.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -50,7 +58,7 @@ pub(crate) struct Header {
 /// Chunks that one run has stored together.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Segment {
-    /// Follows from the name, so that no other name's snapshots share the segment.
+    /// Only snapshots of the same series share a segment.
     pub(crate) series: Digest,
     pub chunks: Vec<Cid>,
     /// Of the stored bytes of all chunks, one after the other.
@@ -68,7 +76,7 @@ pub(crate) struct Item {
     /// Names with slashes between them; empty for the directory that was saved.
     #[serde(with = "serde_bytes")]
     pub(crate) path: Vec<u8>,
-    pub(crate) kind: Kind,
+    pub(crate) kind: ItemKind,
     pub(crate) meta: Meta,
 }
 
@@ -89,7 +97,7 @@ pub(crate) type FileTime = (i64, u32);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Kind {
+pub(crate) enum ItemKind {
     Directory,
     File(FileContent),
     Symlink(ByteBuf),
@@ -120,7 +128,11 @@ pub(crate) enum Extent {
 
 impl Item {
     pub(crate) fn file(&self) -> Option<&FileContent> {
-        if let Kind::File(content) = &self.kind { Some(content) } else { None }
+        if let ItemKind::File(content) = &self.kind { Some(content) } else { None }
+    }
+
+    pub(crate) fn is_directory(&self) -> bool {
+        self.kind == ItemKind::Directory
     }
 
     /// The path of the directory that has this item.
@@ -149,6 +161,9 @@ pub(crate) fn encode_index(items: &[Item]) -> Result<Vec<u8>, Failure> {
         bytes.extend(length.to_be_bytes());
         bytes.extend(encoded);
     }
+    if bytes.len() as u64 > INDEX_BYTES {
+        return Err(too_many_files());
+    }
     Ok(bytes)
 }
 
@@ -162,7 +177,7 @@ pub(crate) fn decode_index(mut bytes: &[u8]) -> Result<Vec<Item>, Failure> {
             rest.split_at_checked(u32::from_be_bytes(*length) as usize).ok_or_else(cut)?;
         let item: Item = decode(encoded)?;
         let is_plain = |name: &[u8]| !matches!(name, b"" | b"." | b"..") && !name.contains(&0);
-        let is_top = item.path.is_empty() && item.kind == Kind::Directory;
+        let is_top = item.path.is_empty() && item.kind == ItemKind::Directory;
         let follows = items.last().is_none_or(|last| names(&last.path).lt(names(&item.path)));
         while directories.pop_if(|at| items[*at].path != item.parent()).is_some() {}
         let has_parent = item.parent().is_empty() || !directories.is_empty();
@@ -170,7 +185,7 @@ pub(crate) fn decode_index(mut bytes: &[u8]) -> Result<Vec<Item>, Failure> {
             let path = protocol::printable(&crate::shown(&item.path), 200);
             return Err(malformed(format!("the path {path} is repeated, or leads out of it")));
         }
-        directories.extend((item.kind == Kind::Directory).then_some(items.len()));
+        directories.extend((item.kind == ItemKind::Directory).then_some(items.len()));
         items.push(item);
         bytes = rest;
     }
@@ -181,6 +196,10 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
     canonical::parse(bytes, bytes.len()).map_err(malformed)
 }
 
+pub(crate) fn too_many_files() -> Failure {
+    Failure::usage("the snapshot has too many files").next("split it into several")
+}
+
 pub(crate) fn malformed(reason: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::Unverified, format!("the snapshot cannot be read: {reason}"))
 }
@@ -189,8 +208,8 @@ pub(crate) fn malformed(reason: impl std::fmt::Display) -> Failure {
 mod tests {
     use super::*;
 
-    fn index(items: &[(&str, Kind)]) -> Result<Vec<Item>, Failure> {
-        let item = |(path, kind): &(&str, Kind)| Item {
+    fn index(items: &[(&str, ItemKind)]) -> Result<Vec<Item>, Failure> {
+        let item = |(path, kind): &(&str, ItemKind)| Item {
             path: path.as_bytes().into(),
             kind: kind.clone(),
             meta: Meta::default(),
@@ -200,8 +219,8 @@ mod tests {
 
     #[test]
     fn an_index_cannot_lead_out_of_the_target() {
-        let (dir, file) = (Kind::Directory, Kind::File(FileContent::default()));
-        let link = Kind::Symlink(ByteBuf::from("/etc"));
+        let (dir, file) = (ItemKind::Directory, ItemKind::File(FileContent::default()));
+        let link = ItemKind::Symlink(ByteBuf::from("/etc"));
         let good =
             [("", dir.clone()), ("a", dir.clone()), ("a/b", file.clone()), ("a.c", link.clone())];
         assert_eq!(index(&good).unwrap().len(), 4);
@@ -230,7 +249,8 @@ mod tests {
         };
         let xattrs = vec![(ByteBuf::from("user.a"), ByteBuf::from("b"))];
         let meta = Meta { mode: 0o644, uid: 1, gid: 2, modified: (-1, 9), xattrs };
-        let bytes = encode_index(&[Item { path: b"a".into(), kind: Kind::File(content), meta }]);
+        let bytes =
+            encode_index(&[Item { path: b"a".into(), kind: ItemKind::File(content), meta }]);
         assert_eq!(
             Digest::plain(&bytes.unwrap()).to_string(),
             "a2nrjsucvn6ofqowsz6tgorcaklgqcbwiy4gq7ukkgct3y6fcq4a"

@@ -7,6 +7,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod blocks;
 mod codec;
 mod create;
 mod diff;
@@ -18,17 +19,16 @@ mod restore;
 pub mod retention;
 pub mod schedule;
 mod snapshot;
-mod store;
 mod verify;
 
 pub use create::{Created, Plan, Source, create};
 pub use diff::{Change, Difference, diff};
-pub use encryption::{Encryption, Unlock};
-pub use entry::{Summary, find, history, parts_only_in, protected_root, uploaded_chunks};
+pub use encryption::{Encryption, SecretFile, Unlock};
+pub use entry::{Summary, find, history, objects_only_in, protected_root, uploaded_chunks};
 pub use format::Segment;
 pub use restore::{RestoreOptions, Restored, restore, write_only_file};
 pub use snapshot::{Snapshot, segments};
-pub use verify::{Verified, verify};
+pub use verify::{VerifyReport, verify};
 
 use client::Failure;
 use serde::Serialize;

@@ -10,6 +10,9 @@ use client::Failure;
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
+/// The tag of snapshots that no policy deletes.
+pub const KEEP_TAG: &str = "keep";
+
 /// Keeps the latest snapshots, and the last one of each of the latest days, weeks and months that have
 /// any. Days are those of this machine's time zone, and weeks begin on Monday.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,23 +82,26 @@ impl Policy {
     }
 }
 
-/// Deletes the snapshots of a name that a policy does not keep, and returns them. Entries whose
-/// version is no time stay.
+/// Deletes the snapshots of a name that a policy does not keep, and returns them. With `tag` only
+/// those count that have it. Entries whose version is no time stay.
 ///
 /// # Errors
 /// If the node refuses.
 pub async fn prune(
     node: &Node,
     one: &EntryInfo,
-    policy: Policy,
+    (policy, tag): (Policy, Option<&str>),
     dry_run: bool,
 ) -> Result<Vec<EntryInfo>, Failure> {
     let dated = |entry: EntryInfo| {
         let time = DateTime::parse_from_rfc3339(entry.version.as_ref()?).ok()?;
         Some((time.with_timezone(&Local).date_naive(), entry))
     };
+    let counts = |entry: &EntryInfo| {
+        !entry.tags.contains(KEEP_TAG) && tag.is_none_or(|tag| entry.tags.contains(tag))
+    };
     let (days, entries): (Vec<_>, Vec<_>) =
-        history(node, one).await?.into_iter().rev().filter_map(dated).unzip();
+        history(node, one).await?.into_iter().rev().filter(counts).filter_map(dated).unzip();
     let gone = entries.into_iter().zip(policy.keeps(&days)).filter(|(_, keeps)| !keeps);
     let gone: Vec<_> = gone.map(|(entry, _)| entry).rev().collect();
     for entry in gone.iter().filter(|_| !dry_run) {

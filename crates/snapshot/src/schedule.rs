@@ -4,17 +4,17 @@
 //! commands as the node's user, which no token allows.
 
 use crate::{
-    Node, Plan, create,
+    Node, Plan, Summary, create,
     retention::{self, Policy},
 };
 use chrono::{DateTime, Days, Local, NaiveTime, TimeDelta, TimeZone};
 use client::{DataDir, Failure, whole_file};
-use disk::{Disk, RealDisk};
+use disk::{Disk, RealDisk, if_present};
 use identity::Digest;
 use protocol::Time;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
-    fs, io,
+    fs,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -23,6 +23,10 @@ const DIR: &str = "schedules";
 const FILE_BYTES: u64 = 16 << 20;
 /// The pause before a snapshot that failed is tried again.
 const RETRY_MS: u64 = 3_600_000;
+/// A snapshot that is due for longer than this counts as a problem.
+const OVERDUE_MS: u64 = 6 * 3_600_000;
+/// A schedule gives its snapshots this tag, and deletes no others.
+const TAG: &str = "scheduled";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule {
@@ -59,6 +63,14 @@ impl Schedule {
         }
     }
 
+    /// What has gone wrong in the last run, or that the next one is overdue.
+    pub fn problem(&self, now: Time) -> Option<String> {
+        let overdue = now.since_ms(self.next_run(now)) > OVERDUE_MS;
+        let overdue =
+            overdue.then(|| "overdue: the node does not run, or has not finished it yet".into());
+        overdue.or_else(|| self.last_run.as_ref()?.problem.clone())
+    }
+
     fn first_after(&self, time: Time, zone: &impl TimeZone) -> Time {
         let after =
             DateTime::from_timestamp_millis(time.0 as i64).unwrap_or_default().with_timezone(zone);
@@ -83,18 +95,26 @@ impl Schedule {
     pub async fn run(&self, node: &Node, data: &DataDir, started: Time) -> Result<Run, Failure> {
         let mut run = Run { started, snapshot: None, problem: None };
         let done = async {
-            let created = create(node, data, &self.plan, Arc::new(|_, _| {})).await?;
+            let mut plan = self.plan.clone();
+            plan.tags.push(TAG.into());
+            let created = create(node, data, &plan, Arc::new(|_, _| {})).await?;
             run.snapshot = Some(created.entry.reference.clone());
-            // Snapshots that lack files must not push out those that have them.
+            // Snapshots that lack files or copies must not push out those that have them.
             if let Some(first) = created.left_out.first() {
                 let (count, path, reason) = (created.left_out.len(), &first.path, &first.reason);
                 return Err(Failure::usage(format!("{count} left out, such as {path}: {reason}")));
             }
-            retention::prune(node, &created.entry, self.keep, false).await?;
+            if let Some(shortfall) = Summary::of(&created.entry).shortfall() {
+                return Err(Failure::usage(shortfall));
+            }
+            retention::prune(node, &created.entry, (self.keep, Some(TAG)), false).await?;
             created.after_failure.map_or(Ok(()), Err)
         };
         let done = done.await;
-        run.problem = done.err().map(|failure| failure.message);
+        run.problem = done.err().map(|Failure { message, next, .. }| match next {
+            Some(next) => format!("{message}; {next}"),
+            None => message,
+        });
         write(&file_of(data, &self.plan.name).with_extension("run"), &run)?;
         Ok(run)
     }
@@ -133,7 +153,8 @@ pub fn exists(data: &DataDir) -> bool {
 pub fn all(data: &DataDir) -> Result<Vec<Schedule>, Failure> {
     let mut all = Vec::new();
     for path in files(data)? {
-        let last_run = read(&path.with_extension("run"))?;
+        // A damaged note about the last run must not end the schedule. The next run replaces it.
+        let last_run = read(&path.with_extension("run")).unwrap_or_default();
         all.extend(read(&path)?.map(|schedule| Schedule { last_run, ..schedule }));
     }
     all.sort_by(|one, other| one.plan.name.cmp(&other.plan.name));
@@ -150,13 +171,6 @@ pub fn remove(data: &DataDir, name: &str) -> Result<bool, Failure> {
     };
     remove(file_of(data, name).with_extension("run"))?;
     Ok(remove(file_of(data, name))?.is_some())
-}
-
-fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        result => result.map(Some),
-    }
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Failure> {

@@ -2,9 +2,11 @@
 
 use crate::{
     Node, Unlock, blocking,
-    codec::Codec,
-    format::{self, Header, Item, Kind, PLAIN_BYTES, Root, Segment, Table, malformed},
-    store::{Store, read_root},
+    blocks::{BlockReader, read_root},
+    codec::ChunkCodec,
+    format::{
+        self, Header, INDEX_BYTES, Item, ItemKind, PLAIN_BYTES, Root, Segment, Table, malformed,
+    },
 };
 use bytes::Bytes;
 use client::{Exit, Failure};
@@ -16,13 +18,11 @@ use std::{collections::HashMap, sync::Arc};
 const SEGMENTS_AT_ONCE: usize = 16;
 /// Pieces of a file or an index that are requested together.
 const PIECES_AT_ONCE: usize = 16;
-/// The largest index: that of about twenty million files.
-const INDEX_BYTES: u64 = 4 << 30;
 
 pub struct Snapshot {
     pub(crate) cid: Cid,
-    pub(crate) store: Store,
-    pub(crate) codec: Arc<Codec>,
+    pub(crate) blocks: BlockReader,
+    pub(crate) codec: Arc<ChunkCodec>,
     /// The segments that could be read.
     pub(crate) segments: Vec<(Cid, Segment)>,
     /// The others, each with the reason.
@@ -45,24 +45,24 @@ impl Snapshot {
     /// # Errors
     /// If the key does not fit, or the index is lost. Other losses show when files are read.
     pub async fn open(node: &Node, cid: Cid, unlock: &Unlock) -> Result<Self, Failure> {
-        let (root, store, unlock) =
-            (read_root(&**node, cid).await?, Store::new(node), unlock.clone());
+        let (root, blocks, unlock) =
+            (read_root(&**node, cid).await?, BlockReader::new(node), unlock.clone());
         blocking(move || {
             let key = root.key.as_ref().map(|wrapped| unlock.unwrap_key(wrapped)).transpose()?;
-            Self::read(store, (cid, root), Arc::new(Codec::new(key.as_ref())))
+            Self::read(blocks, (cid, root), Arc::new(ChunkCodec::new(key.as_ref())))
         })
         .await
     }
 
     pub(crate) fn read(
-        store: Store,
+        blocks: BlockReader,
         (cid, root): (Cid, Root),
-        codec: Arc<Codec>,
+        codec: Arc<ChunkCodec>,
     ) -> Result<Self, Failure> {
         let Header { index } = format::decode(&codec.open(root.header)?)?;
         let (segments, lost_segments, pieces, items) = Default::default();
         let mut snapshot =
-            Self { cid, store, codec, segments, lost_segments, pieces, index, items };
+            Self { cid, blocks, codec, segments, lost_segments, pieces, index, items };
         root.segments.chunks(SEGMENTS_AT_ONCE).try_for_each(|some| snapshot.add_segments(some))?;
         let lengths =
             snapshot.index.iter().filter_map(|id| snapshot.pieces.get(id)).map(|it| it.length);
@@ -70,32 +70,41 @@ impl Snapshot {
             return Err(malformed("its index is too large"));
         }
         let mut index = Vec::new();
-        snapshot.read_pieces(&snapshot.index, |piece| Ok(index.extend_from_slice(piece)))?;
+        snapshot.read_pieces(&snapshot.index, |piece| {
+            index.extend_from_slice(piece);
+            Ok(())
+        })?;
         snapshot.items = format::decode_index(&index)?;
         Ok(snapshot)
+    }
+
+    /// The name of the file, if the snapshot is of a stream or of one file.
+    pub fn lone_file(&self) -> Option<String> {
+        let [item] = &self.items[..] else { return None };
+        item.file().map(|_| crate::shown(&item.path))
     }
 
     /// The path of every item, with the size of files. That of a directory ends in a slash.
     pub fn paths(&self) -> impl Iterator<Item = (String, Option<u64>)> {
         self.items.iter().filter(|item| !item.path.is_empty()).map(|item| {
-            let slash = if item.kind == Kind::Directory { "/" } else { "" };
+            let slash = if item.kind == ItemKind::Directory { "/" } else { "" };
             (crate::shown(&item.path) + slash, item.file().map(|content| content.size))
         })
     }
 
     fn add_segments(&mut self, cids: &[Cid]) -> Result<(), Failure> {
         let mut segments = Vec::new();
-        for (cid, bytes) in cids.iter().zip(self.store.get(cids)?) {
+        for (cid, bytes) in cids.iter().zip(self.blocks.get(cids)?) {
             match bytes {
                 Ok(bytes) => segments.push((*cid, format::decode::<Segment>(&bytes)?)),
                 Err(error) => self.lost_segments.push((*cid, error.message)),
             }
         }
         let tables: Vec<_> = segments.iter().map(|(_, segment)| segment.table).collect();
-        for ((cid, segment), mut table) in segments.into_iter().zip(self.store.get(&tables)?) {
+        for ((cid, segment), mut table) in segments.into_iter().zip(self.blocks.get(&tables)?) {
             if table.is_err() {
-                self.store.prefetch(cid);
-                table = self.store.get(&[segment.table])?.remove(0);
+                self.blocks.prefetch(cid);
+                table = self.blocks.get(&[segment.table])?.remove(0);
             }
             match table {
                 Ok(table) => {
@@ -139,8 +148,8 @@ impl Snapshot {
     /// Makes the node fetch these segments, unless it has them.
     pub(crate) fn prefetch(&self, segments: impl IntoIterator<Item = u32>) -> Result<(), Failure> {
         for (cid, segment) in segments.into_iter().map(|at| &self.segments[at as usize]) {
-            if !self.store.has_all(&segment.chunks)? {
-                self.store.prefetch(*cid);
+            if !self.blocks.has_all(&segment.chunks)? {
+                self.blocks.prefetch(*cid);
             }
         }
         Ok(())
@@ -166,7 +175,7 @@ impl Snapshot {
             let mut cids: Vec<_> = locations.iter().map(|it| self.chunk_of(*it)).collect();
             cids.sort();
             cids.dedup();
-            if !self.store.has_all(&cids)? {
+            if !self.blocks.has_all(&cids)? {
                 self.prefetch(
                     locations
                         .iter()
@@ -174,9 +183,9 @@ impl Snapshot {
                         .collect::<std::collections::BTreeSet<_>>(),
                 )?;
             }
-            let open = |sealed: crate::store::Fetched| self.codec.open(sealed.map_err(lost)?);
+            let open = |sealed: crate::blocks::Fetched| self.codec.open(sealed.map_err(lost)?);
             let chunks =
-                self.store.get(&cids)?.into_iter().map(open).collect::<Result<Vec<Bytes>, _>>()?;
+                self.blocks.get(&cids)?.into_iter().map(open).collect::<Result<Vec<Bytes>, _>>()?;
             for (id, location) in ids.iter().zip(locations) {
                 let at =
                     cids.binary_search(&self.chunk_of(location)).expect("its chunk was requested");
@@ -200,9 +209,9 @@ pub(crate) fn lost(reason: impl std::fmt::Display) -> Failure {
 /// # Errors
 /// If one is out of reach.
 pub async fn segments(node: &Node, root: Cid) -> Result<Vec<(Cid, Segment)>, Failure> {
-    let (root, store) = (read_root(&**node, root).await?, Store::new(node));
+    let (root, blocks) = (read_root(&**node, root).await?, BlockReader::new(node));
     blocking(move || {
-        let blocks = root.segments.iter().zip(store.get(&root.segments)?);
+        let blocks = root.segments.iter().zip(blocks.get(&root.segments)?);
         blocks.map(|(cid, bytes)| Ok((*cid, format::decode(&bytes.map_err(lost)?)?))).collect()
     })
     .await

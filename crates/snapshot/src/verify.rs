@@ -1,16 +1,14 @@
 //! Reads a whole snapshot, and checks every byte without writing any.
 
-use crate::{Problem, Progress, Snapshot, blocking};
+use crate::{Problem, Progress, Snapshot, blocking, blocks::CHUNKS_AT_ONCE};
 use client::Failure;
 use identity::Digest;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, HashSet};
 
-const CHUNKS_AT_ONCE: usize = 16;
-
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Verified {
+pub struct VerifyReport {
     pub files: u64,
     pub segments: u64,
     /// The segments that are incomplete, or do not have their SHA-256.
@@ -21,7 +19,7 @@ pub struct Verified {
 
 /// # Errors
 /// If the node fails.
-pub async fn verify(snapshot: Snapshot, progress: Progress) -> Result<Verified, Failure> {
+pub async fn verify(snapshot: Snapshot, progress: Progress) -> Result<VerifyReport, Failure> {
     blocking(move || {
         let mut pieces = BTreeMap::<_, Vec<_>>::new();
         for (id, location) in &snapshot.pieces {
@@ -36,7 +34,7 @@ pub async fn verify(snapshot: Snapshot, progress: Progress) -> Result<Verified, 
             snapshot.prefetch([at])?;
             let (mut hasher, mut chunk) = (Sha256::new(), 0);
             for cids in segment.chunks.chunks(CHUNKS_AT_ONCE) {
-                for sealed in snapshot.store.get(cids)? {
+                for sealed in snapshot.blocks.get(cids)? {
                     // What is wrong with a chunk shows in the hash, and in the files that need it.
                     let sealed = sealed.unwrap_or_default();
                     hasher.update(&sealed);
@@ -52,7 +50,7 @@ pub async fn verify(snapshot: Snapshot, progress: Progress) -> Result<Verified, 
         }
         let files = || snapshot.items.iter().filter_map(|item| Some((item, item.file()?)));
         let broken = files().filter(|(_, content)| !content.pieces().all(|id| intact.contains(id)));
-        Ok(Verified {
+        Ok(VerifyReport {
             files: files().count() as u64,
             segments: (snapshot.segments.len() + snapshot.lost_segments.len()) as u64,
             damaged_segments,

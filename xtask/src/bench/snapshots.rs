@@ -88,14 +88,15 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
         backups
             .push(theirs.time(&restic(repository, &["backup", compression], Some(&tree)), true)?);
     }
+    fs::remove_dir_all(&repositories[1])?;
     change(&files)?;
     let second = ours.time(&polity(&["create", "tree"], &tree), true)?;
     let their_second = theirs.time(&restic(0, &["backup"], Some(&tree)), true)?;
     let (back, their_back) = (env.unused_path("back"), env.unused_path("back"));
     let restore = ours.time(&polity(&["restore", "tree", "-o"], &back), true)?;
+    process::run(&env.scratch, Command::new("diff").arg("-rq").arg(&tree).arg(&back), LIMIT)?;
     let their_restore =
         theirs.time(&restic(0, &["restore", "latest", "--target"], Some(&their_back)), true)?;
-    process::run(&env.scratch, Command::new("diff").arg("-rq").arg(&tree).arg(&back), LIMIT)?;
     let node =
         peak_kib(&fs::read_to_string(format!("/proc/{}/status", network.home().pid()))?)? << 10;
 

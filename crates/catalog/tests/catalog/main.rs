@@ -6,7 +6,7 @@ mod merging;
 mod queries;
 mod repair;
 
-use catalog::{Catalog, CheckedRecord, Config, History, Key};
+use catalog::{Catalog, CheckedRecord, Config, EntryKey, SyncState};
 use identity::{Digest, NetworkId, PublicKey, SecretKey};
 use protocol::{
     Time,
@@ -23,9 +23,9 @@ fn writer(number: u8) -> SecretKey {
     SecretKey::from_seed([number; 32])
 }
 
-fn key(text: &str) -> Key {
+fn key(text: &str) -> EntryKey {
     let (name, version) = text.split_once('@').map_or((text, None), |(name, it)| (name, Some(it)));
-    Key {
+    EntryKey {
         owner: OWNER,
         name: name.parse().unwrap(),
         version: version.map(|it| it.parse().unwrap()),
@@ -33,7 +33,7 @@ fn key(text: &str) -> Key {
 }
 
 fn unsigned(name: &str, time_ms: u64, entry: Option<Entry>) -> Record {
-    let Key { owner, name, version } = key(name);
+    let EntryKey { owner, name, version } = key(name);
     Record { owner, name, version, number: RecordNumber::at(Time(time_ms)), holder: None, entry }
 }
 
@@ -46,7 +46,7 @@ fn tagged(tag: &str) -> Option<Entry> {
 }
 
 fn catalog_of<'a>(records: impl IntoIterator<Item = &'a CheckedRecord>) -> Catalog {
-    let mut catalog = Catalog::new(Config::default(), History::new(Time(0)));
+    let mut catalog = Catalog::new(Config::default(), SyncState::new(Time(0)));
     records.into_iter().for_each(|record| catalog.merge(record.clone()));
     catalog
 }

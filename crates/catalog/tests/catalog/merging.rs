@@ -3,7 +3,7 @@
 use crate::{
     ADMITTED, DAY_MS, NETWORK, OWNER, catalog_of, key, record, tag_of, tagged, unsigned, writer,
 };
-use catalog::{Catalog, CheckedRecord, Config, History, Refusal};
+use catalog::{Catalog, CheckedRecord, Config, Refusal, SyncState};
 use identity::{Digest, PublicKey, Signed, canonical};
 use proptest::{collection::vec, prelude::*, sample::Index};
 use protocol::{Time, catalog::Entry};
@@ -56,7 +56,7 @@ fn the_last_record_of_each_other_writer_stays_visible() {
     let catalog = catalog_of(&records);
     let ids: Vec<_> = catalog.records_of(&key("a")).iter().map(|record| record.id).collect();
     assert_eq!(ids, [records[1].id, records[2].id]);
-    assert_eq!(catalog.history().clock.of(&writer(1).public()), records[1].number);
+    assert_eq!(catalog.sync_state().clock.of(&writer(1).public()), records[1].number);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn one_bad_record_does_not_spoil_the_others() {
 #[test]
 fn a_flood_of_deletions_ends_at_the_limit_of_its_owner() {
     let mut catalog =
-        Catalog::new(Config { owner_records: 3, ..Config::default() }, History::new(Time(0)));
+        Catalog::new(Config { owner_bytes: 2_000, ..Config::default() }, SyncState::new(Time(0)));
     ["a", "b", "c"].into_iter().for_each(|name| catalog.merge(record(1, name, 1, None)));
     assert_eq!(
         catalog.admits(&record(1, "d", 2, None), ADMITTED, Time(5)),

@@ -58,7 +58,7 @@ fn conditions_mean_what_they_say() {
         ("size>=1GiB size<=1024m", "weather/2014"),
         ("tag=raw at<2014-01", "weather/2013"),
         ("tag!=raw type!=programs", "os"),
-        ("weather/", "weather/2013 weather/2014"),
+        ("prefix=weather/ prefix=w", "weather/2013 weather/2014"),
         ("name=weather", ""),
         ("name=fit version=^1.3", "fit@1.10.0"),
         ("version<1.3", "fit@1.2.0"),
@@ -71,7 +71,17 @@ fn conditions_mean_what_they_say() {
             assert_eq!(found(&catalog, query, limit).join(" "), expected, "{query}");
         }
     }
-    for query in ["type=thing", "=1", "a!b", "tag>a", "version=new", "a=\"b"] {
+    for query in [
+        "type=thing",
+        "=1",
+        "a!b",
+        "tag>a",
+        "version=new",
+        "version=latest",
+        "weather",
+        "prefix=a name=b",
+        "a=\"b",
+    ] {
         assert!(query.parse::<Query>().is_err(), "{query}");
     }
 }
@@ -93,7 +103,7 @@ fn pages_find_every_match_whichever_part_of_the_index_guides_them() {
         ("size>=100 tag=t3", |n| n * 7_919 % 5_000 >= 100 && n % 7 == 3),
         ("size<2600 size>2500", |n| (2_501..2_600).contains(&(n * 7_919 % 5_000))),
         ("size>7 size<7 size>=7", |_| false),
-        ("size>10 n01", |n| n * 7_919 % 5_000 > 10 && n / 1_000 == 1),
+        ("size>10 prefix=n01", |n| n * 7_919 % 5_000 > 10 && n / 1_000 == 1),
     ] {
         let expected: Vec<_> = (0..5_000).filter(|n| holds(*n)).map(name).collect();
         assert_eq!(found(&catalog, query, 37), expected, "{query}");

@@ -92,9 +92,9 @@ fn one_was_away() -> (Catalog, Catalog, Time) {
     [&mut away, &mut current]
         .into_iter()
         .for_each(|it| it.merge(record(1, "news", now.0 - 1, tagged("x"))));
-    let mut history = current.history().clone();
-    history.current = now;
-    let mut updated = Catalog::new(Default::default(), history);
+    let mut sync_state = current.sync_state().clone();
+    sync_state.current = now;
+    let mut updated = Catalog::new(Default::default(), sync_state);
     current.records(None).for_each(|record| updated.merge((**record).clone()));
     (away, updated, now)
 }
@@ -118,10 +118,21 @@ fn a_replica_that_was_away_too_long_takes_the_others_state_and_offers_its_unsent
 #[test]
 fn a_lone_node_loses_nothing_when_the_first_other_one_joins() {
     let (mut alone, now) = (catalog_of([&record(1, "kept", 1, tagged("x"))]), Time(400 * DAY_MS));
-    let mut newcomer = Catalog::new(Default::default(), catalog::History::new(now));
+    let mut newcomer = Catalog::new(Default::default(), catalog::SyncState::new(now));
     assert!(alone.is_outdated(now));
     assert!(matches!(reconcile(&mut alone, &mut newcomer, now).0, Next::Equal));
     assert_eq!([names(&alone), names(&newcomer)], [["kept"]; 2]);
+}
+
+#[test]
+fn a_newcomer_that_has_heard_only_the_latest_record_deletes_no_older_one() {
+    let now = Time(400 * DAY_MS);
+    let news = record(2, "news", now.0 - 1, tagged("x"));
+    let mut old = catalog_of([&record(2, "kept", 1, tagged("x")), &news]);
+    let mut newcomer = Catalog::new(Default::default(), catalog::SyncState::new(now));
+    newcomer.merge(news);
+    assert!(matches!(reconcile(&mut old, &mut newcomer, now).0, Next::Equal));
+    assert_eq!([names(&old), names(&newcomer)], [["kept", "news"]; 2]);
 }
 
 #[test]

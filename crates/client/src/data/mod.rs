@@ -82,6 +82,8 @@ pub enum DirOrigin {
 #[derive(Clone, Debug)]
 pub struct ApiEndpoint {
     pub addr: SocketAddr,
+    /// The name of somebody else's machine. It counts in the place of the IP address, which can change.
+    pub host: Option<String>,
     pub token: Zeroizing<String>,
     /// The node's process, if the node wrote it to the file.
     pub run: Option<NodeRun>,
@@ -102,6 +104,8 @@ pub struct NodeRun {
 #[serde(deny_unknown_fields)]
 struct ApiFile {
     addr: SocketAddr,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    host: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     run: Option<NodeRun>,
 }
@@ -311,7 +315,14 @@ impl DataDir {
     pub fn set_api(&self, addr: SocketAddr, token: &str) -> Result<(), Error> {
         let process = Process::current().map_err(|error| Error::io("/proc/self", error))?;
         let version = env!("CARGO_PKG_VERSION").to_string();
-        self.write_api(addr, token, Some(NodeRun { process, version, since: machine::now() }))
+        self.write_api(
+            &ApiFile {
+                addr,
+                host: None,
+                run: Some(NodeRun { process, version, since: machine::now() }),
+            },
+            token,
+        )
     }
 
     /// Lets the commands of a directory without a node use the API of somebody else's node.
@@ -320,13 +331,14 @@ impl DataDir {
     /// An error of the file system.
     pub fn set_foreign_api(
         &self,
-        (addr, authority): (SocketAddr, Option<&[u8]>),
+        (addr, host): (SocketAddr, Option<String>),
+        authority: Option<&[u8]>,
         token: &str,
     ) -> Result<(), Error> {
         let path = self.root.join(API_AUTHORITY);
         replace(&path, authority.unwrap_or_default(), 0o644)
             .map_err(|error| Error::io(&path, error))?;
-        self.write_api(addr, token, None)
+        self.write_api(&ApiFile { addr, host, run: None }, token)
     }
 
     /// The certificates in PEM that somebody else's API must show, if it speaks TLS.
@@ -343,11 +355,11 @@ impl DataDir {
         LOCKED.iter().any(|name| self.root.join(name).exists())
     }
 
-    fn write_api(&self, addr: SocketAddr, token: &str, run: Option<NodeRun>) -> Result<(), Error> {
+    fn write_api(&self, file: &ApiFile, token: &str) -> Result<(), Error> {
         let path = self.root.join("api.token");
         replace(&path, token.as_bytes(), 0o600).map_err(|error| Error::io(&path, error))?;
         let path = self.root.join(API);
-        let bytes = serde_json::to_vec(&ApiFile { addr, run }).expect("it has a JSON form");
+        let bytes = serde_json::to_vec(file).expect("it has a JSON form");
         replace(&path, &bytes, 0o644).map_err(|error| Error::io(&path, error))
     }
 
@@ -374,8 +386,8 @@ impl DataDir {
         let Some(bytes) = read_small(&path)? else { return Ok(None) };
         let file: ApiFile = serde_json::from_slice(&bytes)
             .map_err(|error| Error::Malformed { path, reason: error.to_string() })?;
-        let ApiFile { addr, run } = file;
-        Ok(self.token()?.map(|token| ApiEndpoint { addr, token, run }))
+        let ApiFile { addr, host, run } = file;
+        Ok(self.token()?.map(|token| ApiEndpoint { addr, host, token, run }))
     }
 
     /// Opens a file for locking, and creates it if it is missing.

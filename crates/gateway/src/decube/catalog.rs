@@ -144,9 +144,11 @@ async fn find(entry_type: EntryType, mut call: Call) -> Result<(Node, EntryInfo)
     Ok((call.node, entry.ok_or_else(missing)?))
 }
 
-async fn delete(entry_type: EntryType, call: Call) -> HandlerResult {
+async fn delete(entry_type: EntryType, mut call: Call) -> HandlerResult {
+    // An id without a version must not delete the latest version, and the next when it is repeated.
+    let name = call.path().await?;
     let (node, entry) = find(entry_type, call).await?;
-    node.ask(RemoveName { name: entry.full_name() }).await?;
+    node.ask(RemoveName { name }).await?;
     answer(&CatalogItem::from(entry))
 }
 
@@ -172,7 +174,7 @@ async fn query(call: Call) -> HandlerResult {
 }
 
 /// Makes every condition one on the metadata, where `version` or `name` are fields like any other. A
-/// word without an operator stays the beginning of a name.
+/// word without an operator is the beginning of a name.
 fn about_metadata(conditions: &str) -> String {
     let mut is_quoted = false;
     let words = conditions.split(|character: char| {
@@ -180,9 +182,9 @@ fn about_metadata(conditions: &str) -> String {
         character.is_whitespace() && !is_quoted
     });
     let qualified =
-        words.map(|word| match word.contains(['=', '<', '>']) && !word.starts_with("metadata.") {
-            true => format!("metadata.{word}"),
-            false => word.into(),
+        words.filter(|word| !word.is_empty()).map(|word| match word.contains(['=', '<', '>']) {
+            true => format!("metadata.{}", word.trim_start_matches("metadata.")),
+            false => format!("prefix={word}"),
         });
     qualified.collect::<Vec<_>>().join(" ")
 }

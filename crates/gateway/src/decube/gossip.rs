@@ -9,13 +9,10 @@ use api::{
 use axum::http::Method;
 use identity::{Digest, NetworkId, PublicKey};
 use objects::Cid;
-use protocol::catalog::{EntryType, RecordNumber};
+use protocol::catalog::{CLOCK_DRIFT_MS, EntryType, RecordNumber};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// By how much the clock of a delta's sender may be ahead.
-const CLOCK_DRIFT_MS: u64 = 600_000;
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 struct GossipStatus {
@@ -37,7 +34,7 @@ struct Delta {
     vector_clock: BTreeMap<String, u64>,
     #[serde(rename = "type")]
     merge: MergeRule,
-    /// A type, a colon and an id: `snapshots:snapshot-001`.
+    /// A type, a colon and an id: `snapshots:snapshot-001`. A deletion has `deleted` as its type.
     key: String,
     data: DeltaData,
     /// Nanoseconds since 1970.
@@ -139,7 +136,10 @@ async fn list(call: Call) -> HandlerResult {
         node_id: entry.writer.to_string(),
         vector_clock: [(entry.writer.to_string(), entry.number.0)].into(),
         merge: MergeRule::Lww,
-        key: format!("{}s:{}", entry.entry_type, entry.reference),
+        key: match entry.deleted {
+            true => format!("deleted:{}", entry.reference),
+            false => format!("{}s:{}", entry.entry_type, entry.reference),
+        },
         timestamp: entry.number.0.saturating_mul(1_000),
         data: DeltaData {
             tag: None,

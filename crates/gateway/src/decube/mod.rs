@@ -1,4 +1,4 @@
-//! The REST API of the DeCube paper, beside `/v1`. Each route translates to requests of the list.
+//! The DeCube API, beside `/v1`. Each route translates to requests of the list.
 
 mod catalog;
 mod consensus;

@@ -1,5 +1,5 @@
 //! `/storage`: objects and the chunks of snapshots. They are files in the store with the names
-//! `objects/ID` and `chunks/SNAPSHOT/INDEX`.
+//! `objects/ID` and `SNAPSHOT/chunks/INDEX`.
 
 use super::{Call, Content, Node, Route, answer, json, route};
 use crate::{
@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::sync::{Arc, Mutex, PoisonError};
 
+const CHUNK_BYTES: usize = 64 << 20;
 /// A chunk of 64 MiB in Base64, with line breaks and the other fields.
 const CHUNK_REQUEST_BYTES: usize = 90 << 20;
 
@@ -103,7 +104,7 @@ fn object_name(id: &str) -> Result<Name, ApiError> {
 }
 
 fn chunk_name(snapshot: &str, index: u32) -> Result<Name, ApiError> {
-    format!("chunks/{snapshot}/{index}").parse().map_err(malformed)
+    format!("{snapshot}/chunks/{index}").parse().map_err(malformed)
 }
 
 impl Node {
@@ -179,6 +180,9 @@ async fn put_chunk(call: Call) -> HandlerResult {
     data.retain(|character| !character.is_ascii_whitespace());
     let data =
         BASE64.decode(data.as_bytes()).map_err(|_| malformed("the data is not in Base64"))?;
+    if data.len() > CHUNK_BYTES {
+        return Err(ApiError::new(Code::TooLarge, "a chunk has at most 64 MiB").into());
+    }
     let found = HEXLOWER.encode(Digest::plain(&data).as_bytes());
     let claimed = ["sha256-", "sha256:"].iter().find_map(|start| hash.strip_prefix(start));
     if !claimed.unwrap_or(&hash).eq_ignore_ascii_case(&found) {

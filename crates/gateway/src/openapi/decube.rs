@@ -1,4 +1,4 @@
-//! The operations of the DeCube paper, from the table of their routes.
+//! The operations of the DeCube API, from the table of their routes.
 
 use super::{
     Operations, parameter,

@@ -69,7 +69,7 @@ pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
         Any::RemoveName(RemoveName { name }) => RemoveName::reply(ok(entry(&name))),
         Any::GetName(GetName { name, .. }) => {
             let (path, lost, versions) = (Vec::new(), vec![entry(&name)], vec!["1.2.0".into()]);
-            GetName::reply(ok(NameInfo { entry: entry(&name), path, lost, versions }))
+            GetName::reply(ok(NameInfo { entry: entry(&name), path, superseded: lost, versions }))
         }
         Any::SearchNames(_) => {
             SearchNames::reply(ok(NamePage { entries: vec![entry("a")], next: None }))

@@ -4,8 +4,8 @@
 //! entry comes last, so a client that got no answer can repeat its request.
 
 use super::{ApiService, names::metadata_text};
-use crate::catalog::Change;
-use ::catalog::Key;
+use crate::catalog::PendingWrite;
+use ::catalog::EntryKey;
 use api::{
     ApiError, AttestedRequest, Code, JobOrder, Metadata,
     request::{
@@ -25,8 +25,8 @@ use serde_json::{Value, json};
 
 /// What a request asks for.
 enum Action {
-    Create(Key, EntryType, Metadata),
-    Delete(Key),
+    Create(EntryKey, EntryType, Metadata),
+    Delete(EntryKey),
     Order(Box<JobOrder>),
 }
 
@@ -39,7 +39,7 @@ impl ApiService {
         let (attestation, signer) = self.check_signature(&request)?;
         let id = attestation.request_id(self.home.chain.network());
         let name = format!(".attested/{id}").parse().expect("a digest has only letters and digits");
-        let marker = Key { owner: self.catalog.owner()?, name, version: None };
+        let marker = EntryKey { owner: self.catalog.owner()?, name, version: None };
         if let Some(done) = self.catalog.lock().entry(&marker).and_then(|it| it.decode().entry) {
             return Err(ApiError::new(
                 Code::Duplicate,
@@ -60,16 +60,16 @@ impl ApiService {
             Action::Create(key, entry_type, mut metadata) => {
                 metadata.insert("transaction".into(), place.clone());
                 let entry = self.extended_entry(&key, entry_type, metadata);
-                Some(Change::new(key, Some(entry)))
+                Some(PendingWrite::new(key, Some(entry)))
             }
-            Action::Delete(key) => Some(Change::new(key, None)),
+            Action::Delete(key) => Some(PendingWrite::new(key, None)),
             Action::Order(_) => None,
         };
         if let Some(change) = change {
-            self.write_name(Change { holder: caller.holder(), ..change }).await?;
+            self.write_name(PendingWrite { holder: caller.holder(), ..change }).await?;
         }
         let entry = Entry { metadata: place.to_string(), ..Entry::default() };
-        self.write_name(Change::new(marker, Some(entry))).await?;
+        self.write_name(PendingWrite::new(marker, Some(entry))).await?;
         Ok(AttestedRequest { tx, height, key: signer, job })
     }
 
@@ -123,13 +123,7 @@ impl ApiService {
                 (EntryType::Snapshot, "snapshot_id")
             }
             AttestationType::ImageCreate => (EntryType::Image, "image_id"),
-            AttestationType::Job => {
-                caller.check(Scope::Submit)?;
-                let order: JobOrder = serde_json::from_value(payload.into()).map_err(malformed)?;
-                let order = JobOrder { idempotency_key: Some(id.to_string()), ..order };
-                let request = OrderJob { order };
-                return request.check().map(|()| Action::Order(Box::new(request.order)));
-            }
+            AttestationType::Job => return order_of(caller, payload, id),
         };
         let Some(Value::String(name)) = payload.remove(id_field) else {
             return Err(malformed(format!("it needs the text \"{id_field}\"")));
@@ -148,24 +142,21 @@ impl ApiService {
                 false => Err(ApiError::new(Code::NotFound, format!("there is no snapshot {name}"))),
             };
         }
-        let mut metadata = match payload.remove("metadata") {
-            Some(Value::Object(metadata)) => metadata,
-            Some(_) => return Err(malformed("\"metadata\" is no object")),
-            None => Metadata::new(),
-        };
-        metadata.extend(payload.remove("cluster_id").map(|cluster| ("cluster".into(), cluster)));
-        metadata.extend(payload);
+        self.check_hides_no_snapshots(&key)?;
+        let metadata = metadata_of(payload)?;
         // The ledger must not show an entry that the catalog refuses afterwards.
         let mut largest = metadata.clone();
         largest.insert("transaction".into(), json!({ "tx_hash": id, "block_height": u64::MAX }));
         let entry = self.extended_entry(&key, entry_type, largest);
-        self.catalog
-            .check(Change { holder: caller.holder(), ..Change::new(key.clone(), Some(entry)) })?;
+        self.catalog.check(PendingWrite {
+            holder: caller.holder(),
+            ..PendingWrite::new(key.clone(), Some(entry))
+        })?;
         Ok(Action::Create(key, entry_type, metadata))
     }
 
     /// The present entry of a key with further metadata, or a new one.
-    fn extended_entry(&self, key: &Key, entry_type: EntryType, more: Metadata) -> Entry {
+    fn extended_entry(&self, key: &EntryKey, entry_type: EntryType, more: Metadata) -> Entry {
         let present =
             self.catalog.lock().entry(key).and_then(|it| it.decode().entry).unwrap_or_default();
         let mut metadata: Metadata = serde_json::from_str(&present.metadata).unwrap_or_default();
@@ -180,6 +171,25 @@ impl ApiService {
         self.submit_until_final(&tx, |ledger| find(ledger).is_some()).await?;
         find(&chain.ledger()).ok_or_else(|| super::internal("the request has left the ledger"))
     }
+}
+
+fn order_of(caller: &Caller, payload: Metadata, id: Digest) -> Result<Action, ApiError> {
+    caller.check(Scope::Submit)?;
+    let order: JobOrder = serde_json::from_value(payload.into()).map_err(malformed)?;
+    let request = OrderJob { order: JobOrder { idempotency_key: Some(id.to_string()), ..order } };
+    request.check().map(|()| Action::Order(Box::new(request.order)))
+}
+
+/// The field `metadata` of a payload, with all further fields.
+fn metadata_of(mut payload: Metadata) -> Result<Metadata, ApiError> {
+    let mut metadata = match payload.remove("metadata") {
+        Some(Value::Object(metadata)) => metadata,
+        Some(_) => return Err(malformed("\"metadata\" is no object")),
+        None => Metadata::new(),
+    };
+    metadata.extend(payload.remove("cluster_id").map(|cluster| ("cluster".into(), cluster)));
+    metadata.extend(payload);
+    Ok(metadata)
 }
 
 fn has_fraction(value: &Value) -> bool {

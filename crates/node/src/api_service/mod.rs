@@ -35,7 +35,7 @@ pub(crate) use order_job::table_block;
 pub(crate) use programs::CheckedPrograms;
 
 use crate::{
-    catalog::Replica,
+    catalog::CatalogService,
     chain::RecoveryExchange,
     fleet::Fleet,
     flows::{Flows, describe},
@@ -85,7 +85,7 @@ pub(crate) struct ApiService {
     pub(crate) maintenance: Maintenance,
     pub(crate) flows: Flows,
     pub(crate) fleet: Fleet,
-    pub(crate) catalog: Replica,
+    pub(crate) catalog: CatalogService,
 }
 
 impl ApiService {

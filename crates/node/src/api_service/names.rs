@@ -2,10 +2,10 @@
 
 use super::{ApiService, maintenance::incomplete};
 use crate::{
-    catalog::{Change, Naming, refused},
+    catalog::{NameResolver, PendingWrite, refused},
     maintenance::FetchOptions,
 };
-use ::catalog::{CheckedRecord, Key, Query};
+use ::catalog::{CheckedRecord, EntryKey, Query, Refusal};
 use api::{
     ApiError, Code, EntryInfo, Metadata, NameInfo, NamePage, RecordPage, SignedRecord, path,
     request::{
@@ -14,26 +14,27 @@ use api::{
     },
 };
 use data_encoding::BASE64;
-use protocol::catalog::{CATALOG_RULES, Entry};
+use protocol::catalog::{CATALOG_RULES, Entry, EntryType};
 
 const USUAL_PAGE: usize = 100;
 /// The longest name with its owner, its version and a path below it.
 const TEXT_BYTES: usize = 4_096;
 
 impl ApiService {
-    pub(super) fn with_naming<T>(
+    pub(super) fn with_resolver<T>(
         &self,
-        read: impl FnOnce(&Naming<'_>) -> Result<T, ApiError>,
+        read: impl FnOnce(&NameResolver<'_>) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
         let (me, ledger) = (self.catalog.owner()?, self.home.chain.ledger());
-        read(&Naming { me, ledger: &ledger, catalog: &self.catalog.lock() })
+        read(&NameResolver { me, ledger: &ledger, catalog: &self.catalog.lock() })
     }
 
     /// The key of a name, if the caller may write it.
-    pub(super) fn writable_key(&self, caller: &Caller, name: &str) -> Result<Key, ApiError> {
-        let key = self.with_naming(|naming| naming.key(bounded(name)?))?;
+    pub(super) fn writable_key(&self, caller: &Caller, name: &str) -> Result<EntryKey, ApiError> {
+        let key = self.with_resolver(|resolver| resolver.key(bounded(name)?))?;
         if key.name.is_reserved() {
-            let message = format!("{} begins with a dot, as only the names of nodes do", key.name);
+            let message =
+                format!("{} begins with a dot, and Polity keeps such names for itself", key.name);
             return Err(ApiError::new(Code::Malformed, message));
         }
         // The grants in this node's directory are for its owner, and not for that owner's guests.
@@ -44,31 +45,32 @@ impl ApiService {
         Ok(key)
     }
 
-    pub(super) async fn write_name(&self, change: Change) -> Result<EntryInfo, ApiError> {
+    pub(super) async fn write_name(&self, change: PendingWrite) -> Result<EntryInfo, ApiError> {
         self.home.require_rules(CATALOG_RULES).await?;
         let before = self.catalog.lock().entry(&change.key).cloned();
         let record = self.catalog.write(change).await?;
         if let Some(before) = before {
             self.release_segments(&before).await?;
         }
-        self.with_naming(|naming| Ok(naming.describe(&record)))
+        self.with_resolver(|resolver| Ok(resolver.describe(&record)))
     }
 
     /// Lets other nodes drop the shards that only a snapshot needed which is gone now.
     async fn release_segments(&self, gone: &CheckedRecord) -> Result<(), ApiError> {
-        let protected_root = |record: &CheckedRecord| {
-            self.with_naming(|naming| Ok(snapshot::protected_root(&naming.describe(record))))
-        };
-        let Some(root) = protected_root(gone)? else { return Ok(()) };
-        let others: Vec<_> = self
-            .catalog
-            .lock()
-            .versions(gone.key.owner, &gone.key.name)
-            .into_iter()
-            .cloned()
-            .collect();
-        let others = others.iter().filter_map(|record| protected_root(record).transpose());
-        match snapshot::parts_only_in(self, root, others.collect::<Result<_, _>>()?).await {
+        let found = self.with_resolver(|resolver| {
+            let protected_root =
+                |record: &CheckedRecord| snapshot::protected_root(&resolver.describe(record));
+            let root = protected_root(gone);
+            let root = root.filter(|root| {
+                !resolver.catalog.winners(gone.key.owner, "").any(|it| it.cid == Some(*root))
+            });
+            let others = resolver.catalog.versions(gone.key.owner, &gone.key.name).into_iter();
+            Ok(root
+                .map(|root| (root, others.filter_map(|record| protected_root(record)).collect())))
+        })?;
+        let Some((root, others)) = found else { return Ok(()) };
+        let name = EntryKey { version: None, ..(*gone.key).clone() }.to_string();
+        match snapshot::objects_only_in(self, &name, root, others).await {
             Ok(objects) => self.catalog.release(objects).await,
             // A snapshot whose content is lost can be deleted nevertheless.
             Err(error) => {
@@ -85,13 +87,27 @@ impl ApiService {
     ) -> Result<EntryInfo, ApiError> {
         let SetName { name, entry_type, cid, tags, metadata, only_if_absent, fetch } = request;
         let key = self.writable_key(&caller, &name)?;
+        self.check_hides_no_snapshots(&key)?;
         if let Some(root) = cid.filter(|_| fetch) {
             let options = FetchOptions { below: true, first: &[] };
             let fetched = self.maintenance.fetch(root, options, |_, _| {}).await;
             fetched.map_err(|gone| incomplete("the name is not set, content is missing", gone))?;
         }
         let entry = Some(Entry { entry_type, cid, tags, metadata: metadata_text(metadata) });
-        self.write_name(Change { key, entry, holder: caller.holder(), only_if_absent }).await
+        self.write_name(PendingWrite { key, entry, holder: caller.holder(), only_if_absent }).await
+    }
+
+    /// An entry without a version goes before all versions of its name.
+    pub(super) fn check_hides_no_snapshots(&self, key: &EntryKey) -> Result<(), ApiError> {
+        let catalog = self.catalog.lock();
+        let latest =
+            catalog.versions(key.owner, &key.name).pop().filter(|it| it.key.version.is_some());
+        let latest = latest.and_then(|record| record.decode().entry);
+        if key.version.is_none() && latest.is_some_and(|it| it.entry_type == EntryType::Snapshot) {
+            let message = format!("{} is the name of snapshots, which this would hide", key.name);
+            return Err(ApiError::new(Code::Duplicate, message).next("choose another name"));
+        }
+        Ok(())
     }
 
     pub(super) async fn check_name(
@@ -101,7 +117,7 @@ impl ApiService {
     ) -> Result<String, ApiError> {
         let key = self.writable_key(&caller, &name)?;
         self.home.require_rules(CATALOG_RULES).await?;
-        self.catalog.check(Change::new(key.clone(), Some(Entry::default())))?;
+        self.catalog.check(PendingWrite::new(key.clone(), Some(Entry::default())))?;
         Ok(key.to_string())
     }
 
@@ -111,27 +127,28 @@ impl ApiService {
         name: String,
     ) -> Result<EntryInfo, ApiError> {
         let key = self.writable_key(&caller, &name)?;
-        self.with_naming(|naming| {
-            let (found, _) = naming.find(&name, false)?;
+        self.with_resolver(|resolver| {
+            let (found, _) = resolver.find(&name, false)?;
             if *found.key == key {
                 return Ok(());
             }
-            let latest = naming.describe(found).reference;
+            let latest = resolver.describe(found).reference;
             Err(ApiError::new(Code::NotFound, format!("{name} has only entries with versions"))
                 .next(format!("name one of them, such as {latest}")))
         })?;
-        self.write_name(Change { holder: caller.holder(), ..Change::new(key, None) }).await
+        self.write_name(PendingWrite { holder: caller.holder(), ..PendingWrite::new(key, None) })
+            .await
     }
 
     pub(super) fn find_name(&self, request: &GetName) -> Result<NameInfo, ApiError> {
-        self.with_naming(|naming| {
-            let (found, path) = naming.find(bounded(&request.name)?, request.with_path)?;
-            let others = naming.catalog.records_of(&found.key).iter().rev().skip(1);
+        self.with_resolver(|resolver| {
+            let (found, path) = resolver.find(bounded(&request.name)?, request.with_path)?;
+            let others = resolver.catalog.records_of(&found.key).iter().rev().skip(1);
             Ok(NameInfo {
-                entry: naming.describe(found),
+                entry: resolver.describe(found),
                 path: path.split('/').filter(|it| !it.is_empty()).map(String::from).collect(),
-                lost: others.map(|record| naming.describe(record)).collect(),
-                versions: naming.versions(found.key.owner, &found.key.name, path::ENTRIES),
+                superseded: others.map(|record| resolver.describe(record)).collect(),
+                versions: resolver.versions(found.key.owner, &found.key.name, path::ENTRIES),
             })
         })
     }
@@ -139,35 +156,33 @@ impl ApiService {
     pub(super) fn search_names(&self, request: SearchNames) -> Result<NamePage, ApiError> {
         let mut query: Query = bounded(&request.query)?.parse().map_err(refused)?;
         let limit = page_size(request.limit)?;
-        self.with_naming(|naming| {
+        self.with_resolver(|resolver| {
             if let Some(under) = &request.under {
-                let (owner, prefix) = naming.split_owner(bounded(under)?)?;
+                let (owner, prefix) = resolver.split_owner(bounded(under)?)?;
                 query.owner = Some(owner);
-                if !prefix.is_empty() {
-                    query.prefix = prefix.into();
-                }
+                query.narrow_prefix(prefix).map_err(|reason| refused(Refusal::Query(reason)))?;
             }
             if let Some(text) = &query.owner_text {
-                query.owner = Some(naming.owner_called(text)?.ok_or_else(|| {
+                query.owner = Some(resolver.owner_called(text)?.ok_or_else(|| {
                     ApiError::new(Code::NotFound, format!("no owner is called '{text}'"))
                         .next("see which there are with: polity node list")
                 })?);
             }
-            let after = request.after.as_deref().map(|text| naming.key(text)).transpose()?;
-            let page = naming.catalog.search(&query, after.as_ref(), limit);
-            let entries = page.entries.iter().map(|record| naming.describe(record)).collect();
+            let after = request.after.as_deref().map(|text| resolver.key(text)).transpose()?;
+            let page = resolver.catalog.search(&query, after.as_ref(), limit);
+            let entries = page.entries.iter().map(|record| resolver.describe(record)).collect();
             Ok(NamePage { entries, next: page.next.map(|key| key.to_string()) })
         })
     }
 
     pub(super) fn list_records(&self, request: ListRecords) -> Result<RecordPage, ApiError> {
         let limit = page_size(request.limit)?;
-        self.with_naming(|naming| {
-            let mut following = naming.catalog.records(request.after);
+        self.with_resolver(|resolver| {
+            let mut following = resolver.catalog.records(request.after);
             let page: Vec<_> = following.by_ref().take(limit).collect();
             let next = following.next().and(page.last()).map(|last| last.id);
             let records = page.into_iter().map(|record| SignedRecord {
-                entry: naming.describe(record),
+                entry: resolver.describe(record),
                 record: BASE64.encode(record.bytes()),
             });
             Ok(RecordPage { records: records.collect(), next })

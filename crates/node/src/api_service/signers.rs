@@ -2,8 +2,8 @@
 //! the owner's nodes know them.
 
 use super::{ApiService, names::metadata_text};
-use crate::catalog::Change;
-use ::catalog::Key;
+use crate::catalog::PendingWrite;
+use ::catalog::EntryKey;
 use api::{ApiError, Code, Metadata, SIGNER_PREFIX, request::list::AddSigner};
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_FIXED, ED25519, UnparsedPublicKey,
@@ -60,23 +60,28 @@ impl Signer {
 impl ApiService {
     /// The owner's present key, and those for which it vouches.
     pub(super) fn signers(&self) -> Result<Vec<Signer>, ApiError> {
-        self.with_naming(|naming| {
+        self.with_resolver(|resolver| {
             let start = HEXLOWER.decode(ED25519_START.as_bytes()).expect("it is hexadecimal");
-            let key = [&start, &naming.ledger.present_key(&naming.me).0[..]].concat();
-            let vouched = naming.catalog.winners(naming.me, SIGNER_PREFIX).filter_map(|record| {
-                let entry = naming.describe(record);
-                let key = BASE64.decode(entry.metadata.get("key")?.as_str()?.as_bytes()).ok()?;
-                Some(Signer { name: entry.name.strip_prefix(SIGNER_PREFIX)?.into(), key })
-            });
+            let key = [&start, &resolver.ledger.present_key(&resolver.me).0[..]].concat();
+            let vouched = resolver.catalog.winners(resolver.me, SIGNER_PREFIX);
+            // What a removed node has vouched for ends with it: it may have been stolen.
+            let vouched = vouched
+                .filter(|it| resolver.ledger.roster().node(&it.writer).is_some())
+                .filter_map(|record| {
+                    let entry = resolver.describe(record);
+                    let key =
+                        BASE64.decode(entry.metadata.get("key")?.as_str()?.as_bytes()).ok()?;
+                    Some(Signer { name: entry.name.strip_prefix(SIGNER_PREFIX)?.into(), key })
+                });
             Ok([Signer { name: OWNER.into(), key }].into_iter().chain(vouched).collect())
         })
     }
 
-    fn signer_key(&self, name: &str) -> Result<Key, ApiError> {
+    fn signer_key(&self, name: &str) -> Result<EntryKey, ApiError> {
         let malformed = |error: protocol::Error| ApiError::new(Code::Malformed, error.to_string());
         check_name(name).map_err(|error| ApiError::new(Code::Malformed, error.to_string()))?;
         let name = format!("{SIGNER_PREFIX}{name}").parse().map_err(malformed)?;
-        Ok(Key { owner: self.catalog.owner()?, name, version: None })
+        Ok(EntryKey { owner: self.catalog.owner()?, name, version: None })
     }
 
     pub(super) async fn add_signer(&self, request: AddSigner) -> Result<(), ApiError> {
@@ -97,18 +102,19 @@ impl ApiService {
         let metadata: Metadata =
             fields.into_iter().map(|(name, it)| (name.into(), it.into())).collect();
         let entry = Entry { metadata: metadata_text(metadata), ..Entry::default() };
-        self.write_name(Change::new(entry_key, Some(entry))).await.map(drop)
+        self.write_name(PendingWrite::new(entry_key, Some(entry))).await.map(drop)
     }
 
     pub(super) async fn remove_signer(&self, name: String) -> Result<(), ApiError> {
         let key = self.signer_key(&name)?;
-        if self.catalog.lock().entry(&key).is_none() {
+        if name == OWNER || self.signers()?.iter().all(|signer| signer.name != name) {
             return Err(ApiError::new(
                 Code::NotFound,
                 format!("you vouch for no key named {name}"),
             )
             .next("see which there are with: polity key vouch"));
         }
-        self.write_name(Change::new(key, None)).await.map(drop)
+        // An entry without a key stays for good, and a deletion only for 90 days.
+        self.write_name(PendingWrite::new(key, Some(Entry::default()))).await.map(drop)
     }
 }

@@ -1,10 +1,10 @@
 //! The records of the catalog on disk, in the order in which they were merged.
 
-use ::catalog::{Catalog, CheckedRecord, Config, History};
+use ::catalog::{Catalog, CheckedRecord, Config, SyncState};
 use anyhow::Context;
 use api::{ApiError, Code};
 use bytes::Bytes;
-use identity::canonical;
+use identity::{PublicKey, canonical};
 use protocol::{
     Time,
     port::{Log, LogError},
@@ -12,17 +12,17 @@ use protocol::{
 use std::{path::PathBuf, sync::Arc};
 use storage::Journal;
 
-const HISTORY: &str = "history";
+const STATE: &str = "sync-state";
 /// Records that are read or written at once.
 const BATCH_RECORDS: usize = 1_024;
 /// A journal with fewer superfluous records than this is not worth rewriting.
 const SPARE_RECORDS: u64 = 10_000;
-/// How far the stored history may lag behind. It only matters after months.
-const HISTORY_LAG_MS: u64 = 3_600_000;
+/// How far the stored state may lag behind. It only matters after months.
+const STATE_LAG_MS: u64 = 3_600_000;
 
 pub(super) struct RecordJournal {
     log: Journal,
-    stored: History,
+    stored: SyncState,
 }
 
 impl RecordJournal {
@@ -35,12 +35,12 @@ impl RecordJournal {
             format!("{}: remove it, and the node fetches the catalog from its peers", dir.display())
         };
         let log = Journal::open(dir.clone())?;
-        let stored = match log.value(HISTORY).await? {
+        let stored = match log.value(STATE).await? {
             Some(bytes) => canonical::decode(&bytes, bytes.len()).with_context(damaged)?,
             None => {
-                let history = History::new(now);
-                log.set(HISTORY, canonical::encode(&history).into()).await?;
-                history
+                let sync_state = SyncState::new(now);
+                log.set(STATE, canonical::encode(&sync_state).into()).await?;
+                sync_state
             }
         };
         let (mut catalog, all) = (Catalog::new(config, stored.clone()), log.range());
@@ -75,26 +75,37 @@ impl RecordJournal {
     pub(super) async fn rewrite(
         &mut self,
         records: &[Arc<CheckedRecord>],
-        history: History,
+        sync_state: SyncState,
     ) -> Result<(), ApiError> {
         let first = self.log.range().end;
         self.append(records).await?;
-        self.store(history).await?;
+        self.store(sync_state).await?;
         self.log.purge(first).await.map_err(failed)
     }
 
-    /// Stores the history if it has moved on. The next start finds the clock in the records.
-    pub(super) async fn update(&mut self, history: History) -> Result<(), ApiError> {
-        let lag = history
+    /// Stores the state if it has moved on. The next start finds the clock in the records.
+    pub(super) async fn update(
+        &mut self,
+        sync_state: SyncState,
+        me: &PublicKey,
+    ) -> Result<(), ApiError> {
+        let lag = sync_state
             .current
             .since_ms(self.stored.current)
-            .max(history.sent.since_ms(self.stored.sent));
-        if lag > HISTORY_LAG_MS { self.store(history).await } else { Ok(()) }
+            .max(sync_state.sent.since_ms(self.stored.sent));
+        // A record that counts as unsent after a long absence would come back from its deletion.
+        let has_sent =
+            (self.stored.sent..sync_state.sent).contains(&sync_state.clock.of(me).time());
+        if lag > STATE_LAG_MS || has_sent || sync_state.began < self.stored.began {
+            self.store(sync_state).await
+        } else {
+            Ok(())
+        }
     }
 
-    async fn store(&mut self, history: History) -> Result<(), ApiError> {
-        self.log.set(HISTORY, canonical::encode(&history).into()).await.map_err(failed)?;
-        self.stored = history;
+    async fn store(&mut self, sync_state: SyncState) -> Result<(), ApiError> {
+        self.log.set(STATE, canonical::encode(&sync_state).into()).await.map_err(failed)?;
+        self.stored = sync_state;
         Ok(())
     }
 }

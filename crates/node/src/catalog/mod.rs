@@ -5,15 +5,15 @@
 
 mod gossip;
 mod journal;
-mod naming;
 mod peers;
 mod releases;
+mod resolver;
 mod serve;
 mod sync;
 mod write;
 
-pub(crate) use naming::Naming;
-pub(crate) use write::Change;
+pub(crate) use resolver::NameResolver;
+pub(crate) use write::PendingWrite;
 
 use crate::{
     api_service::internal, chain::Chain, durability::Members, startup::StartupContext,
@@ -29,6 +29,7 @@ use objects::Cid;
 use peers::Peers;
 use protocol::port::{Clock, Gossip, Streams};
 use std::{
+    collections::BTreeSet,
     ops::Deref,
     sync::{Arc, Mutex, MutexGuard},
 };
@@ -37,7 +38,7 @@ use tokio::sync::{Notify, OwnedMutexGuard, mpsc};
 
 /// The replica. A cheap copy.
 #[derive(Clone)]
-pub(crate) struct Replica(Arc<Shared>);
+pub(crate) struct CatalogService(Arc<Shared>);
 
 pub(crate) struct Shared {
     catalog: Mutex<Catalog>,
@@ -57,7 +58,7 @@ pub(crate) struct Shared {
     data: DataDir,
 }
 
-impl Deref for Replica {
+impl Deref for CatalogService {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
@@ -68,7 +69,7 @@ impl Deref for Replica {
 /// What became of a record from elsewhere: whether it was new, or why it was refused.
 type Merged = Result<bool, Refusal>;
 
-impl Replica {
+impl CatalogService {
     /// Reads the stored records, and starts all tasks.
     pub(crate) async fn start(
         startup: &StartupContext,
@@ -117,10 +118,19 @@ impl Replica {
 
     /// The content that this node keeps if it has it: what its owner has named.
     pub(crate) fn named_content(&self) -> Vec<Cid> {
-        let (owner, catalog) = (self.owner().ok(), self.lock());
+        let (owner, ledger) = (self.owner().ok(), self.chain.ledger());
+        // Any node can name this owner as a holder. That counts only if the owner holds a grant of it.
+        let grantors = self.data.grants().map(|all| {
+            all.iter().map(|chain| ledger.principal(&chain.root_key())).collect::<BTreeSet<_>>()
+        });
+        // If the grants cannot be read, the content stays.
+        let is_grantor =
+            |other: &PublicKey| grantors.as_ref().map_or(true, |all| all.contains(other));
+        let catalog = self.lock();
         let is_own = |record: &&Arc<CheckedRecord>| {
             record.writer == self.key.public()
-                || owner.is_some_and(|it| it == record.key.owner || Some(it) == record.holder)
+                || owner == Some(record.key.owner)
+                || (owner.is_some() && owner == record.holder && is_grantor(&record.key.owner))
         };
         catalog.records(None).filter(is_own).filter_map(|record| record.cid).collect()
     }
@@ -154,8 +164,9 @@ impl Replica {
     /// Merges a record that a client brings, and passes it on.
     pub(crate) async fn merge_from_client(&self, record: Bytes) -> Result<bool, ApiError> {
         let now = self.clock.now();
-        let clock = self.lock().history().clock.clone();
-        let wanted = |record: &CheckedRecord| !record.may_be_deleted(&clock, now);
+        let state = self.lock().sync_state().clone();
+        let wanted =
+            |record: &CheckedRecord| !record.may_be_deleted((&state.clock, state.began), now);
         let merged = self.merge_all(vec![record.clone()], wanted).await?.remove(0);
         let is_new = merged.map_err(refused)?;
         if is_new {
@@ -206,8 +217,7 @@ pub(crate) fn refused(refusal: Refusal) -> ApiError {
         Refusal::Forged(_) => error(Code::BadSignature),
         Refusal::NotAWriter { .. } => error(Code::NotAdmitted),
         Refusal::FromTheFuture(_) => error(Code::Expired).next("look at the clock: polity doctor"),
-        Refusal::Full(_) => error(Code::Refused).next(
-            "raise owner_records or owner_bytes under [catalog] in config.toml of every node",
-        ),
+        Refusal::Full(_) => error(Code::Refused)
+            .next("raise owner_bytes under [catalog] in config.toml of every node"),
     }
 }

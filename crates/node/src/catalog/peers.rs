@@ -1,6 +1,6 @@
 //! What this node has found out about the replicas of its peers.
 
-use super::{Merged, Replica};
+use super::{CatalogService, Merged};
 use ::catalog::Refusal;
 use api::{CatalogStatus, ReplicaAgreement, ReplicaInfo};
 use identity::PublicKey;
@@ -40,7 +40,7 @@ impl Peers {
     }
 }
 
-impl Replica {
+impl CatalogService {
     /// Counts a refused record against the peer that brought it.
     pub(super) fn note_merged(&self, peer: PublicKey, merged: &Merged) {
         let Err(refusal) = merged else { return };
@@ -56,16 +56,35 @@ impl Replica {
         });
     }
 
+    /// Makes the replica current if most admitted nodes have had its root. Otherwise a network that was
+    /// switched off for 90 days would stay outdated for good.
+    pub(super) fn confirm_by_majority(&self) {
+        let nodes = self.chain.ledger().roster().nodes().count();
+        let root = self.lock().root();
+        let peers = self.peers.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let equal = 1 + peers.values().filter(|peer| peer.root == Some(root)).count();
+        drop(peers);
+        if 2 * equal > nodes {
+            self.lock().confirm(self.clock.now());
+        }
+    }
+
     pub(crate) fn status(&self) -> CatalogStatus {
         let ledger = self.chain.ledger();
+        let connected = self.streams.peers();
         let with_name = |info: &ReplicaInfo| {
             let owner = ledger.roster().owner(&ledger.roster().node(&info.node)?.owner)?;
-            Some(ReplicaInfo { owner_name: owner.name.clone(), ..info.clone() })
+            let state = match info.state {
+                ReplicaAgreement::Diverges => info.state,
+                state if connected.contains(&info.node) => state,
+                _ => ReplicaAgreement::NotConnected,
+            };
+            Some(ReplicaInfo { owner_name: owner.name.clone(), state, ..info.clone() })
         };
         let peers = self.peers.0.lock().unwrap_or_else(PoisonError::into_inner);
         let peers = peers.values().filter_map(with_name).collect();
         let mut catalog = self.lock();
-        let clock = catalog.history().clock.0.iter();
+        let clock = catalog.sync_state().clock.0.iter();
         CatalogStatus {
             vector_clock: clock.map(|(writer, number)| (writer.to_string(), *number)).collect(),
             node: self.key.public(),

@@ -3,8 +3,8 @@
 //! A release is the deletion of the name `.released/CID`. It reaches the holders of shards as any
 //! record does, also those that are away for weeks, and leaves the catalog after 90 days.
 
-use super::{Change, Replica};
-use ::catalog::{CheckedRecord, Key};
+use super::{CatalogService, PendingWrite};
+use ::catalog::{CheckedRecord, EntryKey};
 use api::{ApiError, USER_LABEL};
 use identity::PublicKey;
 use objects::Cid;
@@ -18,15 +18,16 @@ pub(super) fn is_release(record: &CheckedRecord) -> bool {
     record.key.name.as_str().starts_with(PREFIX)
 }
 
-fn key_of(owner: PublicKey, object: Cid) -> Key {
+fn key_of(owner: PublicKey, object: Cid) -> EntryKey {
     let name = format!("{PREFIX}{object}").parse().expect("a CID has only letters and digits");
-    Key { owner, name, version: None }
+    EntryKey { owner, name, version: None }
 }
 
-impl Replica {
+impl CatalogService {
     pub(crate) async fn release(&self, objects: Vec<Cid>) -> Result<(), ApiError> {
         let owner = self.owner()?;
-        let deletions = objects.into_iter().map(|object| Change::new(key_of(owner, object), None));
+        let deletions =
+            objects.into_iter().map(|object| PendingWrite::new(key_of(owner, object), None));
         self.write_all(deletions.collect()).await.map(drop)
     }
 

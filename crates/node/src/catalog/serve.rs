@@ -1,7 +1,7 @@
 //! Answers the peers that reconcile their catalogs with this one, or that forward a write.
 
 use super::{
-    Replica,
+    CatalogService,
     sync::{CATALOG, Connection, SESSION_TIMEOUT},
 };
 use crate::stream_permits::{StreamLimits, StreamPermits};
@@ -15,7 +15,7 @@ use protocol::{
 /// One peer may reconcile, and forward the writes of several clients.
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 256, strangers: 0, per_peer: 64 };
 
-impl Replica {
+impl CatalogService {
     pub(super) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
         let incoming = self.streams.accept(CATALOG)?;
         let permits =

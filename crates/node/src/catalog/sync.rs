@@ -1,6 +1,6 @@
 //! Reconciles this replica with those of peers: when they connect, on a timer, and on demand.
 
-use super::{Replica, run_to_end};
+use super::{CatalogService, run_to_end};
 use ::catalog::{Next, Reconciliation};
 use anyhow::{Context, bail};
 use api::{ApiError, ReplicaAgreement};
@@ -52,7 +52,7 @@ impl Connection {
     }
 }
 
-impl Replica {
+impl CatalogService {
     pub(super) async fn reconcile_regularly(self) -> anyhow::Result<()> {
         let connected = self.streams.events().filter_map(|event| match event {
             PeerEvent::Up(peer) => ready(Some(peer)),
@@ -69,7 +69,7 @@ impl Replica {
         tokio::select! {
             () = greeting => bail!("the network has closed"),
             () = catching_up => Ok(()),
-            failed = self.take_turns() => Ok(failed?),
+            failed = self.reconcile_in_turn() => Ok(failed?),
         }
     }
 
@@ -84,7 +84,7 @@ impl Replica {
     }
 
     /// Reconciles with one peer after the other, and cleans up in between.
-    async fn take_turns(&self) -> Result<(), ApiError> {
+    async fn reconcile_in_turn(&self) -> Result<(), ApiError> {
         // Nodes begin with different peers.
         let mut last = self.key.public();
         loop {
@@ -123,6 +123,9 @@ impl Replica {
                 info.problem = None;
             }
         });
+        if state == ReplicaAgreement::Equal {
+            self.confirm_by_majority();
+        }
         state
     }
 
@@ -162,7 +165,7 @@ impl Replica {
     /// Drops these records, expired deletions, and what removed nodes wrote after their removal.
     async fn clean_up(&self, ids: &[identity::Digest]) -> Result<(), ApiError> {
         let (mut journal, ledger) = (self.journal.clone().lock_owned().await, self.chain.ledger());
-        let (history, rewritten) = {
+        let (sync_state, rewritten) = {
             let mut catalog = self.lock();
             ids.iter().for_each(|id| catalog.forget(id));
             catalog.expire(self.clock.now());
@@ -173,12 +176,13 @@ impl Replica {
             }
             let rewrites = has_dropped || journal.is_wasteful(catalog.record_count());
             let all = rewrites.then(|| catalog.records(None).cloned().collect::<Vec<_>>());
-            (catalog.history().clone(), all)
+            (catalog.sync_state().clone(), all)
         };
+        let me = self.key.public();
         run_to_end(async move {
             match rewritten {
-                Some(records) => journal.rewrite(&records, history).await,
-                None => journal.update(history).await,
+                Some(records) => journal.rewrite(&records, sync_state).await,
+                None => journal.update(sync_state, &me).await,
             }
         })
         .await

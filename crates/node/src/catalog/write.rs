@@ -1,7 +1,7 @@
 //! Writes records: signs those of this node's owner, and forwards the others to a node of theirs.
 
-use super::{Replica, refused, sync::Connection};
-use ::catalog::{CheckedRecord, Key};
+use super::{CatalogService, refused, sync::Connection};
+use ::catalog::{CheckedRecord, EntryKey};
 use api::{ApiError, Code};
 use bytes::Bytes;
 use identity::PublicKey;
@@ -19,24 +19,24 @@ use std::sync::Arc;
 const FORWARD_ATTEMPTS: usize = 3;
 
 /// A write before it has a number.
-pub(crate) struct Change {
-    pub(crate) key: Key,
+pub(crate) struct PendingWrite {
+    pub(crate) key: EntryKey,
     /// A deletion has none.
     pub(crate) entry: Option<Entry>,
     pub(crate) holder: Option<PublicKey>,
     pub(crate) only_if_absent: bool,
 }
 
-impl Change {
+impl PendingWrite {
     /// A write of the owner itself.
-    pub(crate) fn new(key: Key, entry: Option<Entry>) -> Self {
+    pub(crate) fn new(key: EntryKey, entry: Option<Entry>) -> Self {
         Self { key, entry, holder: None, only_if_absent: false }
     }
 }
 
-impl Replica {
+impl CatalogService {
     /// Writes one record, here or on a node of its owner.
-    pub(crate) async fn write(&self, change: Change) -> Result<CheckedRecord, ApiError> {
+    pub(crate) async fn write(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
         if change.key.owner == self.owner()? {
             return Ok(self.write_all(vec![change]).await?.remove(0));
         }
@@ -46,7 +46,7 @@ impl Replica {
     /// Signs and stores records of this node's owner: all of them, or none.
     pub(super) async fn write_all(
         &self,
-        changes: Vec<Change>,
+        changes: Vec<PendingWrite>,
     ) -> Result<Vec<CheckedRecord>, ApiError> {
         let journal = self.journal.clone().lock_owned().await;
         let records = changes.into_iter().map(|change| self.sign(change));
@@ -57,30 +57,30 @@ impl Replica {
     }
 
     /// Checks that the catalog would take a write.
-    pub(crate) fn check(&self, change: Change) -> Result<(), ApiError> {
+    pub(crate) fn check(&self, change: PendingWrite) -> Result<(), ApiError> {
         let owner = self.owner()?;
         if change.key.owner != owner {
             self.held_grant(&change.key)?;
         }
-        self.sign(Change { key: Key { owner, ..change.key }, ..change }).map(drop)
+        self.sign(PendingWrite { key: EntryKey { owner, ..change.key }, ..change }).map(drop)
     }
 
-    fn sign(&self, change: Change) -> Result<CheckedRecord, ApiError> {
+    fn sign(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
         let (me, now, ledger) = (self.key.public(), self.clock.now(), self.chain.ledger());
         let mut catalog = self.lock();
         if change.only_if_absent && catalog.entry(&change.key).is_some() {
             return Err(exists(&change.key));
         }
         let number = catalog.next_number(&me, &change.key, now);
-        let Change { key: Key { owner, name, version }, entry, holder, .. } = change;
+        let PendingWrite { key: EntryKey { owner, name, version }, entry, holder, .. } = change;
         let record = Record { owner, name, version, number, holder, entry };
         let record = CheckedRecord::sign(record, ledger.network(), &self.key).map_err(refused)?;
         catalog.admits(&record, ledger.catalog_writer(&me), now).map_err(refused)?;
         Ok(record)
     }
 
-    async fn forward(&self, change: Change) -> Result<CheckedRecord, ApiError> {
-        let Change { key, entry, only_if_absent, .. } = change;
+    async fn forward(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
+        let PendingWrite { key, entry, only_if_absent, .. } = change;
         let grant = self.held_grant(&key)?;
         let (name, version) = (key.name.clone(), key.version.clone());
         let write = ForwardedWrite { grant, name, version, entry, only_if_absent };
@@ -110,7 +110,7 @@ impl Replica {
     }
 
     /// Merges the record that another node has signed on request.
-    async fn take_written(&self, bytes: Bytes, key: &Key) -> Result<CheckedRecord, ApiError> {
+    async fn take_written(&self, bytes: Bytes, key: &EntryKey) -> Result<CheckedRecord, ApiError> {
         self.merge_all(vec![bytes.clone()], |_| true).await?.remove(0).map_err(refused)?;
         let record = CheckedRecord::read_stored(&bytes).map_err(refused)?;
         let other = || ApiError::new(Code::Refused, "the owner's node has written another name");
@@ -118,7 +118,7 @@ impl Replica {
     }
 
     /// A grant in this node's directory with which its owner may write a name of another one.
-    fn held_grant(&self, key: &Key) -> Result<GrantChain, ApiError> {
+    fn held_grant(&self, key: &EntryKey) -> Result<GrantChain, ApiError> {
         let grants = self.data.grants().map_err(crate::api_service::internal)?;
         let (me, mut problem) = (self.owner()?, format!("you hold no grant to write {}", key.name));
         for chain in grants.into_iter().rev() {
@@ -141,7 +141,7 @@ impl Replica {
         &self,
         chain: &GrantChain,
         holder: PublicKey,
-        key: &Key,
+        key: &EntryKey,
     ) -> Result<bool, ledger::Refusal> {
         let (ledger, grant) = (self.chain.ledger(), &chain.last().payload);
         let is_meant = ledger.principal(&chain.root_key()) == key.owner
@@ -158,14 +158,17 @@ impl Replica {
     pub(super) async fn write_for(&self, peer: PublicKey, write: ForwardedWrite) -> SyncReply {
         let written = async {
             let ForwardedWrite { grant, name, version, entry, only_if_absent } = write;
-            let key = Key { owner: self.owner()?, name, version };
+            let key = EntryKey { owner: self.owner()?, name, version };
             let holder = self.chain.ledger().roster().node(&peer).map(|node| node.owner);
             let allowed = holder.map_or(Ok(false), |holder| self.check_grant(&grant, holder, &key));
             let refuse = |reason: String| ApiError::new(Code::Refused, reason);
             if !allowed.map_err(|refusal| refuse(refusal.to_string()))? {
                 return Err(refuse("the grant does not allow this write".into()));
             }
-            Ok(self.write_all(vec![Change { key, entry, holder, only_if_absent }]).await?.remove(0))
+            Ok(self
+                .write_all(vec![PendingWrite { key, entry, holder, only_if_absent }])
+                .await?
+                .remove(0))
         };
         match written.await {
             Ok(record) => SyncReply::Written(Bytes::copy_from_slice(record.bytes())),
@@ -179,15 +182,15 @@ impl Replica {
         &self,
         records: Vec<Arc<CheckedRecord>>,
     ) -> Result<(), ApiError> {
-        let change = |record: Arc<CheckedRecord>| Change {
+        let change = |record: Arc<CheckedRecord>| PendingWrite {
             holder: record.holder,
-            ..Change::new((*record.key).clone(), record.decode().entry)
+            ..PendingWrite::new((*record.key).clone(), record.decode().entry)
         };
         self.write_all(records.into_iter().map(change).collect()).await.map(drop)
     }
 }
 
-fn exists(key: &Key) -> ApiError {
+fn exists(key: &EntryKey) -> ApiError {
     let version = key.version.as_ref().map(|version| format!("@{version}")).unwrap_or_default();
     ApiError::new(Code::Duplicate, format!("{}{version} exists already", key.name))
 }

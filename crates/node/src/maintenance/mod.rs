@@ -70,7 +70,7 @@ pub(crate) struct Maintenance {
     pub(crate) home: Home,
     pub(crate) flows: Flows,
     pub(crate) fleet: crate::fleet::Fleet,
-    pub(crate) catalog: crate::catalog::Replica,
+    pub(crate) catalog: crate::catalog::CatalogService,
     /// Other machines. Further executors of this process are not among them: they share this store.
     pub(crate) peers: Arc<dyn Streams>,
     /// The client for IPFS peers, if the owner enabled it.

@@ -87,7 +87,7 @@ fn another_owner_writes_only_the_names_of_its_grant_until_that_is_revoked() {
 
 #[test]
 fn a_replica_that_diverges_is_shown() {
-    let limit = |at| if at == 1 { "[catalog]\nowner_records = 1\n".into() } else { String::new() };
+    let limit = |at| if at == 1 { "[catalog]\nowner_bytes = 1\n".into() } else { String::new() };
     let mut network = TestNetwork::up(2, limit);
     fs::write(network.path("a"), "a").unwrap();
     network.polity(0, &["name", "set", "one", "a"]).ok();

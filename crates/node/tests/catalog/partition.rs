@@ -64,7 +64,7 @@ fn three_of_seven_nodes_are_cut_off_and_all_end_with_one_root() {
         );
         let both = known(node, &format!("{owner}/both"));
         assert_eq!(
-            [&both["entry"]["metadata"]["says"], &both["lost"][0]["metadata"]["says"]],
+            [&both["entry"]["metadata"]["says"], &both["superseded"][0]["metadata"]["says"]],
             ["right", "left"]
         );
     }

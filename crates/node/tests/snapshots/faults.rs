@@ -76,7 +76,7 @@ fn a_damaged_chunk_costs_only_the_files_that_need_it() {
     network.restart(0);
     let verified = network.polity(0, &["snapshot", "verify", "t"]);
     assert!(
-        verified.code == Some(123) && verified.out.contains("1 of 55 files, 1 of 1 segment"),
+        verified.code == Some(123) && verified.out.contains("1 of 56 files, 1 of 1 segment"),
         "{verified:?}"
     );
     let restored = network.polity(0, &["snapshot", "restore", "t"]);
@@ -154,7 +154,17 @@ fn the_second_command_runs_whatever_happens_and_a_failure_leaves_no_snapshot() {
     until("the first command", || dir.join("began").exists().then_some(()));
     shell(&dir, &format!("kill -TERM {}", waiting.id()));
     assert_eq!(waiting.wait().unwrap().code(), Some(130));
-    assert_eq!(fs::read_to_string(dir.join("log")).unwrap(), "after\n".repeat(5));
+    // The signal comes while the first command runs.
+    let before = [
+        "--stdin",
+        "--before",
+        "kill -TERM $PPID; head -c 50000000 /dev/zero | cksum >&2; echo before >> log",
+    ];
+    assert_eq!(network.polity(0, &[&after[..], &before].concat()).code, Some(130));
+    assert_eq!(
+        fs::read_to_string(dir.join("log")).unwrap(),
+        "after\n".repeat(5) + "before\nafter\n"
+    );
     assert_eq!(network.polity(0, &["snapshot", "list"]).ok().out, "");
 }
 

@@ -1,5 +1,6 @@
 //! Snapshots on real nodes, with real trees and a real database.
 
+mod choices;
 mod faults;
 mod losses;
 mod round_trip;
@@ -40,6 +41,10 @@ fn write_tree(dir: &Path) {
     });
     let sparse = File::create(dir.join("sparse")).unwrap();
     sparse.write_all_at(b"middle", 8 << 20).and_then(|()| sparse.set_len(20 << 20)).unwrap();
+    File::create(dir.join("sub/small-sparse"))
+        .unwrap()
+        .write_all_at(b"after a hole", 64 << 10)
+        .unwrap();
     match setxattr(dir.join("large"), "user.origin", b"\0binary", XattrFlags::empty()) {
         Ok(()) | Err(rustix::io::Errno::NOTSUP) => {}
         Err(error) => panic!("{error}"),

@@ -12,7 +12,7 @@ mod version;
 
 pub use attestation::{Attestation, AttestationType};
 pub use name::{Name, is_below};
-pub use record::{DELETION_KEPT_MS, Entry, EntryType, Record, RecordNumber};
+pub use record::{CLOCK_DRIFT_MS, DELETION_KEPT_MS, Entry, EntryType, Record, RecordNumber};
 pub use version::{Version, VersionChoice};
 
 /// The first rules of the ledger under which nodes write to the catalog.

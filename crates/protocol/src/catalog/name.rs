@@ -11,7 +11,7 @@ use std::{fmt, str::FromStr};
 pub struct Name(Box<str>);
 
 impl Name {
-    /// Sorts before every name. No record can have it.
+    /// The first text that begins with `prefix`, for searches. It need not be a valid name.
     pub fn lower_bound(prefix: &str) -> Self {
         Self(prefix.into())
     }

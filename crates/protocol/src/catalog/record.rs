@@ -7,6 +7,8 @@ use objects::Cid;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
+/// By how much the clock of a writer may be ahead.
+pub const CLOCK_DRIFT_MS: u64 = 600_000;
 /// How long replicas keep a deletion.
 pub const DELETION_KEPT_MS: u64 = 90 * 86_400_000;
 

@@ -5,7 +5,7 @@
 //! a node cannot read does not spoil a message.
 
 use super::{Entry, Name, RecordNumber, Version};
-use crate::{fleet::GrantChain, pairs};
+use crate::{Time, fleet::GrantChain, pairs};
 use bytes::Bytes;
 use identity::{Digest, PublicKey};
 use serde::{Deserialize, Serialize};
@@ -67,6 +67,8 @@ pub enum SyncReply {
         root: Digest,
         /// Whether the replica was away for so long that it may have records whose deletions are gone.
         outdated: bool,
+        /// When the oldest replica began whose state this one has taken.
+        began: Time,
         /// Empty if the roots are equal.
         clock: VectorClock,
     },

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use client::machine;
 use identity::Digest;
 use rustix::{
-    fs::{Mode, OFlags, SeekFrom},
+    fs::{CWD, Mode, OFlags, ResolveFlags, SeekFrom},
     io::Errno,
 };
 use std::{
@@ -43,9 +43,15 @@ pub(super) struct OpenFile {
 
 impl OpenFile {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        // The path may have become a link or a pipe since it was listed.
+        // Since the path was listed, it may have become a pipe, and any part of it a link.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+        let opened =
+            match rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
+                // Kernels before 5.6 lack this call, and some containers forbid it.
+                Err(Errno::NOSYS | Errno::PERM) => rustix::fs::open(path, flags, Mode::empty()),
+                opened => opened,
+            };
+        let file = File::from(opened?);
         let before = file.metadata()?;
         if !before.is_file() {
             return Err(io::Error::other("it is no regular file any more"));
@@ -82,7 +88,7 @@ impl OpenFile {
     }
 }
 
-/// Where the next data from `at` on begins and ends. This leaves the file at its beginning.
+/// Where the next data from `at` on begins and ends. This moves the file's position there.
 fn next_data(file: &File, at: u64, size: u64) -> io::Result<(u64, u64)> {
     let seek = |to| rustix::fs::seek(file, to);
     let range =

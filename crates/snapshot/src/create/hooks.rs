@@ -5,22 +5,27 @@ use crate::blocking;
 use client::{Exit, Failure, text};
 use std::{
     io,
-    process::{Command, ExitStatus, Stdio},
+    process::{Child, Command, ExitStatus, Stdio},
+    sync::{Arc, Mutex, PoisonError},
 };
 
 /// The time between the two commands. The second one runs whatever happens meanwhile, also if the first
 /// one fails halfway or the user interrupts.
-pub(super) struct Pause(Option<Command>);
+pub(super) struct Pause {
+    before: Option<Arc<Mutex<Child>>>,
+    after: Option<Command>,
+}
 
 impl Pause {
     pub(super) async fn begin(plan: &Plan) -> Result<Self, Failure> {
-        let pause = Self(plan.after.as_ref().map(|line| hook(plan, line)));
-        let before = plan.before.as_ref().map(|line| hook(plan, line));
-        // The pause moves to the thread, so that an interruption cannot run the second command first.
-        blocking(move || {
-            before.map_or(Ok(()), |mut it| check("--before", it.status())).map(|()| pause)
-        })
-        .await
+        let mut pause =
+            Self { before: None, after: plan.after.as_ref().map(|line| hook(plan, line)) };
+        if let Some(line) = &plan.before {
+            let child = hook(plan, line).spawn().map_err(|error| failure("--before", &error))?;
+            let child = pause.before.insert(Arc::new(child.into())).clone();
+            blocking(move || wait_for_before(&child)).await?;
+        }
+        Ok(pause)
     }
 
     pub(super) async fn end(mut self) -> Result<(), Failure> {
@@ -28,8 +33,14 @@ impl Pause {
     }
 
     fn run_after(&mut self) -> Result<(), Failure> {
-        self.0.take().map_or(Ok(()), |mut after| check("--after", after.status()))
+        // After an interruption the first command may still run.
+        let before = self.before.take().map_or(Ok(()), |child| wait_for_before(&child));
+        self.after.take().map_or(Ok(()), |mut after| check("--after", after.status())).and(before)
     }
+}
+
+fn wait_for_before(child: &Mutex<Child>) -> Result<(), Failure> {
+    check("--before", child.lock().unwrap_or_else(PoisonError::into_inner).wait())
 }
 
 impl Drop for Pause {
@@ -56,10 +67,11 @@ fn hook(plan: &Plan, line: &str) -> Command {
 }
 
 pub(super) fn check(option: &str, status: io::Result<ExitStatus>) -> Result<(), Failure> {
-    let reason = match status {
-        Ok(status) if status.success() => return Ok(()),
-        Ok(status) => status.to_string(),
-        Err(error) => text::escape(&error.to_string()).into_owned(),
-    };
-    Err(Failure::new(Exit::Stopped, format!("the command of {option} failed ({reason})")))
+    let status = status.map_err(|error| failure(option, &error))?;
+    if status.success() { Ok(()) } else { Err(failure(option, &status)) }
+}
+
+pub(super) fn failure(option: &str, reason: &impl ToString) -> Failure {
+    let message = format!("the command of {option} failed ({})", text::escape(&reason.to_string()));
+    Failure::new(Exit::Stopped, message)
 }

@@ -10,11 +10,11 @@ mod walk;
 
 use crate::{
     Encryption, Node, Problem, Progress, Summary, blocking,
-    codec::Codec,
-    entry::protected_parts,
+    blocks::{BlockReader, read_root},
+    codec::ChunkCodec,
+    entry::protected_objects,
     format::{self, Root},
     patterns::Patterns,
-    store::{Store, read_root},
 };
 use api::{
     Code, EntryInfo, MaintenanceReport, MaintenanceTask,
@@ -35,7 +35,7 @@ use packer::Packer;
 use parent::Parent;
 use protocol::{
     Durability, Time,
-    catalog::{EntryType, Name, Version},
+    catalog::{CLOCK_DRIFT_MS, EntryType, Name, Version},
 };
 use serde::{Deserialize, Serialize};
 use std::{path::PathBuf, sync::Arc};
@@ -84,8 +84,6 @@ pub struct Created {
     pub left_out: Vec<Problem>,
     /// What the user should know about files that are in it, or that were skipped on purpose.
     pub notes: Vec<Problem>,
-    /// The report about the part that survives the fewest losses.
-    pub weakest: Option<MaintenanceReport>,
     /// The snapshot is whole, but the command `after` has failed.
     pub after_failure: Option<Failure>,
 }
@@ -132,9 +130,8 @@ pub async fn create(
 ) -> Result<Created, Failure> {
     plan.check()?;
     let last = last_entry(node, &plan.name).await?;
-    // The same name can be written with its owner or without.
-    let target = call(&**node, CheckName { name: plan.name.clone() }).await?;
-    let series = Digest::of("polity snapshot series", &[target.as_bytes()]);
+    let earliest = earliest_version(last.as_ref())?;
+    let series = format::series_of(&call(&**node, CheckName { name: plan.name.clone() }).await?);
     let (codec, key, parent, mut notes) =
         prepare(node, data, plan, (series, last.as_ref())).await?;
     let (started, pause) = (machine::now(), Pause::begin(plan).await?);
@@ -149,6 +146,14 @@ pub async fn create(
     let after_failure = pause.end().await.err();
     let (Stored { cid, root, scan }, sent) = sent?;
     let files = || scan.items.iter().filter_map(format::Item::file);
+    let files_before = last.as_ref().filter(|_| !plan.fresh).map_or(0, |it| Summary::of(it).files);
+    if files_before > 0 && files().next().is_none() {
+        return Err(Failure::usage(format!(
+            "there is no file to save, and the last snapshot has {files_before}"
+        ))
+        .next("is the disk mounted? To save the empty directory, add --fresh"));
+    }
+    let objects: Vec<_> = protected_objects(cid, root.segments).collect();
     let summary = Summary {
         size: files().map(|content| content.size).sum(),
         files: files().count() as u64,
@@ -156,22 +161,18 @@ pub async fn create(
         created: Version::at(started).to_string(),
         encrypted: root.key.is_some(),
         durability: plan.durability.map(|it| it.to_string()),
+        survives: protect(node, &objects, plan.durability).await?,
         left_out: scan.left_out.len() as u64,
     };
-    let weakest = match plan.durability {
-        Some(durability) => protect(node, protected_parts(cid, root), durability).await?,
-        None => None,
-    };
-    let entry = give_name(node, plan, (cid, &summary), (started, last.as_ref())).await?;
+    let entry = give_name(node, plan, (cid, &summary), started.max(earliest)).await?;
+    // If the last snapshot was deleted meanwhile, its segments were released. This one may need them.
+    if let Some(last) = last.filter(|_| plan.durability.is_some())
+        && last_entry(node, &last.full_name()).await?.is_none()
+    {
+        protect(node, &objects, plan.durability).await?;
+    }
     notes.extend(scan.notes);
-    Ok(Created {
-        entry,
-        unchanged: scan.unchanged,
-        left_out: scan.left_out,
-        notes,
-        weakest,
-        after_failure,
-    })
+    Ok(Created { entry, unchanged: scan.unchanged, left_out: scan.left_out, notes, after_failure })
 }
 
 async fn last_entry(node: &Node, name: &str) -> Result<Option<EntryInfo>, Failure> {
@@ -187,7 +188,21 @@ async fn last_entry(node: &Node, name: &str) -> Result<Option<EntryInfo>, Failur
     Ok(Some(entry))
 }
 
-type Prepared = (Arc<Codec>, Option<bytes::Bytes>, Parent, Vec<Problem>);
+/// A new snapshot must be the latest, also if the last one came from a clock that is slightly ahead.
+fn earliest_version(last: Option<&EntryInfo>) -> Result<Time, Failure> {
+    let time = last.and_then(|it| chrono::DateTime::parse_from_rfc3339(it.version.as_ref()?).ok());
+    let earliest = Time(time.map_or(0, |time| time.timestamp_millis().max(0) as u64 + 1_000));
+    match last.filter(|_| earliest > machine::now().after_ms(CLOCK_DRIFT_MS)) {
+        None => Ok(earliest),
+        Some(last) => Err(Failure::usage(format!(
+            "the last snapshot, {}, lies in the future",
+            last.reference
+        ))
+        .next("set the clock, or delete that snapshot")),
+    }
+}
+
+type Prepared = (Arc<ChunkCodec>, Option<bytes::Bytes>, Parent, Vec<Problem>);
 
 /// Finds the key, and reads the last snapshot. If that is lost, all files are read again.
 async fn prepare(
@@ -200,7 +215,10 @@ async fn prepare(
     let unusable =
         |failure: Failure| Problem::new(b"", format!("all files are read, because {failure}"));
     let (mut notes, mut root) = (Vec::new(), None);
-    if let Some(cid) = last.and_then(|entry| entry.cid) {
+    // Whoever has made the last snapshot could choose what unchanged files have in this one.
+    let me = node.status().await?.owner;
+    let own = last.filter(|entry| entry.holder.unwrap_or(entry.owner) == me);
+    if let Some(cid) = own.and_then(|entry| entry.cid) {
         match read_root(&**node, cid).await {
             Ok(read) => root = Some((cid, read)),
             Err(failure) => notes.push(unusable(failure)),
@@ -210,15 +228,15 @@ async fn prepare(
         return Err(Failure::usage("the last snapshot of this name is encrypted")
             .next("add --recipient or --passphrase-file; or --fresh, to go on without a key"));
     }
-    let (store, data, plan) = (Store::new(node), data.clone(), plan.clone());
+    let (blocks, data, plan) = (BlockReader::new(node), data.clone(), plan.clone());
     blocking(move || {
         let last_key = root.as_ref().and_then(|(_, root)| root.key.as_ref());
         let key = plan.encryption.key_for((&data, series), last_key, plan.fresh)?;
-        let codec = Arc::new(Codec::new(key.as_ref().map(|key| &key.secret)));
+        let codec = Arc::new(ChunkCodec::new(key.as_ref().map(|key| &key.secret)));
         let wrapped = key.map(|key| key.wrapped);
         let parent = root
-            .filter(|(_, root)| root.key == wrapped)
-            .map(|root| Parent::read(store, root, codec.clone()));
+            .filter(|(_, root)| root.key == wrapped && root.series == series)
+            .map(|root| Parent::read(blocks, root, codec.clone(), plan.read_all));
         let parent = parent.transpose().unwrap_or_else(|failure| {
             notes.push(unusable(failure));
             None
@@ -228,35 +246,31 @@ async fn prepare(
     .await
 }
 
-/// Spreads each part over nodes. Parts of earlier snapshots are in their places already.
+/// Spreads each object over nodes; those of earlier snapshots are in their places already. Returns how
+/// many lost nodes the weakest one survives.
 async fn protect(
     node: &Node,
-    parts: impl Iterator<Item = Cid>,
-    durability: Durability,
-) -> Result<Option<MaintenanceReport>, Failure> {
-    let mut reports = Vec::new();
-    for root in parts {
-        reports.push(
-            maintenance::run(&**node, MaintenanceTask::Protect { root, durability }, |_, _| {})
-                .await?,
-        );
+    objects: &[Cid],
+    durability: Option<Durability>,
+) -> Result<Option<u64>, Failure> {
+    let Some(durability) = durability else { return Ok(None) };
+    let mut survives = Vec::new();
+    for root in objects.iter().copied() {
+        let task = MaintenanceTask::Protect { root, durability };
+        survives.push(match maintenance::run(&**node, task, |_, _| {}).await? {
+            MaintenanceReport::Protected { tolerance, .. } => tolerance.nodes.into(),
+            _ => 0,
+        });
     }
-    Ok(reports.into_iter().min_by_key(|report| match report {
-        MaintenanceReport::Protected { tolerance, .. } => Some((tolerance.nodes, tolerance.owners)),
-        _ => None,
-    }))
+    Ok(survives.into_iter().min())
 }
 
 async fn give_name(
     node: &Node,
     plan: &Plan,
     (cid, summary): (Cid, &Summary),
-    (started, last): (Time, Option<&EntryInfo>),
+    first: Time,
 ) -> Result<EntryInfo, Failure> {
-    // The new snapshot must be the latest, also if the last one came from a clock that is ahead.
-    let last = last.and_then(|it| chrono::DateTime::parse_from_rfc3339(it.version.as_ref()?).ok());
-    let first =
-        started.max(Time(last.map_or(0, |time| time.timestamp_millis().max(0) as u64 + 1_000)));
     let request = SetName {
         name: String::new(),
         entry_type: EntryType::Snapshot,

@@ -5,7 +5,7 @@ use super::{
     parent::Parent,
 };
 use crate::{
-    codec::{Codec, Sealer},
+    codec::{ChunkCodec, Sealer},
     format::{
         FORMAT, FileContent, Header, Item, Root, SEGMENT_BYTES, SEGMENT_PIECES, Segment, Table,
     },
@@ -26,7 +26,7 @@ pub(super) const BUNDLE_PIECES: usize = 1_024;
 
 /// Shared by all threads of a run.
 pub(super) struct Packer<'a> {
-    pub(super) codec: &'a Codec,
+    pub(super) codec: &'a ChunkCodec,
     series: Digest,
     parent: &'a Parent,
     take: &'a Take<'a>,
@@ -56,7 +56,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl<'a> Packer<'a> {
     pub(super) fn new(
-        codec: &'a Codec,
+        codec: &'a ChunkCodec,
         series: Digest,
         parent: &'a Parent,
         take: &'a Take<'a>,
@@ -153,11 +153,15 @@ impl<'a> Packer<'a> {
         ids.extend(self.add(&mut sealer, &bundle)?);
         let mut segments = lock(&self.segments);
         self.close(&mut sealer, &mut segments)?;
-        let used = items.iter().filter_map(Item::file).flat_map(FileContent::pieces).chain(&ids);
-        let reused: BTreeSet<_> = used.filter_map(|id| self.parent.segment_of(id)).collect();
+        let used = || items.iter().filter_map(Item::file).flat_map(FileContent::pieces).chain(&ids);
+        let new_pieces = lock(&self.new_pieces);
+        if !used().all(|id| new_pieces.contains(id) || self.parent.segment_of(id).is_some()) {
+            return Err(Failure::internal("a piece of a file was not stored"));
+        }
+        let reused: BTreeSet<_> = used().filter_map(|id| self.parent.segment_of(id)).collect();
         let segments = reused.into_iter().chain(segments.finished.iter().copied()).collect();
         let header = sealer.seal(&canonical::encode(&Header { index: ids }))?;
-        let root = Root { format: FORMAT, segments, key, header };
+        let root = Root { format: FORMAT, series: self.series, segments, key, header };
         let block = Block::of(objects::Codec::DagCbor, canonical::encode(&root));
         if block.bytes.len() > NODE_BYTES {
             return Err(Failure::usage("the snapshot is too large").next("split it into several"));

@@ -2,9 +2,9 @@
 
 use crate::{
     Snapshot,
-    codec::Codec,
+    blocks::BlockReader,
+    codec::ChunkCodec,
     format::{FileContent, Item, Root, names},
-    store::Store,
 };
 use client::Failure;
 use identity::Digest;
@@ -26,12 +26,13 @@ impl Parent {
     /// Reads a snapshot. It passes on only the segments that this node has whole, and of which it uses
     /// at least half. So what later snapshots keep of deleted files stays below their own size.
     pub(super) fn read(
-        store: Store,
+        blocks: BlockReader,
         root: (Cid, Root),
-        codec: Arc<Codec>,
+        codec: Arc<ChunkCodec>,
+        checks_chunks: bool,
     ) -> Result<Self, Failure> {
-        let Snapshot { store, segments, pieces, index, items, .. } =
-            Snapshot::read(store, root, codec)?;
+        let Snapshot { blocks, segments, pieces, index, items, .. } =
+            Snapshot::read(blocks, root, codec)?;
         let used: HashSet<_> = items
             .iter()
             .filter_map(Item::file)
@@ -45,7 +46,9 @@ impl Parent {
         }
         let mut is_reusable = Vec::with_capacity(segments.len());
         for ((_, segment), surplus) in segments.iter().zip(surplus) {
-            is_reusable.push(surplus >= 0 && store.has_all(&segment.chunks)?);
+            let is_whole =
+                if checks_chunks { BlockReader::can_read_all } else { BlockReader::has_all };
+            is_reusable.push(surplus >= 0 && is_whole(&blocks, &segment.chunks)?);
         }
         let pieces = pieces.into_iter().map(|(id, location)| (id, location.segment));
         let pieces = pieces.filter(|(_, segment)| is_reusable[*segment as usize]).collect();

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     Problem, Progress,
     codec::Sealer,
-    format::{Extent, FileContent, Item, Kind, Meta},
+    format::{Extent, FileContent, Item, ItemKind, Meta},
     worker_count,
 };
 use bytes::Bytes;
@@ -25,7 +25,7 @@ use std::{
     fs::File,
     io::{self, Read},
     os::unix::ffi::OsStrExt,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::Stdio,
     sync::{Arc, Mutex, PoisonError, mpsc},
 };
@@ -40,18 +40,19 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    pub(super) fn note_unreadable(&mut self, path: &[u8], error: &io::Error) {
-        match error.kind() {
-            io::ErrorKind::NotFound => {
-                self.notes.push(Problem::new(path, "it was deleted meanwhile"))
-            }
-            _ => self.left_out.push(Problem::io(path, error)),
+    pub(super) fn note_unreadable(&mut self, top: &Path, path: &[u8], error: &io::Error) {
+        // If its directory is gone too, a disk may have been unmounted or a tree renamed.
+        let has_directory = || top.join(OsStr::from_bytes(path)).parent().is_some_and(Path::is_dir);
+        if error.kind() == io::ErrorKind::NotFound && has_directory() {
+            self.notes.push(Problem::new(path, "it was deleted meanwhile"));
+        } else {
+            self.left_out.push(Problem::io(path, error));
         }
     }
 }
 
 /// Work for a thread. Numbers are positions among the items, and among the extents of one.
-enum Job {
+enum ReadWork {
     SmallFiles(Vec<(usize, PathBuf)>),
     Piece(usize, usize, Bytes),
 }
@@ -65,7 +66,7 @@ struct Results {
 
 /// Hands jobs to the threads.
 struct Feeder<'a> {
-    jobs: mpsc::SyncSender<Job>,
+    jobs: mpsc::SyncSender<ReadWork>,
     seed: u64,
     progress: &'a (dyn Fn(u64) + Sync),
 }
@@ -82,14 +83,14 @@ pub(super) fn read(
             scan.items.push(read_stream(plan, feeder)?);
             Ok(Vec::new())
         })?;
-        apply(&mut scan, results, &[]);
+        apply(&mut scan, Path::new(""), results, &[]);
         return Ok(scan);
     };
     let (top, mut scan) = walk::list(plan, paths, data)?;
     let (mut wanted, mut first_names, mut further_names) = (Vec::new(), HashMap::new(), Vec::new());
     for (at, item) in scan.items.iter_mut().enumerate() {
         let old = parent.unchanged(item).filter(|_| !plan.read_all);
-        let Kind::File(content) = &mut item.kind else { continue };
+        let ItemKind::File(content) = &mut item.kind else { continue };
         let first = content.linked.map_or(at, |inode| *first_names.entry(inode).or_insert(at));
         match old {
             _ if first != at => further_names.push((at, first)),
@@ -103,7 +104,7 @@ pub(super) fn read(
     let results = with_workers(packer, &|bytes| progress(bytes, Some(total)), |feeder| {
         feeder.read_files(wanted.iter().map(|(at, size)| (*at, path_of(*at), *size)))
     })?;
-    apply(&mut scan, results, &further_names);
+    apply(&mut scan, &top, results, &further_names);
     Ok(scan)
 }
 
@@ -117,7 +118,7 @@ fn with_workers(
     // Feeding fails when the last thread has dropped the queue.
     let queue = Arc::new(Mutex::new(queue));
     std::thread::scope(|scope| {
-        let spawn = |queue: Arc<Mutex<mpsc::Receiver<Job>>>| {
+        let spawn = |queue: Arc<Mutex<mpsc::Receiver<ReadWork>>>| {
             scope.spawn(move || {
                 let (mut sealer, mut results) = (packer.codec.sealer()?, Results::default());
                 let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
@@ -142,22 +143,24 @@ fn with_workers(
 
 /// Returns the bytes that are done.
 fn work(
-    job: Job,
+    job: ReadWork,
     (packer, sealer): (&Packer<'_>, &mut Sealer<'_>),
     results: &mut Results,
 ) -> Result<u64, Failure> {
     let (mut places, mut pieces) = (Vec::new(), Vec::new());
     match job {
-        Job::Piece(item, extent, piece) => {
+        ReadWork::Piece(item, extent, piece) => {
             places.push((item, extent));
             pieces.push(piece);
         }
-        Job::SmallFiles(files) => {
+        ReadWork::SmallFiles(files) => {
             for (item, path) in files {
                 let mut parts = Vec::new();
                 let read = read_small(&path, &mut parts);
-                if read.is_ok() {
-                    places.extend((0..parts.len()).map(|extent| (item, extent)));
+                if let Ok(file) = &read {
+                    let pending =
+                        file.content.extents.iter().enumerate().filter(|(_, it)| **it == PENDING);
+                    places.extend(pending.map(|(extent, _)| (item, extent)));
                     pieces.append(&mut parts);
                 }
                 results.files.push((item, read));
@@ -182,14 +185,14 @@ fn work(
 }
 
 /// Puts what was read into the items, and removes those that could not be read.
-fn apply(scan: &mut Scan, mut results: Results, further_names: &[(usize, usize)]) {
+fn apply(scan: &mut Scan, top: &Path, mut results: Results, further_names: &[(usize, usize)]) {
     let mut unread = BTreeSet::new();
     results.files.sort_by_key(|(at, _)| *at);
     for (at, read) in results.files {
         let item = &mut scan.items[at];
         match read {
             Ok(ReadFile { content, meta, has_changed }) => {
-                item.kind = Kind::File(content);
+                item.kind = ItemKind::File(content);
                 item.meta = Meta { xattrs: std::mem::take(&mut item.meta.xattrs), ..meta };
                 scan.notes.extend(
                     has_changed.then(|| Problem::new(&item.path, "it changed while it was read")),
@@ -197,13 +200,13 @@ fn apply(scan: &mut Scan, mut results: Results, further_names: &[(usize, usize)]
             }
             Err(error) => {
                 let path = item.path.clone();
-                scan.note_unreadable(&path, &error);
+                scan.note_unreadable(top, &path, &error);
                 unread.insert(at);
             }
         }
     }
     for (at, extent, id) in results.pieces.into_iter().filter(|(at, ..)| !unread.contains(at)) {
-        if let Kind::File(content) = &mut scan.items[at].kind {
+        if let ItemKind::File(content) = &mut scan.items[at].kind {
             content.extents[extent] = Extent::Piece(id);
         }
     }
@@ -221,7 +224,7 @@ fn apply(scan: &mut Scan, mut results: Results, further_names: &[(usize, usize)]
 }
 
 impl Feeder<'_> {
-    fn send(&self, job: Job) -> io::Result<()> {
+    fn send(&self, job: ReadWork) -> io::Result<()> {
         self.jobs.send(job).map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
     }
 
@@ -256,12 +259,12 @@ impl Feeder<'_> {
             bundle.push((item, path));
             bytes += size as usize;
             if bytes >= BUNDLE_BYTES || bundle.len() == BUNDLE_PIECES {
-                self.send(Job::SmallFiles(std::mem::take(&mut bundle)))
+                self.send(ReadWork::SmallFiles(std::mem::take(&mut bundle)))
                     .map_err(Failure::internal)?;
                 bytes = 0;
             }
         }
-        self.send(Job::SmallFiles(bundle)).map_err(Failure::internal)?;
+        self.send(ReadWork::SmallFiles(bundle)).map_err(Failure::internal)?;
         Ok(large)
     }
 
@@ -270,7 +273,7 @@ impl Feeder<'_> {
         let (mut cutter, mut total) = (Cutter::new(data, FILE_PIECES, self.seed), 0);
         while let Some(piece) = cutter.next_piece()? {
             total += piece.len() as u64;
-            self.send(Job::Piece(item, extents.len(), piece))?;
+            self.send(ReadWork::Piece(item, extents.len(), piece))?;
             extents.push(PENDING);
         }
         Ok(total)
@@ -282,8 +285,7 @@ fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
     let mut content = FileContent::default();
     let read = match &plan.source {
         Source::Command(line) => {
-            let failed =
-                |error| hooks::check("--stdout-of", Err(error)).expect_err("it is an error");
+            let failed = |error| hooks::failure("--stdout-of", &error);
             let mut child =
                 hooks::shell(plan, line).stdout(Stdio::piped()).spawn().map_err(failed)?;
             let read =
@@ -294,7 +296,8 @@ fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
         }
         Source::Stdin | Source::Paths(_) => feeder.cut(0, io::stdin().lock(), &mut content.extents),
     };
-    content.size = read.map_err(|error| Failure::file("stdin".as_ref(), &error))?;
+    let source = if plan.source == Source::Stdin { "stdin" } else { "the output of --stdout-of" };
+    content.size = read.map_err(|error| Failure::file(source.as_ref(), &error))?;
     if content.size == 0 {
         return Err(
             Failure::usage("there is no data to save").next("did the program that makes it fail?")
@@ -309,5 +312,5 @@ fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
         xattrs: Vec::new(),
     };
     let name = plan.name.rsplit('/').next().unwrap_or_default();
-    Ok(Item { path: name.as_bytes().into(), kind: Kind::File(content), meta })
+    Ok(Item { path: name.as_bytes().into(), kind: ItemKind::File(content), meta })
 }

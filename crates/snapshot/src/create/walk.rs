@@ -3,14 +3,13 @@
 use super::{Plan, reader::Scan};
 use crate::{
     Problem,
-    format::{FileContent, FileTime, Item, Kind, Meta},
+    format::{FileContent, FileTime, Item, ItemKind, Meta},
     patterns::Patterns,
 };
 use client::{DataDir, Failure};
 use rustix::io::Errno;
 use serde_bytes::ByteBuf;
 use std::{
-    ffi::OsString,
     fs::{self, Metadata},
     io,
     os::unix::{
@@ -28,7 +27,7 @@ pub(super) fn resolve(paths: &[PathBuf]) -> Result<(PathBuf, Vec<PathBuf>), Fail
     let real = |path: &PathBuf| path.canonicalize().map_err(|error| Failure::file(path, &error));
     let mut paths = paths.iter().map(real).collect::<Result<Vec<_>, _>>()?;
     paths.sort();
-    paths.dedup_by(|later, earlier| later.starts_with(&*earlier));
+    paths.dedup();
     let first = paths.first().ok_or_else(|| Failure::usage("name a path to save"))?;
     let has_all = |dir: &&Path| dir.is_dir() && paths.iter().all(|path| path.starts_with(dir));
     let top = first.ancestors().find(has_all).unwrap_or(Path::new("/")).to_path_buf();
@@ -37,6 +36,8 @@ pub(super) fn resolve(paths: &[PathBuf]) -> Result<(PathBuf, Vec<PathBuf>), Fail
 
 struct Walk<'a> {
     top: &'a Path,
+    /// The paths that the user has named, sorted. Nothing keeps them out.
+    named: &'a [PathBuf],
     exclude: Patterns,
     one_file_system: bool,
     /// The device and inode of the node's data directory.
@@ -52,26 +53,35 @@ pub(super) fn list(
     data: &DataDir,
 ) -> Result<(PathBuf, Scan), Failure> {
     let (top, paths) = resolve(paths)?;
+    let working_dir = plan.directory.as_deref().unwrap_or(Path::new("."));
     let mut walk = Walk {
         top: &top,
-        exclude: Patterns::new(&plan.exclude)?,
+        named: &paths,
+        exclude: Patterns::below(&plan.exclude, &top, working_dir)?,
         one_file_system: plan.one_file_system,
         own_data: fs::metadata(data.root()).ok().map(|it| (it.dev(), it.ino())),
         buffer: vec![0; XATTR_BYTES],
         scan: Scan::default(),
     };
-    let mut previous = &top;
-    for path in &paths {
-        let mut between: Vec<_> =
-            path.ancestors().skip(1).take_while(|dir| !previous.starts_with(dir)).collect();
-        while let Some(dir) = between.pop() {
-            walk.add(dir, fs::symlink_metadata(dir)).map_err(|error| Failure::file(dir, &error))?;
-        }
-        walk.add_tree(path)?;
-        previous = path;
+    let mut waiting =
+        vec![Visit { path: top.clone(), metadata: fs::symlink_metadata(&top), device: None }];
+    while let Some(visit) = waiting.pop() {
+        waiting.extend(walk.visit(visit)?.into_iter().rev());
     }
-    let scan = walk.scan;
+    let Walk { exclude, mut scan, .. } = walk;
+    scan.notes.extend(
+        exclude.unused().map(|text| Problem::new(text.as_bytes(), "--exclude matches no path")),
+    );
     Ok((top, scan))
+}
+
+/// A path that the walk has reached.
+struct Visit {
+    path: PathBuf,
+    metadata: io::Result<Metadata>,
+    /// The device of the named path that this one belongs to. Without one the walk only passes through,
+    /// on its way to a named path.
+    device: Option<u64>,
 }
 
 impl Walk<'_> {
@@ -80,57 +90,83 @@ impl Walk<'_> {
         rest.strip_prefix(b"/").unwrap_or(rest)
     }
 
-    fn add_tree(&mut self, start: &Path) -> Result<(), Failure> {
-        let failed = |error: io::Error| Failure::file(start, &error);
-        let metadata = fs::symlink_metadata(start).map_err(failed)?;
-        if metadata.file_type().is_fifo() || metadata.file_type().is_block_device() {
-            return Err(Failure::usage(format!(
-                "{} is no file or directory",
-                client::text::path(start)
-            ))
-            .next("to save its content, pass that to --stdin"));
-        }
-        let device = metadata.dev();
-        let mut waiting = vec![(start.to_path_buf(), Ok(metadata))];
-        while let Some((path, metadata)) = waiting.pop() {
-            if path != start && self.exclude.matches(self.relative(&path)) {
-                continue;
+    /// Adds a path if it is wanted, and returns what to visit below it, sorted.
+    fn visit(&mut self, Visit { path, metadata, device }: Visit) -> Result<Vec<Visit>, Failure> {
+        let first = self.named.partition_point(|named| *named < path);
+        let count = self.named[first..].partition_point(|named| named.starts_with(&path));
+        let named_below = &self.named[first..first + count];
+        let is_named = named_below.first() == Some(&path);
+        let is_directory = metadata.as_ref().is_ok_and(Metadata::is_dir);
+        let is_wanted = is_named
+            || (device.is_some() && !self.exclude.matches(self.relative(&path), is_directory));
+        let listed = metadata.and_then(|metadata| {
+            let is_wanted = is_wanted && self.may_save(&path, &metadata, is_named)?;
+            // The directory that has all named paths is not itself part of the snapshot.
+            if is_wanted || (!named_below.is_empty() && path != self.top) {
+                self.add(&path, &metadata)?;
             }
-            let stays =
-                !self.one_file_system || metadata.as_ref().is_ok_and(|it| it.dev() == device);
-            let is_directory = self.add(&path, metadata);
-            match is_directory.and_then(|is_directory| {
-                if is_directory && stays { children(&path) } else { Ok(Vec::new()) }
-            }) {
-                Ok(children) => waiting
-                    .extend(children.into_iter().rev().map(|(name, it)| (path.join(name), it))),
-                Err(error) if path == start => return Err(failed(error)),
-                Err(error) => self.scan.note_unreadable(self.relative(&path), &error),
+            let device = if is_named { Some(metadata.dev()) } else { device };
+            let enters = is_wanted
+                && is_directory
+                && (!self.one_file_system || device == Some(metadata.dev()));
+            enters.then(|| children(&path, device)).transpose()
+        });
+        match listed {
+            Ok(Some(children)) => return Ok(children),
+            Ok(None) => {}
+            Err(error) if !named_below.is_empty() => return Err(Failure::file(&path, &error)),
+            Err(error) if is_wanted => {
+                self.scan.note_unreadable(self.top, self.relative(&path), &error)
             }
+            Err(_) => {}
         }
-        Ok(())
+        let depth = path.components().count();
+        let mut next: Vec<_> =
+            named_below.iter().filter_map(|named| named.iter().nth(depth)).collect();
+        next.dedup();
+        let pass =
+            |path: PathBuf| Visit { metadata: fs::symlink_metadata(&path), path, device: None };
+        Ok(next.into_iter().map(|name| pass(path.join(name))).collect())
     }
 
-    /// Adds one item, and returns whether it is a directory to enter.
-    fn add(&mut self, path: &Path, metadata: io::Result<Metadata>) -> io::Result<bool> {
-        let (metadata, relative) = (metadata?, self.relative(path));
-        if self.own_data == Some((metadata.dev(), metadata.ino())) {
-            self.scan
-                .notes
-                .push(Problem::new(relative, "skipped, because it has this node's keys and store"));
-            return Ok(false);
-        }
-        let kind = match metadata.file_type() {
-            it if it.is_file() => Kind::File(content_of(&metadata)),
-            it if it.is_dir() => Kind::Directory,
-            it if it.is_symlink() => {
-                Kind::Symlink(fs::read_link(path)?.into_os_string().into_vec().into())
+    /// # Errors
+    /// For a named path that cannot be what the user means.
+    fn may_save(&mut self, path: &Path, metadata: &Metadata, is_named: bool) -> io::Result<bool> {
+        let is_own_data = self.own_data == Some((metadata.dev(), metadata.ino()));
+        let is_stream = metadata.file_type().is_fifo() || metadata.file_type().is_block_device();
+        match (is_named, is_own_data) {
+            (true, true) => {
+                return Err(io::Error::other(
+                    "it has this node's keys and store; save them with 'polity backup'",
+                ));
             }
-            it if it.is_fifo() => Kind::Fifo,
-            it if it.is_char_device() => Kind::CharacterDevice(metadata.rdev()),
-            it if it.is_block_device() => Kind::BlockDevice(metadata.rdev()),
+            (true, false) if is_stream => {
+                return Err(io::Error::other(
+                    "it is no file or directory; pass its content to --stdin",
+                ));
+            }
+            (false, true) => self.scan.notes.push(Problem::new(
+                self.relative(path),
+                "skipped, because it has this node's keys and store",
+            )),
+            (_, false) => {}
+        }
+        Ok(!is_own_data)
+    }
+
+    fn add(&mut self, path: &Path, metadata: &Metadata) -> io::Result<()> {
+        let relative = self.relative(path);
+        let kind = match metadata.file_type() {
+            it if it.is_file() => ItemKind::File(content_of(metadata)),
+            it if it.is_dir() => ItemKind::Directory,
+            it if it.is_symlink() => {
+                ItemKind::Symlink(fs::read_link(path)?.into_os_string().into_vec().into())
+            }
+            it if it.is_fifo() => ItemKind::Fifo,
+            it if it.is_char_device() => ItemKind::CharacterDevice(metadata.rdev()),
+            it if it.is_block_device() => ItemKind::BlockDevice(metadata.rdev()),
             // A socket means nothing without the process that listens at it.
-            _ => return Ok(false),
+            _ => return Ok(()),
         };
         let xattrs = self.xattrs(path).unwrap_or_else(|error| {
             let reason = format!("its extended attributes cannot be read: {error}");
@@ -140,9 +176,9 @@ impl Walk<'_> {
         self.scan.items.push(Item {
             path: relative.into(),
             kind,
-            meta: Meta { xattrs, ..meta_of(&metadata) },
+            meta: Meta { xattrs, ..meta_of(metadata) },
         });
-        Ok(metadata.is_dir())
+        Ok(())
     }
 
     fn xattrs(&mut self, path: &Path) -> io::Result<Vec<(ByteBuf, ByteBuf)>> {
@@ -162,12 +198,13 @@ impl Walk<'_> {
 }
 
 /// The entries of a directory, sorted by name.
-fn children(dir: &Path) -> io::Result<Vec<(OsString, io::Result<Metadata>)>> {
-    let entries =
-        fs::read_dir(dir)?.map(|entry| entry.map(|entry| (entry.file_name(), entry.metadata())));
-    let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
-    entries.sort_by(|one, other| one.0.cmp(&other.0));
-    Ok(entries)
+fn children(dir: &Path, device: Option<u64>) -> io::Result<Vec<Visit>> {
+    let visit =
+        |entry: fs::DirEntry| Visit { path: entry.path(), metadata: entry.metadata(), device };
+    let mut visits =
+        fs::read_dir(dir)?.map(|entry| entry.map(visit)).collect::<io::Result<Vec<_>>>()?;
+    visits.sort_by(|one, other| one.path.as_os_str().cmp(other.path.as_os_str()));
+    Ok(visits)
 }
 
 pub(super) fn meta_of(metadata: &Metadata) -> Meta {

@@ -218,7 +218,7 @@ impl<'a> Transfer<'a> {
         {
             let chunks = &rest[..rest.len().min(CHUNKS_AT_ONCE)];
             let cids: Vec<_> = chunks.iter().map(|(cid, _)| *cid).collect();
-            for ((_, writes), sealed) in chunks.iter().zip(self.snapshot.store.get(&cids)?) {
+            for ((_, writes), sealed) in chunks.iter().zip(self.snapshot.blocks.get(&cids)?) {
                 let chunk =
                     sealed.map_err(lost).and_then(|sealed| self.snapshot.codec.open(sealed));
                 let mut done = 0;
@@ -261,7 +261,7 @@ impl<'a> Transfer<'a> {
             if end < wanted.size {
                 file.set_len(wanted.size)?;
             }
-            self.target.setter.set(wanted.item, &file)?;
+            self.target.metadata.set(wanted.item, &file)?;
             self.target.place(wanted.item, &partial)
         };
         match wanted.problem.get().map_or_else(write, |_| Ok(())) {

@@ -9,7 +9,7 @@ mod target;
 
 use crate::{
     Problem, Progress, Snapshot, blocking,
-    format::{Extent, Item, Kind},
+    format::{Extent, Item},
     patterns::Patterns,
 };
 use client::{Exit, Failure, machine, text};
@@ -18,18 +18,22 @@ use serde::Serialize;
 use std::{
     collections::{HashMap, HashSet},
     io,
+    os::unix::ffi::OsStrExt,
     path::PathBuf,
 };
 use target::{Directory, Present, Target};
 
 #[derive(Clone, Debug)]
 pub struct RestoreOptions {
+    /// A directory. For a snapshot of one file it is the file, unless it exists as a directory or ends
+    /// in a slash.
     pub target: PathBuf,
     /// Patterns for the paths to restore, with everything below them. Empty: all.
     pub only: Vec<String>,
     /// Replaces what is in the way, except for directories that are not empty.
     pub force: bool,
-    /// Also restores what gives rights: owners, set-id bits, devices, and attributes outside of `user.`.
+    /// Also restores what gives rights: owners, the set-id bits of files, devices, and attributes
+    /// outside of `user.`.
     pub trusted: bool,
 }
 
@@ -52,24 +56,31 @@ pub struct Restored {
 /// If nothing can be restored, the disk is full, or the node fails. Problems with single files are in
 /// the result.
 pub async fn restore(
-    snapshot: Snapshot,
-    options: RestoreOptions,
+    mut snapshot: Snapshot,
+    mut options: RestoreOptions,
     progress: Progress,
 ) -> Result<Restored, Failure> {
     blocking(move || {
-        let items = select(&snapshot.items, &Patterns::new(&options.only)?)?;
-        let target = Target::new(&options, snapshot.cid);
-        let mut run = Run {
-            snapshot: &snapshot,
-            target: &target,
-            directories: HashMap::new(),
-            report: Restored::default(),
+        let only = Patterns::new(&options.only)?;
+        let is_directory =
+            options.target.is_dir() || options.target.as_os_str().as_bytes().ends_with(b"/");
+        let items = match options.target.file_name() {
+            Some(name) if snapshot.lone_file().is_some() && !is_directory => {
+                select(&snapshot.items, &only)?;
+                snapshot.items[0].path = name.as_bytes().into();
+                options.target = disk::parent_dir(&options.target).into();
+                vec![&snapshot.items[0]]
+            }
+            _ => select(&snapshot.items, &only)?,
         };
-        run.restore(&items, &progress)?;
+        let target = Target::new(&options, snapshot.cid);
+        let (directories, report) = Default::default();
+        let mut restorer = Restorer { snapshot: &snapshot, target: &target, directories, report };
+        restorer.restore(&items, &progress)?;
         machine::sync(&options.target)?;
-        run.report.problems.sort();
-        run.report.notes = target.take_notes();
-        Ok(run.report)
+        restorer.report.problems.sort();
+        restorer.report.notes = target.metadata.take_notes();
+        Ok(restorer.report)
     })
     .await
 }
@@ -81,7 +92,7 @@ fn select<'a>(items: &'a [Item], only: &Patterns) -> Result<Vec<&'a Item>, Failu
     }
     let mut chosen = HashSet::new();
     for item in items {
-        if only.matches(&item.path) || chosen.contains(item.parent()) {
+        if only.matches(&item.path, item.is_directory()) || chosen.contains(item.parent()) {
             chosen.insert(&item.path[..]);
         }
     }
@@ -97,7 +108,7 @@ fn select<'a>(items: &'a [Item], only: &Patterns) -> Result<Vec<&'a Item>, Failu
     Ok(items.iter().filter(|item| chosen.contains(&item.path[..])).collect())
 }
 
-struct Run<'a> {
+struct Restorer<'a> {
     snapshot: &'a Snapshot,
     target: &'a Target<'a>,
     /// The directories that can be written to.
@@ -105,60 +116,71 @@ struct Run<'a> {
     report: Restored,
 }
 
-impl<'a> Run<'a> {
+impl<'a> Restorer<'a> {
     fn restore(&mut self, items: &[&'a Item], progress: &Progress) -> Result<(), Failure> {
         let top = self.target.make_top(items.first().is_some_and(|item| item.path.is_empty()))?;
         self.directories.insert(b"", top);
-        let (mut transfer, mut last, mut first_names) =
-            (Transfer::new(self.snapshot, self.target), Vec::new(), HashMap::new());
-        for item in items.iter().filter(|item| !item.path.is_empty()) {
+        let mut transfer = Transfer::new(self.snapshot, self.target);
+        let (mut specials, mut first_names) = (Vec::new(), HashMap::<_, &Item>::new());
+        for item in items.iter().copied().filter(|item| !item.path.is_empty()) {
             // What is in the way of the directory is reported.
             let Some(parent) = self.directories.get(item.parent()).copied() else { continue };
-            let first =
-                item.file().and_then(|it| it.linked).and_then(|it| first_names.get(&it).copied());
-            let present = match parent {
-                Directory::New => Ok(Present::Nothing),
-                _ => self.target.look(self.snapshot, item),
-            };
-            let is_wanted = match present {
-                Ok(Present::Other) if !self.target.options.force => {
-                    self.report.in_the_way.push(crate::shown(&item.path));
-                    continue;
+            let inode = item.file().and_then(|content| content.linked);
+            // An inode can have been used again while the snapshot was taken.
+            let first = inode
+                .and_then(|it| first_names.get(&it).copied())
+                .filter(|it| it.kind == item.kind);
+            let Some(present) = self.prepare(item, parent, first)? else { continue };
+            let has_content = item.file().is_some() && first.is_none();
+            first_names.extend(inode.filter(|_| has_content).map(|inode| (inode, item)));
+            match (present, has_content) {
+                (Present::Same, _) => {}
+                (_, false) => specials.push((item, first)),
+                (_, true) => {
+                    let failure = transfer.add(item, parent != Directory::New).err();
+                    self.report.problems.extend(failure.map(|it| Problem::new(&item.path, it)));
                 }
-                Ok(present) if item.kind == Kind::Directory => {
-                    let made = self.target.make_directory(item, present);
-                    let made = self.checked(item, made)?;
-                    self.directories.extend(made.map(|directory| (&item.path[..], directory)));
-                    continue;
-                }
-                Ok(Present::Same) => {
-                    self.report.unchanged += u64::from(item.file().is_some());
-                    let refreshed = self.target.refresh(item);
-                    self.checked(item, refreshed)?;
-                    false
-                }
-                Ok(_) => true,
-                Err(error) => {
-                    self.report.problems.push(Problem::io(&item.path, &error));
-                    continue;
-                }
-            };
-            match (item.file(), first) {
-                (Some(content), None) => {
-                    first_names.extend(content.linked.map(|inode| (inode, *item)));
-                    if is_wanted && let Err(failure) = transfer.add(item, parent != Directory::New)
-                    {
-                        self.report.problems.push(Problem::new(&item.path, failure));
-                    }
-                }
-                _ => last.extend(is_wanted.then_some((*item, first))),
             }
         }
         transfer.run(progress, &mut self.report)?;
         // Links come after all files, so that no file is written through one.
-        let failed: HashSet<_> =
-            self.report.problems.iter().map(|problem| problem.path.clone()).collect();
-        for (item, first) in last {
+        self.make_specials(specials)?;
+        self.finish_directories(items)
+    }
+
+    /// Looks at the place of an item, and makes it if it is a directory. Returns what is there, unless
+    /// nothing more can be done for the item.
+    fn prepare(
+        &mut self,
+        item: &'a Item,
+        parent: Directory,
+        first: Option<&Item>,
+    ) -> Result<Option<Present>, Failure> {
+        let present = match parent {
+            Directory::New => Ok(Present::Nothing),
+            _ => self.target.look(self.snapshot, item, first),
+        };
+        let Some(present) = self.checked(item, present)? else { return Ok(None) };
+        if present == Present::Other && !self.target.options.force {
+            self.report.in_the_way.push(crate::shown(&item.path));
+            return Ok(None);
+        }
+        if item.is_directory() {
+            let made = self.checked(item, self.target.make_directory(item, present))?;
+            self.directories.extend(made.map(|directory| (&item.path[..], directory)));
+            return Ok(None);
+        }
+        if present == Present::Same {
+            self.report.unchanged += u64::from(item.file().is_some());
+            self.checked(item, self.target.refresh(item))?;
+        }
+        Ok(Some(present))
+    }
+
+    /// Makes links, pipes and devices. A hard link comes with the item that has its content.
+    fn make_specials(&mut self, specials: Vec<(&Item, Option<&Item>)>) -> Result<(), Failure> {
+        let failed: HashSet<_> = self.report.problems.iter().map(|it| it.path.clone()).collect();
+        for (item, first) in specials {
             let made = match first {
                 Some(first) if failed.contains(&crate::shown(&first.path)) => {
                     Err(io::Error::other("its other name is not restored"))
@@ -167,21 +189,20 @@ impl<'a> Run<'a> {
             };
             self.report.files += u64::from(self.checked(item, made)?.is_some() && first.is_some());
         }
-        self.finish_directories(items)
+        Ok(())
     }
 
     /// Gives directories their metadata, the deepest first.
     fn finish_directories(&mut self, items: &[&'a Item]) -> Result<(), Failure> {
         for item in items.iter().rev() {
-            let is_ours = match self.directories.get(&item.path[..]) {
-                Some(Directory::New | Directory::Unfinished) => true,
-                Some(Directory::Existing) => self.target.options.force && !item.path.is_empty(),
-                None => false,
+            let is_forced = self.target.options.force && !item.path.is_empty();
+            let set = match self.directories.get(&item.path[..]) {
+                Some(Directory::Existing) if !is_forced => continue,
+                Some(Directory::Unlocked(mode)) if !is_forced => self.target.set_mode(item, *mode),
+                Some(_) => self.target.set_metadata(item),
+                None => continue,
             };
-            if is_ours {
-                let set = self.target.set_metadata(item);
-                self.checked(item, set)?;
-            }
+            self.checked(item, set)?;
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! The directory to which a snapshot is restored: what is there already, and how items get their names.
 
-use super::{RestoreOptions, content, metadata::Setter};
+use super::{RestoreOptions, content, metadata::MetadataWriter};
 use crate::{
-    Problem, Snapshot,
-    format::{Item, Kind},
+    Snapshot,
+    format::{Item, ItemKind},
 };
 use client::Failure;
 use identity::Digest;
@@ -14,11 +14,11 @@ use rustix::{
 };
 use std::{
     ffi::OsStr,
-    fs::{self, DirBuilder, Metadata},
+    fs::{self, DirBuilder, Metadata, Permissions},
     io,
     os::unix::{
         ffi::OsStrExt,
-        fs::{DirBuilderExt, FileTypeExt, MetadataExt},
+        fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt},
     },
     path::{Path, PathBuf},
 };
@@ -29,7 +29,7 @@ const UNFINISHED: u32 = 0o1700;
 
 pub(super) struct Target<'a> {
     pub(super) options: &'a RestoreOptions,
-    pub(super) setter: Setter,
+    pub(super) metadata: MetadataWriter,
     snapshot: Cid,
 }
 
@@ -48,11 +48,13 @@ pub(super) enum Directory {
     New,
     Unfinished,
     Existing,
+    /// It exists, and had this mode, which did not let its owner write.
+    Unlocked(u32),
 }
 
 impl<'a> Target<'a> {
     pub(super) fn new(options: &'a RestoreOptions, snapshot: Cid) -> Self {
-        Self { options, setter: Setter::new(options.trusted), snapshot }
+        Self { options, metadata: MetadataWriter::new(options.trusted), snapshot }
     }
 
     pub(super) fn path(&self, item: &Item) -> PathBuf {
@@ -71,7 +73,7 @@ impl<'a> Target<'a> {
     pub(super) fn make_top(&self, has_metadata: bool) -> Result<Directory, Failure> {
         let path = &self.options.target;
         let make = || match fs::metadata(path) {
-            Ok(present) if present.is_dir() => Ok(existing(&present)),
+            Ok(present) if present.is_dir() => enter(path, &present, has_metadata),
             Ok(_) => Err(io::ErrorKind::NotADirectory.into()),
             Err(_) => {
                 fs::create_dir_all(disk::parent_dir(path))?;
@@ -82,26 +84,39 @@ impl<'a> Target<'a> {
         make().map_err(|error| Failure::file(path, &error))
     }
 
-    pub(super) fn look(&self, snapshot: &Snapshot, item: &Item) -> io::Result<Present> {
+    /// `first` is the item of which this one is a further name.
+    pub(super) fn look(
+        &self,
+        snapshot: &Snapshot,
+        item: &Item,
+        first: Option<&Item>,
+    ) -> io::Result<Present> {
         let path = self.path(item);
-        let present = match fs::symlink_metadata(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Present::Nothing),
-            present => present?,
+        let Some(present) = disk::if_present(fs::symlink_metadata(&path))? else {
+            return Ok(Present::Nothing);
         };
+        if let Some(first) = first.filter(|_| self.options.force) {
+            let first = disk::if_present(fs::symlink_metadata(self.path(first)))?;
+            if first.is_none_or(|it| (it.dev(), it.ino()) != (present.dev(), present.ino())) {
+                return Ok(Present::Other);
+            }
+        }
         let found = present.file_type();
         let is_same = match &item.kind {
-            Kind::Directory => found.is_dir(),
-            Kind::File(file) => {
+            ItemKind::Directory => found.is_dir(),
+            ItemKind::File(file) => {
                 found.is_file()
                     && present.len() == file.size
                     && content::is_in(snapshot, file, &path)?
             }
-            Kind::Symlink(to) => {
+            ItemKind::Symlink(to) => {
                 found.is_symlink() && fs::read_link(&path)?.as_os_str().as_bytes() == &to[..]
             }
-            Kind::Fifo => found.is_fifo(),
-            Kind::CharacterDevice(number) => found.is_char_device() && present.rdev() == *number,
-            Kind::BlockDevice(number) => found.is_block_device() && present.rdev() == *number,
+            ItemKind::Fifo => found.is_fifo(),
+            ItemKind::CharacterDevice(number) => {
+                found.is_char_device() && present.rdev() == *number
+            }
+            ItemKind::BlockDevice(number) => found.is_block_device() && present.rdev() == *number,
         };
         Ok(if is_same { Present::Same } else { Present::Other })
     }
@@ -109,7 +124,7 @@ impl<'a> Target<'a> {
     pub(super) fn make_directory(&self, item: &Item, present: Present) -> io::Result<Directory> {
         let path = self.path(item);
         match present {
-            Present::Same => return Ok(existing(&fs::symlink_metadata(&path)?)),
+            Present::Same => return enter(&path, &fs::symlink_metadata(&path)?, true),
             Present::Other => fs::remove_file(&path)?,
             Present::Nothing => {}
         }
@@ -124,17 +139,19 @@ impl<'a> Target<'a> {
             |kind, number| Ok(rustix::fs::mknodat(CWD, &partial, kind, Mode::empty(), number)?);
         match (&item.kind, first) {
             (_, Some(first)) => fs::hard_link(self.path(first), &partial),
-            (Kind::Symlink(to), _) => std::os::unix::fs::symlink(OsStr::from_bytes(to), &partial),
-            (Kind::Fifo, _) => node(FileType::Fifo, 0),
-            (Kind::CharacterDevice(number), _) if self.options.trusted => {
+            (ItemKind::Symlink(to), _) => {
+                std::os::unix::fs::symlink(OsStr::from_bytes(to), &partial)
+            }
+            (ItemKind::Fifo, _) => node(FileType::Fifo, 0),
+            (ItemKind::CharacterDevice(number), _) if self.options.trusted => {
                 node(FileType::CharacterDevice, *number)
             }
-            (Kind::BlockDevice(number), _) if self.options.trusted => {
+            (ItemKind::BlockDevice(number), _) if self.options.trusted => {
                 node(FileType::BlockDevice, *number)
             }
             _ => Err(io::Error::other("a device in another owner's snapshot needs --trust")),
         }?;
-        let set = if first.is_some() { Ok(()) } else { self.setter.set_by_path(item, &partial) };
+        let set = if first.is_some() { Ok(()) } else { self.metadata.set_by_path(item, &partial) };
         let placed = set.and_then(|()| self.place(item, &partial));
         remove_if_present(&partial).and(placed)
     }
@@ -160,7 +177,7 @@ impl<'a> Target<'a> {
     }
 
     pub(super) fn set_metadata(&self, item: &Item) -> io::Result<()> {
-        self.setter.set_by_path(item, &self.path(item))
+        self.metadata.set_by_path(item, &self.path(item))
     }
 
     /// Gives its metadata to an item that was there already, if the user has asked for that.
@@ -168,18 +185,26 @@ impl<'a> Target<'a> {
         if self.options.force { self.set_metadata(item) } else { Ok(()) }
     }
 
-    pub(super) fn take_notes(&self) -> Vec<Problem> {
-        self.setter.take_notes()
+    pub(super) fn set_mode(&self, item: &Item, mode: u32) -> io::Result<()> {
+        fs::set_permissions(self.path(item), Permissions::from_mode(mode))
     }
 }
 
-fn existing(metadata: &Metadata) -> Directory {
+/// Prepares a directory that exists for what is restored into it.
+fn enter(path: &Path, present: &Metadata, may_unlock: bool) -> io::Result<Directory> {
+    let mode = present.mode() & 0o7777;
     // A directory inherits the set-group-id bit.
-    let is_ours = metadata.mode() & 0o5777 == UNFINISHED;
-    if is_ours { Directory::Unfinished } else { Directory::Existing }
+    if mode & 0o5777 == UNFINISHED {
+        return Ok(Directory::Unfinished);
+    }
+    let is_own = present.uid() == rustix::process::geteuid().as_raw();
+    if mode & 0o700 == 0o700 || !(may_unlock && is_own) {
+        return Ok(Directory::Existing);
+    }
+    fs::set_permissions(path, Permissions::from_mode(mode | 0o700))
+        .map(|()| Directory::Unlocked(mode))
 }
 
 pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
-    fs::remove_file(path)
-        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    disk::if_present(fs::remove_file(path)).map(drop)
 }

@@ -10,7 +10,7 @@ use identity::{NetworkId, SecretKey, Signed};
 use protocol::fleet::{GrantChain, HolderProof};
 use serde_json::json;
 use std::{
-    net::SocketAddr,
+    net::{SocketAddr, ToSocketAddrs},
     path::{Path, PathBuf},
 };
 use zeroize::Zeroizing;
@@ -25,7 +25,7 @@ loopback its API speaks TLS, and you need the output of 'polity key authority'.
 Examples:
   polity grant accept ana.grant
   polity grant accept ana.grant --api 127.0.0.1:4871
-  polity grant accept ana.grant --api 192.0.2.7:8443 --authority lab.pem";
+  polity grant accept ana.grant --api lab.example:8443 --authority lab.pem";
 
 /// `polity grant accept`
 #[derive(Debug, clap::Args)]
@@ -35,8 +35,8 @@ pub(super) struct Args {
     #[arg(value_name = "FILE|-")]
     source: String,
     /// Use the API of the owner's node at this address, because you have no node
-    #[arg(long, value_name = "IP:PORT")]
-    api: Option<SocketAddr>,
+    #[arg(long, value_name = "HOST:PORT")]
+    api: Option<String>,
     /// Use TLS for --api, and trust the certificates in this file
     #[arg(long, value_name = "FILE.pem", requires = "api")]
     authority: Option<PathBuf>,
@@ -72,17 +72,21 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Err(Failure::usage("--api is for a directory without a node")
             .next("with a node of your own, leave it out"));
     }
-    if args.api.is_some_and(|api| !api.ip().is_loopback()) && args.authority.is_none() {
+    let api = args.api.as_deref().map(resolve).transpose()?;
+    if api.as_ref().is_some_and(|(addr, _)| !addr.ip().is_loopback()) && args.authority.is_none() {
         return Err(Failure::usage("beyond loopback the API needs TLS").next(
-            "ask its owner for the output of 'polity key authority', and add: --authority FILE",
+            "ask its owner for the certificate that 'key authority' prints, and add: --authority FILE",
         ));
     }
     let authority = args.authority.as_deref().map(read_authority).transpose()?;
     data.keep_genesis(&genesis)?;
     data.keep_grant(&chain)?;
-    if let Some(api) = args.api {
+    if let Some((addr, host)) = api {
+        // Without TLS the token goes only to the address that was checked.
+        let host = host.filter(|_| authority.is_some());
         data.set_foreign_api(
-            (api, authority.as_deref()),
+            (addr, host),
+            authority.as_deref(),
             &token(chain.clone(), genesis.network(), &key),
         )?;
     }
@@ -90,6 +94,18 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let (id, until) = (text::short_id(chain.id()), text::format_time(grant.until));
     context.out.print_message(format!("You hold grant {id} until {until}."));
     Ok(Exit::Success)
+}
+
+/// The address of `HOST:PORT`, and the host if it is a name.
+fn resolve(text: &str) -> Result<(SocketAddr, Option<String>), Failure> {
+    let wrong = |why: String| {
+        Failure::usage(format!("--api {}: {why}", text::escape(text)))
+            .next("write it as lab.example:8443")
+    };
+    let found = text.to_socket_addrs().map_err(|error| wrong(whole_file::plain(&error)))?;
+    let addr = found.min().ok_or_else(|| wrong("it has no address".into()))?;
+    let host = text.rsplit_once(':').filter(|_| text.parse::<SocketAddr>().is_err());
+    Ok((addr, host.map(|(host, _)| host.into())))
 }
 
 fn read_authority(path: &Path) -> Result<Vec<u8>, Failure> {

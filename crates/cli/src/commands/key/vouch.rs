@@ -43,7 +43,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let public_key = args.file.as_deref().map(read_public_key).transpose()?;
     let node = connect::node(&context.data()?)?;
     let Some(name) = args.name else {
-        let search = SearchNames { under: Some(SIGNER_PREFIX.into()), ..SearchNames::default() };
+        let search = SearchNames {
+            under: Some(SIGNER_PREFIX.into()),
+            query: "key>=\"\"".into(),
+            ..SearchNames::default()
+        };
         let (mut whole, mut rows) = (Vec::new(), Vec::new());
         for entry in names::search_all(&node, search, usize::MAX).await? {
             let name = entry.name.trim_start_matches(SIGNER_PREFIX);

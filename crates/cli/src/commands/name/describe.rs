@@ -24,12 +24,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let entry = &found.entry;
     let more = if found.versions.len() > SHOWN_VERSIONS { ", …" } else { "" };
     let versions = found.versions.iter().take(SHOWN_VERSIONS).map(String::as_str);
-    let lost = found.lost.iter().map(|lost| {
-        let what =
-            lost.cid.map_or(if lost.deleted { "a deletion" } else { "no content" }.into(), |cid| {
+    let superseded = found.superseded.iter().map(|superseded| {
+        let what = superseded
+            .cid
+            .map_or(if superseded.deleted { "a deletion" } else { "no content" }.into(), |cid| {
                 cid.to_string()
             });
-        format!("{what}\n{}", written(lost))
+        format!("{what}\n{}", written(superseded))
     });
     let mut fields = vec![
         ("name", entry.reference.clone()),
@@ -41,7 +42,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         ("set", written(entry)),
         ("versions", versions.collect::<Vec<_>>().join(", ") + more),
     ];
-    fields.extend(lost.map(|text| ("replaced", text)));
+    fields.extend(superseded.map(|text| ("superseded", text)));
     fields.retain(|(_, value)| !value.is_empty());
     context.out.data(&found, || out::fields(&fields))?;
     Ok(Exit::Success)

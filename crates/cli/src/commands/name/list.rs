@@ -10,7 +10,8 @@ All conditions must hold. Put values with spaces in double quotes.
   type=dataset  tag=raw  tag!=old  owner=ana  prefix=weather/  name=fit
   version=^1.2  version>=1.4
 Any other field is one of the metadata, with = != < <= > >=. Numbers may end in
-K, M, G or T. Other values are compared as text, which orders dates, too.
+K, M, G or T. Other values are compared as text, which orders dates, too. In a
+list, one value must meet both ends of a range.
 
 Examples:
   polity name search 'type=dataset size>1G'

@@ -71,6 +71,7 @@ fn state_text(peer: &ReplicaInfo) -> String {
         ReplicaAgreement::Diverges => "diverges",
         ReplicaAgreement::Outdated => "outdated",
         ReplicaAgreement::Failed => "failed",
+        ReplicaAgreement::NotConnected => "not connected",
     };
     let forged = (peer.forged > 0)
         .then(|| format!("sent {}", text::plural(peer.forged as usize, "forged record")));

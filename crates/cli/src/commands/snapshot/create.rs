@@ -1,22 +1,22 @@
 //! `polity snapshot create`
 
 use super::{super::Context, node, options::PlanOptions, print_problems, progress_bar};
-use crate::out::Out;
-use api::MaintenanceReport;
+use crate::{interruption::Interruption, out::Out};
 use client::{exit::Exit, failure::Failure, text};
-use protocol::Durability;
 use serde_json::json;
 use snapshot::{Created, Node, Plan, Summary};
 use tokio::signal::unix::{SignalKind, signal};
+
+const USAGE: &str = "polity snapshot create [OPTIONS] <NAME> <PATH...|--stdout-of|--stdin>";
 
 const AFTER: &str = "\
 A snapshot has the content, modes, times, owners, links, extended attributes and
 holes of files. Every member of your network can read one that is not encrypted.
 After an interruption the same command stores only what is still missing.
 
-If some files cannot be read, the snapshot has the others, and the exit code is
-123. A pipe cannot tell that its writer has failed, so prefer --stdout-of to
---stdin.
+The exit code is 123 if some files cannot be read, or too few nodes are there
+for --durability; the snapshot exists then. A pipe cannot tell that its writer
+has failed, so prefer --stdout-of to --stdin.
 
 Examples:
   polity snapshot create thesis ~/thesis --exclude '*.aux'
@@ -27,7 +27,7 @@ Examples:
     --after 'systemctl start app'";
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = AFTER, group = clap::ArgGroup::new("source").required(true))]
+#[command(after_help = AFTER, override_usage = USAGE, group = clap::ArgGroup::new("source").required(true))]
 pub(in crate::commands) struct Args {
     /// The name of this snapshot and of the later ones
     #[arg(value_name = "NAME")]
@@ -46,14 +46,22 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let (plan, out) = (Plan { fresh: args.fresh, ..args.plan.into_plan(args.name) }, context.out);
     plan.check()?;
     let (node, data, (bar, progress)) = (node(context)?, context.data()?, progress_bar(out));
+    let mut interruption = Interruption::listen()?;
+    // A terminal that closes must not leave a program paused.
+    let _hangups = plan
+        .after
+        .as_ref()
+        .map(|_| signal(SignalKind::hangup()))
+        .transpose()
+        .map_err(Failure::internal)?;
     // Dropping the future runs the command of --after.
     let created = tokio::select! {
         biased;
-        stopped = stop_signal() => stopped.and(Err(Failure::new(Exit::Interrupted, "interrupted, and no snapshot was made"))),
+        () = interruption.wait() => Err(Failure::new(Exit::Interrupted, "interrupted, and no snapshot was made")),
         created = snapshot::create(&node, &data, &plan, progress) => created,
     };
     let time = bar.close();
-    let Created { entry, unchanged, left_out, notes, weakest, after_failure } = created?;
+    let Created { entry, unchanged, left_out, notes, after_failure } = created?;
     let summary = Summary::of(&entry);
     print_problems("Note", &notes, out);
     print_problems("Not in the snapshot", &left_out, out);
@@ -67,46 +75,25 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         text::format_duration(time),
         text::format_size(summary.added),
     ));
-    print_protection(&node, &summary, weakest.zip(plan.durability), out).await?;
+    print_protection(&node, &summary, out).await?;
     let whole =
         json!({ "snapshot": entry, "unchanged": unchanged, "left_out": left_out, "notes": notes });
     out.data(&whole, || entry.reference.clone())?;
-    after_failure
-        .map_or(Ok(if left_out.is_empty() { Exit::Success } else { Exit::Unverified }), Err)
-}
-
-async fn stop_signal() -> Result<(), Failure> {
-    let listen = |kind| signal(kind).map_err(Failure::internal);
-    let (mut interrupt, mut terminate) =
-        (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-    tokio::select! {
-        _ = interrupt.recv() => Ok(()),
-        _ = terminate.recv() => Ok(()),
-    }
+    let is_whole = left_out.is_empty() && summary.shortfall().is_none();
+    after_failure.map_or(Ok(if is_whole { Exit::Success } else { Exit::Unverified }), Err)
 }
 
 /// Says what the snapshot survives, and who can read it.
-async fn print_protection(
-    node: &Node,
-    summary: &Summary,
-    spread: Option<(MaintenanceReport, Durability)>,
-    out: Out,
-) -> Result<(), Failure> {
-    match spread {
-        Some((MaintenanceReport::Protected { tolerance, .. }, durability)) => {
-            let survives = format!(
-                "It survives the loss of any {}",
-                text::plural(tolerance.nodes.into(), "node")
-            );
-            out.print_message(match usize::from(tolerance.nodes) < durability.parity() {
-                true => format!("{survives}, which is less than {durability} allows: too few nodes are connected."),
-                false => format!("{survives}."),
-            });
+async fn print_protection(node: &Node, summary: &Summary, out: Out) -> Result<(), Failure> {
+    out.print_message(match (summary.shortfall(), summary.survives) {
+        (Some(shortfall), _) => format!("It is saved, but {shortfall}."),
+        (None, Some(nodes)) => {
+            format!("It survives the loss of any {}.", text::plural(nodes as usize, "node"))
         }
-        _ => out.print_message(
-            "Only your node has it. To survive the loss of its disk, add --durability.",
-        ),
-    }
+        (None, None) => {
+            "Only your node has it. To survive the loss of its disk, add --durability.".into()
+        }
+    });
     let nodes = if summary.encrypted { Vec::new() } else { node.nodes().await? };
     if nodes.windows(2).any(|pair| pair[0].owner != pair[1].owner) {
         out.print_message(

@@ -3,7 +3,7 @@
 use super::{
     super::{Context, name::metadata_fields},
     node,
-    options::KeyOptions,
+    options::{KeyOptions, open},
 };
 use crate::out;
 use api::EntryInfo;
@@ -29,7 +29,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let node = node(context)?;
     let entry = snapshot::find(&node, &args.name).await?;
     if args.files {
-        let paths: Vec<_> = args.key.open(&node, &entry).await?.paths().collect();
+        let paths: Vec<_> = open(&node, &entry, &args.key.read()?).await?.paths().collect();
         let whole = paths
             .iter()
             .filter(|_| context.out.json)
@@ -53,12 +53,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 fn summary_text(entry: &EntryInfo, root: Cid, segments: &[(Cid, Segment)]) -> String {
-    let Summary { size, files, added, created, encrypted, durability, left_out } =
-        Summary::of(entry);
+    let summary = Summary::of(entry);
+    let durability = summary.shortfall().or(summary.durability);
+    let Summary { size, files, added, created, encrypted, left_out, .. } = summary;
     let stored =
         segments.iter().map(|(_, segment)| segment.size_bytes).fold(0, u64::saturating_add);
     let left_out =
-        (left_out > 0).then(|| format!("; {left_out} could not be read")).unwrap_or_default();
+        if left_out > 0 { format!("; {left_out} could not be read") } else { String::new() };
     let (stored, added) = (text::format_size(stored), text::format_size(added));
     let mut fields = vec![
         ("snapshot", entry.reference.clone()),

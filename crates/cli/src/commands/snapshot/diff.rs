@@ -1,12 +1,17 @@
 //! `polity snapshot diff`
 
-use super::{super::Context, node, options::KeyOptions};
+use super::{
+    super::Context,
+    node,
+    options::{KeyOptions, open},
+};
 use client::{exit::Exit, failure::Failure, text};
 use serde_json::json;
 use snapshot::{Change, Difference};
 
 const AFTER: &str = "\
 + is added, - is removed, M has other content, and m only other metadata.
+Between snapshots with different keys, every file that is not empty is M.
 
 Examples:
   polity snapshot diff thesis                     the latest and the one before
@@ -40,8 +45,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             (earlier.last().ok_or_else(none)?, first)
         }
     };
+    let unlock = args.key.read()?;
     let differences =
-        snapshot::diff(&args.key.open(&node, &old).await?, &args.key.open(&node, &new).await?);
+        snapshot::diff(&open(&node, &old, &unlock).await?, &open(&node, &new, &unlock).await?);
     let line = |Difference { change, path }: &Difference| {
         let sign = match change {
             Change::Added => '+',

@@ -29,9 +29,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 fn row(entry: &EntryInfo) -> Vec<String> {
-    let Summary { size, files, added, encrypted, durability, left_out, .. } = Summary::of(entry);
+    let summary = Summary::of(entry);
+    let missed = if summary.shortfall().is_some() { " not reached" } else { "" };
+    let Summary { size, files, added, encrypted, durability, left_out, .. } = summary;
     let flags = [
-        durability,
+        durability.map(|durability| durability + missed),
         encrypted.then(|| "encrypted".into()),
         (left_out > 0).then(|| format!("{left_out} left out")),
     ];

@@ -3,7 +3,7 @@
 use api::EntryInfo;
 use client::failure::Failure;
 use protocol::Durability;
-use snapshot::{Encryption, Node, Plan, Snapshot, Source, Unlock};
+use snapshot::{Encryption, Node, Plan, SecretFile, Snapshot, Source, Unlock};
 use std::path::PathBuf;
 
 /// What to save, and how.
@@ -15,13 +15,13 @@ pub(super) struct PlanOptions {
     /// Save what this shell command prints. If it fails, there is no snapshot
     #[arg(long, value_name = "CMD", group = "source")]
     stdout_of: Option<String>,
-    /// Leave out what matches: '*.tmp' at any depth, 'build/cache' from the top
+    /// Leave out what matches: '*.tmp' at any depth, 'build/cache' from the top, 'tmp/' only directories
     #[arg(long, value_name = "GLOB")]
     exclude: Vec<String>,
     /// Do not enter other file systems
     #[arg(short = 'x', long)]
     one_file_system: bool,
-    /// Read also the files whose size, times and inode have not changed
+    /// Read also the files that look unchanged, and check the stored data that is used again
     #[arg(long)]
     read_all: bool,
     /// A shell command that runs before the files are read. If it fails, there is no snapshot
@@ -89,15 +89,25 @@ pub(super) struct KeyOptions {
 }
 
 impl KeyOptions {
-    pub(super) async fn open(&self, node: &Node, entry: &EntryInfo) -> Result<Snapshot, Failure> {
-        let cid = entry.cid.ok_or_else(|| {
-            Failure::usage(format!(
-                "a program has registered {} without a list of files",
-                entry.reference
-            ))
-        })?;
-        let unlock = self.identity.clone().map(Unlock::IdentityFile);
-        let unlock = unlock.or(self.passphrase_file.clone().map(Unlock::PassphraseFile));
-        Snapshot::open(node, cid, &unlock.unwrap_or_default()).await
+    pub(super) fn read(&self) -> Result<Unlock, Failure> {
+        Ok(match (&self.identity, &self.passphrase_file) {
+            (Some(path), _) => Unlock::Identities(SecretFile::read(path)?),
+            (None, Some(path)) => Unlock::Passphrase(SecretFile::read(path)?),
+            (None, None) => Unlock::Nothing,
+        })
     }
+}
+
+pub(super) async fn open(
+    node: &Node,
+    entry: &EntryInfo,
+    unlock: &Unlock,
+) -> Result<Snapshot, Failure> {
+    let unlisted = || {
+        Failure::usage(format!(
+            "a program has registered {} without a list of files",
+            entry.reference
+        ))
+    };
+    Snapshot::open(node, entry.cid.ok_or_else(unlisted)?, unlock).await
 }

@@ -17,7 +17,8 @@ Examples:
 
 const AFTER_PRUNE: &str = "\
 The command keeps the last snapshot of each of the latest days, weeks and months
-that have any. The latest snapshot always stays.
+that have any. The latest snapshot always stays, and so do those that were
+created with --tag keep.
 
 Examples:
   polity snapshot prune thesis --dry-run
@@ -70,7 +71,7 @@ pub(super) async fn delete(args: DeleteArgs, context: &Context<'_>) -> Result<Ex
 pub(super) async fn prune(args: PruneArgs, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = node(context)?;
     let entry = snapshot::find(&node, &args.name).await?;
-    let gone = retention::prune(&node, &entry, args.keep, args.dry_run).await?;
+    let gone = retention::prune(&node, &entry, (args.keep, None), args.dry_run).await?;
     context
         .out
         .data(&gone, || gone.iter().map(|entry| format!("{}\n", entry.reference)).collect())?;

@@ -1,6 +1,11 @@
 //! `polity snapshot restore`
 
-use super::{super::Context, node, options::KeyOptions, print_problems, progress_bar};
+use super::{
+    super::Context,
+    node,
+    options::{KeyOptions, open},
+    print_problems, progress_bar,
+};
 use crate::{connect, content::bar::rate};
 use api::EntryInfo;
 use client::{
@@ -39,8 +44,9 @@ pub(in crate::commands) struct Args {
     /// NAME, NAME@-1 or NAME@TIME
     #[arg(value_name = "SNAPSHOT")]
     name: String,
-    /// The directory to write to; - prints the only file. Default: the last part of the name
-    #[arg(short, long, value_name = "DIR|-")]
+    /// The directory to write to, or the file if only one was saved; - prints it. Default: the last
+    /// part of the name, or the name of that file
+    #[arg(short, long, value_name = "PATH|-")]
     output: Option<PathBuf>,
     /// Restore only what matches: '*.tex' at any depth, 'src/main' from the top
     #[arg(long, value_name = "GLOB")]
@@ -58,14 +64,20 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let (node, out) = (node(context)?, context.out);
     let entry = snapshot::find(&node, &args.name).await?;
-    let target = args.output.unwrap_or_else(|| default_target(&entry));
-    if target == Path::new("-") && out.json {
+    if args.output.as_deref() == Some(Path::new("-")) && out.json {
         return Err(Failure::usage("-o - and --json both write to stdout"));
     }
     if entry.cid.is_none() {
+        if !args.only.is_empty() {
+            return Err(Failure::usage(format!("{} has no paths for --only", entry.reference)));
+        }
+        let target = args.output.unwrap_or_else(|| default_target(&entry.name));
         return join_chunks(&node, &entry, (&target, args.force), context).await;
     }
-    let opened = args.key.open(&node, &entry).await?;
+    let opened = open(&node, &entry, &args.key.read()?).await?;
+    let target = args
+        .output
+        .unwrap_or_else(|| default_target(opened.lone_file().as_ref().unwrap_or(&entry.name)));
     if target == Path::new("-") {
         snapshot::write_only_file(opened, args.only, move |bytes| out.bytes(bytes)).await?;
         return Ok(Exit::Success);
@@ -89,6 +101,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         &restored.in_the_way.iter().map(differs).collect::<Vec<_>>(),
         out,
     );
+    if !restored.in_the_way.is_empty() {
+        out.print_message("To keep both, restore to another place with -o.");
+    }
     let there = (restored.unchanged > 0)
         .then(|| format!("; {} already there", text::format_number(restored.unchanged)));
     let files = text::plural(restored.files as usize, "file");
@@ -108,8 +123,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 /// Another owner's name must not choose a hidden directory, such as `.ssh`.
-fn default_target(entry: &EntryInfo) -> PathBuf {
-    let last = entry.name.rsplit('/').next().unwrap_or_default().trim_start_matches(['.', '-']);
+fn default_target(name: &str) -> PathBuf {
+    let last = name.rsplit('/').next().unwrap_or_default().trim_start_matches(['.', '-']);
     if last.is_empty() { "snapshot" } else { last }.into()
 }
 

@@ -13,10 +13,10 @@ use snapshot::{
 use std::path::PathBuf;
 
 const AFTER: &str = "\
-Your node takes the snapshot as its own user, and then deletes old ones as
-'polity snapshot prune' does. It makes up for a time at which it did not run,
-and repeats a failed snapshot every hour. Without arguments the command lists
-the schedules, and how their last runs ended.
+Your node takes the snapshot as its own user, and then prunes the scheduled
+ones of that name. It makes up for a time at which it did not run, and repeats a
+failed snapshot every hour. Without arguments the command lists the schedules,
+and how their last runs ended.
 
 Examples:
   polity snapshot schedule thesis ~/thesis --at 02:00 --now
@@ -92,6 +92,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         begins_now: args.now,
         last_run: None,
     };
+    if schedule::all(&data)?.iter().any(|it| it.plan.name == schedule.plan.name) {
+        out.print_message("This replaces the schedule that the name had.");
+    }
     schedule.save(&data)?;
     out.data(&schedule_json(&schedule), String::new)?;
     let next = local_time::format(schedule.next_run(machine::now()));
@@ -113,8 +116,7 @@ fn list(context: &Context<'_>) -> Result<Exit, Failure> {
     }
     let whole: Vec<_> = all.iter().map(schedule_json).collect();
     context.out.data(&whole, || all.iter().map(schedule_text).collect::<Vec<_>>().join("\n"))?;
-    let has_problem =
-        all.iter().any(|it| it.last_run.as_ref().is_some_and(|run| run.problem.is_some()));
+    let has_problem = all.iter().any(|it| it.problem(machine::now()).is_some());
     Ok(if has_problem { Exit::Unverified } else { Exit::Success })
 }
 
@@ -126,6 +128,7 @@ fn schedule_json(schedule: &Schedule) -> Value {
     json!({
         "name": schedule.plan.name, "at": at_text(schedule), "keep": schedule.keep.to_string(),
         "next": schedule.next_run(machine::now()), "last_run": schedule.last_run,
+        "problem": schedule.problem(machine::now()),
     })
 }
 
@@ -150,6 +153,6 @@ fn schedule_text(schedule: &Schedule) -> String {
         ("next", local_time::format(schedule.next_run(machine::now()))),
         ("last", last.unwrap_or_else(|| "none yet".into())),
     ];
-    fields.extend(run.and_then(|run| run.problem.clone()).map(|problem| ("problem", problem)));
+    fields.extend(schedule.problem(machine::now()).map(|problem| ("problem", problem)));
     out::fields(&fields)
 }

@@ -1,6 +1,11 @@
 //! `polity snapshot verify`
 
-use super::{super::Context, node, options::KeyOptions, print_problems, progress_bar};
+use super::{
+    super::Context,
+    node,
+    options::{KeyOptions, open},
+    print_problems, progress_bar,
+};
 use client::{exit::Exit, failure::Failure, text};
 
 #[derive(Debug, clap::Args)]
@@ -15,7 +20,7 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let (node, (bar, progress)) = (node(context)?, progress_bar(context.out));
     let entry = snapshot::find(&node, &args.name).await?;
-    let verified = snapshot::verify(args.key.open(&node, &entry).await?, progress).await;
+    let verified = snapshot::verify(open(&node, &entry, &args.key.read()?).await?, progress).await;
     bar.close();
     let verified = verified?;
     print_problems("Cannot be restored", &verified.problems, context.out);

@@ -4,11 +4,10 @@ use super::{
     super::Context,
     code_options::CodeOptions,
     output::{self, LinePrinter},
-    select,
-    start::{self, Interruption},
-    summary,
+    select, start, summary,
     watch::{FlowDisplay, Progress},
 };
+use crate::interruption::Interruption;
 use crate::{connect, job::limit_options, out::Out};
 use api::{
     Client, Code, StreamPage,

@@ -4,12 +4,11 @@ use super::{
     super::Context,
     control, describe,
     output::{self, LinePrinter},
-    select,
-    start::{self, Interruption},
-    summary,
+    select, start, summary,
     watch::{FlowDisplay, Progress},
 };
 use crate::connect;
+use crate::interruption::Interruption;
 use api::{
     Client, FlowInfo, FlowState,
     request::{call, list::StartFlow},

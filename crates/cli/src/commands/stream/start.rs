@@ -10,7 +10,6 @@ use client::{
 };
 use protocol::flow::FlowSpec;
 use std::path::Path;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Reads and checks the program of a stage, and offers to install its interpreter.
 pub(super) fn open(
@@ -37,22 +36,4 @@ pub(super) async fn upload(node: &Client<Tcp>, flow: PreparedFlow) -> Result<Flo
     }
     upload::store(contents, node).await?;
     Ok(spec)
-}
-
-/// Ctrl-C and the signal of `kill`. Neither ends the process once this exists.
-pub(super) struct Interruption([Signal; 2]);
-
-impl Interruption {
-    pub(super) fn listen() -> Result<Self, Failure> {
-        let listen = |kind| signal(kind).map_err(Failure::internal);
-        Ok(Self([listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?]))
-    }
-
-    pub(super) async fn wait(&mut self) {
-        let [interrupt, terminate] = &mut self.0;
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-    }
 }

@@ -290,10 +290,13 @@ fn check_example(words: &str, line: &str) {
     let typed = line.split("  ").next().unwrap_or_default();
     for part in typed.split(" | ").filter_map(|part| part.find("polity ").map(|at| &part[at..])) {
         let end = part.find([';', '>', '<', '&']).unwrap_or(part.len());
-        let plain = part[..end].replace("'Lab A'", "Lab").replace("'Lab B'", "Lab");
+        let join_quoted = |(at, text): (usize, &str)| {
+            if at % 2 == 1 { text.replace(' ', "_") } else { text.into() }
+        };
+        let plain: String = part[..end].split('\'').enumerate().map(join_quoted).collect();
         // A real CID or key is too long for a help text.
         let cid = "bafkreibm6jg3ux5qumhcn2b3flc3tyu6dmlb4xa7u5bf44yegnrjhc4yeq";
-        let plain = plain.replace(['\'', '"'], "").replace("bafy…", cid);
+        let plain = plain.replace('"', "").replace("bafy…", cid);
         let plain =
             plain.replace("z6Mk…", &identity::SecretKey::from_seed([1; 32]).public().to_string());
         if let Err(error) = Cli::try_parse_from(plain.split_whitespace()) {

@@ -9,9 +9,10 @@ use super::{
 };
 use crate::{
     Delivery, Error, count_lines,
-    local::{cannot, fingerprint, if_present, lock, lock_directory, read_at},
+    local::{cannot, fingerprint, lock, lock_directory, read_at},
     sink::{check_correction, not_held},
 };
+use disk::if_present;
 use std::{
     collections::HashMap,
     fs::{self, File, OpenOptions},

@@ -6,10 +6,10 @@
 use crate::{
     Error,
     decode::Decoder,
-    local::{cannot, if_present, lock_directory},
+    local::{cannot, lock_directory},
     source::{decode_position, encode_position},
 };
-use disk::{Disk, OpenMode, RealDisk};
+use disk::{Disk, OpenMode, RealDisk, if_present};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeSet, HashMap},

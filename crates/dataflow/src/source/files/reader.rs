@@ -8,8 +8,9 @@ use super::{
 use crate::{
     Chunk, Error,
     decode::Output,
-    local::{cannot, fingerprint, if_present, read_at},
+    local::{cannot, fingerprint, read_at},
 };
+use disk::if_present;
 use protocol::flow::Format;
 use std::{
     collections::{BTreeSet, HashMap, HashSet, VecDeque},

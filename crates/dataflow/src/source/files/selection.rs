@@ -2,8 +2,9 @@
 
 use crate::{
     Error,
-    local::{cannot, check_absolute, if_present},
+    local::{cannot, check_absolute},
 };
+use disk::if_present;
 use glob::{MatchOptions, Pattern};
 use std::{
     fs,

@@ -1,6 +1,6 @@
 //! Turns the names that users type into keys of the catalog, and records into what users see.
 
-use ::catalog::{Catalog, CheckedRecord, Key};
+use ::catalog::{Catalog, CheckedRecord, EntryKey};
 use api::{ApiError, Code, EntryInfo};
 use identity::PublicKey;
 use ledger::Ledger;
@@ -11,13 +11,13 @@ use protocol::{
 use std::sync::Arc;
 
 /// The view of one owner on the catalog.
-pub(crate) struct Naming<'a> {
+pub(crate) struct NameResolver<'a> {
     pub(crate) me: PublicKey,
     pub(crate) ledger: &'a Ledger,
     pub(crate) catalog: &'a Catalog,
 }
 
-impl<'a> Naming<'a> {
+impl<'a> NameResolver<'a> {
     /// The owner that has this key or name, if any.
     ///
     /// # Errors
@@ -40,22 +40,19 @@ impl<'a> Naming<'a> {
     /// joining under such a name.
     pub(crate) fn split_owner<'t>(&self, text: &'t str) -> Result<(PublicKey, &'t str), ApiError> {
         let Some((first, rest)) = text.split_once('/') else { return Ok((self.me, text)) };
-        if first.parse::<PublicKey>().is_err() && self.is_own(first) {
+        if first.parse::<PublicKey>().is_err()
+            && self.catalog.has_names(self.me, &format!("{first}/"))
+        {
             return Ok((self.me, text));
         }
         Ok(self.owner_called(first)?.map_or((self.me, text), |owner| (owner, rest)))
     }
 
-    /// Whether this owner has names that begin with this part.
-    fn is_own(&self, first: &str) -> bool {
-        self.catalog.winners(self.me, &format!("{first}/")).any(|winner| !winner.is_deletion())
-    }
-
     /// The key that a text with an exact version, or with none, names.
-    pub(crate) fn key(&self, text: &str) -> Result<Key, ApiError> {
+    pub(crate) fn key(&self, text: &str) -> Result<EntryKey, ApiError> {
         let (owner, rest) = self.split_owner(text)?;
         let (name, version) = split_version(rest)?;
-        Ok(Key { owner, name, version })
+        Ok(EntryKey { owner, name, version })
     }
 
     /// The entry that a text means. With `with_path` the name is the longest beginning of the text that
@@ -83,7 +80,9 @@ impl<'a> Naming<'a> {
             |what| ApiError::new(Code::NotFound, format!("{what} {}", printable(text, 300)));
         let versions = self.versions(owner, &name, 5);
         match versions.is_empty() {
-            true => missing("there is no name").next("see which there are with: polity name list"),
+            true => {
+                missing("there is no name").next("see those of all owners with: polity name search")
+            }
             false => missing("no version matches")
                 .next(format!("the highest versions are {}", versions.join(", "))),
         }

@@ -11,10 +11,14 @@ use api::{
 use bytes::Bytes;
 use client::{Failure, content::maintenance};
 use objects::{Cid, Codec};
+use std::collections::HashSet;
 use tokio::runtime::Handle;
 
+/// Chunks that are in memory together while they are only checked.
+pub(crate) const CHUNKS_AT_ONCE: usize = 16;
+
 #[derive(Clone)]
-pub(crate) struct Store {
+pub(crate) struct BlockReader {
     node: Node,
     runtime: Handle,
 }
@@ -22,7 +26,7 @@ pub(crate) struct Store {
 /// A block, or why the network cannot give it.
 pub(crate) type Fetched = Result<Bytes, ApiError>;
 
-impl Store {
+impl BlockReader {
     pub(crate) fn new(node: &Node) -> Self {
         Self { node: node.clone(), runtime: Handle::current() }
     }
@@ -48,6 +52,16 @@ impl Store {
     pub(crate) fn has_all(&self, cids: &[Cid]) -> Result<bool, Failure> {
         for some in cids.chunks(path::CIDS) {
             if self.runtime.block_on(self.node.has(some.to_vec()))?.contains(&false) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// As `has_all`, but the node reads and checks the blocks.
+    pub(crate) fn can_read_all(&self, cids: &[Cid]) -> Result<bool, Failure> {
+        for some in cids.chunks(CHUNKS_AT_ONCE) {
+            if !self.has_all(some)? || self.get(some)?.iter().any(Result::is_err) {
                 return Ok(false);
             }
         }
@@ -88,6 +102,9 @@ pub(crate) async fn read_root(
         return Err(
             format::malformed(format!("it has the format {}", root.format)).next("update Polity")
         );
+    }
+    if root.segments.iter().collect::<HashSet<_>>().len() < root.segments.len() {
+        return Err(format::malformed("it lists a segment twice"));
     }
     Ok(root)
 }
