@@ -23,6 +23,7 @@ mod programs;
 mod queue;
 mod receipt;
 mod sample;
+mod services;
 mod size;
 mod snapshots;
 mod storage;
@@ -41,7 +42,7 @@ use std::path::PathBuf;
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 18] = [
+const BENCHES: [(&str, Bench); 19] = [
     ("warm", warm::run),
     ("sweep", sweep::run),
     ("ledger", ledger::run),
@@ -56,13 +57,15 @@ const BENCHES: [(&str, Bench); 18] = [
     ("storage", storage::run),
     ("catalog", catalog::run),
     ("snapshots", snapshots::run),
+    ("services", services::run),
     ("queue", queue::run),
     ("cluster", cluster::run),
     ("size", size::run),
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 6] = ["build", "programs", "pool", "streams", "fleet", "snapshots"];
+const ONLY_IF_NAMED: [&str; 7] =
+    ["build", "programs", "pool", "streams", "fleet", "snapshots", "services"];
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {

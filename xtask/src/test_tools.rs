@@ -17,6 +17,8 @@ const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz
 /// Debian packages with a server that tests start by themselves. Each has a service of its name.
 const SERVERS: [&str; 2] = ["mosquitto", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl";
+/// What the tests of services put into boxes, and what builds and runs these.
+const FOR_BOXES: [&str; 4] = ["busybox-static", "buildah", "runc", "runsc"];
 /// Debian asks this program before an installation starts a service.
 const SERVICE_POLICY: &str = "/usr/sbin/policy-rc.d";
 /// It forbids only what this program installs, so it does no harm if it is left behind.
@@ -63,7 +65,8 @@ pub(crate) fn find_or_install_servers(project: &Project, steps: &mut Steps) -> a
     let missing = || {
         let has_clients = ["mosquitto_pub", "openssl", "curl"].into_iter().all(has_program);
         let servers = SERVERS.into_iter().filter(|server| !has_server(server));
-        servers.chain((!has_clients).then_some(CLIENTS)).collect::<Vec<_>>()
+        let for_boxes = FOR_BOXES.into_iter().filter(|it| !has_box_tool(it));
+        servers.chain(for_boxes).chain((!has_clients).then_some(CLIENTS)).collect::<Vec<_>>()
     };
     let packages = missing();
     if !packages.is_empty() && is_root() && succeeds(Command::new("apt-get").arg("--version")) {
@@ -110,6 +113,16 @@ fn install_without_services(steps: &mut Steps, packages: &[&str]) -> anyhow::Res
         steps.run("no start of a server with the machine", disable.args([service, "disable"]))?;
     }
     Ok(())
+}
+
+fn has_box_tool(package: &str) -> bool {
+    match package.strip_suffix("-static") {
+        // `ldd` fails for a program that needs no library.
+        Some(name) => {
+            has_program(name) && !succeeds(Command::new("ldd").arg(format!("/bin/{name}")))
+        }
+        None => has_program(package),
+    }
 }
 
 fn has_server(package: &str) -> bool {

@@ -33,6 +33,7 @@ pub mod path;
 mod program_name;
 pub mod request;
 mod scheduling_status;
+mod service;
 mod status;
 mod storage;
 mod task_result;
@@ -73,6 +74,7 @@ pub use protocol::{
     ReplicaState, StoreStats, Totals,
 };
 pub use scheduling_status::{NodeEligibility, ReplicaUsage, SchedulingStatus};
+pub use service::{InstanceInfo, LogPage, ServiceChange, ServiceInfo, ServiceOrder, SlotInfo};
 pub use status::{LedgerSync, NodeInfo, PeerStatusInfo, Reach, Reachability, Status};
 pub use storage::{
     Blocks, FileEntry, HolderInfo, MaintenanceEvents, MaintenanceReport, MaintenanceTask, PinInfo,

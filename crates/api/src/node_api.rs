@@ -44,6 +44,15 @@ pub trait NodeApi: StorageApi + ClusterApi {
         unsupported()
     }
 
+    /// Connects to a slot of a running instance of a service. Without a slot it is `http`, or the first.
+    fn connect_service(
+        &self,
+        _service: String,
+        _slot: Option<String>,
+    ) -> Reply<'_, protocol::port::Stream> {
+        unsupported()
+    }
+
     /// The rights of a caller whose token comes from a grant.
     ///
     /// # Errors

@@ -43,6 +43,12 @@ pub const CHORES_PATH: &str = "/v1/storage/chores";
 pub const CLUSTER_PATH: &str = "/v1/cluster";
 /// A backup of the state of the node's cluster.
 pub const BACKUP_PATH: &str = "/v1/cluster/backup";
+/// Services. `GET …/NAME/connection?slot=SLOT` with `Upgrade:` [`TUNNEL`] connects to one.
+pub const SERVICES_PATH: &str = "/v1/services";
+/// Whether the node runs boxes.
+pub const BOXES_PATH: &str = "/v1/boxes";
+/// The protocol to which a connection is upgraded: the bytes of a slot, as they are.
+pub const TUNNEL: &str = "polity-tunnel";
 /// Flows. Append `/{flow}` for a single one.
 pub const FLOWS_PATH: &str = "/v1/flows";
 /// Commands to devices. Append `/{job}` for a single one.

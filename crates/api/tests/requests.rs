@@ -6,15 +6,16 @@ use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
         AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, AppendLines, Attest, CancelJob,
-        ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, CheckGrants, CheckName, CloseJob,
-        CompareTrial, ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks, GetCatalog,
-        GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics,
-        GetName, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators,
-        HasBlocks, Invite, ListCommands, ListDevices, ListDisputes, ListEvidence, ListFlowOrders,
-        ListFlows, ListJobs, ListNodes, ListPins, ListRecords, ListRecoveries, ListResults,
-        ListSanctions, LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob,
-        ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode,
-        RemovePin, RemoveSigner, ResumeJob, RevokeGrant, SearchNames, SetName, StartFlow,
+        ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, ChangeService, CheckGrants, CheckName,
+        CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks,
+        GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead,
+        GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt, GetService, GetServiceLog,
+        GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite, ListCommands,
+        ListDevices, ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes,
+        ListPins, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
+        LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob, ProposeRecovery, ReadStream,
+        RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode, RemovePin, RemoveService,
+        RemoveSigner, ResumeJob, RevokeGrant, RunService, SearchNames, SetName, StartFlow,
         SyncCatalog, TraceLine,
     },
     visit_requests,
@@ -183,6 +184,42 @@ fn catalog_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/signers",
             r#"{"name":"a","public_key":"b"}"#,
         ),
+        (
+            RunService {
+                service: "a".into(),
+                order: Box::new(api::ServiceOrder {
+                    program: objects::Cid::of(objects::Codec::Raw, b""),
+                    instances: Some(2),
+                    settings: Default::default(),
+                    needs: Default::default(),
+                }),
+            }
+            .into_any(),
+            "POST /v1/services",
+            concat!(
+                r#"{"service":"a","order":{"program":"bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku","#,
+                r#""instances":2,"settings":{"limits":{"memory_bytes":0,"millicores":0,"processes":0,"disk_bytes":0},"#,
+                r#""env":{},"secrets":{},"networks":[],"snapshot_ms":null,"failover_ms":null,"durability":null},"needs":{}}}"#
+            ),
+        ),
+        (ListServices {}.into_any(), "GET /v1/services", ""),
+        (GetService { service: "a".into() }.into_any(), "GET /v1/services/a", ""),
+        (
+            ChangeService {
+                service: "a".into(),
+                change: api::ServiceChange::Scale { instances: 0 },
+            }
+            .into_any(),
+            "POST /v1/services/a/changes",
+            r#"{"change":{"scale":{"instances":0}}}"#,
+        ),
+        (RemoveService { service: "a".into() }.into_any(), "DELETE /v1/services/a", ""),
+        (
+            GetServiceLog { service: "a".into(), instance: "0/db.0".into(), from: 7 }.into_any(),
+            "GET /v1/services/a/log?instance=0/db.0&from=7",
+            "",
+        ),
+        (GetBoxes {}.into_any(), "GET /v1/boxes", ""),
         (RemoveSigner { name: "a".into() }.into_any(), "DELETE /v1/signers/a", ""),
         (
             attest.into_any(),
@@ -385,7 +422,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 71);
+    assert_eq!(decoder.types, 78);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use client::{
 use std::path::Path;
 
 /// Verbs that talk to the node of a data directory. The other verbs start a node or need none.
-const ABOUT_NODE: [&str; 24] = [
+const ABOUT_NODE: [&str; 27] = [
     "cluster",
     "doctor",
     "down",
@@ -18,12 +18,15 @@ const ABOUT_NODE: [&str; 24] = [
     "key",
     "ledger",
     "ls",
+    "name",
     "node",
     "pin",
     "put",
     "rerun",
     "run",
     "secret",
+    "service",
+    "snapshot",
     "stat",
     "status",
     "storage",

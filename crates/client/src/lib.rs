@@ -24,6 +24,7 @@ pub mod names;
 pub mod node;
 pub mod owner_key;
 mod quantity;
+pub mod service;
 pub mod session;
 mod spelling;
 pub mod text;

@@ -40,7 +40,7 @@ impl Replicated for Work {
     }
 
     fn is_event(effect: &Effect) -> bool {
-        matches!(effect, Effect::Event { .. } | Effect::FlowChanged)
+        matches!(effect, Effect::Event { .. } | Effect::FlowChanged | Effect::ServiceChanged)
     }
 
     fn next_deadline(&self) -> Option<Time> {

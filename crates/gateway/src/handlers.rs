@@ -32,6 +32,8 @@ pub(crate) struct ApiState {
     pub(crate) idle_timeout: Duration,
     /// One permit for each file that is being sent.
     pub(crate) files: Arc<Semaphore>,
+    /// One permit for each connection to a service.
+    pub(crate) tunnels: Arc<Semaphore>,
     /// One permit for each chunk of a snapshot that is in memory.
     pub(crate) chunks: Arc<Semaphore>,
 }

@@ -24,6 +24,7 @@ mod openapi;
 mod server;
 mod storage;
 mod submit;
+mod tunnel;
 mod upload;
 mod write_timeout;
 

@@ -5,7 +5,7 @@ use crate::{
     auth::{TokenAuth, authorize},
     cluster, decube, files, flow_source,
     handlers::{self, ApiState},
-    openapi, storage, upload,
+    openapi, storage, tunnel, upload,
     write_timeout::WriteTimeout,
 };
 use api::{
@@ -120,6 +120,7 @@ fn api_server(
         api,
         idle_timeout: Duration::from_millis(config.silence_ms),
         files: Arc::new(Semaphore::new(MAX_FILE_RESPONSES)),
+        tunnels: Arc::new(Semaphore::new(config.connections)),
         chunks: Arc::new(Semaphore::new(MAX_CHUNK_REQUESTS)),
     };
     let connection_limits = ConnectionLimits {
@@ -210,6 +211,7 @@ fn stream_routes() -> Vec<StreamRoute> {
         ("GET", files, get(files::file)),
         ("POST", path::PUT_PATH.into(), post(storage::put)),
         ("POST", path::CHORES_PATH.into(), post(storage::maintain)),
+        ("GET", format!("{}/{{service}}/connection", path::SERVICES_PATH), get(tunnel::connect)),
         ("GET", path::BACKUP_PATH.into(), get(cluster::backup)),
         ("GET", path::OPENAPI_PATH.into(), get(openapi::json)),
         ("GET", path::DOCS_PATH.into(), get(openapi::page)),
@@ -301,7 +303,8 @@ async fn serve_connection(
         .timer(TokioTimer::new())
         .header_read_timeout(connection_limits.head_timeout)
         .max_buf_size(64 << 10)
-        .serve_connection(TokioIo::new(stream), service);
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
     if let Err(error) = connection.await {
         tracing::debug!(%error, "a connection ended early");
     }

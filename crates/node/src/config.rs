@@ -59,6 +59,10 @@ pub struct Config {
     pub ipfs: crate::ipfs::Config,
     /// The engine that runs programs.
     pub execution: execution::Config,
+    /// Whose services this node runs, and what they may reach.
+    pub(crate) services: crate::services::Config,
+    /// How it runs boxes.
+    pub boxes: containers::Config,
     /// Commands to this node and its edge devices.
     pub(crate) fleet: fleet::Config,
     /// Names for content.
@@ -87,6 +91,8 @@ impl Default for Config {
             exchange: storage::exchange::Config::default(),
             ipfs: crate::ipfs::Config::default(),
             execution: execution::Config::default(),
+            services: crate::services::Config::default(),
+            boxes: containers::Config::default(),
             fleet: fleet::Config::default(),
             catalog: ::catalog::Config::default(),
             gateway: gateway::Config::default(),

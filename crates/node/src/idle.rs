@@ -46,12 +46,14 @@ impl IdleMonitor {
     }
 
     /// Whether the node got a request since the last check, or has a job, a command, a running flow
-    /// or a schedule.
+    /// or service, or a schedule.
     async fn was_used(&mut self) -> anyhow::Result<bool> {
         let connected = self.connections.has_changed()? || *self.connections.borrow() > 0;
         self.connections.borrow_and_update();
         let has_work = |work: &Work| {
-            work.jobs().next().is_some() || work.flows().any(|(_, flow)| flow.is_active())
+            work.jobs().next().is_some()
+                || work.services().any(|(_, it)| it.is_active())
+                || work.flows().any(|(_, flow)| flow.is_active())
         };
         let ledger = self.chain.ledger();
         let mut commands = ledger.commands();

@@ -28,6 +28,7 @@ use crate::{
     peer_info_protocol::PeerInfoProtocol,
     rules_upgrade::RulesUpgrade,
     schedules,
+    services::{self, Services},
     startup::StartupContext,
     task_set::TaskSet,
     worker::{PreparingJobs, UnrevealedOutputs},
@@ -47,7 +48,7 @@ use storage::{
     erasure::{self, ShardManager},
     exchange,
 };
-use tasks::{Services, start_executors, start_measuring};
+use tasks::{SharedParts, start_executors, start_measuring};
 use tokio::{sync::oneshot, task::JoinHandle};
 use tx_routes::TxRoutes;
 use work::Work;
@@ -148,10 +149,17 @@ impl Node {
         let (cluster, effects) =
             membership::start_cluster(&startup, &chain, &streams, cluster_log).await?;
         let serve_filter = unrevealed.clone();
-        let services = Services { store, streams, unrevealed, fetcher, messenger, chain, submit };
+        let services =
+            SharedParts { store, streams, unrevealed, fetcher, messenger, chain, submit };
         let engine = Arc::new(engine.await.context("the engine")??);
-        let executor =
-            start_executors(&startup, &services, engine.clone(), inbound.for_worker, &mut tasks);
+        let (boxes, fetch, fetches) = services::open_boxes(&startup, &services.store)?;
+        let executor = start_executors(
+            &startup,
+            &services,
+            (engine.clone(), boxes.clone()),
+            inbound.for_worker,
+            &mut tasks,
+        );
         let own_profiles = start_measuring(&startup, &services, engine.clone(), &mut tasks);
         let peer_info = PeerInfoCache::default();
         let preparing_jobs = executor.preparing_jobs().clone();
@@ -163,7 +171,8 @@ impl Node {
 
         let flows = Flows::new(home.clone(), startup.options.data.clone(), engine);
 
-        let fleet = Fleet::start(&startup, (home.clone(), network.clone(), executor), &mut tasks)?;
+        let fleet =
+            Fleet::start(&startup, (home.clone(), network.clone(), executor.clone()), &mut tasks)?;
         let peers = Arc::new(network.clone());
         let members = Members {
             chain: home.chain.clone(),
@@ -175,10 +184,25 @@ impl Node {
         let stores = (home.store.clone(), shard_manager.clone());
         let catalog =
             CatalogService::start(&startup, (members.clone(), gossip), stores, &mut tasks).await?;
+        let own_network = network.clone();
+        let services = Services::start(
+            &startup,
+            services::Parts {
+                home: home.clone(),
+                catalog: catalog.clone(),
+                peer_info: peer_info.clone(),
+                own_profiles: own_profiles.clone(),
+                executor,
+                boxes,
+                fetch,
+                addresses: Arc::new(move || gateways::ip_addresses(&own_network)),
+            },
+        )?;
         let config = startup.config.maintenance.clone();
         let maintenance = Maintenance {
             home: home.clone(),
             flows: flows.clone(),
+            services: services.clone(),
             fleet: fleet.clone(),
             catalog: catalog.clone(),
             peers,
@@ -187,6 +211,7 @@ impl Node {
             members,
             config,
         };
+        tasks.spawn("the fetching for services", services::fetch_all(fetches, maintenance.clone()));
         let running = maintenance.clone();
         tasks.spawn("the maintenance of the store", async move {
             running.run().await;
@@ -217,8 +242,12 @@ impl Node {
             fleet,
             catalog,
             flows: flows.clone(),
+            services: services.clone(),
         };
-        let api_service: Arc<dyn NodeApi> = Arc::new(api_service);
+        let api_service = Arc::new(api_service);
+        tasks.spawn("the orders of services", api_service.clone().renew_service_orders());
+        let api_service: Arc<dyn NodeApi> = api_service;
+        services.spawn(&api_service, &mut tasks)?;
         let (data, clock) = (startup.options.data.clone(), startup.clock.clone());
         tasks.spawn("the scheduled snapshots", schedules::run(api_service.clone(), data, clock));
         tasks.spawn("the flows", flows.run(api_service.clone()));
@@ -355,7 +384,7 @@ fn log_ready(startup: &StartupContext, network: &Network, api: std::net::SocketA
 
 fn create_home(
     startup: &StartupContext,
-    (services, preparing_jobs): (Services, PreparingJobs),
+    (services, preparing_jobs): (SharedParts, PreparingJobs),
     cluster: Cluster<Work>,
 ) -> anyhow::Result<Home> {
     let known =

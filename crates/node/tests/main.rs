@@ -21,6 +21,7 @@ mod new_addresses;
 mod newcomer;
 mod released;
 mod returning_validators;
+mod services;
 mod snapshots;
 mod standing_orders;
 mod storage;

@@ -21,6 +21,10 @@ pub enum Kind {
     Standing,
     /// A command: each device that the order names runs its one task once.
     Fleet,
+    /// Lets nodes run a [`crate::service::Service`] until it expires. It has no tasks of its own.
+    Service,
+    /// Runs each task once, in a box on a node of the submitter. The outcome is that node's word.
+    Box,
 }
 
 /// Everything in which kinds differ.
@@ -85,6 +89,26 @@ impl Kind {
                 ordered_first: true,
                 grows: false,
                 names_devices: true,
+            },
+            Self::Service => Answers {
+                rules: crate::service::SERVICE_RULES,
+                only_in_demonstrations: false,
+                own_nodes: false,
+                compared: false,
+                reusable: false,
+                ordered_first: true,
+                grows: false,
+                names_devices: false,
+            },
+            Self::Box => Answers {
+                rules: crate::service::SERVICE_RULES,
+                only_in_demonstrations: false,
+                own_nodes: true,
+                compared: false,
+                reusable: false,
+                ordered_first: false,
+                grows: false,
+                names_devices: false,
             },
         }
     }

@@ -61,6 +61,7 @@ mod roster;
 mod rules;
 mod sanction;
 mod scheduling;
+pub mod service;
 mod statement;
 mod store_stats;
 mod table;

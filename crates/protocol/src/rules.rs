@@ -14,8 +14,9 @@ use serde::{Deserialize, Serialize};
 /// 2: kinds of jobs ([`crate::Kind`]). 3: standing orders ([`crate::Kind::Standing`]). 4: validators
 /// that change ([`crate::ValidatorsVote`]), nodes that are removed ([`crate::Removal`]), new keys
 /// of owners ([`crate::KeyChange`]), and checkpoints ([`crate::CHECKPOINT_BLOCKS`]). 5: commands to
-/// devices ([`crate::fleet`]). 6: the catalog ([`crate::catalog`]).
-pub const RULES: u32 = 6;
+/// devices ([`crate::fleet`]). 6: the catalog ([`crate::catalog`]). 7: services and boxes
+/// ([`crate::service`]).
+pub const RULES: u32 = 7;
 
 /// Blocks from the transaction that adopts new rules to the first block that follows them.
 pub const ADOPTION_BLOCKS: u64 = 100;

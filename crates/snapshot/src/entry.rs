@@ -135,7 +135,7 @@ pub(crate) fn protected_objects(root: Cid, segments: Vec<Cid>) -> impl Iterator<
 /// # Errors
 /// If a root or a segment cannot be read.
 pub async fn objects_only_in(
-    node: &impl RequestHandler,
+    node: &(impl RequestHandler + ?Sized),
     full_name: &str,
     one: Cid,
     others: Vec<Cid>,

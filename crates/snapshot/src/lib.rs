@@ -21,7 +21,7 @@ pub mod schedule;
 mod snapshot;
 mod verify;
 
-pub use create::{Created, Plan, Source, create};
+pub use create::{Created, Plan, Source, create, create_unnamed, spread};
 pub use diff::{Change, Difference, diff};
 pub use encryption::{Encryption, SecretFile, Unlock};
 pub use entry::{Summary, find, history, objects_only_in, protected_root, uploaded_chunks};

@@ -78,6 +78,12 @@ impl Snapshot {
         Ok(snapshot)
     }
 
+    /// The bytes that a restore writes, without holes.
+    pub fn data_bytes(&self) -> u64 {
+        let pieces = self.items.iter().filter_map(Item::file).flat_map(format::FileContent::pieces);
+        pieces.filter_map(|id| self.pieces.get(id)).map(|it| u64::from(it.length)).sum()
+    }
+
     /// The name of the file, if the snapshot is of a stream or of one file.
     pub fn lone_file(&self) -> Option<String> {
         let [item] = &self.items[..] else { return None };

@@ -36,6 +36,8 @@ pub enum Effect {
     Finished { job: JobId },
     /// Wake those who wait for a change of a flow.
     FlowChanged,
+    /// Wake those who wait for a change of a service.
+    ServiceChanged,
     /// The home has no capacity left for an order that its node had admitted.
     Refused { job: JobId, error: Error },
 }

@@ -5,6 +5,10 @@ use identity::PublicKey;
 use protocol::{Class, Ineligible, NodeRequirements, Roster};
 
 impl Work {
+    pub fn is_cordoned(&self, node: &PublicKey) -> bool {
+        self.fleet.cordon(node).is_some()
+    }
+
     /// Whether a node may run a replica of a job now, regardless of its load.
     pub(crate) fn is_eligible(&self, record: &JobRecord, node: &PublicKey) -> bool {
         self.ineligibility(record, node).is_none()

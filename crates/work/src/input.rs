@@ -1,6 +1,6 @@
 //! The inputs of a home: everything that changes its state.
 
-use crate::{Reservation, Window, flow::FlowInput};
+use crate::{Reservation, Window, flow::FlowInput, service::ServiceInput};
 use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
 use protocol::{
@@ -188,6 +188,8 @@ pub enum Input {
     },
     /// A flow starts, changes, or gets further.
     Flow(FlowInput),
+    /// The record of a service changes.
+    Service(ServiceInput),
     /// As [`Self::Led`], with the home's previous own node. Written by versions without clusters of
     /// several nodes.
     Lead,

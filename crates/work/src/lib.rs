@@ -53,6 +53,7 @@ mod quota;
 mod reservation;
 mod runtime_stats;
 mod score;
+pub mod service;
 mod settle;
 mod state;
 mod step;
@@ -130,6 +131,8 @@ pub struct Work {
     heartbeats: bool,
     #[serde(default, skip_serializing_if = "flow::Flows::is_unused")]
     flows: flow::Flows,
+    #[serde(default, skip_serializing_if = "service::Services::is_unused")]
+    services: service::Services,
 }
 
 impl Work {
@@ -161,6 +164,7 @@ impl Work {
             reservations: BTreeMap::new(),
             heartbeats: false,
             flows: flow::Flows::default(),
+            services: service::Services::default(),
         }
     }
 
@@ -293,6 +297,7 @@ impl Machine for Work {
             Input::Windows { node, windows } => self.on_windows(node, windows, &mut step),
             Input::Quota { submitter, quota } => self.on_quota(submitter, quota, &mut step),
             Input::Reserve { id, reservation } => self.on_reserve(&id, reservation, &mut step),
+            Input::Service(input) => self.on_service(input, &mut step),
             Input::Flow(input) => self.on_flow(input, &mut step),
             Input::Lead => self.on_lead(&mut step),
             Input::Led { by } => self.on_led(by, &mut step),

@@ -66,9 +66,7 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let network = LocalNetwork::start(env, 1, 1)?;
     let (mut ours, mut theirs) = (Runner { env, peak_bytes: 0.0 }, Runner { env, peak_bytes: 0.0 });
     let polity = |args: &[&str], path: &Path| {
-        let mut command = network.home().polity(&[&["snapshot"], args].concat());
-        command.arg(path);
-        command
+        network.home().polity(&[&["snapshot"], args, &[&path.to_string_lossy()]].concat())
     };
     let repositories = [env.unused_path("restic"), env.unused_path("restic")];
     let restic = |repository: usize, args: &[&str], path: Option<&Path>| {

@@ -22,7 +22,7 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 22] = [
+pub(crate) const CRATES: [(&str, Layer); 23] = [
     ("disk", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
@@ -39,6 +39,7 @@ pub(crate) const CRATES: [(&str, Layer); 22] = [
     ("execution", Layer::Adapters),
     ("dataflow", Layer::Adapters),
     ("native", Layer::Adapters),
+    ("containers", Layer::Adapters),
     ("gateway", Layer::Interfaces),
     ("client", Layer::Interfaces),
     ("snapshot", Layer::Interfaces),

@@ -20,7 +20,8 @@ const OWNERS: [(&str, &[&str]); 19] = [
     ("tokio-postgres", &["dataflow"]),
     ("landlock", &["native"]),
     ("axum", &["gateway"]),
-    ("hyper", &["gateway"]),
+    // The node serves HTTP to boxes, and the client speaks it to services.
+    ("hyper", &["gateway", "client", "polity"]),
     ("tonic", &["gateway"]),
     ("clap", &["cli"]),
     ("indicatif", &["cli"]),

@@ -65,7 +65,43 @@ pub(super) async fn exchange(stream: Stream, request: Request) -> Result<Respons
         }
     };
     let Head { status, decoder } = head?;
-    let answer = ResponseBody { response_reader, decoder, sending };
+    Ok(response(status, ResponseBody { response_reader, decoder, sending }))
+}
+
+/// Asks to turn a connection into a tunnel. Returns it, or the response that refuses.
+pub(super) async fn upgrade(
+    mut stream: Stream,
+    path: &str,
+    (host, token): (&str, &str),
+) -> Result<Result<Stream, Response>, ApiError> {
+    let request = Zeroizing::new(format!(
+        "GET {path} HTTP/1.1\r\nhost: {host}\r\nauthorization: Bearer {token}\r\n\
+         connection: upgrade\r\nupgrade: {}\r\n\r\n",
+        crate::path::TUNNEL
+    ));
+    let mut head = Vec::new();
+    let read_head = async {
+        stream.write_all(request.as_bytes()).await?;
+        stream.flush().await?;
+        // Byte by byte, because the service may speak first.
+        while !head.ends_with(b"\r\n\r\n") && head.len() < HEAD_BYTES {
+            let mut byte = [0];
+            stream.read_exact(&mut byte).await?;
+            head.extend(byte);
+        }
+        Ok(())
+    };
+    read_head.await.map_err(|error| cut(&error))?;
+    let (_, Head { status, decoder }) =
+        parse_head(&head)?.ok_or_else(|| malformed_answer("headers of more than 16 KiB"))?;
+    if status == 101 {
+        return Ok(Ok(stream));
+    }
+    let response_reader = ResponseReader { reader: stream.split().0, buffer: BytesMut::new() };
+    Ok(Err(response(status, ResponseBody { response_reader, decoder, sending: None })))
+}
+
+fn response(status: u16, answer: ResponseBody) -> Response {
     let body = stream::unfold(Some(answer), |answer| async move {
         let mut answer = answer?;
         match answer.piece().await {
@@ -74,7 +110,7 @@ pub(super) async fn exchange(stream: Stream, request: Request) -> Result<Respons
             Err(error) => Some((Err(error), None)),
         }
     });
-    Ok(Response { status, body: body.boxed() })
+    Response { status, body: body.boxed() }
 }
 
 fn cut(error: &io::Error) -> ApiError {

@@ -67,10 +67,7 @@ impl<C: Connect> Client<C> {
         media: &'static str,
         body: Body,
     ) -> Result<Response, ApiError> {
-        let stream = self.connect.connect().await.map_err(|error| {
-            ApiError::new(Code::Unreachable, format!("no node answers at {}: {error}", self.host))
-                .next("start one with: polity up")
-        })?;
+        let stream = self.open().await?;
         let request = Request {
             method,
             path,
@@ -84,11 +81,23 @@ impl<C: Connect> Client<C> {
         if response.status < 400 {
             return Ok(response);
         }
-        let status = response.status;
-        let bytes = collect(response.body, path::REQUEST_BYTES).await?;
-        Err(serde_json::from_slice(&bytes).unwrap_or_else(|_| {
-            ApiError::new(Code::Unknown, format!("the node answered with status {status}"))
-        }))
+        Err(error_of(response).await)
+    }
+
+    async fn open(&self) -> Result<Stream, ApiError> {
+        self.connect.connect().await.map_err(|error| {
+            ApiError::new(Code::Unreachable, format!("no node answers at {}: {error}", self.host))
+                .next("start one with: polity up")
+        })
+    }
+}
+
+async fn error_of(Response { status, body }: Response) -> ApiError {
+    let unknown =
+        |_| ApiError::new(Code::Unknown, format!("the node answered with status {status}"));
+    match collect(body, path::REQUEST_BYTES).await {
+        Ok(bytes) => serde_json::from_slice(&bytes).unwrap_or_else(unknown),
+        Err(error) => error,
     }
 }
 
@@ -148,6 +157,23 @@ fn event_stream<E: DeserializeOwned + Send + 'static>(
 }
 
 impl<C: Connect> NodeApi for Client<C> {
+    fn connect_service(&self, service: String, slot: Option<String>) -> Reply<'_, Stream> {
+        let query = slot
+            .map(|slot| format!("?slot={}", crate::request::escaped(&slot)))
+            .unwrap_or_default();
+        let path = format!(
+            "{}/{}/connection{query}",
+            path::SERVICES_PATH,
+            crate::request::escaped(&service)
+        );
+        Box::pin(async move {
+            match exchange::upgrade(self.open().await?, &path, (&self.host, &self.token)).await? {
+                Ok(stream) => Ok(stream),
+                Err(response) => Err(error_of(response).await),
+            }
+        })
+    }
+
     fn submit(&self, submission: Submission) -> Reply<'_, JobEvents> {
         let Submission { order, after, blobs } = submission;
         let held = (!after.is_empty()).then_some(Frame::After(after));

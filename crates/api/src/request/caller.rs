@@ -66,6 +66,20 @@ impl Caller {
     }
 
     /// # Errors
+    /// [`Code::Unauthorized`] if the caller may not connect to this service of the node's owner.
+    pub fn check_call(&self, service: &str) -> Result<(), ApiError> {
+        match &self.grant {
+            None => self.check(Scope::Submit),
+            Some((_, grant)) if grant.allows(&Permission::Call(service.into())) => Ok(()),
+            Some(_) => Err(ApiError::new(
+                Code::Unauthorized,
+                format!("your grant does not allow 'call:{}'", protocol::printable(service, 80)),
+            )
+            .next("ask the owner of the node for one that does")),
+        }
+    }
+
+    /// # Errors
     /// [`Code::Unauthorized`] if the caller lacks this right.
     pub fn check(&self, scope: Scope) -> Result<(), ApiError> {
         if self.scope >= scope {

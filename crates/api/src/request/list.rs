@@ -11,15 +11,17 @@ use crate::{
     AddedTasks, ApiError, AppendedLines, AttestedRequest, CatalogStatus, ClusterChange,
     ClusterInfo, CommandChange, CommandInfo, CommandSummary, DisputeInfo, EntryInfo, EvidenceInfo,
     FinalBlock, FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, JobDetail, JobOrder, JobSummary,
-    JoinLine, KnownTask, LineTrace, Metadata, NameInfo, NamePage, NodeInfo, OrderedJob,
+    JoinLine, KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage, NodeInfo, OrderedJob,
     OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, RecordPage, RecoveryInfo, SanctionInfo,
-    Status, StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison, ValidatorsInfo,
+    ServiceChange, ServiceInfo, ServiceOrder, Status, StoreStats, StreamPage, TaskOrder,
+    TaskResult, TrialComparison, ValidatorsInfo,
     path::{
-        self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, CATALOG_PATH, CLUSTER_PATH,
+        self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, BOXES_PATH, CATALOG_PATH, CLUSTER_PATH,
         COMMANDS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH, FLOWS_PATH, GRANTS_PATH,
         HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH, METRICS_PATH,
         NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH, SANCTIONS_PATH, SECONDINGS_PATH,
-        SIGNERS_PATH, STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
+        SERVICES_PATH, SIGNERS_PATH, STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH,
+        WHERE_PATH,
     },
     request::AnyAnswer,
 };
@@ -506,4 +508,35 @@ requests! {
         /// `0x` and hexadecimal digits, or Base64.
         signature: String,
     } -> AttestedRequest as Json, Command, "POST", ATTESTATIONS_PATH "";
+
+    /// Runs a service under a name, or gives one that exists this order. Returns once the order is on the
+    /// ledger; the instances start afterwards.
+    RunService { service: String, order: Box<ServiceOrder> }
+        -> ServiceInfo as Json, Manage, "POST", SERVICES_PATH "";
+
+    /// Lists the services of this node's cluster by their names.
+    ListServices {} -> Vec<ServiceInfo> as Json, Read, "GET", SERVICES_PATH "";
+
+    /// Describes a service.
+    GetService { service: String } -> ServiceInfo as Json, Read, "GET", SERVICES_PATH "/{service}";
+
+    /// Changes a service. Returns once the cluster has the change.
+    ChangeService { service: String, change: ServiceChange }
+        -> ServiceInfo as Json, Manage, "POST", SERVICES_PATH "/{service}/changes";
+
+    /// Ends a service at once, and forgets its state.
+    RemoveService { service: String } -> () as Json, Manage, "DELETE", SERVICES_PATH "/{service}";
+
+    /// Gets what an instance has printed, as far as its host still has that.
+    GetServiceLog {
+        service: String,
+        /// Such as `0` or `0/db.0`.
+        instance: String,
+        /// As `next` in the previous answer.
+        #[serde(default)]
+        from: u64,
+    } -> LogPage as Json, Manage, "GET", SERVICES_PATH "/{service}/log";
+
+    /// Says whether boxes have limits on this node. [`Code::Refused`] with the reason if it runs none.
+    GetBoxes {} -> bool as Json, Read, "GET", BOXES_PATH "";
 }

@@ -33,6 +33,7 @@ mod run_options;
 mod saved_job;
 mod scheduling_options;
 mod secret;
+mod service;
 mod snapshot;
 mod stat;
 mod status;
@@ -124,7 +125,10 @@ enum Command {
     /// Run programs over data that keeps coming
     #[command(subcommand)]
     Stream(stream::Command),
-    /// Keep passwords for the sources and sinks of flows
+    /// Keep programs running that answer calls
+    #[command(subcommand)]
+    Service(service::Command),
+    /// Keep passwords for flows and services
     #[command(subcommand)]
     Secret(secret::Command),
     /// Check results against their receipt, or check evidence of a lie
@@ -352,6 +356,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Run(args) => run::run(*args, context),
         Command::Rerun(args) => block_on(rerun::run(*args, context)),
         Command::Stream(command) => block_on(stream::run(command, context)),
+        Command::Service(command) => block_on_and_leave(service::run(command, context)),
         Command::Secret(command) => secret::run(command, context),
         Command::Verify(args) => verify::run(args, context),
         Command::Put(args) => block_on(put::run(args, context)),

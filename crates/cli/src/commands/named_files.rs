@@ -2,7 +2,11 @@
 
 use super::{Context, run_options::RunOptions};
 use crate::connect;
-use client::{failure::Failure, job::interpreter::Interpreter, names::ContentName};
+use client::{
+    data::DataDir, failure::Failure, job::interpreter::Interpreter, names::ContentName, service,
+};
+use identity::canonical;
+use objects::{Block, Codec};
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
@@ -15,6 +19,12 @@ pub(super) fn replace_by_copies(
     context: &Context<'_>,
 ) -> Result<Vec<PathBuf>, Failure> {
     let mut names = Vec::new();
+    let typed =
+        dir.and_then(|dir| options.program.strip_prefix(dir).ok()).unwrap_or(&options.program);
+    if let Some(name) = typed.to_str().and_then(|it| it.strip_prefix("box:")) {
+        let copy = block_on(copy_of_box(name.parse().map_err(Failure::usage)?, &context.data()?))?;
+        names.push(std::mem::replace(&mut options.program, copy));
+    }
     let program =
         Some(&mut options.program).filter(|it| it.to_str().and_then(Interpreter::named).is_none());
     for path in program.into_iter().chain(&mut options.tasks.input) {
@@ -48,6 +58,22 @@ fn copy_of(name: &ContentName, context: &Context<'_>) -> Result<Option<PathBuf>,
             Err(failure) => Err(failure),
         }
     };
+    block_on(copy)
+}
+
+/// A file with the bytes of a service, which is how a job names a box.
+async fn copy_of_box(name: ContentName, data: &DataDir) -> Result<PathBuf, Failure> {
+    let node = Arc::new(connect::node(data)?);
+    let (cid, service) = service::find(&*node, &name).await?;
+    service.as_box().ok_or_else(|| Failure::usage(format!("the service {cid} is no box")))?;
+    let file =
+        service::store_block(node.clone(), Block::of(Codec::Raw, canonical::encode(&service)))
+            .await?;
+    let name: ContentName = file.to_string().parse().map_err(Failure::internal)?;
+    name.locate(&*node).await?.local_copy(node).await
+}
+
+fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    runtime.map_err(Failure::internal)?.block_on(copy)
+    runtime.map_err(Failure::internal)?.block_on(work)
 }

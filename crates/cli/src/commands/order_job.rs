@@ -32,7 +32,7 @@ use client::{
 };
 use identity::Digest;
 use objects::{CHUNK_BYTES, Cid};
-use protocol::{Job, JobId, Placement, TaskKey, TaskSpec, TaskTable, limits};
+use protocol::{Job, JobId, Placement, TaskKey, TaskSpec, TaskTable, Verification, limits};
 use std::{
     borrow::Cow,
     collections::BTreeSet,
@@ -233,12 +233,18 @@ async fn prepare(
     let node = connect::node(data)?;
     let (session, missing) = Session::open_for(node, data, plan).await?;
     let (node, home) = (&session.node, &session.home);
-    let found = order::verification(execution.verify, home.status.parties, home.status.distinct);
+    if plan.box_arch.is_some() {
+        check_box(execution, &session.node).await?;
+    }
+    let asked = execution.verify.or(plan.box_arch.as_ref().map(|_| Verification::SINGLE));
+    let found = order::verification(asked, home.status.parties, home.status.distinct);
     let (verification, how, refusal) = match (found, execution.verify) {
         (Ok((verification, how)), _) => (verification, how, None),
         (Err(refusal), Some(asked)) => (asked, format!("{asked}, as you asked"), Some(refusal)),
         (Err(refusal), None) => return Err(refusal),
     };
+    let how =
+        if plan.box_arch.is_some() { "none: a box is one machine's word".into() } else { how };
     let how = if old_verification { format!("{verification}, as before") } else { how };
     let placement = execution.placement.unwrap_or(Placement::Fast);
     let count = text::plural(plan.table.len(), "task");
@@ -446,6 +452,25 @@ pub(super) fn command_line(data: &DataDir, words: &str, args: &[String]) -> Stri
 pub(super) fn path_arg(path: &Path) -> String {
     let shown = text::path(path);
     if shown.starts_with('-') { format!("./{shown}") } else { shown }
+}
+
+async fn check_box(execution: &ExecutionOptions, node: &impl NodeApi) -> Result<(), Failure> {
+    if execution.verify.is_some_and(|it| it != Verification::SINGLE) {
+        return Err(Failure::usage(
+            "a box runs on your own nodes, and its results are not compared",
+        )
+        .next("leave out --verify"));
+    }
+    // Another node of the owner may run boxes although this one does not.
+    let (me, nodes) = (node.status().await?, node.nodes().await?);
+    let has_others = me.distinct != protocol::Distinct::Nodes
+        && nodes.iter().any(|it| it.owner == me.owner && it.node != me.node);
+    match api::request::call(node, api::request::list::GetBoxes {}).await {
+        Err(error) if !has_others => {
+            Err(Failure::new(Exit::Refused, format!("your node runs no boxes: {}", error.message)))
+        }
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -108,6 +108,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let limits = execution.limits(ordered.limits);
     limit_options::check(&limits)?;
     let plan = Plan::of_table(ordered.program, history.table().clone(), limits, ordered.seed)?;
+    let box_arch = ordered.terms.needs.arch.clone().filter(|_| ordered.kind == protocol::Kind::Box);
+    let plan = Plan { box_arch, ..plan };
     let old_verification = execution.verify.is_none();
     execution.verify = execution.verify.or(Some(ordered.verification));
     // The old deadline does not apply to the new job.

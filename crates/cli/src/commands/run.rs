@@ -109,6 +109,7 @@ Examples:
   polity run fit.py --each 'data/*.csv' -o out/
   polity run fit.py --each 'data/*.csv' --input model.json lib/ --env MODE=fast
   polity run sweep.wasm --each 'data/*.csv' -o out/
+  polity run box:tools --each 'data/*.bam' --arg flagstat --arg {{}}
   polity run fit@^1.2 --input weather/2013
   polity run fit.wasm --each 'data/*.csv' --arg /in/{{}} --collect all.csv
   find data -name '*.csv' -print0 | polity run fit.wasm --each - --null
@@ -266,6 +267,9 @@ pub(super) fn open_program(
         None => program_file(path)?,
     };
     let program = Program::open(&program, launch.program_records().as_ref(), |program| {
+        if protocol::service::Service::decode(program).is_ok_and(|it| it.as_box().is_some()) {
+            return Ok(());
+        }
         launch.inspect(program).map_err(|reason| {
             Failure::usage(format!("{}: {reason}", text::path(path))).next(advice_for(path))
         })

@@ -17,6 +17,7 @@ use objects::{Block, Cid, Codec, FileRoot};
 use protocol::{
     Common, Distinct, Genesis, Input, Job, Limits, Placement, TaskSpec, TaskTable, Verification,
     limits,
+    service::{Service, box_engine},
 };
 use std::{
     path::{Path, PathBuf},
@@ -55,6 +56,8 @@ pub struct Plan {
     pub limits: Limits,
     /// The seed for the program's random numbers.
     pub seed: Digest,
+    /// The processor that the program needs, if it is a box.
+    pub box_arch: Option<String>,
 }
 
 /// How a job is verified and scheduled.
@@ -106,6 +109,9 @@ impl Plan {
         let mut named =
             compute_all_cids(&contents).map_err(|(at, error)| unreadable(&contents[at], error))?;
         let NamedContent { content, cids } = program.into().into_named()?;
+        let service =
+            if let Content::Bytes(bytes) = &content { Service::decode(bytes).ok() } else { None };
+        let box_arch = service.and_then(|it| Some(it.as_box()?.arch.clone()));
         named.push(cids);
         contents.push(content);
         let cid = |at: usize| named[at].root.cid;
@@ -133,7 +139,7 @@ impl Plan {
         let program = cid(contents.len() - 1);
         let contents = contents.into_iter().zip(named);
         let contents = contents.map(|(content, cids)| NamedContent { content, cids }).collect();
-        Ok(Self { contents, ..Self::of_table(program, table, limits, seed)? })
+        Ok(Self { contents, box_arch, ..Self::of_table(program, table, limits, seed)? })
     }
 
     /// A plan whose content the node already has, except perhaps for the table.
@@ -159,7 +165,7 @@ impl Plan {
             )));
         }
         let table_block = Block::of(Codec::DagCbor, bytes);
-        Ok(Self { program, table, table_block, contents: Vec::new(), limits, seed })
+        Ok(Self { box_arch: None, program, table, table_block, contents: Vec::new(), limits, seed })
     }
 
     /// The same plan with only these tasks, and without any content. `indexes` are ascending indexes
@@ -195,7 +201,12 @@ impl Plan {
         let lifetime_ms = lifetime_ms.ok_or_else(|| too_long(longest))?;
         let expires = issued.after_ms(lifetime_ms);
         let deadline = options.deadline.map(|deadline| deadline.at(issued));
-        let scheduling = protocol::Scheduling { deadline, ..options.scheduling.clone() };
+        let mut scheduling = protocol::Scheduling { deadline, ..options.scheduling.clone() };
+        scheduling.needs.arch = self.box_arch.clone().or(scheduling.needs.arch);
+        let (kind, engine) = match self.box_arch {
+            Some(_) => (protocol::Kind::Box, box_engine()),
+            None => (protocol::Kind::Sweep, home.status.fingerprint),
+        };
         scheduling.check(issued, expires).map_err(|error| {
             let failure = Failure::usage(error.to_string());
             match deadline {
@@ -211,7 +222,7 @@ impl Plan {
             program: self.program,
             table: self.table_block.cid,
             tasks: u32::try_from(self.table.len()).map_err(Failure::internal)?,
-            engine: home.status.fingerprint,
+            engine,
             seed: self.seed,
             limits: self.limits,
             placement: options.placement,
@@ -220,7 +231,7 @@ impl Plan {
             expires,
             nonce: machine::nonce()?,
             terms: scheduling,
-            kind: protocol::Kind::Sweep,
+            kind,
             owner: (home.owner() != home.key.public()).then(|| home.owner()),
             command: None,
         })

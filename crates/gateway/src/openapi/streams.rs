@@ -15,6 +15,7 @@ pub(super) fn describe(operations: &mut Operations) {
     files(operations);
     storage(operations);
     flow_source(operations);
+    service_connection(operations);
     about(operations);
 }
 
@@ -100,6 +101,19 @@ fn flow_source(operations: &mut Operations) {
         "schema": { "type": "boolean" },
     });
     append["parameters"].as_array_mut().expect("its path has fields").push(end);
+}
+
+fn service_connection(operations: &mut Operations) {
+    let about = "Connects to a slot of a running instance of a service. The request needs the headers \
+                 `Connection: upgrade` and `Upgrade: polity-tunnel`. After the status 101 the connection \
+                 carries the bytes of the slot.";
+    let mut connect = operation("ConnectService", about, json!({}));
+    connect["responses"] = json!({ "101": { "description": "The connection goes to the slot." } });
+    let slot =
+        json!({ "name": "slot", "in": "query", "required": false, "schema": { "type": "string" } });
+    connect["parameters"] =
+        json!([in_path("service", json!({ "type": "string", "minLength": 1 })), slot]);
+    operations.add("GET", &format!("{}/{{service}}/connection", path::SERVICES_PATH), connect);
 }
 
 fn about(operations: &mut Operations) {

@@ -357,6 +357,13 @@ impl RequestHandler for FakeNode {
             | Any::AddSigner(_)
             | Any::RemoveSigner(_)
             | Any::Attest(_) => crate::catalog::answer(request),
+            Any::RunService(_)
+            | Any::ListServices(_)
+            | Any::GetService(_)
+            | Any::ChangeService(_)
+            | Any::RemoveService(_)
+            | Any::GetServiceLog(_)
+            | Any::GetBoxes(_) => crate::services::answer(request),
         }
     }
 }

@@ -13,6 +13,7 @@ mod node_samples;
 mod openapi;
 mod orders;
 mod schema;
+mod services;
 mod storage;
 
 use api::{ApiError, Code, NodeApi, Submission, blobs_of, frame::Frame, path};

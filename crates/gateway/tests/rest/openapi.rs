@@ -26,7 +26,7 @@ async fn document(server: &TestServer) -> Value {
 
 /// A request for every operation that answers with JSON: method, path and body. `JOB`, `CID`, `KEY`
 /// and `DIGEST` stand for values.
-const REQUESTS: [(&str, &str, &str); 87] = [
+const REQUESTS: [(&str, &str, &str); 94] = [
     ("POST", "/v1/jobs", r#"{"program":"CID"}"#),
     ("GET", "/v1/jobs", ""),
     ("GET", "/v1/jobs/JOB?from=3", ""),
@@ -104,6 +104,13 @@ const REQUESTS: [(&str, &str, &str); 87] = [
     ("POST", "/v1/catalog/records", r#"{"record":"AA=="}"#),
     ("POST", "/v1/signers", r#"{"name":"a","public_key":""}"#),
     ("DELETE", "/v1/signers/a", ""),
+    ("POST", "/v1/services", r#"{"service":"a","order":{"program":"CID"}}"#),
+    ("GET", "/v1/services", ""),
+    ("GET", "/v1/services/a", ""),
+    ("POST", "/v1/services/a/changes", r#"{"change":{"scale":{"instances":2}}}"#),
+    ("DELETE", "/v1/services/a", ""),
+    ("GET", "/v1/services/a/log?instance=0", ""),
+    ("GET", "/v1/boxes", ""),
     ("POST", "/v1/ledger/attestations", r#"{"type":"job","payload":{},"signature":""}"#),
     ("POST", "/catalog/snapshots", r#"{"id":"a"}"#),
     ("GET", "/catalog/snapshots/a", ""),
@@ -228,8 +235,9 @@ async fn no_schema_has_null_in_place_of_a_list_of_fields() {
         match value {
             Value::Array(items) => items.iter().for_each(check),
             Value::Object(fields) => {
-                for (name, field) in fields {
-                    assert!(name == "default" || !field.is_null(), "{name} of {value}");
+                // A default is a value, and no schema.
+                for (name, field) in fields.iter().filter(|(name, _)| *name != "default") {
+                    assert!(!field.is_null(), "{name} of {value}");
                     check(field);
                 }
             }
@@ -244,6 +252,9 @@ fn json_operations(document: &Value) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for (path, methods) in document["paths"].as_object().unwrap() {
         for (method, operation) in methods.as_object().unwrap() {
+            if operation["responses"]["101"].is_object() {
+                continue;
+            }
             let content = operation["responses"]["200"]["content"].as_object().unwrap();
             if content.contains_key(path::JSON) || content.contains_key(path::NDJSON) {
                 found.push((path.clone(), method.clone()));

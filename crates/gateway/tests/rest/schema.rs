@@ -85,6 +85,7 @@ impl<'a> Checker<'a> {
                 let Some(fields) = value.as_object() else { return Ok(()) };
                 return fields.keys().try_for_each(|name| self.check(rule, &name.as_str().into()));
             }
+            "additionalProperties" if *rule == true => true,
             "additionalProperties" => value.as_object().is_none_or(|fields| {
                 let known =
                     |name| schema.get("properties").is_some_and(|all| all.get(name).is_some());

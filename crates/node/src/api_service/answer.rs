@@ -8,16 +8,17 @@ use api::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
             AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, AppendLines, Attest, CancelJob,
-            ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, CheckGrants, CheckName, CloseJob,
-            CompareTrial, ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks,
-            GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead,
-            GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx,
-            GetValidators, HasBlocks, Invite, ListCommands, ListDevices, ListDisputes,
-            ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins, ListRecords,
-            ListRecoveries, ListResults, ListSanctions, LocateObject, MergeRecord, OrderCommand,
-            OrderJob, PauseJob, ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow,
-            RemoveName, RemoveNode, RemovePin, RemoveSigner, ResumeJob, RevokeGrant, SearchNames,
-            SetName, StartFlow, SyncCatalog, TraceLine,
+            ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, ChangeService, CheckGrants,
+            CheckName, CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults,
+            GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence,
+            GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt,
+            GetService, GetServiceLog, GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks,
+            Invite, ListCommands, ListDevices, ListDisputes, ListEvidence, ListFlowOrders,
+            ListFlows, ListJobs, ListNodes, ListPins, ListRecords, ListRecoveries, ListResults,
+            ListSanctions, ListServices, LocateObject, MergeRecord, OrderCommand, OrderJob,
+            PauseJob, ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName,
+            RemoveNode, RemovePin, RemoveService, RemoveSigner, ResumeJob, RevokeGrant, RunService,
+            SearchNames, SetName, StartFlow, SyncCatalog, TraceLine,
         },
     },
 };
@@ -28,6 +29,21 @@ impl RequestHandler for ApiService {
     fn answer(&self, caller: Caller, request: AnyRequest) -> Reply<'_, AnyAnswer> {
         use AnyRequest as Any;
         match request {
+            Any::RunService(RunService { service, order }) => {
+                RunService::reply(self.run_service(service, *order))
+            }
+            Any::ListServices(ListServices {}) => ListServices::reply(self.services.list()),
+            Any::GetService(GetService { service }) => {
+                GetService::reply(async move { self.services.describe(&service).await })
+            }
+            Any::ChangeService(ChangeService { service, change }) => {
+                ChangeService::reply(self.change_service(service, change))
+            }
+            Any::RemoveService(RemoveService { service }) => {
+                RemoveService::reply(self.services.remove(self, service))
+            }
+            Any::GetServiceLog(request) => GetServiceLog::reply(self.services.log(request)),
+            Any::GetBoxes(GetBoxes {}) => GetBoxes::reply(self.services.box_support()),
             Any::ListJobs(ListJobs {}) => ListJobs::reply(self.list_jobs()),
             Any::OrderJob(OrderJob { order }) => OrderJob::reply(self.order_job(order)),
             Any::AddTasks(request) => AddTasks::reply(self.add_tasks(request)),

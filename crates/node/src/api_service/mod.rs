@@ -26,6 +26,7 @@ mod programs;
 mod reach;
 mod recovery;
 mod results;
+mod services;
 mod signers;
 mod validators;
 
@@ -84,6 +85,7 @@ pub(crate) struct ApiService {
     /// Maintains the object store, and fetches objects that are missing in it.
     pub(crate) maintenance: Maintenance,
     pub(crate) flows: Flows,
+    pub(crate) services: crate::services::Services,
     pub(crate) fleet: Fleet,
     pub(crate) catalog: CatalogService,
 }
@@ -333,6 +335,16 @@ pub(crate) fn internal(error: impl std::fmt::Display) -> ApiError {
 }
 
 impl NodeApi for ApiService {
+    fn connect_service(
+        &self,
+        service: String,
+        slot: Option<String>,
+    ) -> api::Reply<'_, protocol::port::Stream> {
+        Box::pin(async move {
+            self.services.connect(&service, slot.as_deref().unwrap_or_default()).await
+        })
+    }
+
     fn submit(&self, submission: Submission) -> Reply<'_, JobEvents> {
         async move {
             let job = self.admit_and_log(submission).await?;

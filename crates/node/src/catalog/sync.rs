@@ -100,7 +100,11 @@ impl CatalogService {
     }
 
     pub(crate) async fn reconcile_with_all(&self) {
-        let each = stream::iter(self.streams.peers()).map(|peer| self.reconcile(peer));
+        self.reconcile_with_some(usize::MAX).await;
+    }
+
+    pub(crate) async fn reconcile_with_some(&self, count: usize) {
+        let each = stream::iter(self.streams.peers()).take(count).map(|peer| self.reconcile(peer));
         each.buffer_unordered(PEERS_AT_ONCE).count().await;
     }
 

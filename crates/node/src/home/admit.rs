@@ -190,6 +190,12 @@ impl Home {
             let message = format!("commands to devices go to {}", api::path::COMMANDS_PATH);
             return Err(ApiError::new(Code::Refused, message));
         }
+        if kind == protocol::Kind::Service {
+            return Err(ApiError::new(
+                Code::Refused,
+                format!("services are run at {}", api::path::SERVICES_PATH),
+            ));
+        }
         self.require_rules(kind.rules()).await?;
         if kind.accepts_tasks() {
             self.wait_for_members().await?;

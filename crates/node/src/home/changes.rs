@@ -7,6 +7,8 @@ use tokio::sync::watch;
 pub(crate) struct Changes {
     /// Some flow has changed.
     pub(crate) flows: watch::Sender<()>,
+    /// Some service has changed.
+    pub(crate) services: watch::Sender<()>,
     /// Some task has got its result, or has ended without one.
     pub(crate) tasks: watch::Sender<()>,
 }
@@ -28,6 +30,7 @@ impl Changes {
     /// The node has taken the whole state from another member.
     pub(super) fn on_snapshot(&self) {
         self.flows.send_replace(());
+        self.services.send_replace(());
         self.tasks.send_replace(());
     }
 }

@@ -58,6 +58,7 @@ impl EffectRunner {
                         self.spawn(|home| home.write_receipt(job, guard));
                     }
                 }
+                Effect::ServiceChanged => self.home.changes.services.send_replace(()),
                 Effect::FlowChanged => self.home.changes.flows.send_replace(()),
                 Effect::Refused { job, error } => {
                     tracing::error!(%job, %error, "the queue had no space for an accepted job");

@@ -69,6 +69,7 @@ impl Config {
 pub(crate) struct Maintenance {
     pub(crate) home: Home,
     pub(crate) flows: Flows,
+    pub(crate) services: crate::services::Services,
     pub(crate) fleet: crate::fleet::Fleet,
     pub(crate) catalog: crate::catalog::CatalogService,
     /// Other machines. Further executors of this process are not among them: they share this store.

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 impl Maintenance {
     /// The roots to keep: programs, tables and results of the unfinished jobs of this home; the
     /// receipts of its finished jobs with all objects that they name; the objects of the result cache;
-    /// what commands and flows keep, also of their finished orders; and what the owner has named.
+    /// what commands, services and flows keep, also of their finished orders; and what the owner has named.
     /// Everything below a root is kept too.
     pub(crate) async fn gc_roots(&self) -> Result<Vec<Cid>, ApiError> {
         let home = &self.home;
@@ -29,7 +29,7 @@ impl Maintenance {
         let (mut roots, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
         roots.extend(home.known.objects().await.map_err(internal)?);
         roots.extend(self.fleet.gc_roots().await?);
-        let named = self.catalog.named_content();
+        let named = [self.catalog.named_content(), self.services.gc_roots().await?].concat();
         let is_here = home.store.has(named.clone()).await.map_err(crate::home::blob_error)?;
         roots.extend(named.into_iter().zip(is_here).filter_map(|(cid, here)| here.then_some(cid)));
         roots.extend(self.flows.gc_roots().await?);

@@ -4,5 +4,6 @@ mod launch;
 mod logging;
 
 fn main() -> std::process::ExitCode {
-    cli::run(std::env::args_os(), &launch::NodeLauncher::default())
+    node::run_helper_if_asked()
+        .unwrap_or_else(|| cli::run(std::env::args_os(), &launch::NodeLauncher::default()))
 }

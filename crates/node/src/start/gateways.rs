@@ -44,7 +44,7 @@ pub(super) async fn start(
 }
 
 /// The IP addresses at which other nodes reach this one, without those of its relays.
-fn ip_addresses(network: &Network) -> Vec<String> {
+pub(super) fn ip_addresses(network: &Network) -> Vec<String> {
     let all = network.addresses().into_iter().map(|address| address.to_string());
     let direct = all.filter(|text| text.starts_with("/ip") && !text.contains("/p2p-circuit"));
     direct.filter_map(|text| text.split('/').nth(2).map(String::from)).collect()

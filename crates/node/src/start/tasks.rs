@@ -17,7 +17,7 @@ use storage::{Store, exchange};
 use tokio::sync::mpsc;
 
 /// Parts that the tasks of a node share.
-pub(super) struct Services {
+pub(super) struct SharedParts {
     pub(super) store: Store,
     pub(super) streams: Arc<dyn Streams>,
     pub(super) unrevealed: Arc<UnrevealedOutputs>,
@@ -31,12 +31,12 @@ pub(super) struct Services {
 /// tasks, verdicts and audits. Returns the part that runs their programs.
 pub(super) fn start_executors(
     startup: &StartupContext,
-    services: &Services,
-    engine: Arc<Engine>,
+    services: &SharedParts,
+    (engine, boxes): (Arc<Engine>, containers::Boxes),
     messages: mpsc::Receiver<InboundMessage<ToWorker>>,
     tasks: &mut TaskSet,
 ) -> Arc<Executor> {
-    let Services { store, streams, unrevealed, fetcher, messenger, chain, submit } = services;
+    let SharedParts { store, streams, unrevealed, fetcher, messenger, chain, submit } = services;
     if startup.config.misbehave == Some(misbehave::Misbehaviour::FalseAccuser) {
         let (chain, submit) = (chain.clone(), submit.clone());
         let (key, clock, streams) = (startup.key.clone(), startup.clock.clone(), streams.clone());
@@ -44,7 +44,10 @@ pub(super) fn start_executors(
         tasks.spawn("the false accuser", accusing);
     }
     let executor = Executor::new(engine, store.clone(), fetcher.clone(), unrevealed.clone());
-    let executor = Arc::new(executor);
+    let (own_chain, me, accept) =
+        (chain.clone(), startup.key.public(), startup.config.services.accept_boxes);
+    let is_own = move |home: &_| accept.includes(true) && own_chain.has_same_owner(home, &me);
+    let executor = Arc::new(executor.with_boxes(Arc::new(boxes), Arc::new(is_own)));
     start_executor(
         startup,
         services,
@@ -62,7 +65,7 @@ pub(super) fn start_executors(
 /// Starts to measure the speed and the resources of this machine.
 pub(super) fn start_measuring(
     startup: &StartupContext,
-    services: &Services,
+    services: &SharedParts,
     engine: Arc<Engine>,
     tasks: &mut TaskSet,
 ) -> OwnProfiles {
@@ -84,12 +87,12 @@ pub(super) fn start_measuring(
 /// Starts the tasks of one executor.
 fn start_executor(
     startup: &StartupContext,
-    services: &Services,
+    services: &SharedParts,
     (key, messenger, messages): (&SecretKey, Messenger, mpsc::Receiver<InboundMessage<ToWorker>>),
     executor: Arc<Executor>,
     tasks: &mut TaskSet,
 ) {
-    let Services { store, streams, unrevealed, chain, submit, .. } = services;
+    let SharedParts { store, streams, unrevealed, chain, submit, .. } = services;
     let fault_injection =
         misbehave::fault_injection(startup.config.misbehave, key, store, unrevealed);
     let commitment_log = Arc::new(worker::CommitmentLog::default());

@@ -7,13 +7,14 @@ use super::{
     preparing_jobs::PreparingJobs,
     task_tables::TaskTables,
 };
+use crate::stream_permits::IsAdmitted;
 use bytes::Bytes;
 use futures::StreamExt;
 use identity::{Digest, PublicKey, Signed};
 use objects::{Block, Cid, Codec};
 use protocol::{
-    Addition, Job, JobId, NoResult, Outcome, Output, TaskIndex, TaskSource, TaskSpec, TaskTable,
-    limits,
+    Addition, Job, JobId, Kind, NoResult, Outcome, Output, TaskIndex, TaskSource, TaskSpec,
+    TaskTable, limits,
     port::{Preparation, PreparedProgram, RunOutput, RunRequest, RunResult, Runtime},
 };
 use std::{sync::Arc, time::Duration};
@@ -48,6 +49,8 @@ pub(crate) struct LoadedTask<'a> {
 /// Fetches, runs and stores replicas on this node.
 pub(crate) struct Executor {
     runtime: Arc<dyn Runtime>,
+    /// The runtime for boxes, and the homes whose tasks it takes.
+    boxes: Option<(Arc<dyn Runtime>, IsAdmitted)>,
     fetcher: Fetcher,
     output_writer: OutputWriter,
     preparations: Preparations,
@@ -68,6 +71,7 @@ impl Executor {
         let input_memory = Semaphore::new(INPUT_MEMORY_KIB as usize);
         Self {
             runtime,
+            boxes: None,
             fetcher,
             output_writer,
             preparations: Preparations::new(),
@@ -75,6 +79,20 @@ impl Executor {
             tables: TaskTables::default(),
             input_memory,
         }
+    }
+
+    /// Lets the tasks of some homes run in boxes.
+    pub(crate) fn with_boxes(self, runtime: Arc<dyn Runtime>, homes: IsAdmitted) -> Self {
+        Self { boxes: Some((runtime, homes)), ..self }
+    }
+
+    fn runtime_of(&self, job: &Job) -> Result<&dyn Runtime, NoResult> {
+        let runtime = match (job.kind, &self.boxes) {
+            (Kind::Box, Some((boxes, takes))) if takes(&job.home) => boxes,
+            (Kind::Box, _) => return Err(NoResult::Refused),
+            _ => &self.runtime,
+        };
+        (job.engine == runtime.fingerprint()).then_some(&**runtime).ok_or(NoResult::OtherEngine)
     }
 
     /// Fetches the task table, the program if the runtime has not prepared it, and the first block
@@ -113,8 +131,7 @@ impl Executor {
     async fn outcome_of(&self, replica: &Replica) -> Result<Execution, NoResult> {
         let TaskSource { id, order, index } = replica.source().ok_or(NoResult::Refused)?;
         let done = self.run((id, &order), index, &replica.from).await?;
-        let (outcome, blocks) =
-            describe(replica.job, replica.task, &done, self.runtime.fingerprint());
+        let (outcome, blocks) = describe(replica.job, replica.task, &done, order.engine);
         match self.output_writer.store_all(blocks).await {
             Ok(hidden_blocks) => Ok(Execution { outcome, hidden_blocks }),
             Err(error) => {
@@ -144,7 +161,7 @@ impl Executor {
         let TaskSource { id, order, index } = source.ok_or(NoResult::Refused)?;
         let span = tracing::info_span!("rerun", job = %id, %task);
         let done = self.run((id, &order), index, from).instrument(span).await?;
-        Ok(describe(id, task, &done, self.runtime.fingerprint()).0)
+        Ok(describe(id, task, &done, order.engine).0)
     }
 
     async fn run(
@@ -153,14 +170,12 @@ impl Executor {
         task: TaskIndex,
         from: &[PublicKey],
     ) -> Result<RunOutput, NoResult> {
-        if job.engine != self.runtime.fingerprint() {
-            return Err(NoResult::OtherEngine);
-        }
+        let runtime = self.runtime_of(job)?;
         let table = self.fetch_table((id, job), from).await?;
         let spec = table.task_of(task).ok_or(NoResult::MissingObject)?;
         let run = {
             let _waiting = self.preparing_jobs.begin(id);
-            self.program(job.program, from).await?
+            self.program_in(runtime, job.program, from).await?
         };
         let LoadedTask { request, _memory } = self.load_task(job, (&table, &spec), from).await?;
         match run(request).await {
@@ -226,16 +241,25 @@ impl Executor {
         program: Cid,
         from: &[PublicKey],
     ) -> Result<PreparedProgram, NoResult> {
+        self.program_in(&*self.runtime, program, from).await
+    }
+
+    async fn program_in(
+        &self,
+        runtime: &dyn Runtime,
+        program: Cid,
+        from: &[PublicKey],
+    ) -> Result<PreparedProgram, NoResult> {
         {
             let _turn = self.preparations.turn(program).await;
-            if let Some(prepared) = self.runtime.prepared(program).await {
+            if let Some(prepared) = runtime.prepared(program).await {
                 return Ok(prepared);
             }
         }
         // All tasks fetch at the same time. If no peer has the program, they also fail together.
         let size_bytes = with_timeout(self.fetch_file(program, from, MAX_FILE_BYTES)).await?;
         let _turn = self.preparations.turn(program).await;
-        if let Some(prepared) = self.runtime.prepared(program).await {
+        if let Some(prepared) = runtime.prepared(program).await {
             return Ok(prepared);
         }
         let read = async {
@@ -245,7 +269,7 @@ impl Executor {
             Ok(ReservedContent { bytes, _memory: memory })
         };
         let content = Bytes::from_owner(with_timeout(read).await?);
-        let mut steps = self.runtime.prepare(program, content);
+        let mut steps = runtime.prepare(program, content);
         while let Some(step) = steps.next().await {
             match step? {
                 Preparation::Progress(_) => {}
@@ -253,7 +277,7 @@ impl Executor {
             }
         }
         // The runtime may have dropped it again for other programs.
-        self.runtime.prepared(program).await.ok_or(NoResult::Busy)
+        runtime.prepared(program).await.ok_or(NoResult::Busy)
     }
 
     /// Fetches everything that a task reads into the store, and returns the memory that it needs,

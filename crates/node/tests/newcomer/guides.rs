@@ -35,6 +35,11 @@ fn the_page_on_names_works() {
 }
 
 #[test]
+fn the_page_on_services_works() {
+    Newcomer::new().follow("docs/services.md");
+}
+
+#[test]
 fn the_page_on_snapshots_works() {
     Newcomer::new().follow("docs/snapshots.md");
 }

@@ -12,7 +12,7 @@ use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed, canonical}
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
-/// What the holder of a grant may do: `read`, `run` or `write:NAME`.
+/// What the holder of a grant may do: `read`, `run`, `write:NAME` or `call:SERVICE`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Permission {
@@ -23,6 +23,8 @@ pub enum Permission {
     Run,
     /// Set and remove this name of the owner in the catalog, and the names below it.
     Write(Name),
+    /// Connect to the service with this name.
+    Call(String),
 }
 
 impl Permission {
@@ -30,6 +32,7 @@ impl Permission {
         match (self, other) {
             (_, Self::Read) | (Self::Run, Self::Run) => true,
             (Self::Write(parent), Self::Write(name)) => is_below(name.as_str(), parent.as_str()),
+            (Self::Call(own), Self::Call(service)) => own == service,
             _ => false,
         }
     }
@@ -41,6 +44,7 @@ impl fmt::Display for Permission {
             Self::Read => f.write_str("read"),
             Self::Run => f.write_str("run"),
             Self::Write(name) => write!(f, "write:{name}"),
+            Self::Call(service) => write!(f, "call:{service}"),
         }
     }
 }
@@ -48,12 +52,18 @@ impl fmt::Display for Permission {
 impl FromStr for Permission {
     type Err = Error;
     fn from_str(text: &str) -> Result<Self, Error> {
+        if let Some(service) = text.strip_prefix("call:") {
+            return crate::service::check_name(service).map(|()| Self::Call(service.into()));
+        }
         match (text, text.strip_prefix("write:")) {
             ("read", _) => Ok(Self::Read),
             ("run", _) => Ok(Self::Run),
             (_, Some(name)) if !name.starts_with('.') => name.parse().map(Self::Write),
             _ => {
-                let reason = format!("'{}' is none of run, read, write:NAME", printable(text, 80));
+                let reason = format!(
+                    "'{}' is none of run, read, write:NAME, call:SERVICE",
+                    printable(text, 80)
+                );
                 Err(Error::invalid("right", reason))
             }
         }
@@ -189,6 +199,10 @@ impl GrantChain {
 
     /// The first rules under which validators can read the chain.
     pub fn rules(&self) -> u32 {
+        let mut rights = self.0.iter().flat_map(|grant| &grant.payload.may);
+        if rights.any(|right| matches!(right, Permission::Call(_))) {
+            return crate::service::SERVICE_RULES;
+        }
         let writes = self.0.iter().any(|grant| grant.payload.allows_some_write());
         if writes { CATALOG_RULES } else { FLEET_RULES }
     }

@@ -18,6 +18,10 @@ use protocol::{
     limits,
     merkle::Inclusion,
     port::read_frame,
+    service::{
+        self, ImageItem, Service,
+        message::{HostReply, HostRequest},
+    },
 };
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -60,6 +64,9 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("groups", groups),
     ("hamt_shard", hamt_shard),
     ("holder_proof", decodes::<Signed<HolderProof>>),
+    ("host_reply", decodes::<HostReply>),
+    ("host_request", decodes::<HostRequest>),
+    ("image_page", image_page),
     ("inclusion", inclusion),
     ("introduction", introduction),
     ("job", job),
@@ -80,6 +87,7 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("recovery_report", decodes::<RecoveryReport>),
     ("reveal_batch", decodes::<RevealBatch>),
     ("reveal_quote", proven_leaf::<Reveals, Reveal>),
+    ("service", service),
     ("table", table),
     ("text", text),
     ("to_home", decodes::<ToHome>),
@@ -105,6 +113,16 @@ fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 
 fn decodes<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
     read::<T>(bytes).is_some()
+}
+
+fn service(bytes: &[u8]) -> bool {
+    let Ok(service) = Service::decode(bytes) else { return false };
+    assert_eq!(canonical::encode(&service), bytes, "two encodings of one value");
+    true
+}
+
+fn image_page(bytes: &[u8]) -> bool {
+    read::<Vec<ImageItem>>(bytes).is_some_and(|items| service::check_items(&items).is_ok())
 }
 
 fn accusation(bytes: &[u8]) -> bool {

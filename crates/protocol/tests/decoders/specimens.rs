@@ -6,6 +6,8 @@ mod command;
 mod disputed;
 #[path = "protected_object.rs"]
 mod protected_object;
+#[path = "service.rs"]
+mod service;
 
 use identity::{Digest, NetworkId, SecretKey, Signed, canonical};
 use objects::{Block as Content, Cid, Codec, Entry, FileBuilder, car, directory};
@@ -93,6 +95,10 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
             vote: None,
         }),
         "job" => canonical::encode(&sample.order),
+        "host_reply" => canonical::encode(&service::reply()),
+        "host_request" => canonical::encode(&service::request()),
+        "image_page" => canonical::encode(&service::image_page()),
+        "service" => canonical::encode(&service::service()),
         "job_event" => sample.job_event(),
         "journal_entry" => canonical::encode(&command::journal()[2]),
         "keep_reply" => canonical::encode(&protected_object::replies()[4]),

@@ -129,7 +129,7 @@ impl World {
             ),
             Effect::Event { job, event } => self.on_job_event(home, job, &event),
             Effect::Finished { job } => self.write_receipt(home, job),
-            Effect::FlowChanged => {}
+            Effect::FlowChanged | Effect::ServiceChanged => {}
             Effect::Refused { error, .. } => panic!("the home refused a job: {error}"),
         }
     }

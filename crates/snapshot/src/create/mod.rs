@@ -135,14 +135,7 @@ pub async fn create(
     let (codec, key, parent, mut notes) =
         prepare(node, data, plan, (series, last.as_ref())).await?;
     let (started, pause) = (machine::now(), Pause::begin(plan).await?);
-    let (own_plan, own_data) = (plan.clone(), data.clone());
-    let produce = move |take: &Take<'_>| {
-        let packer = Packer::new(&codec, series, &parent, take);
-        let scan = reader::read(&own_plan, &own_data, (&parent, &packer), &progress)?;
-        let (cid, root) = packer.finish(&scan.items, &format::encode_index(&scan.items)?, key)?;
-        Ok(Stored { cid, root, scan })
-    };
-    let sent = send::send_missing(node.clone(), produce).await;
+    let sent = store(node, (plan, data), (series, codec, key, parent), progress).await;
     let after_failure = pause.end().await.err();
     let (Stored { cid, root, scan }, sent) = sent?;
     let files = || scan.items.iter().filter_map(format::Item::file);
@@ -173,6 +166,64 @@ pub async fn create(
     }
     notes.extend(scan.notes);
     Ok(Created { entry, unchanged: scan.unchanged, left_out: scan.left_out, notes, after_failure })
+}
+
+/// Saves a directory without giving the snapshot a name. It shares its data with `last`, if that has the
+/// same `series`.
+///
+/// # Errors
+/// If a file cannot be read, or the node fails.
+pub async fn create_unnamed(
+    node: &Node,
+    data: &DataDir,
+    (series, dir): (&str, PathBuf),
+    last: Option<Cid>,
+) -> Result<Cid, Failure> {
+    let (series, codec, blocks) =
+        (format::series_of(series), Arc::new(ChunkCodec::new(None)), BlockReader::new(node));
+    let shared_codec = codec.clone();
+    let read_parent = async {
+        let Some(cid) = last else { return Ok(None) };
+        let root = Some(read_root(&**node, cid).await?).filter(|root| root.series == series);
+        blocking(move || {
+            root.map(|root| Parent::read(blocks, (cid, root), shared_codec, false)).transpose()
+        })
+        .await
+    };
+    // If the last snapshot is lost, all files are read again.
+    let parent = read_parent.await.ok().flatten().unwrap_or_default();
+    let plan = Plan { source: Source::Paths(vec![dir]), ..Plan::default() };
+    let (Stored { cid, scan, .. }, _) =
+        store(node, (&plan, data), (series, codec, None, parent), Arc::new(|_, _| {})).await?;
+    scan.left_out
+        .first()
+        .map_or(Ok(cid), |it| Err(Failure::usage(format!("{}: {}", it.path, it.reason))))
+}
+
+/// Spreads a snapshot over nodes.
+///
+/// # Errors
+/// If its root is out of reach, or the node fails.
+pub async fn spread(node: &Node, cid: Cid, durability: Durability) -> Result<(), Failure> {
+    let objects: Vec<_> = protected_objects(cid, read_root(&**node, cid).await?.segments).collect();
+    protect(node, &objects, Some(durability)).await.map(drop)
+}
+
+/// Reads the source, and gives the node the blocks that it lacks.
+async fn store(
+    node: &Node,
+    (plan, data): (&Plan, &DataDir),
+    (series, codec, key, parent): (Digest, Arc<ChunkCodec>, Option<bytes::Bytes>, Parent),
+    progress: Progress,
+) -> Result<(Stored, send::SendStats), Failure> {
+    let (plan, data) = (plan.clone(), data.clone());
+    let produce = move |take: &Take<'_>| {
+        let packer = Packer::new(&codec, series, &parent, take);
+        let scan = reader::read(&plan, &data, (&parent, &packer), &progress)?;
+        let (cid, root) = packer.finish(&scan.items, &format::encode_index(&scan.items)?, key)?;
+        Ok(Stored { cid, root, scan })
+    };
+    send::send_missing(node.clone(), produce).await
 }
 
 async fn last_entry(node: &Node, name: &str) -> Result<Option<EntryInfo>, Failure> {

@@ -99,6 +99,12 @@ fn inputs() -> Vec<Input> {
     ]
     .into_iter()
     .chain(crate::flow_inputs::updates(job, node).into_iter().map(flow_input))
+    .chain([Input::Service(work::service::ServiceInput {
+        request: 1,
+        name: "s".into(),
+        from: Some(2),
+        record: None,
+    })])
     .collect()
 }
 
@@ -139,6 +145,7 @@ fn name(input: &Input) -> &'static str {
         Input::Quota { .. } => "quota",
         Input::Reserve { .. } => "reserve",
         Input::Flow(_) => "flow",
+        Input::Service(_) => "service",
         Input::Lead => "lead",
         Input::Led { .. } => "led",
         Input::Tick => "tick",

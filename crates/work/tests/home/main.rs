@@ -23,6 +23,7 @@ mod queue;
 mod random;
 mod sanctions;
 mod sealed;
+mod services;
 mod standing;
 mod task_view;
 mod worker;

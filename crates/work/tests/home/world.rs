@@ -276,7 +276,7 @@ impl World {
                 }
                 Effect::Event { job, event } => self.events.push((job, event)),
                 Effect::Finished { job } => self.finished.push(job),
-                Effect::FlowChanged => {}
+                Effect::FlowChanged | Effect::ServiceChanged => {}
                 Effect::Refused { job, .. } => self.refused.push(job),
             }
         }

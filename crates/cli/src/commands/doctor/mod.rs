@@ -7,6 +7,7 @@ mod flows;
 mod machine;
 mod ports;
 mod running;
+mod services;
 
 use super::Context;
 use api::{ClusterApi, ClusterInfo, Code, FlowInfo, NodeApi, NodeInfo, Status};
@@ -106,6 +107,11 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
     checks.push(clock::check(&facts));
     checks.extend(running::checks(&facts));
     checks.extend(facts.node.iter().flat_map(|node| flows::checks(&node.flows)));
+    if let (Some(_), Ok(node)) = (&facts.node, client::connect::running(data)) {
+        checks.extend(
+            tokio::time::timeout(ANSWER_TIMEOUT, services::checks(&node)).await.unwrap_or_default(),
+        );
+    }
     checks
 }
 

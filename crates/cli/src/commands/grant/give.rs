@@ -21,9 +21,9 @@ pub(super) struct Args {
     /// The key of the holder
     #[arg(value_name = "KEY", required = true)]
     key: Option<PublicKey>,
-    /// run: give commands to devices; write:NAME: set this name and those below it; read: only read
-    /// from the API of your nodes, which the others include
-    #[arg(long, value_name = "run|read|write:NAME", required = true)]
+    /// run: give commands to devices; write:NAME: set this name and those below it; call:SERVICE:
+    /// call this service; read: only read from the API of your nodes, which the others include
+    #[arg(long, value_name = "RIGHT", required = true)]
     may: Vec<Permission>,
     /// Only for devices with this label
     #[arg(long, value_name = "NAME=VALUE", value_parser = label)]

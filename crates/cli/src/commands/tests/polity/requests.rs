@@ -84,6 +84,13 @@ impl RequestHandler for FakePolity {
             | Any::AddSigner(_)
             | Any::RemoveSigner(_)
             | Any::Attest(_)
+            | Any::RunService(_)
+            | Any::ListServices(_)
+            | Any::GetService(_)
+            | Any::ChangeService(_)
+            | Any::RemoveService(_)
+            | Any::GetServiceLog(_)
+            | Any::GetBoxes(_)
             | Any::ChangeKey(_) => {
                 let error =
                     api::ApiError::new(api::Code::NotFound, "this polity has no such request");

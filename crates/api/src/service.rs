@@ -1,0 +1,110 @@
+//! Services as clients order and see them.
+
+use identity::PublicKey;
+use objects::Cid;
+use protocol::{
+    JobId, NodeRequirements, Time,
+    service::{InstancePath, Listener, Phase, SavedState, Settings},
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ServiceOrder {
+    /// A service that was packed.
+    pub program: Cid,
+    /// Default: as many as it has, and at least one.
+    #[serde(default)]
+    pub instances: Option<u16>,
+    #[serde(default)]
+    pub settings: Settings,
+    /// Only labels, owners and nodes count.
+    #[serde(default)]
+    pub needs: NodeRequirements,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ServiceChange {
+    /// Replaces the program, if the new one becomes healthy.
+    Update { program: Cid },
+    /// 0 stops the service, and keeps its state.
+    Scale { instances: u16 },
+    /// Lets this node pass every connection at an IP address and port to the service. Port 0 chooses a
+    /// free one.
+    Publish { address: String, slot: Option<String>, tls: bool },
+    /// Ends all listeners of the service.
+    Unpublish {},
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ServiceInfo {
+    pub name: String,
+    pub program: Cid,
+    /// Its order on the ledger, which the home renews.
+    pub order: JobId,
+    pub expires: Time,
+    /// The number of instances that it should have, without children.
+    pub wanted: u16,
+    pub settings: Settings,
+    pub needs: NodeRequirements,
+    pub slots: Vec<SlotInfo>,
+    pub instances: Vec<InstanceInfo>,
+    /// The program of an update that is under way.
+    pub updating: Option<Cid>,
+    /// Why the last update was given up.
+    pub failed_update: Option<String>,
+    /// The last snapshot of each instance with directories that last.
+    pub states: BTreeMap<InstancePath, SavedState>,
+    pub listeners: Vec<Listener>,
+    /// What its owner should know, each in one sentence.
+    pub notices: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SlotInfo {
+    pub name: String,
+    pub protocol: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct InstanceInfo {
+    pub path: InstancePath,
+    /// Whether it belongs to the update that is under way.
+    pub is_update: bool,
+    pub phase: Phase,
+    /// What holds it up, or what went wrong last.
+    pub reason: String,
+    pub node: Option<PublicKey>,
+    /// The name of that node's owner.
+    pub owner_name: Option<String>,
+    /// How often its program was started on that node.
+    pub starts: u32,
+    /// When the state was saved with which it began there.
+    pub restored: Option<Time>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LogPage {
+    pub text: String,
+    /// The value of `from` for what follows.
+    pub next: u64,
+}
+
+impl ServiceInfo {
+    /// The slot with this name. Without a name it is `http`, or the first.
+    pub fn slot(&self, name: Option<&str>) -> Option<&SlotInfo> {
+        let named = self
+            .slots
+            .iter()
+            .find(|slot| slot.name == name.unwrap_or(protocol::service::CALL_SLOT));
+        named.or(self.slots.first().filter(|_| name.is_none()))
+    }
+}

@@ -1,0 +1,154 @@
+//! `polity service scale`, `stop` and `remove`, and waiting until a change has taken effect.
+
+use super::{Node, change, get};
+use crate::out::Out;
+use api::{
+    InstanceInfo, ServiceChange, ServiceInfo,
+    request::{call, list::RemoveService},
+};
+use client::{exit::Exit, failure::Failure, text};
+use protocol::service::Phase;
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+/// The first and the longest pause between two looks at a service.
+const LOOK: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+/// After this time without a change the command says what it waits for.
+const QUIET: Duration = Duration::from_secs(2);
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct ScaleArgs {
+    /// The service
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// How many instances. Each keeps its state for its return
+    #[arg(value_name = "N")]
+    instances: u16,
+    /// Do not wait until they run
+    #[arg(long)]
+    detach: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct StopArgs {
+    /// The service. 'polity service scale NAME 1' starts it again
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// Do not wait for the last snapshot
+    #[arg(long)]
+    detach: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct RemoveArgs {
+    /// The service
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// Also if it runs, or has a state
+    #[arg(long)]
+    force: bool,
+}
+
+pub(super) async fn scale(
+    ScaleArgs { name, instances, detach }: ScaleArgs,
+    node: &Node,
+    out: Out,
+) -> Result<Exit, Failure> {
+    follow(change(node, &name, ServiceChange::Scale { instances }).await?, detach, node, out).await
+}
+
+pub(super) async fn stop(
+    StopArgs { name, detach }: StopArgs,
+    node: &Node,
+    out: Out,
+) -> Result<Exit, Failure> {
+    scale(ScaleArgs { name, instances: 0, detach }, node, out).await
+}
+
+pub(super) async fn remove(
+    RemoveArgs { name, force }: RemoveArgs,
+    node: &Node,
+    out: Out,
+) -> Result<Exit, Failure> {
+    let service = get(node, &name).await?;
+    if !force && !service.instances.is_empty() {
+        return Err(Failure::usage(format!("{name} is not stopped"))
+            .next(format!("type 'polity service stop {name}' first, or add --force")));
+    }
+    if !force && !service.states.is_empty() {
+        return Err(Failure::usage(format!("{name} has a state, which this deletes")).next(
+            format!("save it with 'polity service export {name} --state -o DIR', and add --force"),
+        ));
+    }
+    call(&**node, RemoveService { service: name.clone() }).await?;
+    out.data(&json!({ "name": name }), String::new)?;
+    out.print_message(format!("Removed {name}."));
+    Ok(Exit::Success)
+}
+
+/// Waits until a service is as its owner wants it, or cannot get there by itself, and says which.
+pub(super) async fn follow(
+    mut service: ServiceInfo,
+    detach: bool,
+    node: &Node,
+    out: Out,
+) -> Result<Exit, Failure> {
+    let (name, is_update) = (service.name.clone(), service.updating.is_some());
+    let (mut pause, mut since, mut told) = (LOOK.0, Instant::now(), String::new());
+    let explain = format!("see more with: polity service explain {name}");
+    while !detach && !is_settled(&service) {
+        let is_stuck = |it: &&InstanceInfo| {
+            matches!(it.phase, Phase::Failing | Phase::Waiting)
+                && service.updating.is_none()
+                && service.wanted > 0
+        };
+        if let Some(InstanceInfo { path, reason, .. }) = service.instances.iter().find(is_stuck) {
+            let message = format!(
+                "instance {path} of {name} does not run, and your node keeps trying: {}",
+                text::escape(reason)
+            );
+            return Err(Failure::new(Exit::Stopped, message).next(explain));
+        }
+        let busy = service.instances.iter().filter(|it| it.phase != Phase::Running);
+        let now = busy
+            .map(|it| format!("Instance {} is {}.", it.path, it.phase))
+            .collect::<Vec<_>>()
+            .join(" ");
+        if now != told && since.elapsed() > QUIET {
+            out.print_message(&now);
+            (told, since) = (now, Instant::now());
+        }
+        tokio::time::sleep(pause).await;
+        (service, pause) = (get(node, &name).await?, (pause * 5 / 4).min(LOOK.1));
+        if let Some(reason) = service.failed_update.as_ref().filter(|_| is_update) {
+            let message = format!(
+                "the update failed, and {name} goes on as it was: {}",
+                text::escape(reason)
+            );
+            return Err(Failure::new(Exit::Stopped, message));
+        }
+    }
+    service
+        .notices
+        .iter()
+        .for_each(|notice| out.print_message(format!("Note: {}", text::escape(notice))));
+    out.data(&service, String::new)?;
+    out.print_message(match service.wanted {
+        _ if detach => format!("Your node takes care of it; {explain}"),
+        0 => format!("{name} is stopped."),
+        count => format!(
+            "{name} runs with {}. Reach it with: polity service call {name}",
+            text::plural(count.into(), "instance")
+        ),
+    });
+    Ok(Exit::Success)
+}
+
+fn is_settled(service: &ServiceInfo) -> bool {
+    let roots = service.instances.iter().filter(|it| it.path.parent().is_none()).count();
+    let has_all =
+        roots == usize::from(service.wanted) && (roots > 0 || service.instances.is_empty());
+    service.updating.is_none()
+        && has_all
+        && service.instances.iter().all(|it| it.phase == Phase::Running)
+}

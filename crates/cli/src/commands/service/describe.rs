@@ -1,0 +1,242 @@
+//! `polity service list`, `describe` and `explain`
+
+use super::{Node, get, publish::url};
+use crate::out::{self, Out};
+use api::{
+    InstanceInfo, ServiceInfo,
+    request::{call, list::ListServices},
+};
+use client::{exit::Exit, failure::Failure, machine, service, text};
+use objects::Cid;
+use protocol::{
+    Time,
+    service::{Phase, Program, Resources, Service},
+};
+use serde_json::json;
+use std::time::Duration;
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct Args {
+    /// The service
+    #[arg(value_name = "NAME")]
+    name: String,
+}
+
+pub(super) async fn list(node: &Node, out: Out) -> Result<Exit, Failure> {
+    let all = call(&**node, ListServices {}).await?;
+    if all.is_empty() {
+        out.print_message("There is no service. Start one with: polity service run PATH");
+    }
+    let row = |service: &ServiceInfo| {
+        let running = service
+            .instances
+            .iter()
+            .filter(|it| it.phase == Phase::Running && !it.is_update && it.path.parent().is_none());
+        let urls: Vec<_> = service.listeners.iter().map(|it| url(service, it)).collect();
+        vec![
+            service.name.clone(),
+            state_of(service),
+            format!("{}/{}", running.count(), service.wanted),
+            format!("…{}", text::short_id(service.program)),
+            urls.join(" "),
+        ]
+    };
+    let rows: Vec<_> = all.iter().map(row).collect();
+    out.data(&all, || {
+        if rows.is_empty() {
+            String::new()
+        } else {
+            out::list(&["NAME", "STATE", "RUNNING", "PROGRAM", "ADDRESS"], &rows)
+        }
+    })?;
+    Ok(Exit::Success)
+}
+
+fn state_of(service: &ServiceInfo) -> String {
+    match service.instances.iter().find(|it| it.phase != Phase::Running) {
+        _ if service.updating.is_some() => "updating".into(),
+        Some(instance) => instance.phase.to_string(),
+        None if service.instances.is_empty() => {
+            if service.wanted == 0 { "stopped" } else { "waiting" }.into()
+        }
+        None => "running".into(),
+    }
+}
+
+/// A service that runs under this name, or else one that was packed and has this CID or name.
+pub(super) async fn find(
+    node: &Node,
+    name: &str,
+) -> Result<(Cid, Service, Option<ServiceInfo>), Failure> {
+    let missing = match get(node, name).await {
+        Ok(info) => {
+            return Ok((info.program, service::read(&**node, info.program).await?, Some(info)));
+        }
+        Err(failure) => failure,
+    };
+    match service::find(&**node, &name.parse().map_err(|_| missing.clone())?).await {
+        Ok((cid, service)) => Ok((cid, service, None)),
+        Err(failure) => Err(if name.contains(['/', '@']) || name.parse::<Cid>().is_ok() {
+            failure
+        } else {
+            missing
+        }),
+    }
+}
+
+pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failure> {
+    let (cid, service, info) = find(node, &args.name).await?;
+    let text = || {
+        let mut fields = info
+            .as_ref()
+            .map(|it| vec![("name", it.name.clone()), ("state", state_of(it))])
+            .unwrap_or_default();
+        fields.extend(spec_fields(
+            cid,
+            &service,
+            info.as_ref().map_or(service.most, |it| it.settings.allowance(&service).limits),
+        ));
+        fields.extend(info.iter().flat_map(order_fields));
+        fields.retain(|(_, value)| !value.is_empty());
+        let row = |it: &InstanceInfo| {
+            vec![it.path.to_string(), it.phase.to_string(), place_of(it), it.starts.to_string()]
+        };
+        let rows: Vec<_> = info.iter().flat_map(|it| &it.instances).map(row).collect();
+        let table = (!rows.is_empty())
+            .then(|| format!("\n{}", out::table(&["INSTANCE", "STATE", "NODE", "STARTS"], &rows)));
+        out::fields(&fields) + &table.unwrap_or_default()
+    };
+    out.data(&json!({ "cid": cid, "service": service, "running": info }), text)?;
+    Ok(Exit::Success)
+}
+
+fn joined(items: impl IntoIterator<Item = impl ToString>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+fn spec_fields(cid: Cid, service: &Service, limits: Resources) -> Vec<(&'static str, String)> {
+    let program = match &service.program {
+        Program::Wasm(program) => format!("WebAssembly {}", text::shell_args(&program.arguments)),
+        Program::Box(program) => {
+            format!("a box for {}: {}", program.arch, text::shell_args(&program.entry))
+        }
+    };
+    let slots =
+        joined(service.slots.iter().map(|(name, slot)| format!("{name} on port {}", slot.port)));
+    let (memory, disk) =
+        (text::format_size(limits.memory_bytes), text::format_size(limits.disk_bytes));
+    let of_box = format!(
+        ", {} cores, {} processes, {disk} of disk",
+        limits.millicores as f64 / 1_000.0,
+        limits.processes
+    );
+    vec![
+        ("cid", cid.to_string()),
+        ("CEL-AUT id", service.imported.as_ref().map(|it| it.id.clone()).unwrap_or_default()),
+        ("about", service.description.clone()),
+        ("program", program.trim_end().into()),
+        ("slots", if slots.is_empty() { "none: it runs once for each call".into() } else { slots }),
+        ("limits", format!("{memory} of memory{}", service.as_box().map_or("", |_| &of_box))),
+        (
+            "needs",
+            joined(
+                service
+                    .variables
+                    .iter()
+                    .filter(|(_, default)| default.is_none())
+                    .map(|(name, _)| name),
+            ),
+        ),
+        ("children", joined(service.children.keys())),
+        ("lasting", joined(&service.state)),
+        ("wants", joined(&service.networks)),
+    ]
+}
+
+fn order_fields(info: &ServiceInfo) -> Vec<(&'static str, String)> {
+    vec![
+        ("may reach", joined(&info.settings.networks)),
+        (
+            "secrets",
+            joined(info.settings.secrets.iter().map(|(name, secret)| format!("{name}={secret}"))),
+        ),
+        (
+            "published",
+            joined(
+                info.listeners
+                    .iter()
+                    .map(|it| format!("{} on …{}", url(info, it), it.node.short())),
+            ),
+        ),
+        (
+            "order",
+            format!("…{}, until {}", text::short_id(info.order), text::format_time(info.expires)),
+        ),
+    ]
+}
+
+fn place_of(instance: &InstanceInfo) -> String {
+    instance
+        .node
+        .map(|node| {
+            format!(
+                "…{} of {}",
+                node.short(),
+                instance.owner_name.as_deref().unwrap_or("a former owner")
+            )
+        })
+        .unwrap_or_default()
+}
+
+pub(super) async fn explain(args: Args, node: &Node, out: Out) -> Result<Exit, Failure> {
+    let service = get(node, &args.name).await?;
+    let dated = |time: Time| {
+        format!(
+            "{time}, {} ago",
+            text::format_duration(Duration::from_secs(machine::now().since_ms(time) / 1_000))
+        )
+    };
+    let mut lines = vec![format!("{} is {}.", service.name, state_of(&service))];
+    for instance in &service.instances {
+        let (which, place) = (
+            if instance.is_update { "The update's instance" } else { "Instance" },
+            place_of(instance),
+        );
+        lines.push(format!(
+            "{which} {} is {}{}{place}.",
+            instance.path,
+            instance.phase,
+            if place.is_empty() { "" } else { " on the node " }
+        ));
+        let heading = if instance.phase == Phase::Running { "Its last problem" } else { "Reason" };
+        lines.extend(
+            (!instance.reason.is_empty()).then(|| format!("  {heading}: {}", instance.reason)),
+        );
+        lines.extend(
+            (instance.starts > 1)
+                .then(|| format!("  It was started {} times there.", instance.starts)),
+        );
+        lines.extend(
+            instance
+                .restored
+                .map(|time| format!("  It began there with the snapshot of {}.", dated(time))),
+        );
+    }
+    lines.extend(
+        service.states.iter().map(|(path, state)| {
+            format!("The last snapshot of {path} is of {}.", dated(state.taken))
+        }),
+    );
+    lines.extend(
+        service.failed_update.iter().map(|reason| format!("The last update failed: {reason}")),
+    );
+    lines.extend(service.notices.iter().map(|notice| format!("Note: {notice}")));
+    if service.instances.iter().any(|it| it.phase == Phase::Failing) {
+        lines.push(format!(
+            "See what it has printed with: polity service logs {} INSTANCE",
+            service.name
+        ));
+    }
+    out.data(&service, || lines.iter().map(|line| format!("{}\n", text::escape(line))).collect())?;
+    Ok(Exit::Success)
+}

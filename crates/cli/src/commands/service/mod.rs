@@ -1,0 +1,97 @@
+//! `polity service …`: packs programs, keeps them running, and calls them.
+
+mod call;
+mod control;
+mod describe;
+mod logs;
+mod pack;
+mod publish;
+mod run;
+mod transfer;
+
+use super::Context;
+use api::{
+    Client, ServiceChange, ServiceInfo,
+    request::{
+        call,
+        list::{ChangeService, GetService},
+    },
+};
+use client::{connect::Tcp, exit::Exit, failure::Failure};
+use std::sync::Arc;
+
+type Node = Arc<Client<Tcp>>;
+
+const AFTER: &str = "\
+Examples:
+  polity service run hello.py
+  polity service call hello /greet
+  polity service run ./shop --memory 1G --secret DB=pg
+  polity service publish shop --listen :8443
+  polity service update shop ./shop";
+
+/// `polity service`
+#[derive(Debug, clap::Subcommand)]
+#[command(after_help = AFTER)]
+pub(super) enum Command {
+    /// Pack a directory, an image or a program, and print its CID
+    Pack(pack::Args),
+    /// Start a service, and keep it running
+    Run(Box<run::Args>),
+    /// Send a request to a service, and print the answer
+    Call(call::Args),
+    /// Make a service reachable on this machine, while this command runs
+    Open(publish::OpenArgs),
+    /// Let your node accept connections to a service
+    Publish(publish::Args),
+    /// Replace the program of a service. State and addresses stay
+    Update(run::UpdateArgs),
+    /// List your services
+    List,
+    /// Show a service that runs, or one that was packed
+    Describe(describe::Args),
+    /// Say why a service is as it is, and what to do
+    Explain(describe::Args),
+    /// Print what an instance has printed
+    Logs(logs::Args),
+    /// Change the number of instances
+    Scale(control::ScaleArgs),
+    /// Stop all instances, and keep their state
+    Stop(control::StopArgs),
+    /// End a service, and delete its state
+    Remove(control::RemoveArgs),
+    /// Read a package of CEL-AUT, or a description in JSON or DAG-CBOR
+    Import(transfer::ImportArgs),
+    /// Write a service to a file, or its state to a directory
+    Export(transfer::ExportArgs),
+}
+
+pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
+    let node = &Arc::new(crate::connect::node(&context.data()?)?);
+    match command {
+        Command::Pack(args) => pack::run(args, node, context).await,
+        Command::Run(args) => run::run(*args, node, context).await,
+        Command::Call(args) => call::run(args, node, context.out).await,
+        Command::Open(args) => publish::open(args, node, context.out).await,
+        Command::Publish(args) => publish::run(args, node, context.out).await,
+        Command::Update(args) => run::update(args, node, context).await,
+        Command::List => describe::list(node, context.out).await,
+        Command::Describe(args) => describe::run(args, node, context.out).await,
+        Command::Explain(args) => describe::explain(args, node, context.out).await,
+        Command::Logs(args) => logs::run(args, node, context.out).await,
+        Command::Scale(args) => control::scale(args, node, context.out).await,
+        Command::Stop(args) => control::stop(args, node, context.out).await,
+        Command::Remove(args) => control::remove(args, node, context.out).await,
+        Command::Import(args) => transfer::import(args, node, context.out).await,
+        Command::Export(args) => transfer::export(args, node, context.out).await,
+    }
+}
+
+async fn get(node: &Node, name: &str) -> Result<ServiceInfo, Failure> {
+    protocol::service::check_name(name).map_err(|error| Failure::usage(error.to_string()))?;
+    Ok(call(&**node, GetService { service: name.into() }).await?)
+}
+
+async fn change(node: &Node, name: &str, change: ServiceChange) -> Result<ServiceInfo, Failure> {
+    Ok(call(&**node, ChangeService { service: get(node, name).await?.name, change }).await?)
+}

@@ -1,0 +1,139 @@
+//! `polity service open` and `polity service publish`
+
+use super::{Node, change, get};
+use crate::{interruption::Interruption, out::Out};
+use api::{NodeApi, ServiceChange, ServiceInfo};
+use client::{exit::Exit, failure::Failure, text, whole_file};
+use futures::{StreamExt, stream::FuturesUnordered};
+use protocol::service::Listener;
+use serde_json::json;
+use std::net::{Ipv4Addr, SocketAddr};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::compat::FuturesAsyncReadCompatExt;
+
+/// Open connections of `open`. Further ones wait.
+const CONNECTIONS: usize = 128;
+
+const AFTER_OPEN: &str = "\
+The command prints an address of loopback. Every user of this machine can
+connect to it until you press Ctrl-C.
+
+Examples:
+  polity service open shop
+  polity service open db --port 5432";
+
+const AFTER_PUBLISH: &str = "\
+Whoever reaches the address reaches the service, without a token. The address
+stays through updates, moves and restarts. Beyond loopback your node speaks TLS,
+with the certificate of its API: that of 'polity key authority', or your own.
+
+Examples:
+  polity service publish shop --listen :8443
+  polity service publish db --listen 127.0.0.1:5432
+  polity service publish shop --remove";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_OPEN)]
+pub(in crate::commands) struct OpenArgs {
+    /// The service
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// The slot. Default: http, or the first
+    #[arg(long, value_name = "SLOT")]
+    slot: Option<String>,
+    /// The port. Default: a free one
+    #[arg(long, value_name = "PORT")]
+    port: Option<u16>,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_PUBLISH)]
+pub(in crate::commands) struct Args {
+    /// The service
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// Where your node listens. :PORT is every address of its machine
+    #[arg(long, value_name = "[IP]:PORT", value_parser = address, required_unless_present = "remove")]
+    listen: Option<SocketAddr>,
+    /// The slot. Default: http, or the first
+    #[arg(long, value_name = "SLOT")]
+    slot: Option<String>,
+    /// No TLS: for a service that has its own, or behind a proxy
+    #[arg(long)]
+    plain: bool,
+    /// Close all addresses of the service
+    #[arg(long, conflicts_with_all = ["listen", "slot", "plain"])]
+    remove: bool,
+}
+
+fn address(text: &str) -> Result<SocketAddr, &'static str> {
+    let whole = text
+        .strip_prefix(':')
+        .map_or(text.replace("localhost:", "127.0.0.1:"), |port| format!("0.0.0.0:{port}"));
+    whole.parse().map_err(|_| "write it as :8443 or 127.0.0.1:8080")
+}
+
+/// An address as a browser takes it, if the slot speaks HTTP.
+pub(super) fn url(service: &ServiceInfo, Listener { address, slot, tls, .. }: &Listener) -> String {
+    match service.slot(Some(slot)).is_some_and(|slot| slot.protocol == "http") {
+        true => format!("{}://{address}/", if *tls { "https" } else { "http" }),
+        false => address.clone(),
+    }
+}
+
+pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failure> {
+    let publish = |address: SocketAddr| ServiceChange::Publish {
+        address: address.to_string(),
+        slot: args.slot,
+        tls: !args.plain && !address.ip().is_loopback(),
+    };
+    let service =
+        change(node, &args.name, args.listen.map_or(ServiceChange::Unpublish {}, publish)).await?;
+    out.data(&service.listeners, || {
+        service.listeners.iter().map(|it| url(&service, it) + "\n").collect()
+    })?;
+    Ok(Exit::Success)
+}
+
+pub(super) async fn open(args: OpenArgs, node: &Node, out: Out) -> Result<Exit, Failure> {
+    let (service, mut interruption) = (get(node, &args.name).await?, Interruption::listen()?);
+    let slot = service
+        .slot(args.slot.as_deref())
+        .ok_or_else(|| Failure::usage(format!("{} has no such slot", service.name)))?;
+    let failed = |error| {
+        Failure::usage(format!("cannot listen on this machine: {}", whole_file::plain(&error)))
+    };
+    let socket =
+        TcpListener::bind((Ipv4Addr::LOCALHOST, args.port.unwrap_or(0))).await.map_err(failed)?;
+    let address = socket.local_addr().map_err(failed)?.to_string();
+    let url = url(
+        &service,
+        &Listener { node: node.status().await?.node, address, slot: slot.name.clone(), tls: false },
+    );
+    out.data(&json!({ "url": url }), || url.clone())?;
+    out.print_message("Press Ctrl-C to close it.");
+    let carry = |mut caller: TcpStream| {
+        let connected = node.connect_service(service.name.clone(), Some(slot.name.clone()));
+        async move {
+            let mut other = connected.await?.compat();
+            // Either side may break a connection off, and then knows it.
+            let _ended = async {
+                caller
+                    .set_nodelay(true)
+                    .and(tokio::io::copy_bidirectional(&mut caller, &mut other).await)
+            }
+            .await;
+            Ok::<_, Failure>(())
+        }
+    };
+    let mut open = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            () = interruption.wait() => return Ok(Exit::Success),
+            accepted = socket.accept(), if open.len() < CONNECTIONS => open.push(carry(accepted.map_err(failed)?.0)),
+            Some(ended) = open.next() => if let Err(failure) = ended {
+                out.print_message(format!("A connection failed: {}", text::escape(&failure.message)));
+            },
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! `polity service run` and `polity service update`
+
+use super::{
+    super::{Context, scheduling_options},
+    Node, change, control,
+    pack::find_or_pack,
+};
+use api::{
+    NodeApi, ServiceChange, ServiceOrder,
+    request::{call, list::RunService},
+};
+use client::{data::DirOrigin, exit::Exit, failure::Failure, job::argument, text};
+use protocol::{
+    Durability, NodeRequirements,
+    service::{NetworkRule, Resources, Settings, check_name},
+};
+use std::{env, path::Path, time::Duration};
+
+const AFTER: &str = "\
+The command returns when the service runs; your node keeps it running, on
+whichever node fits. For a name that exists it acts as 'update', with these
+options in the place of the earlier ones.
+
+The operator of a node can read all that a service on it has. So a service with
+secrets runs only on your own nodes, and on those that --owner or --node names.
+
+Examples:
+  polity service run hello.py
+  polity service run bafy… --name shop --memory 512M --label zone=north
+  polity service run ./api --instances 2 --secret DB=pg
+  polity service run ./bot --allow-network api.example.org:443";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// A path to pack, or the CID or the name of a packed service
+    #[arg(value_name = "SERVICE")]
+    source: String,
+    /// What you call it. Default: the name of the path
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// How many copies run, at different owners if possible. Each has a state of its own
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    instances: Option<u16>,
+    /// The memory of one instance with its children
+    #[arg(long, value_name = "B", value_parser = text::parse_size)]
+    memory: Option<u64>,
+    /// Its cores, such as 0.5
+    #[arg(long, value_name = "N", value_parser = millicores)]
+    cpus: Option<u64>,
+    /// Its scratch space, and as much again for its state
+    #[arg(long, value_name = "B", value_parser = text::parse_size)]
+    disk: Option<u64>,
+    /// A variable for its environment. NAME alone takes the value from yours
+    #[arg(long, value_name = "NAME=VALUE")]
+    env: Vec<String>,
+    /// A variable with the value that 'polity secret set SECRET' has stored
+    #[arg(long, value_name = "NAME=SECRET", value_parser = secret)]
+    secret: Vec<(String, String)>,
+    /// Let it reach HOST, HOST:PORT, *.DOMAIN, 10.0.0.0/8, or a network that services offer
+    #[arg(long, value_name = "NETWORK")]
+    allow_network: Vec<NetworkRule>,
+    /// Only nodes with this label may run it
+    #[arg(long, value_name = "NAME=VALUE", value_parser = scheduling_options::label)]
+    label: Vec<(String, String)>,
+    /// Only nodes of this owner may run it; repeat the option for more
+    #[arg(long, value_name = "O")]
+    owner: Vec<String>,
+    /// Only this node may run it; repeat the option for more
+    #[arg(long, value_name = "N")]
+    node: Vec<String>,
+    /// The time between two snapshots of its state. Default: 1m
+    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
+    snapshot_every: Option<Duration>,
+    /// How long a node may be silent before another one takes over. Default: 4s
+    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
+    failover: Option<Duration>,
+    /// Also spread its state over other nodes, every hour and at its stop
+    #[arg(long, value_name = "K+M|xN")]
+    durability: Option<Durability>,
+    /// Do not wait until it runs
+    #[arg(long)]
+    detach: bool,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+A service without state keeps answering meanwhile. One with state stops first.
+If the new program does not become healthy, the old one goes on, with the state
+from before the update.
+
+Examples:
+  polity service update shop ./shop")]
+pub(in crate::commands) struct UpdateArgs {
+    /// The service that runs
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// A path to pack, or the CID or the name of a packed service
+    #[arg(value_name = "SERVICE")]
+    source: String,
+    /// Do not wait until it runs
+    #[arg(long)]
+    detach: bool,
+}
+
+fn millicores(text: &str) -> Result<u64, &'static str> {
+    let cores = text.parse::<f64>().ok().filter(|cores| (0.01..=4_096.0).contains(cores));
+    cores
+        .map(|cores| (cores * 1_000.0).round() as u64)
+        .ok_or("write a number of cores from 0.01 on")
+}
+
+fn secret(text: &str) -> Result<(String, String), &'static str> {
+    let pair = text
+        .split_once('=')
+        .filter(|(name, secret)| !name.is_empty() && check_name(secret).is_ok());
+    pair.map(|(name, secret)| (name.into(), secret.into()))
+        .ok_or("write the name of a variable and that of a secret, such as DB=pg")
+}
+
+/// The name of a file without its ending, that of a directory, or the last part of a name in the catalog.
+fn default_name(source: &str) -> Result<String, Failure> {
+    let real = Path::new(source).canonicalize().unwrap_or_else(|_| source.into());
+    let is_description = real.ends_with("service.toml") || real.ends_with("Dockerfile");
+    let path = real.parent().filter(|_| is_description).unwrap_or(&real);
+    let name = path.file_name().and_then(|name| name.to_str()?.split(['.', '@']).next());
+    let name =
+        name.filter(|name| check_name(name).is_ok() && source.parse::<objects::Cid>().is_err());
+    name.map(String::from)
+        .ok_or_else(|| Failure::usage("the service needs a name").next("add: --name NAME"))
+}
+
+pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Result<Exit, Failure> {
+    let name = args.name.map_or_else(|| default_name(&args.source), Ok)?;
+    let [memory_bytes, millicores, disk_bytes] =
+        [args.memory, args.cpus, args.disk].map(Option::unwrap_or_default);
+    let settings = Settings {
+        limits: Resources { memory_bytes, millicores, processes: 0, disk_bytes },
+        env: argument::variables(&args.env, |name| env::var(name).ok())?.into_iter().collect(),
+        secrets: args.secret.into_iter().collect(),
+        networks: args.allow_network.into_iter().collect(),
+        snapshot_ms: args.snapshot_every.map(text::as_ms),
+        failover_ms: args.failover.map(text::as_ms),
+        durability: args.durability,
+    };
+    check_name(&name).and(settings.check()).map_err(|error| Failure::usage(error.to_string()))?;
+    let nodes = node.nodes().await?;
+    let needs = NodeRequirements {
+        labels: scheduling_options::distinct_labels(&args.label)?,
+        owners: args
+            .owner
+            .iter()
+            .map(|it| scheduling_options::owner(it, &nodes))
+            .collect::<Result<_, _>>()?,
+        nodes: args
+            .node
+            .iter()
+            .map(|it| scheduling_options::node(it, &nodes))
+            .collect::<Result<_, _>>()?,
+        ..NodeRequirements::default()
+    };
+    let program = find_or_pack(&args.source, node, context).await?;
+    let order = Box::new(ServiceOrder { program, instances: args.instances, settings, needs });
+    let ordered = call(&**node, RunService { service: name, order }).await?;
+    let exit = control::follow(ordered, args.detach, node, context.out).await?;
+    if context.data()?.origin() == DirOrigin::Embedded {
+        context.out.print_message("The node in the background keeps running for it.");
+    }
+    Ok(exit)
+}
+
+pub(super) async fn update(
+    args: UpdateArgs,
+    node: &Node,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    super::get(node, &args.name).await?;
+    let program = find_or_pack(&args.source, node, context).await?;
+    control::follow(
+        change(node, &args.name, ServiceChange::Update { program }).await?,
+        args.detach,
+        node,
+        context.out,
+    )
+    .await
+}

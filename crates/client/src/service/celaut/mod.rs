@@ -1,0 +1,208 @@
+//! The packages of CEL-AUT, `.celaut.bee`. Their schema changes often and their id is a hash of their bytes,
+//! so an imported package is kept as it was, and exported from that.
+
+mod export;
+mod framing;
+mod messages;
+
+pub use export::export;
+
+use super::{
+    Packed,
+    image_sources::processor,
+    tree::{Tree, plain_item},
+};
+use crate::{
+    content::{blocks::split_stream, send::send_missing},
+    failure::Failure,
+    text, whole_file,
+};
+use api::NodeApi;
+use data_encoding::HEXLOWER;
+use identity::canonical;
+use messages::{Branch, Filesystem, Item, KeyValue};
+use objects::{Block, Codec};
+use prost::Message;
+use protocol::service::{
+    BoxProgram, ImageItem, Imported, ItemContent, Program, Resources, Service, Slot, Transport,
+};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
+
+/// A message of Protocol Buffers has no more.
+const PACKAGE_BYTES: u64 = 2 << 30;
+const PERIOD_US: u64 = 100_000;
+
+/// Stores a package as a service. Also returns the ids of its blocks, in the order in which they end.
+///
+/// # Errors
+/// If it is damaged, or has a schema that this does not know.
+pub async fn import(
+    node: Arc<impl NodeApi>,
+    path: &Path,
+) -> Result<(Packed, Vec<String>), Failure> {
+    let path = path.to_path_buf();
+    let produce = move |take: &crate::content::blocks::Take<'_>| {
+        let wrong = |reason: String| {
+            Failure::usage(format!("{} is no package of CEL-AUT: {reason}", text::path(&path)))
+        };
+        let bytes = whole_file::read_bounded(&path, PACKAGE_BYTES)
+            .map_err(|error| Failure::file(&path, &error))?;
+        let (package, framing::Package { service, id, blocks }) =
+            (split_stream(&bytes[..], take)?.cid, framing::read(&bytes).map_err(wrong)?);
+        drop(bytes);
+        let mut foreign =
+            messages::Service::decode(service).map_err(|error| wrong(error.to_string()))?;
+        let container =
+            foreign.container.take().ok_or_else(|| wrong("it has no container".into()))?;
+        let mut tree = Tree::new(take);
+        add_branches(
+            &mut tree,
+            "",
+            Filesystem::decode(container.filesystem.clone())
+                .map_err(|error| wrong(error.to_string()))?,
+        )?;
+        let (image, mut notes) = tree.finish()?;
+        let config_path =
+            container.config.as_ref().map(|it| it.path.join("/")).filter(|it| !it.is_empty());
+        let imported = Imported {
+            package,
+            id: HEXLOWER.encode(&id),
+            config_path: format!("/{}", config_path.as_deref().unwrap_or("__config__")),
+        };
+        let service = Service {
+            imported: Some(imported),
+            ..convert((foreign, container), image, &mut notes)
+        };
+        service.check().map_err(|error| wrong(error.to_string()))?;
+        let block = Block::of(Codec::DagCbor, canonical::encode(&service));
+        let packed = Packed { cid: block.cid, service, notes };
+        take(block).map(|()| (packed, blocks.iter().map(|id| HEXLOWER.encode(id)).collect()))
+    };
+    Ok(send_missing(node, produce).await?.0)
+}
+
+fn add_branches(tree: &mut Tree<'_>, dir: &str, filesystem: Filesystem) -> Result<(), Failure> {
+    for Branch { name, item, xattrs } in filesystem.branches {
+        if name.contains('/') || matches!(&*name, "" | "." | "..") {
+            return Err(Failure::usage(format!(
+                "the package has a file named '{}'",
+                text::escape(&name)
+            )));
+        }
+        let path = format!("{dir}/{name}");
+        let number = |key: &str| {
+            str::from_utf8(xattrs.iter().find(|it| it.key == key)?.value.as_ref()?)
+                .ok()?
+                .parse::<u32>()
+                .ok()
+        };
+        // The bits of a mode that tell pipes, devices and sockets.
+        if number("mode").is_some_and(|mode| [0o01, 0o02, 0o06, 0o14].contains(&(mode >> 12))) {
+            tree.note("are left out, because they are devices, pipes or sockets", &path);
+            continue;
+        }
+        let (content, below) = match item {
+            Some(Item::File(bytes)) => (tree.store(&path, &bytes[..])?, None),
+            Some(Item::Link(link)) => (ItemContent::Link(link.target), None),
+            Some(Item::Directory(below)) => (ItemContent::Directory, Some(below)),
+            None => (tree.store(&path, &[][..])?, None),
+        };
+        // Packages without modes expect that they can execute every file.
+        let plain = plain_item(content, true);
+        let (mode, uid, gid) = (
+            number("mode").unwrap_or(plain.mode),
+            number("uid").unwrap_or(0),
+            number("gid").unwrap_or(0),
+        );
+        tree.insert(&path, ImageItem { mode, uid, gid, ..plain })?;
+        below.map_or(Ok(()), |below| add_branches(tree, &path, below))?;
+    }
+    Ok(())
+}
+
+fn convert(
+    (foreign, container): (messages::Service, messages::Container),
+    image: objects::Cid,
+    notes: &mut Vec<String>,
+) -> Service {
+    let arch = container
+        .architecture
+        .iter()
+        .flat_map(|it| &it.tags)
+        .next()
+        .map_or("", |tag| tag.rsplit('/').next().unwrap_or(tag));
+    let entry = container
+        .init
+        .map(|init| format!("/{}", init.entry_path.join("/").trim_start_matches('/')));
+    let program = BoxProgram {
+        image,
+        arch: processor(arch).into(),
+        entry: entry.into_iter().collect(),
+        directory: "/".into(),
+        uid: 0,
+        gid: 0,
+    };
+    let mut service = Service { description: foreign.prose, ..Service::of(Program::Box(program)) };
+    service.variables =
+        container.variables.into_iter().map(|it| (it.key, Some(String::new()))).collect();
+    if let Some(most) = container.resources.and_then(|it| it.at_most) {
+        let millicores = most
+            .cpu_quota
+            .zip(most.cpu_period)
+            .and_then(|(quota, period)| quota.saturating_mul(1_000).checked_div(period));
+        let given = Resources {
+            memory_bytes: most.mem_limit.unwrap_or(0),
+            millicores: millicores.unwrap_or(0),
+            processes: 0,
+            disk_bytes: most.disk_space.unwrap_or(0),
+        };
+        service.most = given
+            .zip(service.most, |given, usual| if given == 0 { usual } else { given })
+            .zip(service.least, u64::max);
+    }
+    for slot in foreign.api.into_iter().flat_map(|api| api.slots) {
+        let is_udp = slot.transport.is_some_and(|it| it.tags.iter().any(|tag| tag == "udp"));
+        let protocol = slot
+            .protocols
+            .into_iter()
+            .next_back()
+            .and_then(|it| it.tags.into_iter().next())
+            .unwrap_or_default();
+        let (transport, prefix) =
+            if is_udp { (Transport::Udp, "udp") } else { (Transport::Tcp, "tcp") };
+        let port = u16::try_from(slot.port).unwrap_or(0);
+        service.slots.insert(
+            format!("{prefix}-{port}"),
+            Slot { port, transport, protocol, ..Slot::default() },
+        );
+    }
+    for tag in foreign.networks.into_iter().flat_map(|network| network.tags) {
+        match tag.parse() {
+            Ok(rule) if !service.slots.is_empty() => drop(service.networks.insert(rule)),
+            _ => notes.push(format!(
+                "It wants the network {}, which it cannot get here.",
+                text::escape(&tag)
+            )),
+        }
+    }
+    service
+}
+
+/// The file in which an imported program finds its variables and its limits.
+pub fn configuration(env: &BTreeMap<String, String>, limits: Resources) -> Vec<u8> {
+    let variable = |(name, value): (&String, &String)| KeyValue {
+        key: name.clone(),
+        value: Some(value.clone().into()),
+    };
+    let config = Some(messages::Configuration { variables: env.iter().map(variable).collect() });
+    messages::ConfigurationFile { config, resources: Some(resources_of(limits)) }.encode_to_vec()
+}
+
+fn resources_of(limits: Resources) -> messages::SystemResources {
+    messages::SystemResources {
+        cpu_period: Some(PERIOD_US),
+        cpu_quota: Some(limits.millicores.saturating_mul(PERIOD_US / 1_000)),
+        mem_limit: Some(limits.memory_bytes),
+        disk_space: Some(limits.disk_bytes),
+    }
+}

@@ -1,0 +1,108 @@
+//! The file `service.toml`, which `docs/services.md` describes.
+
+use crate::{failure::Failure, quantity, text, text_file};
+use protocol::service::{Access, NetworkRule, Resources, Transport};
+use serde::{Deserialize, Deserializer, de::Error};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+pub(super) const FILE_NAME: &str = "service.toml";
+const FILE_BYTES: u64 = 1 << 20;
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct ServiceFile {
+    pub(super) description: String,
+    /// A program in WebAssembly or a script, in the place of a box.
+    pub(super) run: Option<PathBuf>,
+    pub(super) args: Vec<String>,
+    pub(super) requirements: Option<PathBuf>,
+    pub(super) image: Option<PathBuf>,
+    pub(super) files: Option<Vec<PathBuf>>,
+    pub(super) entry: Option<Vec<String>>,
+    pub(super) directory: Option<String>,
+    pub(super) user: Option<String>,
+    pub(super) arch: Option<String>,
+    pub(super) env: BTreeMap<String, String>,
+    /// Variables without a default.
+    pub(super) needs: BTreeSet<String>,
+    pub(super) state: Option<BTreeSet<String>>,
+    pub(super) networks: BTreeSet<NetworkRule>,
+    #[serde(deserialize_with = "milliseconds")]
+    pub(super) timeout: Option<u64>,
+    pub(super) least: Limits,
+    pub(super) most: Limits,
+    pub(super) slot: Option<BTreeMap<String, SlotSection>>,
+    pub(super) child: BTreeMap<String, ChildSection>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Limits {
+    #[serde(deserialize_with = "size")]
+    memory: Option<u64>,
+    cpus: Option<f64>,
+    processes: Option<u64>,
+    #[serde(deserialize_with = "size")]
+    disk: Option<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SlotSection {
+    pub(super) port: u16,
+    #[serde(default)]
+    pub(super) transport: Transport,
+    pub(super) protocol: Option<String>,
+    #[serde(default)]
+    pub(super) access: Access,
+    pub(super) interface: Option<PathBuf>,
+    pub(super) offers: Option<String>,
+    pub(super) health: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ChildSection {
+    /// A path to pack, or a CID.
+    pub(super) from: String,
+    pub(super) count: Option<u16>,
+}
+
+impl ServiceFile {
+    pub(super) fn read(path: &Path) -> Result<Self, Failure> {
+        let content = text_file::read(path, FILE_BYTES)?;
+        toml::from_str(&content).map_err(|error| {
+            let before =
+                error.span().and_then(|span| content.get(..span.start)).unwrap_or_default();
+            let line = 1 + before.matches('\n').count();
+            let cause = text_file::hidden_cause_at(&content, before.len())
+                .unwrap_or_else(|| error.message().into());
+            Failure::usage(format!("{}, line {line}: {}", text::path(path), text::escape(&cause)))
+        })
+    }
+}
+
+impl Limits {
+    pub(super) fn or(&self, usual: Resources) -> Resources {
+        Resources {
+            memory_bytes: self.memory.unwrap_or(usual.memory_bytes),
+            millicores: self.cpus.map_or(usual.millicores, |cpus| (cpus * 1_000.0).round() as u64),
+            processes: self.processes.unwrap_or(usual.processes),
+            disk_bytes: self.disk.unwrap_or(usual.disk_bytes),
+        }
+    }
+}
+
+fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+    quantity::parse_size(&String::deserialize(from)?).map(Some).map_err(D::Error::custom)
+}
+
+fn milliseconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+    quantity::parse_duration(&String::deserialize(from)?)
+        .map(text::as_ms)
+        .map(Some)
+        .map_err(D::Error::custom)
+}

@@ -1,0 +1,323 @@
+//! Packs a path into a service: the same content gives the same CID on every machine.
+
+use super::{
+    file::{FILE_NAME, ServiceFile, SlotSection},
+    image_sources::{self, ImageConfig, RunConfig},
+    tree::Tree,
+};
+use crate::{
+    content::{blocks::split_stream, send::send_missing},
+    failure::Failure,
+    flow::{CodeBuilder, CodeDraft, OpenProgram, StageProgram},
+    job::{interpreter::Interpreter, upload},
+    text,
+};
+use api::NodeApi;
+use identity::canonical;
+use objects::{Block, Cid, Codec};
+use protocol::service::{
+    BoxProgram, CALL_SLOT, Child, Program, Resources, Service, Slot, Transport, WasmProgram,
+};
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// Where the files of a directory go if it names an image.
+const APP_DIR: &str = "/app";
+/// How deep children may lie below each other. A service that is its own child ends here too.
+const DEPTH: usize = 8;
+/// An image that exposes one of these is taken to speak HTTP there.
+const HTTP_PORTS: [u16; 5] = [80, 3000, 5000, 8000, 8080];
+
+pub struct Packer<'a, N> {
+    pub node: Arc<N>,
+    pub open: OpenProgram<'a>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Packed {
+    pub cid: Cid,
+    pub service: Service,
+    /// What was left out or changed.
+    pub notes: Vec<String>,
+}
+
+impl<N: NodeApi> Packer<'_, N> {
+    /// Packs a directory, a `service.toml`, an image, a Dockerfile, a program in WebAssembly or a script.
+    ///
+    /// # Errors
+    /// What cannot be read, or does not make a service.
+    pub async fn pack(&self, path: &Path) -> Result<Packed, Failure> {
+        self.pack_at(path, 0).await
+    }
+
+    async fn pack_at(&self, path: &Path, depth: usize) -> Result<Packed, Failure> {
+        let wrong = |reason: String| Failure::usage(format!("{}: {reason}", text::path(path)));
+        if depth > DEPTH {
+            return Err(wrong(format!(
+                "children lie more than {DEPTH} deep; is it its own child?"
+            )));
+        }
+        let (dir, mut file, mut skipped) =
+            describe(&path.canonicalize().map_err(|error| Failure::file(path, &error))?)?;
+        let (mut children, mut notes) = (BTreeMap::new(), Vec::new());
+        for (name, section) in std::mem::take(&mut file.child) {
+            let (source, count) = (dir.join(&section.from), section.count.unwrap_or(1));
+            let (service, resources) = match section.from.parse() {
+                Ok(cid) => (cid, super::read(&*self.node, cid).await?.most),
+                Err(_) => {
+                    let mut packed = Box::pin(self.pack_at(&source, depth + 1)).await?;
+                    notes.append(&mut packed.notes);
+                    skipped.extend(source.canonicalize().ok());
+                    (packed.cid, packed.service.most)
+                }
+            };
+            children.insert(name, Child { service, count, resources });
+        }
+        let file = Arc::new(file);
+        let mut service = match &file.run {
+            Some(program) => self.pack_wasm(&dir, program, &file).await?,
+            None => {
+                let (dir, file) = (dir.clone(), file.clone());
+                let ((service, mut more), _) = send_missing(self.node.clone(), move |take| {
+                    pack_box(Tree::new(take), &dir, &file, skipped)
+                })
+                .await?;
+                notes.append(&mut more);
+                service
+            }
+        };
+        if let Some(sections) = &file.slot {
+            service.slots.clear();
+            for (name, section) in sections {
+                service.slots.insert(name.clone(), self.slot(&dir, name, section).await?);
+            }
+        }
+        service
+            .variables
+            .extend(file.env.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
+        service.variables.extend(file.needs.iter().map(|name| (name.clone(), None)));
+        service.state = file.state.clone().unwrap_or(if service.slots.is_empty() {
+            Default::default()
+        } else {
+            service.state
+        });
+        (service.description, service.networks, service.children) =
+            (file.description.clone(), file.networks.clone(), children);
+        service.timeout_ms = file.timeout.unwrap_or(service.timeout_ms);
+        service.least = file.least.or(Resources::USUAL_LEAST);
+        let own_most = file.most.or(Resources::USUAL_MOST.zip(service.least, u64::max));
+        service.most = own_most.zip(service.of_children(), u64::saturating_add);
+        service.check().map_err(|error| {
+            wrong(error.to_string())
+                .next(format!("describe it in {FILE_NAME}: polity service pack --help"))
+        })?;
+        let cid = super::store_block(
+            self.node.clone(),
+            Block::of(Codec::DagCbor, canonical::encode(&service)),
+        )
+        .await?;
+        Ok(Packed { cid, service, notes })
+    }
+
+    async fn pack_wasm(
+        &self,
+        dir: &Path,
+        program: &Path,
+        file: &ServiceFile,
+    ) -> Result<Service, Failure> {
+        if file.image.is_some()
+            || file.entry.is_some()
+            || file.user.is_some()
+            || file.directory.is_some()
+            || file.arch.is_some()
+        {
+            return Err(Failure::usage(
+                "image, entry, user, directory and arch describe a box, and do not go with run",
+            ));
+        }
+        let draft = CodeDraft {
+            run: Some(StageProgram::File(dir.join(program))),
+            args: file.args.clone(),
+            files: file.files.iter().flatten().map(|path| dir.join(path)).collect(),
+            requirements: file.requirements.as_ref().map(|path| dir.join(path)),
+            ..CodeDraft::default()
+        };
+        let mut builder = CodeBuilder::new(self.open);
+        let code = builder.build(draft, &[], None)?;
+        upload::store(builder.into_contents(), &*self.node).await?;
+        let program = Program::Wasm(WasmProgram {
+            module: code.program,
+            arguments: code.arguments,
+            files: code.files,
+        });
+        let variables =
+            code.environment.into_iter().map(|(name, value)| (name, Some(value))).collect();
+        Ok(Service { variables, ..Service::of(program) })
+    }
+
+    async fn slot(&self, dir: &Path, name: &str, section: &SlotSection) -> Result<Slot, Failure> {
+        let SlotSection { port, transport, protocol, access, offers, health, .. } = section;
+        let mut interface = None;
+        if let Some(path) = section.interface.as_ref().map(|path| dir.join(path)) {
+            let file = File::open(&path).map_err(|error| Failure::file(&path, &error))?;
+            interface =
+                Some(send_missing(self.node.clone(), |take| split_stream(file, take)).await?.0.cid);
+        }
+        let (protocol, offers, health) =
+            (protocol.clone().unwrap_or_else(|| name.into()), offers.clone(), health.clone());
+        Ok(Slot {
+            port: *port,
+            transport: *transport,
+            protocol,
+            access: *access,
+            interface,
+            offers,
+            health,
+        })
+    }
+}
+
+/// The directory to which the paths of a description are relative, the description, and what is not part of
+/// the box although it lies in that directory.
+fn describe(path: &Path) -> Result<(PathBuf, ServiceFile, Vec<PathBuf>), Failure> {
+    let (parent, has_ending) = (disk::parent_dir(path).to_path_buf(), |ending: &str| {
+        path.extension().is_some_and(|it| it == ending)
+    });
+    let toml = if path.is_dir() {
+        Some(path.join(FILE_NAME)).filter(|it| it.exists())
+    } else {
+        has_ending("toml").then(|| path.into())
+    };
+    let dir = if path.is_dir() { path.into() } else { parent };
+    let mut file = toml.as_deref().map(ServiceFile::read).transpose()?.unwrap_or_default();
+    match &toml {
+        None if path.is_file() && (has_ending("wasm") || Interpreter::of(path).is_some()) => {
+            file.run = Some(path.into())
+        }
+        None if path.is_file() || image_sources::is_layout(path) => {
+            (file.image, file.files) = (Some(path.into()), Some(Vec::new()))
+        }
+        _ if file.image.is_none() && file.run.is_none() => {
+            file.image = ["Dockerfile", "Containerfile"]
+                .map(|name| dir.join(name))
+                .into_iter()
+                .find(|it| it.is_file());
+            if toml.is_none() && file.image.is_none() {
+                return Err(Failure::usage(format!(
+                    "{} has neither a {FILE_NAME} nor a Dockerfile",
+                    text::path(path)
+                ))
+                .next("see what such a file says with: polity service pack --help"));
+            }
+        }
+        _ => {}
+    }
+    Ok((dir, file, toml.into_iter().collect()))
+}
+
+fn pack_box(
+    mut tree: Tree<'_>,
+    dir: &Path,
+    file: &ServiceFile,
+    mut skipped: Vec<PathBuf>,
+) -> Result<(Service, Vec<String>), Failure> {
+    if !file.args.is_empty() || file.requirements.is_some() {
+        return Err(Failure::usage(
+            "args and requirements go with run; a box has its arguments in entry",
+        ));
+    }
+    let real = |path: &PathBuf| {
+        dir.join(path).canonicalize().map_err(|error| Failure::file(&dir.join(path), &error))
+    };
+    let image = file.image.as_ref().map(real).transpose()?;
+    let ImageConfig { architecture, config } = image
+        .as_deref()
+        .map_or(Ok(ImageConfig::default()), |it| image_sources::add_image(&mut tree, it))?;
+    let RunConfig { entrypoint, cmd, env, working_dir, user, exposed_ports, volumes } =
+        config.unwrap_or_default();
+    let (top, is_built) = (
+        if image.is_some() { APP_DIR } else { "" },
+        image.as_deref().is_some_and(image_sources::is_dockerfile),
+    );
+    skipped.extend(image);
+    match &file.files {
+        // A Dockerfile copies what it needs.
+        None if is_built => {}
+        None => tree.add_path(dir, top, &skipped)?,
+        Some(paths) => paths.iter().try_for_each(|path| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            tree.add_path(&real(path)?, &format!("{top}/{name}"), &skipped)
+        })?,
+    }
+    let has_files = file.files.as_ref().map_or(!is_built, |paths| !paths.is_empty());
+    let of_image = working_dir.filter(|it| !(it.is_empty() || has_files && file.entry.is_some()));
+    let directory = file
+        .directory
+        .clone()
+        .or(of_image)
+        .unwrap_or_else(|| if has_files { top } else { "" }.into());
+    let directory = format!("/{}", directory.trim_matches('/'));
+    let entry =
+        file.entry.clone().unwrap_or_else(|| entrypoint.into_iter().chain(cmd).flatten().collect());
+    if let Some(program) = entry.first().filter(|it| it.contains('/')) {
+        let path = if program.starts_with('/') {
+            program.clone()
+        } else {
+            format!("{directory}/{program}")
+        };
+        if tree.get(&tree.resolve(&path, true)?).is_none_or(|item| item.mode & 0o111 == 0) {
+            return Err(Failure::usage(format!(
+                "the entry {} is not in the box, or is not executable",
+                text::escape(&path)
+            )));
+        }
+    }
+    let (uid, gid) = file
+        .user
+        .clone()
+        .or(user)
+        .filter(|it| !it.is_empty() && it != "root")
+        .map_or(Ok((0, 0)), |user| tree.user(&user))?;
+    let arch = file
+        .arch
+        .clone()
+        .or(architecture)
+        .map_or(std::env::consts::ARCH.into(), |it| image_sources::processor(&it).into());
+    let (image, notes) = tree.finish()?;
+    let variable =
+        |line: String| line.split_once('=').map(|(name, value)| (name.into(), Some(value.into())));
+    let service = Service {
+        variables: env.into_iter().flatten().filter_map(variable).collect(),
+        slots: exposed_slots(exposed_ports.unwrap_or_default().keys()),
+        state: volumes
+            .unwrap_or_default()
+            .keys()
+            .map(|path| path.trim_end_matches('/').into())
+            .collect(),
+        ..Service::of(Program::Box(BoxProgram { image, arch, entry, directory, uid, gid }))
+    };
+    Ok((service, notes))
+}
+
+/// The slots for ports such as `8080/tcp`.
+fn exposed_slots<'a>(ports: impl Iterator<Item = &'a String>) -> BTreeMap<String, Slot> {
+    let mut slots = BTreeMap::new();
+    for text in ports {
+        let (port, transport) = text.split_once('/').unwrap_or((text, "tcp"));
+        let Ok(port) = port.parse() else { continue };
+        let is_http =
+            transport == "tcp" && HTTP_PORTS.contains(&port) && !slots.contains_key(CALL_SLOT);
+        let (name, protocol) = if is_http {
+            (CALL_SLOT.into(), "http".into())
+        } else {
+            (format!("{transport}-{port}"), String::new())
+        };
+        let transport = if transport == "tcp" { Transport::Tcp } else { Transport::Udp };
+        slots.insert(name, Slot { port, transport, protocol, ..Slot::default() });
+    }
+    slots
+}

@@ -1,0 +1,102 @@
+//! Applies a tar file to a tree, as a layer of the OCI image specification.
+
+use super::tree::Tree;
+use crate::{failure::Failure, text};
+use protocol::service::{ImageItem, ItemContent};
+use std::{
+    fs::File,
+    io::{self, BufRead, BufReader, Read},
+    path::Path,
+};
+use tar::{Archive, EntryType};
+
+const WHITEOUT: &str = ".wh.";
+const OPAQUE: &str = ".wh..wh..opq";
+
+/// A tar file that may be compressed with gzip or zstd.
+pub(super) fn open(path: &Path) -> io::Result<Archive<Box<dyn Read>>> {
+    let mut file = BufReader::with_capacity(256 << 10, File::open(path)?);
+    Ok(Archive::new(match file.fill_buf()? {
+        [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(file)),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(zstd::Decoder::with_buffer(file)?),
+        [0xfd, b'7', b'z', ..] | [b'B', b'Z', b'h', b'1'..=b'9', ..] | [b'P', b'K', 3, 4, ..] => {
+            return Err(io::Error::other(
+                "it is compressed in another way than gzip or zstd; uncompress it first",
+            ));
+        }
+        _ => Box::new(file),
+    }))
+}
+
+pub(super) fn apply(tree: &mut Tree<'_>, path: &Path) -> Result<(), Failure> {
+    let failed = |error| Failure::file(path, &error);
+    let wrong = |name: &str, reason: &str| {
+        Failure::usage(format!("{}: {} {reason}", text::path(path), text::escape(name)))
+    };
+    let as_text = |bytes: &[u8]| {
+        String::from_utf8(bytes.into())
+            .map_err(|_| wrong(&String::from_utf8_lossy(bytes), "is not UTF-8"))
+    };
+    tree.begin_layer();
+    for entry in open(path).map_err(failed)?.entries().map_err(failed)? {
+        let mut entry = entry.map_err(failed)?;
+        let (name, target) =
+            (as_text(&entry.path_bytes())?, as_text(&entry.link_name_bytes().unwrap_or_default())?);
+        if name.split('/').any(|part| part == "..") {
+            return Err(wrong(&name, "leads out of the image"));
+        }
+        let (parent, last) =
+            name.trim_end_matches('/').rsplit_once('/').unwrap_or(("", name.trim_end_matches('/')));
+        if last == OPAQUE {
+            tree.hide(&tree.resolve(parent, true)?, false);
+            continue;
+        }
+        if let Some(hidden) = last.strip_prefix(WHITEOUT) {
+            tree.hide(&tree.resolve(&format!("{parent}/{hidden}"), false)?, true);
+            continue;
+        }
+        let (header, size_bytes) = (entry.header().clone(), entry.size());
+        let content = match header.entry_type() {
+            EntryType::Directory => ItemContent::Directory,
+            EntryType::Symlink => ItemContent::Link(target),
+            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
+                tree.store(&name, &mut entry)?
+            }
+            EntryType::Link => {
+                let first = tree
+                    .get(&tree.resolve(&target, false)?)
+                    .filter(|it| it.content != ItemContent::Directory);
+                let first = first
+                    .cloned()
+                    .ok_or_else(|| wrong(&name, "is a hard link to no file of the image"))?;
+                tree.insert(&name, first)?;
+                continue;
+            }
+            EntryType::XGlobalHeader => continue,
+            _ => {
+                tree.note("are left out, because they are devices, pipes or sockets", &name);
+                continue;
+            }
+        };
+        if matches!(content, ItemContent::File(_, bytes) if bytes < size_bytes) {
+            return Err(wrong(&name, "is cut off"));
+        }
+        // Some programs leave these fields empty.
+        let number =
+            |field: io::Result<u64>| field.map_or(0, |it| u32::try_from(it).unwrap_or(u32::MAX));
+        let (uid, gid, modified) =
+            (number(header.uid()), number(header.gid()), number(header.mtime()));
+        tree.insert(
+            &name,
+            ImageItem {
+                path: String::new(),
+                content,
+                mode: header.mode().map_err(failed)?,
+                uid,
+                gid,
+                modified,
+            },
+        )?;
+    }
+    Ok(())
+}

@@ -1,0 +1,301 @@
+//! The root file system of a box while it is packed. Nothing in it depends on who packs it, or when.
+
+use crate::{
+    content::blocks::{Take, split_stream},
+    failure::Failure,
+    text,
+};
+use identity::canonical;
+use objects::{Block, Cid, Codec};
+use protocol::service::{
+    IMAGE_ITEMS, Image, ImageItem, ItemContent, PAGE_ITEMS, USER_IDS, check_items,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io::Read,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+/// As many links as Linux follows in one path.
+const LINKS: usize = 40;
+/// The most that is read of the lists of users and groups.
+const ACCOUNTS_BYTES: u64 = 4 << 20;
+
+/// The names of a path. Sorted by them, a directory comes right before its content.
+pub(super) type Names = Vec<String>;
+
+pub(super) struct Tree<'a> {
+    take: &'a Take<'a>,
+    /// Each with the number of the layer that brought it.
+    items: BTreeMap<Names, (ImageItem, usize)>,
+    layer: usize,
+    /// The content of the files that are called `passwd` or `group`.
+    accounts: BTreeMap<Cid, String>,
+    /// What was left out or changed, by the reason.
+    changes: BTreeMap<&'static str, BTreeSet<String>>,
+}
+
+/// An item of root with the usual mode.
+pub(super) fn plain_item(content: ItemContent, is_executable: bool) -> ImageItem {
+    let mode = match content {
+        ItemContent::File(..) if !is_executable => 0o644,
+        ItemContent::File(..) | ItemContent::Directory => 0o755,
+        ItemContent::Link(_) => 0o777,
+    };
+    ImageItem { path: String::new(), content, mode, uid: 0, gid: 0, modified: 0 }
+}
+
+impl<'a> Tree<'a> {
+    pub(super) fn new(take: &'a Take<'a>) -> Self {
+        Self {
+            take,
+            items: BTreeMap::new(),
+            layer: 0,
+            accounts: BTreeMap::new(),
+            changes: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn begin_layer(&mut self) {
+        self.layer += 1;
+    }
+
+    pub(super) fn note(&mut self, change: &'static str, path: &str) {
+        self.changes.entry(change).or_default().insert(path.into());
+    }
+
+    /// Where a path leads, as the box would see it. A link at its end is followed only on request.
+    pub(super) fn resolve(&self, path: &str, follows_last: bool) -> Result<Names, Failure> {
+        let split = |path: &str| {
+            path.rsplit('/')
+                .filter(|name| !matches!(*name, "" | "."))
+                .map(String::from)
+                .collect::<Names>()
+        };
+        let (mut names, mut rest, mut links) = (Names::new(), split(path), 0);
+        while let Some(name) = rest.pop() {
+            if name == ".." {
+                names.pop();
+                continue;
+            }
+            names.push(name);
+            let found = self.items.get(&names).filter(|_| follows_last || !rest.is_empty());
+            if let Some((ImageItem { content: ItemContent::Link(target), .. }, _)) = found {
+                links += 1;
+                if links > LINKS {
+                    return Err(Failure::usage(format!(
+                        "{}: its links lead in a circle",
+                        text::escape(path)
+                    )));
+                }
+                names.truncate(if target.starts_with('/') { 0 } else { names.len() - 1 });
+                rest.extend(split(target));
+            }
+        }
+        Ok(names)
+    }
+
+    pub(super) fn get(&self, names: &Names) -> Option<&ImageItem> {
+        self.items.get(names).map(|(item, _)| item)
+    }
+
+    /// Stores the content of a file that will have this path.
+    pub(super) fn store(
+        &mut self,
+        path: &str,
+        mut content: impl Read,
+    ) -> Result<ItemContent, Failure> {
+        let mut start = Vec::new();
+        if path.ends_with("etc/passwd") || path.ends_with("etc/group") {
+            content
+                .by_ref()
+                .take(ACCOUNTS_BYTES)
+                .read_to_end(&mut start)
+                .map_err(|error| Failure::file(path.as_ref(), &error))?;
+        }
+        let root = split_stream(start.chain(content), self.take)?;
+        self.accounts.extend(
+            (!start.is_empty()).then(|| (root.cid, String::from_utf8_lossy(&start).into())),
+        );
+        Ok(ItemContent::File(root.cid, root.bytes))
+    }
+
+    /// Adds an item in the place of what is there, and the directories above it.
+    pub(super) fn insert(&mut self, path: &str, mut item: ImageItem) -> Result<(), Failure> {
+        let names = self.resolve(path, false)?;
+        if item.mode & 0o6000 != 0 && item.content != ItemContent::Directory {
+            self.note("lose their set-id bits", path);
+        }
+        if item.uid.max(item.gid) >= USER_IDS {
+            self.note("go to root, because a box has no such user", path);
+            (item.uid, item.gid) = (0, 0);
+        }
+        item.mode =
+            if matches!(item.content, ItemContent::Link(_)) { 0o777 } else { item.mode & 0o1777 };
+        for length in 1..names.len() {
+            let directory = || (plain_item(ItemContent::Directory, true), self.layer);
+            if self.items.entry(names[..length].to_vec()).or_insert_with(directory).0.content
+                != ItemContent::Directory
+            {
+                return Err(Failure::usage(format!(
+                    "{}: a part of this path is a file",
+                    text::escape(path)
+                )));
+            }
+        }
+        if item.content != ItemContent::Directory {
+            self.remove_below(&names, usize::MAX);
+        }
+        self.items.extend((!names.is_empty()).then_some((names, (item, self.layer))));
+        let too_many = || Failure::usage(format!("the image has more than {IMAGE_ITEMS} files"));
+        (self.items.len() <= IMAGE_ITEMS).then_some(()).ok_or_else(too_many)
+    }
+
+    /// Removes what earlier layers have brought below a path, and with `itself` also at it.
+    pub(super) fn hide(&mut self, names: &Names, itself: bool) {
+        self.remove_below(names, self.layer);
+        let has_content = self
+            .items
+            .range(names.clone()..)
+            .nth(1)
+            .is_some_and(|(next, _)| next.starts_with(names));
+        if itself
+            && !has_content
+            && self.items.get(names).is_some_and(|(_, layer)| *layer < self.layer)
+        {
+            self.items.remove(names);
+        }
+    }
+
+    fn remove_below(&mut self, names: &Names, before_layer: usize) {
+        let below =
+            self.items.range(names.clone()..).take_while(|(other, _)| other.starts_with(names));
+        let below: Vec<_> = below
+            .filter(|(other, _)| *other != names)
+            .map(|(other, (_, layer))| (other.clone(), *layer))
+            .collect();
+        // A directory stays as long as something in it does.
+        let mut last_kept = Names::new();
+        for (other, layer) in below.into_iter().rev() {
+            if layer >= before_layer || last_kept.starts_with(&other) {
+                last_kept = other;
+            } else {
+                self.items.remove(&other);
+            }
+        }
+    }
+
+    /// Adds a file or a directory of this machine. Only whether a file is executable counts of its mode.
+    pub(super) fn add_path(
+        &mut self,
+        source: &Path,
+        path: &str,
+        skipped: &[PathBuf],
+    ) -> Result<(), Failure> {
+        let failed = |error| Failure::file(source, &error);
+        let as_text = |name: &Path| {
+            name.to_str().map(String::from).ok_or_else(|| {
+                Failure::usage(format!("{}: a name is not UTF-8", text::path(source)))
+            })
+        };
+        let metadata = fs::symlink_metadata(source).map_err(failed)?;
+        let content = match metadata.file_type() {
+            it if it.is_dir() => ItemContent::Directory,
+            it if it.is_symlink() => {
+                ItemContent::Link(as_text(&fs::read_link(source).map_err(failed)?)?)
+            }
+            it if it.is_file() => self.store(path, File::open(source).map_err(failed)?)?,
+            _ => {
+                self.note("are left out, because they are devices, pipes or sockets", path);
+                return Ok(());
+            }
+        };
+        self.insert(path, plain_item(content, metadata.mode() & 0o100 != 0))?;
+        for entry in metadata
+            .is_dir()
+            .then(|| fs::read_dir(source))
+            .transpose()
+            .map_err(failed)?
+            .into_iter()
+            .flatten()
+        {
+            let entry = entry.map_err(failed)?;
+            let name = as_text(entry.file_name().as_ref())?;
+            // Neither is part of a program, and both differ from machine to machine.
+            if ![".git", "__pycache__"].contains(&&*name) && !skipped.contains(&entry.path()) {
+                self.add_path(&entry.path(), &format!("{path}/{name}"), skipped)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The numbers for `USER` or `USER:GROUP`, each a name in the image or a number.
+    pub(super) fn user(&self, text: &str) -> Result<(u32, u32), Failure> {
+        let (user, group) =
+            text.split_once(':').map_or((text, None), |(user, group)| (user, Some(group)));
+        let find = |file: &str, wanted: &str| {
+            let Some(ItemContent::File(cid, _)) =
+                self.get(&self.resolve(file, true).ok()?).map(|it| &it.content)
+            else {
+                return None;
+            };
+            let mut lines =
+                self.accounts.get(cid)?.lines().map(|line| line.split(':').collect::<Vec<_>>());
+            let fields = lines
+                .find(|fields| fields.len() > 2 && (fields[0] == wanted || fields[2] == wanted))?;
+            Some((
+                fields[2].parse().ok()?,
+                fields.get(3).and_then(|gid| gid.parse().ok()).unwrap_or(0),
+            ))
+        };
+        let look_up = |file, wanted: &str| {
+            let found = find(file, wanted).or(wanted.parse().ok().map(|id| (id, 0)));
+            found.ok_or_else(|| {
+                Failure::usage(format!("{file} of the image has no {}", text::escape(wanted)))
+                    .next("give user as a number")
+            })
+        };
+        let (uid, gid) = look_up("/etc/passwd", user)?;
+        Ok((uid, group.map_or(Ok(gid), |group| look_up("/etc/group", group).map(|(gid, _)| gid))?))
+    }
+
+    /// Stores the image. Returns its CID, and a sentence about each kind of change.
+    pub(super) fn finish(self) -> Result<(Cid, Vec<String>), Failure> {
+        let item = |(names, (item, _)): (&Names, &(ImageItem, usize))| {
+            // Python compiles a source again if its time is not the one in its cache.
+            let has_cache = || {
+                self.items
+                    .contains_key(&[&names[..names.len() - 1], &["__pycache__".into()]].concat())
+            };
+            let path = names.join("/");
+            let modified = if path.ends_with(".py") && has_cache() { item.modified } else { 0 };
+            ImageItem { path, modified, ..item.clone() }
+        };
+        let items: Vec<_> = self.items.iter().map(item).collect();
+        check_items(&items).map_err(|error| Failure::usage(error.to_string()))?;
+        let put = |bytes: Vec<u8>| {
+            let block = Block::of(Codec::DagCbor, bytes);
+            let cid = block.cid;
+            (self.take)(block).map(|()| cid)
+        };
+        let pages = items
+            .chunks(PAGE_ITEMS)
+            .map(|page| put(canonical::encode(&page)))
+            .collect::<Result<_, _>>()?;
+        let size_bytes = items
+            .iter()
+            .map(|it| if let ItemContent::File(_, bytes) = it.content { bytes } else { 0 })
+            .sum();
+        let note = |(change, paths): (&&str, &BTreeSet<String>)| {
+            let first =
+                paths.first().map(|path| text::escape(path).into_owned()).unwrap_or_default();
+            format!("Files such as {first} {change} ({} in all).", paths.len())
+        };
+        Ok((
+            put(canonical::encode(&Image { pages, size_bytes }))?,
+            self.changes.iter().map(note).collect(),
+        ))
+    }
+}

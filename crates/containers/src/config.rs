@@ -1,0 +1,31 @@
+//! Settings of a node's boxes.
+
+use serde::{Deserialize, Serialize};
+
+/// Every field has a default; unknown fields are refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Config {
+    pub isolation: Isolation,
+    /// Runs boxes even if their memory, processor time and processes cannot be limited. Default: false.
+    pub without_limits: bool,
+    /// Disk space for unpacked images, in bytes. Default: 21474836480.
+    pub image_bytes: u64,
+}
+
+/// What starts the program within the namespaces of its box.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Isolation {
+    #[default]
+    Builtin,
+    Runc,
+    /// gVisor, which answers the program's system calls itself.
+    Runsc,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self { isolation: Isolation::default(), without_limits: false, image_bytes: 20 << 30 }
+    }
+}

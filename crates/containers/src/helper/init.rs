@@ -1,0 +1,112 @@
+//! The first process of a box: seals it, starts the program, passes SIGTERM on, and collects orphans.
+
+use super::{Plan, oci, root, seccomp};
+use crate::{Doing, Isolation};
+use caps::{CapSet, Capability};
+use nix::{
+    mount::{MntFlags, MsFlags, mount, umount2},
+    sched::{CloneFlags, unshare},
+    sys::{
+        prctl,
+        signal::{SigSet, Signal},
+    },
+    unistd::{pivot_root, setsid},
+};
+use rustix::process::{Pid, Resource, Rlimit, WaitOptions, kill_process, setrlimit, wait};
+use std::{env, fs, io, os::unix::process::CommandExt, process::Command};
+
+/// What root may do in a box, and only to its own files and processes. Images that start as root need
+/// these to become another user.
+pub(super) const CAPABILITIES: [Capability; 7] = [
+    Capability::CAP_CHOWN,
+    Capability::CAP_DAC_OVERRIDE,
+    Capability::CAP_FOWNER,
+    Capability::CAP_FSETID,
+    Capability::CAP_KILL,
+    Capability::CAP_SETGID,
+    Capability::CAP_SETUID,
+];
+pub(super) const PROC_FLAGS: MsFlags =
+    MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV).union(MsFlags::MS_NOEXEC);
+
+/// Returns the exit code of the program.
+pub(super) fn run() -> io::Result<u8> {
+    prctl::set_pdeathsig(Signal::SIGKILL)?;
+    let plan: Plan = serde_json::from_slice(&fs::read(root::PLAN)?)?;
+    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWCGROUP)?;
+    setsid()?;
+    // No file can outgrow the disk of the box between two looks of the node.
+    let largest =
+        Some(plan.task.as_ref().map_or(0, |task| task.output_bytes + 1).max(plan.scratch_bytes));
+    for (resource, limit) in [(Resource::Fsize, largest), (Resource::Core, Some(0))] {
+        setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
+    }
+    let mut command = match plan.isolation {
+        Isolation::Builtin => seal(&plan)?,
+        Isolation::Runc | Isolation::Runsc => oci::prepare(&plan)?,
+    };
+    let entry = protocol::printable(&plan.command[0], 200);
+    let program = command.spawn().map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => io::Error::other(format!(
+            "the entry {entry} is not in the box, or its interpreter is not"
+        )),
+        _ => io::Error::other(format!("the entry {entry} cannot start: {error}")),
+    })?;
+    wait_for(Pid::from_child(&program))
+}
+
+/// Leaves the machine behind for good, and returns the command for the program.
+fn seal(plan: &Plan) -> io::Result<Command> {
+    env::set_current_dir(root::ROOT)?;
+    // The kernel mounts a new /proc only while another one is in sight.
+    if fs::symlink_metadata("proc")?.is_symlink() {
+        return Err(io::Error::other("/proc is a link in the image"));
+    }
+    mount(Some("proc"), "proc", Some("proc"), PROC_FLAGS, None::<&str>).doing("no /proc")?;
+    pivot_root(".", ".").and_then(|()| umount2(".", MntFlags::MNT_DETACH)).doing("no new root")?;
+    env::set_current_dir(&plan.directory).doing("its working directory")?;
+    let mut command = Command::new(&plan.command[0]);
+    command.args(&plan.command[1..]).envs(&plan.env);
+    let (uid, gid) = plan.user;
+    if plan.has_one_user {
+        // The only user appears as the one that the program expects.
+        unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS)?;
+        fs::write("/proc/self/uid_map", format!("{uid} 0 1"))?;
+        fs::write("/proc/self/gid_map", format!("{gid} 0 1"))?;
+    } else {
+        command.uid(uid).gid(gid);
+    }
+    // A further namespace would give back all that is dropped here.
+    fs::write("/proc/sys/user/max_user_namespaces", "0")?;
+    root::bind("/proc/sys", "/proc/sys")?;
+    root::restrict("/proc/sys", PROC_FLAGS | MsFlags::MS_RDONLY)?;
+    for capability in caps::all().into_iter().filter(|it| !CAPABILITIES.contains(it)) {
+        // An older kernel lacks the latest ones.
+        if caps::has_cap(None, CapSet::Bounding, capability).unwrap_or(false) {
+            caps::drop(None, CapSet::Bounding, capability).map_err(io::Error::other)?;
+        }
+    }
+    // The program must not read or trace this process, which keeps its rights and has the node's executable.
+    prctl::set_dumpable(false)?;
+    seccomp::install().map_err(io::Error::other)?;
+    Ok(command)
+}
+
+fn wait_for(program: Pid) -> io::Result<u8> {
+    // Only now, because a program inherits what is blocked.
+    let signals = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM]);
+    signals.thread_block()?;
+    loop {
+        while let Some((pid, status)) = wait(WaitOptions::NOHANG)? {
+            if pid == program {
+                return Ok(status
+                    .exit_status()
+                    .or(status.terminating_signal().map(|it| 128 + it))
+                    .unwrap_or(255) as u8);
+            }
+        }
+        if signals.wait()? == Signal::SIGTERM {
+            kill_process(program, rustix::process::Signal::TERM)?;
+        }
+    }
+}

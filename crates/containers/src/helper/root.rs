@@ -1,0 +1,187 @@
+//! Builds the root file system of a box, in the supervisor's own namespace of mounts.
+//!
+//! The links of an image can name anything. So every path within the box is resolved with the box's root
+//! as the root, and is used only through its descriptor.
+
+use super::Plan;
+use crate::Doing;
+use nix::mount::{MsFlags, mount};
+use rustix::{
+    fs::{self as at, AtFlags, Mode, OFlags, ResolveFlags, StatVfsMountFlags},
+    io::Errno,
+};
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    os::fd::{AsRawFd, OwnedFd},
+    path::Path,
+};
+
+/// A directory that every machine has. In this namespace a private file system covers it.
+pub(super) const STAGE: &str = "/dev/shm";
+pub(super) const ROOT: &str = "/dev/shm/root";
+pub(super) const PLAN: &str = "/dev/shm/plan.json";
+pub(crate) const OUTPUTS: &str = "/dev/shm/root/out";
+const SCRATCH: &str = "/dev/shm/scratch";
+const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
+const DEVICE_LINKS: [(&str, &str); 4] =
+    [("fd", "/proc/self/fd"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")];
+const PLAIN: MsFlags = MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV);
+const PAGE_BYTES: u64 = 4_096;
+
+/// The directories of the machine that a box gets.
+pub(super) struct Sources {
+    image: OwnedFd,
+    state: Vec<OwnedFd>,
+    inputs: Option<OwnedFd>,
+}
+
+struct Root(OwnedFd);
+
+impl Sources {
+    /// The user of the box could not reach them by their paths.
+    pub(super) fn open(plan: &Plan) -> io::Result<Self> {
+        mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
+            .doing("no private mounts")?;
+        Ok(Self {
+            image: open_dir(&plan.image)?,
+            state: plan.state.iter().map(|(_, dir)| open_dir(dir)).collect::<io::Result<_>>()?,
+            inputs: plan.task.as_ref().map(|task| open_dir(&task.inputs)).transpose()?,
+        })
+    }
+}
+
+pub(super) fn build(plan: &Plan, sources: Sources) -> io::Result<()> {
+    rustix::process::umask(Mode::from_raw_mode(0o022));
+    mount_memory(STAGE, None, 0o700)?;
+    [ROOT, SCRATCH].into_iter().try_for_each(fs::create_dir)?;
+    mount_memory(SCRATCH, Some(plan.scratch_bytes), 0o755)?;
+    let [upper, work, shared] = ["upper", "work", "shm"].map(|name| format!("{SCRATCH}/{name}"));
+    [&upper, &work, &shared].into_iter().try_for_each(fs::create_dir)?;
+    let layers =
+        format!("lowerdir={},upperdir={upper},workdir={work},userxattr", path_of(&sources.image));
+    mount(Some("box"), ROOT, Some("overlay"), PLAIN, Some(&*layers))
+        .doing("no overlay file system")?;
+    let root = Root(open_dir(ROOT.as_ref())?);
+    root.directory("/proc")?;
+    root.add_devices(&shared)?;
+    [path_of(&root.directory("/tmp")?), shared]
+        .iter()
+        .try_for_each(|path| at::chmod(path, Mode::from_raw_mode(0o1777)))?;
+    root.write_file("/etc/hosts", b"127.0.0.1 localhost box\n::1 localhost\n")?;
+    plan.files.iter().try_for_each(|(path, bytes)| root.write_file(path, bytes))?;
+    for ((path, _), dir) in plan.state.iter().zip(&sources.state) {
+        root.bind(&path_of(dir), path, MsFlags::empty())?;
+    }
+    if let Some((task, inputs)) = plan.task.as_ref().zip(sources.inputs) {
+        root.bind(&path_of(&inputs), "/in", MsFlags::MS_RDONLY)?;
+        // Files take whole pages. With more room than the limit, the node sees that it was passed.
+        mount_memory(
+            &path_of(&root.directory("/out")?),
+            Some(2 * task.output_bytes + (64 << 20)),
+            0o777,
+        )?;
+        let outputs = root.directory("/out")?;
+        for entry in fs::read_dir(path_of(&inputs))? {
+            let name = entry?.file_name();
+            at::symlinkat(Path::new("/in").join(&name), &outputs, name)?;
+        }
+    }
+    if !plan.directory.is_empty() {
+        root.directory(&plan.directory)?;
+    }
+    fs::write(PLAN, serde_json::to_vec(plan)?)
+}
+
+impl Root {
+    fn open(&self, path: &Path) -> Result<OwnedFd, Errno> {
+        let (flags, within) = (
+            OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC,
+            ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS,
+        );
+        // The kernel gives up if anything is mounted or renamed on the machine while it follows `..`.
+        let mut attempts =
+            (0..64).map(|_| at::openat2(&self.0, path, flags, Mode::empty(), within));
+        attempts.find(|opened| !matches!(opened, Err(Errno::AGAIN))).unwrap_or(Err(Errno::AGAIN))
+    }
+
+    /// Opens a directory of the box, and makes it if it is missing.
+    fn directory(&self, path: impl AsRef<Path>) -> io::Result<OwnedFd> {
+        let path = path.as_ref();
+        let opened = match (self.open(path), path.parent().zip(path.file_name())) {
+            (Err(Errno::NOENT), Some((parent, name))) => {
+                at::mkdirat(self.directory(parent)?, name, Mode::from_raw_mode(0o755))
+                    .and_then(|()| self.open(path))
+            }
+            (opened, _) => opened,
+        };
+        opened.doing(format_args!("{} cannot be a directory in the box", path.display()))
+    }
+
+    fn write_file(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+        let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+        let (dir, flags) = (
+            self.directory(format!("{parent}/"))?,
+            OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC,
+        );
+        disk::if_present(at::unlinkat(&dir, name, AtFlags::empty()).map_err(Into::into))
+            .doing(path)?;
+        File::from(at::openat(&dir, name, flags, Mode::from_raw_mode(0o644)).doing(path)?)
+            .write_all(bytes)
+    }
+
+    fn bind(&self, source: &str, path: &str, flags: MsFlags) -> io::Result<()> {
+        bind(source, &path_of(&self.directory(path)?)).doing(path)?;
+        restrict(&path_of(&self.directory(path)?), PLAIN | flags).doing(path)
+    }
+
+    fn add_devices(&self, shared: &str) -> io::Result<()> {
+        mount_memory(&path_of(&self.directory("/dev")?), Some(16 * PAGE_BYTES), 0o755)?;
+        let dev = self.directory("/dev")?;
+        for name in DEVICES {
+            let path = format!("{}/{name}", path_of(&dev));
+            File::create_new(&path)
+                .and_then(|_| bind(&format!("/dev/{name}"), &path))
+                .doing(name)?;
+        }
+        DEVICE_LINKS
+            .into_iter()
+            .try_for_each(|(name, target)| at::symlinkat(target, &dev, name))?;
+        self.bind(shared, "/dev/shm", MsFlags::empty())
+    }
+}
+
+fn open_dir(path: &Path) -> io::Result<OwnedFd> {
+    at::open(path, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
+        .doing(path.display())
+}
+
+fn path_of(dir: &OwnedFd) -> String {
+    format!("/proc/self/fd/{}", dir.as_raw_fd())
+}
+
+fn mount_memory(path: &str, size_bytes: Option<u64>, mode: u32) -> io::Result<()> {
+    let bounds = size_bytes.map(|bytes| {
+        format!(",size={},nr_inodes={}", bytes.max(PAGE_BYTES), bytes / PAGE_BYTES + 64)
+    });
+    let options = format!("mode={mode:o}{}", bounds.unwrap_or_default());
+    mount(Some("box"), path, Some("tmpfs"), PLAIN, Some(&*options))
+        .doing("no file system in memory")
+}
+
+pub(super) fn bind(source: &str, target: &str) -> io::Result<()> {
+    Ok(mount(Some(source), target, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
+}
+
+/// Adds flags to a mount. A user namespace must keep those that the mount has on the machine.
+pub(super) fn restrict(path: &str, mut flags: MsFlags) -> io::Result<()> {
+    let present = at::statvfs(path)?.f_flag;
+    flags.set(MsFlags::MS_NOEXEC, present.contains(StatVfsMountFlags::NOEXEC));
+    Ok(mount(
+        None::<&str>,
+        path,
+        None::<&str>,
+        MsFlags::MS_BIND | MsFlags::MS_REMOUNT | flags,
+        None::<&str>,
+    )?)
+}

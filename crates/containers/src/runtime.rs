@@ -1,0 +1,251 @@
+//! Runs tasks in boxes. The program of such a task is a file with the bytes of a service.
+//!
+//! A task finds its inputs in `/in`, and works in `/out`, where it also sees them. Its outputs are the
+//! regular files that it leaves there.
+
+use crate::{BoxEnd, BoxSpec, Boxes, UnpackedImage, blocking, helper::TaskFiles, state};
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, future, stream};
+use identity::Digest;
+use objects::Cid;
+use protocol::{
+    End, NoResult,
+    port::{
+        Answer, Events, Preparation, PreparedProgram, ProgramInfo, RunOutput, RunRequest,
+        RunResult, Runtime,
+    },
+    service::{BoxProgram, Resources, Service, box_engine},
+};
+use std::{
+    fs::{self, File},
+    io::{self, Read},
+    os::fd::AsRawFd,
+    path::{Path, PathBuf},
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+use tokio::{io::AsyncReadExt, net::unix::pipe};
+
+/// Programs that stay prepared.
+const PREPARED: usize = 8;
+const TASK_DIR: &str = "/out";
+const OUTPUT_FILES: usize = 10_000;
+
+pub(crate) type Loaded = Result<Arc<Prepared>, NoResult>;
+
+pub(crate) struct Prepared {
+    service: Service,
+    program: BoxProgram,
+    image: UnpackedImage,
+}
+
+fn decode(bytes: &[u8]) -> Result<(Service, BoxProgram), String> {
+    let service = Service::decode(bytes).map_err(|error| error.to_string())?;
+    let program = service.as_box().cloned().ok_or("the service is no box")?;
+    Ok((service, program))
+}
+
+impl Runtime for Boxes {
+    fn fingerprint(&self) -> Digest {
+        box_engine()
+    }
+
+    fn inspect(&self, program: &[u8]) -> Result<ProgramInfo, String> {
+        let memory_bytes = decode(program)?.0.least.memory_bytes;
+        Ok(ProgramInfo { memory_bytes, memory_limit_bytes: None, imports: Vec::new() })
+    }
+
+    fn prepare(&self, program: Cid, bytes: Bytes) -> Events<Result<Preparation, NoResult>> {
+        let boxes = self.clone();
+        let ready = async move { boxes.load(program, &bytes).await.map(|_| Preparation::Ready) };
+        stream::once(future::ready(Ok(Preparation::Progress(0)))).chain(stream::once(ready)).boxed()
+    }
+
+    fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
+        let runner = |loaded: Loaded| {
+            let boxes = self.clone();
+            Box::new(move |request| {
+                async move { boxes.run_in(loaded, Some(TASK_DIR), request).await }.boxed()
+            }) as PreparedProgram
+        };
+        future::ready(self.find(program).map(runner)).boxed()
+    }
+
+    fn run(&self, request: RunRequest) -> Answer<'_, RunResult> {
+        Box::pin(async move {
+            let loaded = self.load(request.program, &request.bytes).await;
+            self.run_in(loaded, Some(TASK_DIR), request).await
+        })
+    }
+}
+
+impl Boxes {
+    fn find(&self, program: Cid) -> Option<Loaded> {
+        let all = self.0.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        all.iter().find(|(cid, _)| *cid == program).map(|(_, prepared)| prepared.clone())
+    }
+
+    async fn load(&self, cid: Cid, bytes: &[u8]) -> Loaded {
+        if let Some(loaded) = self.find(cid) {
+            return loaded;
+        }
+        let loaded = match decode(bytes) {
+            Ok((service, program)) => {
+                // Unlike a bad program, this may pass, so it is not remembered.
+                let image = self.unpack(&program).await.map_err(|error| {
+                    tracing::warn!(program = %cid, %error, "a box cannot run here");
+                    NoResult::Refused
+                })?;
+                Ok(Arc::new(Prepared { service, program, image }))
+            }
+            Err(_) => Err(NoResult::BadProgram),
+        };
+        let mut all = self.0.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        all.push_front((cid, loaded.clone()));
+        all.truncate(PREPARED);
+        loaded
+    }
+
+    /// Runs a program as a task, but in its own working directory.
+    pub async fn call(&self, request: RunRequest) -> RunResult {
+        let loaded = self.load(request.program, &request.bytes).await;
+        self.run_in(loaded, None, request).await
+    }
+
+    async fn run_in(
+        &self,
+        loaded: Loaded,
+        directory: Option<&str>,
+        request: RunRequest,
+    ) -> RunResult {
+        let prepared = match &loaded {
+            Ok(prepared) => prepared,
+            Err(reason) => return RunResult::NoResult(*reason),
+        };
+        let directory = directory.unwrap_or(&prepared.program.directory);
+        let _slot = self.0.task_slots.acquire().await;
+        let wall_time = Duration::from_millis(request.limits.wall_ms);
+        match tokio::time::timeout(wall_time, self.run_to_end(prepared, directory, request)).await {
+            Ok(Ok(output)) => RunResult::Done(output),
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "a task could not run in its box");
+                RunResult::NoResult(NoResult::HostFailure)
+            }
+            Err(_) => RunResult::NoResult(NoResult::WallTime),
+        }
+    }
+
+    async fn run_to_end(
+        &self,
+        Prepared { service, program, image }: &Prepared,
+        directory: &str,
+        request: RunRequest,
+    ) -> io::Result<RunOutput> {
+        let RunRequest { args, inputs, stdin, env, limits, .. } = request;
+        let (boxes, user) = (self.clone(), program.clone());
+        let dir = blocking(move || {
+            let dir = boxes.temporary_dir()?;
+            write_inputs(&dir.path().join("in"), &inputs)?;
+            fs::write(dir.path().join("stdin"), stdin.unwrap_or_default())?;
+            boxes.hand_over(dir.path(), &user).map(|()| dir)
+        });
+        let dir = dir.await?;
+        let defaults = service
+            .variables
+            .iter()
+            .filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
+        // The outputs are in memory until the end, and count for the box.
+        let resources = Resources {
+            memory_bytes: limits.memory_bytes.saturating_add(limits.output_bytes),
+            ..service.most
+        };
+        let spec = BoxSpec {
+            args,
+            env: defaults.chain(env).collect(),
+            limits: resources,
+            ..BoxSpec::default()
+        };
+        let mut plan = self.plan(program, image, spec);
+        plan.directory = directory.into();
+        plan.task = Some(TaskFiles {
+            inputs: dir.path().join("in"),
+            stdin: dir.path().join("stdin"),
+            output_bytes: limits.output_bytes,
+        });
+        let mut running = self.create_from(plan, image, resources).await?;
+        let (outputs, (stdout, stderr)) = (running.open_outputs()?, running.start()?);
+        let (mut printed, mut errors) = (Vec::new(), Vec::new());
+        let reading = future::try_join(
+            read(stdout, &mut printed, limits.output_bytes),
+            read(stderr, &mut errors, limits.output_bytes),
+        );
+        let end = match reading.await {
+            Err(error) if error.kind() == io::ErrorKind::FileTooLarge => None,
+            read => Some(read.and(running.ended().await)?),
+        };
+        running.remove().await;
+        let room = limits.output_bytes.checked_sub((printed.len() + errors.len()) as u64);
+        let files = blocking(move || {
+            dir.close().and_then(|()| room.map_or(Ok(None), |room| read_outputs(&outputs, room)))
+        })
+        .await?;
+        let end = match (end, &files) {
+            (None, _) | (_, None) => End::OutputLimit,
+            (Some(BoxEnd { lacked_memory: true, code: 1.., .. }), _) => End::OutOfMemory,
+            (Some(BoxEnd { code, .. }), _) => End::Exit(code.into()),
+        };
+        errors.truncate(limits.output_bytes as usize);
+        printed.truncate(limits.output_bytes as usize - errors.len());
+        let (stdout, stderr, outputs) = (printed.into(), errors.into(), files.unwrap_or_default());
+        Ok(RunOutput {
+            end,
+            fuel_used: 0,
+            stdout,
+            stderr,
+            outputs,
+            host_changes: Default::default(),
+        })
+    }
+}
+
+async fn read(pipe: pipe::Receiver, bytes: &mut Vec<u8>, most: u64) -> io::Result<()> {
+    let count = pipe.take(most.saturating_add(1)).read_to_end(bytes).await?;
+    if count as u64 > most { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(()) }
+}
+
+fn write_inputs(top: &Path, inputs: &[(String, Bytes)]) -> io::Result<()> {
+    fs::create_dir(top)?;
+    for (name, bytes) in inputs {
+        if !Path::new(name).components().all(|it| matches!(it, std::path::Component::Normal(_))) {
+            return Err(io::Error::other("the name of an input leads out of /in"));
+        }
+        let path = top.join(name);
+        fs::create_dir_all(disk::parent_dir(&path))?;
+        fs::write(path, bytes)?;
+    }
+    Ok(())
+}
+
+/// The regular files below a directory, sorted, unless they are too many or have more than `room` bytes.
+fn read_outputs(dir: &File, mut room: u64) -> io::Result<Option<Vec<(String, Bytes)>>> {
+    let (top, mut files) =
+        (PathBuf::from(format!("/proc/self/fd/{}/.", dir.as_raw_fd())), Vec::new());
+    let read = state::walk(&top, |path, metadata| {
+        let Some(name) = path.strip_prefix(&top).ok().filter(|_| metadata.is_file()) else {
+            return Ok(());
+        };
+        room = room
+            .checked_sub(metadata.len())
+            .filter(|_| files.len() < OUTPUT_FILES)
+            .ok_or(io::ErrorKind::FileTooLarge)?;
+        let mut bytes = Vec::with_capacity(metadata.len() as usize);
+        File::open(path)?.read_to_end(&mut bytes)?;
+        files.push((name.to_string_lossy().into_owned(), bytes.into()));
+        Ok(())
+    });
+    files.sort();
+    match read {
+        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Ok(None),
+        read => read.map(|()| Some(files)),
+    }
+}

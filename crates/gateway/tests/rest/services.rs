@@ -1,0 +1,73 @@
+//! Answers of the fake node about services, with every field filled.
+
+use api::{
+    InstanceInfo, LogPage, Reply, ServiceInfo, SlotInfo,
+    request::{
+        AnyAnswer, AnyRequest as Any, Request,
+        list::{
+            ChangeService, GetBoxes, GetService, GetServiceLog, ListServices, RemoveService,
+            RunService,
+        },
+    },
+};
+use identity::PublicKey;
+use objects::{Cid, Codec};
+use protocol::{
+    JobId, Time,
+    service::{InstancePath, Listener, Phase, SavedState, Settings},
+};
+use std::future::ready;
+
+fn service() -> ServiceInfo {
+    let (cid, node, path) =
+        (Cid::of(Codec::DagCbor, b"service"), PublicKey([3; 32]), InstancePath::root(0));
+    let instance = InstanceInfo {
+        path: path.clone(),
+        is_update: false,
+        phase: Phase::Running,
+        reason: String::new(),
+        node: Some(node),
+        owner_name: Some("lab".into()),
+        starts: 1,
+        restored: Some(Time(1)),
+    };
+    ServiceInfo {
+        name: "shop".into(),
+        program: cid,
+        order: JobId(cid),
+        expires: Time(2),
+        wanted: 1,
+        settings: Settings {
+            networks: ["example.org:443".parse().unwrap()].into(),
+            ..Settings::default()
+        },
+        needs: Default::default(),
+        slots: vec![SlotInfo { name: "http".into(), protocol: "http".into() }],
+        instances: vec![instance],
+        updating: Some(cid),
+        failed_update: Some("it ended".into()),
+        states: [(path, SavedState { root: cid, taken: Time(1) })].into(),
+        listeners: vec![Listener {
+            node,
+            address: "0.0.0.0:8443".into(),
+            slot: "http".into(),
+            tls: true,
+        }],
+        notices: vec!["a notice".into()],
+    }
+}
+
+pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
+    match request {
+        Any::RunService(_) => RunService::reply(ready(Ok(service()))),
+        Any::ListServices(_) => ListServices::reply(ready(Ok(vec![service()]))),
+        Any::GetService(_) => GetService::reply(ready(Ok(service()))),
+        Any::ChangeService(_) => ChangeService::reply(ready(Ok(service()))),
+        Any::RemoveService(_) => RemoveService::reply(ready(Ok(()))),
+        Any::GetServiceLog(_) => {
+            GetServiceLog::reply(ready(Ok(LogPage { text: "a\n".into(), next: 2 })))
+        }
+        Any::GetBoxes(_) => GetBoxes::reply(ready(Ok(true))),
+        _ => unreachable!("the fake passes on only requests about services"),
+    }
+}

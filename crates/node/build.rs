@@ -1,0 +1,14 @@
+//! Makes the program smaller, where the linker is known to be the lld that Rust brings.
+
+use std::env;
+
+fn main() {
+    println!("cargo::rerun-if-changed=build.rs");
+    let is = |name: &str, value: &str| env::var(name).unwrap_or_default() == value;
+    let has_own_linker = !is("RUSTC_LINKER", "")
+        || env::var("CARGO_ENCODED_RUSTFLAGS").is_ok_and(|flags| flags.contains("link"));
+    if is("PROFILE", "release") && is("TARGET", "x86_64-unknown-linux-gnu") && !has_own_linker {
+        // Functions with the same machine code become one.
+        println!("cargo::rustc-link-arg-bins=-Wl,--icf=all");
+    }
+}

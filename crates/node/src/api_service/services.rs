@@ -1,0 +1,189 @@
+//! Signs the orders of services, puts them on the ledger, and renews them.
+
+use super::{ApiService, internal};
+use crate::services::{new_record, refused};
+use api::{ApiError, Code, ServiceChange, ServiceInfo, ServiceOrder};
+use identity::{Digest, Signed};
+use objects::Cid;
+use protocol::{
+    Job, Kind, Limits, NodeRequirements, Placement, Scheduling, Tx, Verification,
+    service::{Deployment, Listener, SERVICE_RULES, ServiceRecord, Settings, check_name},
+};
+use std::sync::Arc;
+
+/// The most instances of one service, with their children.
+const INSTANCES: usize = 256;
+/// The pause between two looks at the age of the orders, as a share of their lifetime.
+const LOOKS_PER_LIFETIME: u64 = 16;
+const LONGEST_PAUSE_MS: u64 = 60_000;
+
+impl ApiService {
+    pub(super) async fn run_service(
+        &self,
+        name: String,
+        order: ServiceOrder,
+    ) -> Result<ServiceInfo, ApiError> {
+        let ServiceOrder { program, instances, settings, needs } = order;
+        check_name(&name).and(settings.check()).map_err(refused)?;
+        let parts = self.services.check(program, &settings).await?;
+        self.home.require_rules(SERVICE_RULES).await?;
+        if self.home.cluster.read_local(|work| work.services_revision()).0 == 0 {
+            self.home.wait_for_members().await?;
+        }
+        self.services.replicate(program).await?;
+        let order = self.order_service(program, &settings, needs).await?;
+        let (instances_now, refusals) = Default::default();
+        let deployment = Deployment { order, settings, parts, instances: instances_now, refusals };
+        let new = new_record(deployment.clone())?;
+        let change = |record: &mut Option<ServiceRecord>| {
+            let record = record.get_or_insert_with(|| new.clone());
+            let (old, new) = (&record.current.order.payload, &deployment.order.payload);
+            record.failed_update = None;
+            if (old.program, old.table, &old.terms) == (new.program, new.table, &new.terms) {
+                (record.current.order, record.next) = (deployment.order.clone(), None);
+            } else {
+                record.next = Some(deployment.clone());
+            }
+            set_instances(record, instances.unwrap_or(record.wanted.max(1)))
+        };
+        self.services.change_or_create(&name, change).await?;
+        self.services.describe(&name).await
+    }
+
+    pub(super) async fn change_service(
+        &self,
+        name: String,
+        change: ServiceChange,
+    ) -> Result<ServiceInfo, ApiError> {
+        let present = self.services.describe(&name).await?;
+        match change {
+            ServiceChange::Update { program } => {
+                let ServiceInfo { settings, needs, wanted, .. } = present;
+                return self
+                    .run_service(
+                        name,
+                        ServiceOrder { program, instances: Some(wanted), settings, needs },
+                    )
+                    .await;
+            }
+            ServiceChange::Scale { instances } => {
+                if instances > 0 {
+                    self.renew_if_old(&name).await?;
+                }
+                self.services.change(&name, |record| set_instances(record, instances)).await?;
+            }
+            ServiceChange::Publish { address, slot, tls } => {
+                let slot = present
+                    .slot(slot.as_deref())
+                    .ok_or_else(|| crate::services::no_slot(&present))?
+                    .name
+                    .clone();
+                let listener = Listener { node: self.me(), address, slot, tls };
+                if !present.listeners.contains(&listener) {
+                    self.services.publish(&name, listener).await?;
+                }
+            }
+            ServiceChange::Unpublish {} => {
+                let clear = |record: &mut ServiceRecord| {
+                    record.listeners.clear();
+                    Ok(())
+                };
+                self.services.change(&name, clear).await?;
+            }
+        }
+        self.services.describe(&name).await
+    }
+
+    /// Signs an order, and waits until it is on the ledger.
+    async fn order_service(
+        &self,
+        program: Cid,
+        settings: &Settings,
+        needs: NodeRequirements,
+    ) -> Result<Signed<Job>, ApiError> {
+        let ((owner, key), ledger, issued) =
+            (self.owner_key()?, self.home.chain.ledger(), self.home.clock.now());
+        let job = Job {
+            network: ledger.network(),
+            home: self.me(),
+            program,
+            table: Cid::of_value(settings),
+            tasks: 1,
+            engine: self.fingerprint,
+            seed: Digest::default(),
+            limits: Limits::default(),
+            placement: Placement::Fast,
+            verification: Verification::SINGLE,
+            issued,
+            expires: issued.after_ms(ledger.params().job_lifetime_ms),
+            nonce: client::machine::nonce().map_err(internal)?,
+            terms: Scheduling { needs, ..Scheduling::default() },
+            kind: Kind::Service,
+            owner: (owner != key.public()).then_some(owner),
+            command: None,
+        };
+        let (id, order) = (job.id(), Signed::new(job, ledger.network(), &key));
+        Job::check(&order, ledger.network()).map_err(refused)?;
+        let tx = Tx::Order(Box::new(order.clone()));
+        self.submit_until_final(&tx, |ledger| ledger.order_height(&id).is_some()).await?;
+        Ok(order)
+    }
+
+    /// Keeps the orders of running services from expiring, whenever this machine has the owner's key.
+    pub(crate) async fn renew_service_orders(self: Arc<Self>) -> anyhow::Result<()> {
+        loop {
+            let lifetime_ms = self.home.chain.ledger().params().job_lifetime_ms;
+            self.home
+                .clock
+                .pause((lifetime_ms / LOOKS_PER_LIFETIME).clamp(1, LONGEST_PAUSE_MS))
+                .await;
+            let running = |work: &work::Work| {
+                work.services()
+                    .filter(|(_, it)| it.wanted > 0)
+                    .map(|(name, _)| name.clone())
+                    .collect::<Vec<_>>()
+            };
+            let (names, _) = self.home.cluster.read_local(running);
+            // A machine without the key leaves the orders to others. If none has it, the notices say so.
+            for name in names.iter().filter(|_| !matches!(self.data.owner_key(), Ok(None))) {
+                if let Err(error) = self.renew_if_old(name).await {
+                    tracing::warn!(service = name, %error, "the order of a service was not renewed");
+                }
+            }
+        }
+    }
+
+    async fn renew_if_old(&self, name: &str) -> Result<(), ApiError> {
+        let (found, _) = self
+            .home
+            .cluster
+            .read_local(|work| work.service(name).map(|(_, it)| it.current.clone()));
+        let Some(Deployment { order: old, settings, .. }) = found else { return Ok(()) };
+        let (job, ledger) = (&old.payload, self.home.chain.ledger());
+        let is_young =
+            self.home.clock.now().since_ms(job.issued) < job.expires.since_ms(job.issued) / 2;
+        if is_young && ledger.check_present_key(&Job::submitter(&old), &old.by).is_ok() {
+            return Ok(());
+        }
+        let new = self.order_service(job.program, &settings, job.terms.needs.clone()).await?;
+        let replace = |record: &mut ServiceRecord| {
+            if record.current.order == old {
+                record.current.order = new.clone();
+            }
+            Ok(())
+        };
+        self.services.change(name, replace).await
+    }
+}
+
+fn set_instances(record: &mut ServiceRecord, instances: u16) -> Result<(), ApiError> {
+    let each = record.deployments().map(crate::services::tree_size).max().unwrap_or(1);
+    if usize::from(instances) * each > INSTANCES {
+        let message = format!(
+            "a service has at most {INSTANCES} instances with their children; each of these can be {each}"
+        );
+        return Err(ApiError::new(Code::TooLarge, message));
+    }
+    record.wanted = instances;
+    Ok(())
+}

@@ -1,0 +1,46 @@
+//! Whose services a node runs, and what they may reach.
+
+use protocol::service::AddressRange;
+use serde::{Deserialize, Serialize};
+
+/// `config.example.toml` explains each field.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Config {
+    pub(crate) accept: Owners,
+    pub(crate) accept_boxes: Owners,
+    pub(crate) deny: Vec<AddressRange>,
+    pub(crate) deny_to_others: Vec<AddressRange>,
+    pub(crate) disk_bytes_of_others: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Owners {
+    All,
+    Own,
+    None,
+}
+
+impl Owners {
+    pub(crate) fn includes(self, is_own: bool) -> bool {
+        self == Self::All || (self == Self::Own && is_own)
+    }
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        let ranges =
+            |text: &str| text.split(' ').map(|it| it.parse().expect("it is a range")).collect();
+        Self {
+            accept: Owners::All,
+            accept_boxes: Owners::Own,
+            // Clouds tell a machine its credentials at addresses of the link.
+            deny: ranges("127.0.0.0/8 ::1 169.254.0.0/16 fe80::/10 fd00:ec2::254"),
+            deny_to_others: ranges(
+                "10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 100.64.0.0/10 fc00::/7",
+            ),
+            disk_bytes_of_others: 16 << 30,
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Answers the calls of a program without a slot: it runs once for each.
+
+use super::{
+    hosted::Endpoint,
+    http::{self, Body},
+    life::Prepared,
+};
+use crate::services::{
+    joined,
+    wire::{CONNECTIONS, as_stream},
+};
+use anyhow::{anyhow, bail};
+use bytes::Bytes;
+use futures::FutureExt;
+use http_body_util::{BodyExt, Limited};
+use hyper::{Request, Response, StatusCode, body::Incoming};
+use identity::{Digest, canonical};
+use protocol::{
+    Limits, NoResult, limits,
+    port::{RunRequest, RunResult},
+    service::{Phase, Program, cgi},
+};
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::{Semaphore, mpsc},
+    task::JoinSet,
+    time::timeout,
+};
+
+const BODY_BYTES: usize = 64 << 20;
+/// Calls of one instance whose bodies are in memory. Further ones wait.
+const CALLS_AT_ONCE: usize = 8;
+/// How long the calls under way may take after the instance was told to end.
+const GRACE: Duration = Duration::from_secs(10);
+
+impl Prepared {
+    /// Returns when the instance is to end.
+    pub(super) async fn serve_calls(self: Arc<Self>) {
+        let (hosted, calls) = (&self.hosted, Arc::new(Semaphore::new(CALLS_AT_ONCE)));
+        let ((sender, mut connections), mut open) = (mpsc::channel(1), JoinSet::new());
+        hosted.set_endpoint(Some(Endpoint::Calls(sender)));
+        hosted.update(|status| (status.phase, status.starts) = (Phase::Running, 1));
+        loop {
+            tokio::select! {
+                () = hosted.until_ending() => break,
+                Some(stream) = connections.recv(), if open.len() < CONNECTIONS => {
+                    let (prepared, calls) = (self.clone(), calls.clone());
+                    let handle = move |request| prepared.clone().answer(request, calls.clone()).boxed();
+                    open.spawn(async move { http::serve(as_stream(stream), &handle).await });
+                }
+                Some(ended) = open.join_next() => if let Some(Err(error)) = joined(ended) {
+                    tracing::debug!(%error, "a connection of a service ended early");
+                },
+            }
+        }
+        hosted.set_endpoint(None);
+        if timeout(GRACE, calls.acquire_many(CALLS_AT_ONCE as u32)).await.is_err() {
+            hosted.log.append(b"polity: calls were cut off at its end\n");
+        }
+    }
+
+    async fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        calls: Arc<Semaphore>,
+    ) -> Response<Body> {
+        let (_turn, (head, body)) = (calls.acquire().await, request.into_parts());
+        let patience = Duration::from_millis(self.service.timeout_ms);
+        let body = match timeout(patience, Limited::new(body, BODY_BYTES).collect()).await {
+            Ok(Ok(body)) => body.to_bytes(),
+            Ok(Err(_)) => {
+                return http::error(
+                    StatusCode::PAYLOAD_TOO_LARGE,
+                    "the request is cut off, or has more than 64 MiB",
+                );
+            }
+            Err(_) => return http::error(StatusCode::REQUEST_TIMEOUT, "the request took too long"),
+        };
+        let headers = head.headers.iter().map(|(name, value)| {
+            (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into())
+        });
+        let target = head.uri.path_and_query().map_or("/", |it| it.as_str());
+        let variables = cgi::variables(
+            (head.method.as_str(), target),
+            &headers.collect::<Vec<_>>(),
+            body.len(),
+        );
+        self.run_once(variables, body).await.unwrap_or_else(|error| {
+            // The caller may be a stranger, so only the owner learns the reason.
+            self.hosted.note(None, format!("a call failed: {error:#}"));
+            let is_busy = error.to_string() == NoResult::Busy.to_string();
+            let status = if is_busy {
+                StatusCode::SERVICE_UNAVAILABLE
+            } else {
+                StatusCode::INTERNAL_SERVER_ERROR
+            };
+            http::error(status, "the program failed; its owner sees why with: polity service logs")
+        })
+    }
+
+    async fn run_once(
+        &self,
+        mut env: std::collections::BTreeMap<String, String>,
+        body: Bytes,
+    ) -> anyhow::Result<Response<Body>> {
+        // A caller cannot replace a variable of the owner.
+        env.extend(self.environment()?);
+        let (parts, memory_bytes) =
+            (&self.services.parts, self.limits.memory_bytes.min(limits::TASK_MEMORY_BYTES));
+        let mut request = RunRequest {
+            program: self.cid,
+            bytes: Bytes::new(),
+            args: Vec::new(),
+            inputs: Vec::new(),
+            stdin: Some(body),
+            env: env.into_iter().collect(),
+            seed: Digest(client::machine::entropy()?),
+            limits: Limits { memory_bytes, wall_ms: self.service.timeout_ms, ..Limits::default() },
+            host: None,
+        };
+        let result = match &self.service.program {
+            Program::Box(_) => {
+                parts
+                    .boxes
+                    .call(RunRequest { bytes: canonical::encode(&self.service).into(), ..request })
+                    .await
+            }
+            Program::Wasm(program) => {
+                let mut room = memory_bytes;
+                for (name, cid) in &program.files {
+                    let bytes = parts.home.fetcher.read_file(*cid, &[], room).await?;
+                    room -= bytes.len() as u64;
+                    request.inputs.push((name.clone(), bytes));
+                }
+                let run = parts
+                    .executor
+                    .program(program.module, &[])
+                    .await
+                    .map_err(|reason| anyhow!("{reason}"))?;
+                run(RunRequest {
+                    program: program.module,
+                    args: program.arguments.clone(),
+                    ..request
+                })
+                .await
+            }
+        };
+        let output = match result {
+            RunResult::Done(output) => output,
+            RunResult::NoResult(reason) => bail!("{reason}"),
+        };
+        self.hosted.log.append(&output.stderr);
+        if !output.end.is_success() {
+            bail!("it ended with {}", output.end);
+        }
+        let cgi::Response { status, headers, body } = cgi::Response::of(output.stdout);
+        let response = headers
+            .into_iter()
+            .fold(Response::builder().status(status), |it, (name, value)| it.header(name, value));
+        Ok(response.body(Body::Left(body.into()))?)
+    }
+}

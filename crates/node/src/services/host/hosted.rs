@@ -1,0 +1,228 @@
+//! One instance on this node: what its home wants, how it is, and how to reach it.
+
+use super::{FORGOTTEN, HomeId, HomeSignals, log::Log};
+use crate::services::{lock, wire::as_stream};
+use anyhow::{Context, bail, ensure};
+use containers::Sockets;
+use identity::PublicKey;
+use objects::Cid;
+use protocol::{
+    port::Stream,
+    service::{
+        Access, CALL_SLOT, InstanceId, Phase, Slot, Status, Transport,
+        message::{Assignment, Origin},
+    },
+};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{
+    io::DuplexStream,
+    sync::{mpsc, watch},
+    time::{Instant, sleep_until},
+};
+
+/// The bytes that wait in each direction of a connection to a program without a slot.
+const PIPE_BYTES: usize = 64 << 10;
+
+pub(super) struct Hosted {
+    pub(super) id: InstanceId,
+    pub(super) home: HomeId,
+    /// The last assignment, and whether it still holds.
+    assignment: watch::Sender<(Arc<Assignment>, bool)>,
+    signals: Arc<HomeSignals>,
+    status: Mutex<Status>,
+    endpoint: Mutex<Option<Endpoint>>,
+    reserved_bytes: AtomicU64,
+    pub(super) log: Log,
+}
+
+/// Where the connections to an instance go.
+#[derive(Clone)]
+pub(super) enum Endpoint {
+    Slots(Sockets, Arc<BTreeMap<String, Slot>>),
+    Calls(mpsc::Sender<DuplexStream>),
+}
+
+impl Hosted {
+    pub(super) fn new(home: HomeId, assignment: Assignment, signals: Arc<HomeSignals>) -> Self {
+        let (id, status) =
+            (assignment.id, Status { phase: Phase::Preparing, ..Status::default() }.into());
+        let (endpoint, reserved_bytes, log) = Default::default();
+        Self {
+            id,
+            home,
+            assignment: watch::Sender::new((Arc::new(assignment), true)),
+            signals,
+            status,
+            endpoint,
+            reserved_bytes,
+            log,
+        }
+    }
+
+    pub(super) fn assignment(&self) -> Arc<Assignment> {
+        self.assignment.borrow().0.clone()
+    }
+
+    pub(super) fn is_assigned(&self) -> bool {
+        self.assignment.borrow().1
+    }
+
+    pub(super) fn reassign(&self, new: Assignment) {
+        self.assignment
+            .send_if_modified(|(old, _)| *std::mem::replace(old, Arc::new(new)) != **old);
+    }
+
+    pub(super) fn unassign(&self) {
+        self.assignment.send_modify(|(_, holds)| *holds = false);
+    }
+
+    /// Waits until `probe` finds something in the assignment and in whether it holds.
+    pub(super) async fn until<T>(
+        &self,
+        mut probe: impl FnMut(&Assignment, bool) -> Option<T>,
+    ) -> T {
+        let mut changes = self.assignment.subscribe();
+        loop {
+            let (assignment, holds) = changes.borrow_and_update().clone();
+            if let Some(found) = probe(&assignment, holds) {
+                return found;
+            }
+            changes.changed().await.expect("the instance has the sender");
+        }
+    }
+
+    /// Waits until the home wants the instance to end, or is forgotten.
+    pub(super) async fn until_ending(&self) {
+        tokio::select! {
+            () = self.until(|assignment, holds| (assignment.stop || !holds).then_some(())) => {}
+            () = self.until_forgotten() => {}
+        }
+    }
+
+    pub(super) async fn until_forgotten(&self) {
+        let deadline = || *lock(&self.signals.last_poll) + FORGOTTEN.max(self.failover());
+        while Instant::now() < deadline() {
+            sleep_until(deadline()).await;
+        }
+    }
+
+    fn failover(&self) -> Duration {
+        Duration::from_millis(self.assignment().settings.failover_ms())
+    }
+
+    fn lease_end(&self) -> Option<Instant> {
+        let confirmed = self.signals.confirmed.borrow().filter(|_| self.is_assigned());
+        confirmed.map(|time| time + self.failover()).filter(|end| *end > Instant::now())
+    }
+
+    /// Waits until no other node may have taken over.
+    pub(super) async fn until_leased(&self) {
+        let mut confirmations = self.signals.confirmed.subscribe();
+        while self.lease_end().is_none() {
+            confirmations.changed().await.expect("the instance has the sender");
+        }
+    }
+
+    pub(super) async fn until_lease_ends(&self) {
+        while let Some(end) = self.lease_end() {
+            sleep_until(end).await;
+        }
+    }
+
+    pub(super) fn status(&self) -> Status {
+        lock(&self.status).clone()
+    }
+
+    /// Changes the status, which the home hears at once.
+    pub(super) fn update(&self, change: impl FnOnce(&mut Status)) {
+        let mut status = lock(&self.status);
+        let before = status.clone();
+        change(&mut status);
+        if *status != before {
+            self.signals.changes.send_modify(|number| *number += 1);
+        }
+    }
+
+    /// Tells the owner what has gone wrong, in the log and in the status.
+    pub(super) fn note(&self, phase: Option<Phase>, reason: String) {
+        self.log.append(format!("polity: {reason}\n").as_bytes());
+        self.update(|status| {
+            (status.phase, status.reason) = (phase.unwrap_or(status.phase), reason)
+        });
+    }
+
+    pub(super) fn set_endpoint(&self, endpoint: Option<Endpoint>) {
+        *lock(&self.endpoint) = endpoint;
+    }
+
+    pub(super) fn reserve(&self, memory_bytes: u64) {
+        self.reserved_bytes.store(memory_bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn reserved_bytes(&self) -> u64 {
+        self.reserved_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn objects(&self) -> Vec<Cid> {
+        let assignment = self.assignment();
+        let states =
+            [assignment.state, self.status().saved].into_iter().flatten().map(|state| state.root);
+        states.chain([assignment.order.payload.program]).collect()
+    }
+
+    /// Connects a node, which has this owner, to a slot. An empty `slot` is `http`, or the first.
+    pub(super) async fn connect(
+        &self,
+        (node, owner): (PublicKey, PublicKey),
+        slot: &str,
+        from: Origin,
+    ) -> anyhow::Result<Stream> {
+        let is_relative = self
+            .assignment()
+            .relatives
+            .values()
+            .any(|it| it.host.is_some_and(|(host, _)| host == node));
+        let admits = |slot: &Slot| {
+            slot.transport == Transport::Tcp
+                && match from {
+                    Origin::Owner => owner == self.id.owner && slot.access == Access::Owner,
+                    Origin::Relative => is_relative,
+                    Origin::Peer => slot.offers.is_some(),
+                }
+        };
+        let endpoint = lock(&self.endpoint).clone();
+        match endpoint.context("the instance does not run")? {
+            Endpoint::Slots(sockets, slots) => {
+                let usual =
+                    || slots.get(CALL_SLOT).into_iter().chain(slots.values()).find(|it| admits(it));
+                let found =
+                    if slot.is_empty() { usual() } else { slots.get(slot).filter(|it| admits(it)) };
+                let port = found.context("the instance has no such slot for this caller")?.port;
+                Ok(as_stream(
+                    sockets
+                        .connect(port)
+                        .await
+                        .with_context(|| format!("nothing listens on its port {port}"))?,
+                ))
+            }
+            Endpoint::Calls(connections) => {
+                ensure!(
+                    ["", CALL_SLOT].contains(&slot) && admits(&Slot::default()),
+                    "the instance has no such slot for this caller"
+                );
+                let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
+                if connections.send(theirs).await.is_err() {
+                    bail!("the instance has ended");
+                }
+                Ok(as_stream(ours))
+            }
+        }
+    }
+}

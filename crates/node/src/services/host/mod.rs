@@ -1,0 +1,344 @@
+//! The instances that this node hosts, and its answers to their homes and their callers.
+
+mod box_api;
+mod boxed;
+mod calls;
+mod egress;
+mod health;
+mod hosted;
+mod http;
+mod life;
+mod log;
+mod offers;
+mod state;
+
+use super::{Services, joined, lock, wire::Answer};
+use anyhow::{Context, anyhow, ensure};
+use futures::future::join_all;
+use hosted::Hosted;
+use identity::{Digest, PublicKey};
+use objects::Cid;
+use protocol::{
+    Job, Kind,
+    service::{
+        InstanceId, Settings,
+        message::{Assignment, Assignments, HostReply, HostRequest, Offer, Poll, Report},
+    },
+};
+use snapshot::Node;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+use tokio::{
+    sync::{Notify, watch},
+    task::{AbortHandle, JoinSet},
+    time::{Instant, timeout},
+};
+
+/// The most instances of one cluster, and services that it may have unpacked beside them.
+const INSTANCES_PER_HOME: usize = 2_048;
+const STANDBY_PER_HOME: usize = 64;
+/// The most clusters of one owner.
+const HOMES_PER_OWNER: usize = 64;
+const LONGEST_WAIT_MS: u64 = 2_000;
+/// A home that has not asked for this long is forgotten, and its instances end.
+const FORGOTTEN: Duration = Duration::from_secs(600);
+/// The pause before a service that could not be unpacked is tried again.
+const STANDBY_RETRY: Duration = Duration::from_secs(30);
+
+/// An owner, and one of its clusters.
+type HomeId = (PublicKey, Digest);
+
+pub(super) struct Host {
+    labels: BTreeMap<String, String>,
+    /// A stamp is the first number and the milliseconds since the instant. The number is random, so that no
+    /// stamp from before a restart renews a lease.
+    first_stamp: (u64, Instant),
+    table: Mutex<Table>,
+    /// Signals a change of the table.
+    assigned: Notify,
+}
+
+#[derive(Default)]
+struct Table {
+    homes: BTreeMap<HomeId, KnownHome>,
+    instances: BTreeMap<InstanceId, Arc<Hosted>>,
+    /// The services whose images are unpacked for a home that may need them.
+    unpacked: BTreeSet<Cid>,
+}
+
+struct KnownHome {
+    revision: u64,
+    digest: Option<Digest>,
+    standby: BTreeSet<Cid>,
+    signals: Arc<HomeSignals>,
+}
+
+/// What the instances of one home share.
+struct HomeSignals {
+    /// The time of the last report that the home has confirmed.
+    confirmed: watch::Sender<Option<Instant>>,
+    /// Counts the changes of their statuses.
+    changes: watch::Sender<u64>,
+    last_poll: Mutex<Instant>,
+}
+
+impl Host {
+    pub(super) fn new(labels: BTreeMap<String, String>) -> anyhow::Result<Self> {
+        let first_stamp = (getrandom::u64().context("no randomness")? >> 1, Instant::now());
+        Ok(Self { labels, first_stamp, table: Mutex::default(), assigned: Notify::new() })
+    }
+
+    /// What the instances here need from the store.
+    pub(super) fn objects(&self) -> Vec<Cid> {
+        let table = lock(&self.table);
+        let standby = table.homes.values().flat_map(|home| home.standby.iter().copied());
+        table.instances.values().flat_map(|hosted| hosted.objects()).chain(standby).collect()
+    }
+
+    fn instance(&self, id: &InstanceId) -> anyhow::Result<Arc<Hosted>> {
+        lock(&self.table).instances.get(id).cloned().context("the node does not have this instance")
+    }
+
+    fn time_of(&self, stamp: u64) -> Option<Instant> {
+        let since = Duration::from_millis(stamp.checked_sub(self.first_stamp.0)?);
+        (since <= self.first_stamp.1.elapsed()).then(|| self.first_stamp.1 + since)
+    }
+}
+
+impl Services {
+    pub(super) async fn answer(
+        &self,
+        peer: PublicKey,
+        request: HostRequest,
+    ) -> anyhow::Result<Answer> {
+        let owner = self.owner_of(&peer).context("the asking node is not admitted")?;
+        match request {
+            HostRequest::Poll(poll) => {
+                Ok((HostReply::Report(self.answer_poll(owner, poll).await?), None))
+            }
+            HostRequest::Connect { instance, slot, from } => {
+                let stream =
+                    self.host.instance(&instance)?.connect((peer, owner), &slot, from).await?;
+                Ok((HostReply::Connected, Some(stream)))
+            }
+            HostRequest::Log { instance, from } => {
+                ensure!(instance.owner == owner, "only its owner reads the log of an instance");
+                let (bytes, next) = self.host.instance(&instance)?.log.read(from);
+                Ok((HostReply::Log(bytes, next), None))
+            }
+            HostRequest::Keep(root) => {
+                ensure!(self.is_own(owner), "this node keeps copies only for its own cluster");
+                (self.parts.fetch)(root).await.map_err(|reason| anyhow!(reason))?;
+                Ok((HostReply::Kept, None))
+            }
+        }
+    }
+
+    fn is_own(&self, owner: PublicKey) -> bool {
+        self.owner_of(&self.me()) == Some(owner)
+    }
+
+    fn memory_bytes(&self) -> anyhow::Result<u64> {
+        let profile = self.parts.own_profiles.profile(&self.me());
+        Ok(profile.context("the node has not measured itself yet")?.payload.memory_bytes)
+    }
+
+    async fn answer_poll(&self, owner: PublicKey, poll: Poll) -> anyhow::Result<Report> {
+        // Before any assignment is taken, which would be refused without it.
+        let memory_bytes = self.memory_bytes()?;
+        let (id, is_own, wait) = (
+            (owner, poll.cluster),
+            self.is_own(owner),
+            Duration::from_millis(poll.wait_ms.min(LONGEST_WAIT_MS)),
+        );
+        let refuses_boxes =
+            self.check_boxes(is_own).await.err().map(|reason| format!("runs no boxes: {reason}"));
+        let (seen, digest) = (poll.seen, poll.digest);
+        let (signals, is_current) = self.take_assignments(id, poll, refuses_boxes.is_none())?;
+        if let Some((stamp, number)) = seen.filter(|_| is_current) {
+            let time = self.host.time_of(stamp);
+            signals.confirmed.send_modify(|confirmed| *confirmed = time.max(*confirmed));
+            let mut changes = signals.changes.subscribe();
+            // Without a change the report goes out after the wait, to renew the lease.
+            let _changed = timeout(wait, changes.wait_for(|now| *now != number || time.is_none()))
+                .await
+                .is_ok();
+        }
+
+        let (number, table) = (*signals.changes.borrow(), lock(&self.host.table));
+        let known = table.homes.get(&id).context("the node has forgotten this cluster")?;
+        let reserved = table
+            .instances
+            .values()
+            .map(|hosted| hosted.reserved_bytes())
+            .fold(0, u64::saturating_add);
+        let offer = Offer {
+            refuses: (!self.config.accept.includes(is_own))
+                .then(|| "accepts no services of this owner".into()),
+            refuses_boxes,
+            arch: std::env::consts::ARCH.into(),
+            labels: self.host.labels.clone(),
+            memory_bytes,
+            free_bytes: memory_bytes.saturating_sub(reserved),
+            unpacked: known.standby.intersection(&table.unpacked).copied().collect(),
+        };
+        let instances = table
+            .instances
+            .values()
+            .filter(|it| it.home == id)
+            .map(|it| (it.id, it.status()))
+            .collect();
+        let stamp =
+            self.host.first_stamp.0 + client::text::as_ms(self.host.first_stamp.1.elapsed());
+        Ok(Report {
+            stamp,
+            number,
+            digest: known.digest.filter(|it| *it == digest),
+            offer,
+            instances,
+        })
+    }
+
+    /// Returns the signals of the home, and whether this node has the assignments that the poll means.
+    fn take_assignments(
+        &self,
+        id: HomeId,
+        poll: Poll,
+        runs_boxes: bool,
+    ) -> anyhow::Result<(Arc<HomeSignals>, bool)> {
+        let Table { homes, instances, .. } = &mut *lock(&self.host.table);
+        homes.retain(|_, home| {
+            lock(&home.signals.last_poll).elapsed() < FORGOTTEN
+                || Arc::strong_count(&home.signals) > 1
+        });
+        ensure!(
+            homes.contains_key(&id)
+                || homes.keys().filter(|(owner, _)| *owner == id.0).count() < HOMES_PER_OWNER,
+            "the owner has too many clusters"
+        );
+        let home = homes.entry(id).or_insert_with(|| {
+            let signals = HomeSignals {
+                confirmed: watch::Sender::new(None),
+                changes: watch::Sender::new(0),
+                last_poll: Instant::now().into(),
+            };
+            KnownHome {
+                revision: 0,
+                digest: None,
+                standby: BTreeSet::new(),
+                signals: Arc::new(signals),
+            }
+        });
+        ensure!(poll.revision >= home.revision, "another node of the cluster knows more");
+        (home.revision, *lock(&home.signals.last_poll)) = (poll.revision, Instant::now());
+        if let Some(Assignments { instances: assigned, standby }) = poll.assignments {
+            ensure!(
+                assigned.len() <= INSTANCES_PER_HOME,
+                "a node hosts at most {INSTANCES_PER_HOME} instances of one cluster"
+            );
+            let ids: BTreeSet<_> = assigned.iter().map(|it| it.id).collect();
+            instances
+                .values()
+                .filter(|it| it.home == id && !ids.contains(&it.id))
+                .for_each(|it| it.unassign());
+            for assignment in assigned.into_iter().filter(|it| it.id.owner == id.0) {
+                let new = || Arc::new(Hosted::new(id, assignment.clone(), home.signals.clone()));
+                instances.entry(assignment.id).or_insert_with(new).reassign(assignment);
+            }
+            let accepts = runs_boxes && self.config.accept.includes(self.is_own(id.0));
+            home.standby = standby.into_iter().filter(|_| accepts).take(STANDBY_PER_HOME).collect();
+            home.digest = Some(poll.digest);
+            self.host.assigned.notify_one();
+        }
+        Ok((home.signals.clone(), home.digest == Some(poll.digest)))
+    }
+
+    /// Checks that the owner itself has ordered this, whichever of its nodes says so.
+    fn check_order(
+        &self,
+        Assignment { id, order, settings, .. }: &Assignment,
+    ) -> anyhow::Result<()> {
+        let (ledger, job) = (self.home().chain.ledger(), &order.payload);
+        ensure!(
+            self.config.accept.includes(self.is_own(id.owner)),
+            "the node accepts no services of this owner"
+        );
+        Job::check(order, ledger.network())?;
+        ledger.check_order_is_live(order)?;
+        ensure!(
+            Job::submitter(order) == id.owner && ledger.principal(&order.by) == id.owner,
+            "another owner has signed the order"
+        );
+        ensure!(
+            job.kind == Kind::Service && job.table == Cid::of_value(settings),
+            "the order is for something else"
+        );
+        ensure!(job.expires > self.home().clock.now(), "its order has expired");
+        Ok(settings.check()?)
+    }
+
+    /// Starts a task for each new instance, and for each service that is to be unpacked.
+    pub(super) async fn run_instances(self, node: Node) -> anyhow::Result<()> {
+        let (mut tasks, mut living, mut standby) =
+            (JoinSet::new(), BTreeSet::new(), BTreeMap::<Cid, AbortHandle>::new());
+        loop {
+            tokio::select! {
+                () = self.host.assigned.notified() => {}
+                Some(ended) = tasks.join_next() => {
+                    let Some(id) = joined(ended).flatten() else { continue };
+                    living.remove(&id);
+                    let table = &mut *lock(&self.host.table);
+                    // If the home still wants it, its next poll says so again.
+                    table.instances.remove(&id).and_then(|it| table.homes.get_mut(&it.home)).into_iter().for_each(|home| home.digest = None);
+                }
+            }
+            let kept = {
+                let table = &mut *lock(&self.host.table);
+                for hosted in table.instances.values().filter(|hosted| living.insert(hosted.id)) {
+                    let (life, id) = (self.clone().live(hosted.clone(), node.clone()), hosted.id);
+                    tasks.spawn(futures::FutureExt::map(life, move |()| Some(id)));
+                }
+                let wanted: BTreeSet<_> =
+                    table.homes.values().flat_map(|home| home.standby.iter().copied()).collect();
+                standby
+                    .extract_if(.., |cid, _| !wanted.contains(cid))
+                    .for_each(|(_, task)| task.abort());
+                table.unpacked.retain(|cid| wanted.contains(cid));
+                for cid in wanted {
+                    standby.entry(cid).or_insert_with(|| tasks.spawn(self.clone().stand_by(cid)));
+                }
+                let current = table.homes.iter().filter(|(_, home)| home.digest.is_some());
+                let of_home = |id: &HomeId| {
+                    table.instances.values().filter(|it| it.home == *id).map(|it| it.id).collect()
+                };
+                current.map(|(id, _)| (*id, of_home(id))).collect()
+            };
+            self.remove_unassigned_states(kept).await;
+        }
+    }
+
+    /// Keeps the images of a service unpacked, until this is aborted.
+    async fn stand_by(self, cid: Cid) -> Option<InstanceId> {
+        let unpack = || async {
+            let members = self.members(cid, &Settings::default()).await?;
+            let programs = members.iter().filter_map(|member| member.service.as_box());
+            let images = join_all(programs.map(|program| self.parts.boxes.unpack(program))).await;
+            anyhow::Ok(images.into_iter().collect::<Result<Vec<_>, _>>()?)
+        };
+        loop {
+            match unpack().await {
+                Ok(_images) => {
+                    lock(&self.host.table).unpacked.insert(cid);
+                    std::future::pending::<()>().await;
+                }
+                Err(error) => {
+                    tracing::debug!(service = %cid, %error, "a service cannot be unpacked in advance")
+                }
+            }
+            tokio::time::sleep(STANDBY_RETRY).await;
+        }
+    }
+}

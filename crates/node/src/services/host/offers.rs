@@ -1,0 +1,162 @@
+//! Networks that services offer. A host names each slot with an offer in the catalog, for as long as its
+//! instance is healthy.
+
+use super::life::Prepared;
+use crate::{catalog::PendingWrite, services::Services};
+use catalog::{CheckedRecord, EntryKey};
+use futures::{StreamExt, stream};
+use identity::PublicKey;
+use protocol::{
+    catalog::{Entry, EntryType},
+    service::{
+        InstanceId,
+        message::{HostRequest, Origin},
+    },
+};
+use std::time::Duration;
+
+/// The most peers in an answer, and the most entries that are tried for it.
+const PEERS: usize = 16;
+const ENTRIES: usize = 1_024;
+/// Nodes that are asked if this one knows no peer.
+const ASKED_NODES: usize = 3;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A slot that offers a network.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Peer {
+    pub(super) node: PublicKey,
+    pub(super) instance: InstanceId,
+    pub(super) slot: String,
+}
+
+impl Peer {
+    fn name(&self, network: &str) -> String {
+        let InstanceId { owner, service, epoch } = self.instance;
+        format!(".networks/{network}/{owner}/{service}/{epoch}/{}", self.slot)
+    }
+
+    fn of(record: &CheckedRecord) -> Option<Self> {
+        let [_, _, owner, service, epoch, slot] =
+            record.key.name.as_str().split('/').collect::<Vec<_>>()[..]
+        else {
+            return None;
+        };
+        let instance = InstanceId {
+            owner: owner.parse().ok()?,
+            service: service.parse().ok()?,
+            epoch: epoch.parse().ok()?,
+        };
+        Some(Self { node: record.writer, instance, slot: slot.into() })
+    }
+
+    pub(super) fn request(&self) -> HostRequest {
+        HostRequest::Connect {
+            instance: self.instance,
+            slot: self.slot.clone(),
+            from: Origin::Peer,
+        }
+    }
+}
+
+impl Services {
+    fn named_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
+        let page = self.parts.catalog.lock().search(
+            &format!("prefix=.networks/{network}/").parse()?,
+            None,
+            ENTRIES,
+        );
+        Ok(page.entries.iter().filter_map(|record| Peer::of(record)).collect())
+    }
+
+    async fn write_offer(
+        &self,
+        network: &str,
+        peer: &Peer,
+        entry: Option<Entry>,
+    ) -> anyhow::Result<()> {
+        let key = EntryKey {
+            owner: self.parts.catalog.owner()?,
+            name: peer.name(network).parse()?,
+            version: None,
+        };
+        self.parts.catalog.write(PendingWrite::new(key, entry)).await?;
+        Ok(())
+    }
+}
+
+impl Prepared {
+    fn offers(&self) -> Vec<(&str, Peer)> {
+        let peer = |slot: &String| Peer {
+            node: self.services.me(),
+            instance: self.hosted.id,
+            slot: slot.clone(),
+        };
+        self.service
+            .slots
+            .iter()
+            .filter_map(|(name, slot)| Some((slot.offers.as_deref()?, peer(name))))
+            .collect()
+    }
+
+    pub(super) async fn announce_offers(&self) {
+        let (services, entry) =
+            (&self.services, Entry { entry_type: EntryType::Service, ..Entry::default() });
+        for (network, peer) in self.offers() {
+            let announce = async {
+                // A node that was killed could not withdraw its offers.
+                let is_stale = |it: &Peer| {
+                    it.node == peer.node && services.host.instance(&it.instance).is_err()
+                };
+                for stale in services.named_peers(network)?.into_iter().filter(is_stale) {
+                    services.write_offer(network, &stale, None).await?;
+                }
+                services.write_offer(network, &peer, Some(entry.clone())).await
+            };
+            if let Err(error) = announce.await {
+                self.hosted
+                    .note(None, format!("the network {network} cannot be offered: {error:#}"));
+            }
+        }
+    }
+
+    pub(super) async fn withdraw_offers(&self) {
+        for (network, peer) in self.offers() {
+            let is_named = self.services.named_peers(network).is_ok_and(|all| all.contains(&peer));
+            if is_named && let Err(error) = self.services.write_offer(network, &peer, None).await {
+                tracing::warn!(network, %error, "the offer of an ended instance stays in the catalog");
+            }
+        }
+    }
+
+    /// Other instances that offer a network, and accept a connection now.
+    pub(super) async fn find_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
+        let known = self.living_peers(network).await?;
+        if !known.is_empty() {
+            return Ok(known);
+        }
+        self.services.parts.catalog.reconcile_with_some(ASKED_NODES).await;
+        self.living_peers(network).await
+    }
+
+    async fn living_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
+        let (services, connected) = (&self.services, self.services.peers());
+        let mut named = services.named_peers(network)?;
+        named.retain(|it| {
+            it.instance != self.hosted.id
+                && (it.node == services.me() || connected.contains(&it.node))
+        });
+        let probe = |peer: Peer| async move {
+            let opened =
+                tokio::time::timeout(PROBE_TIMEOUT, services.open(peer.node, peer.request())).await;
+            matches!(opened, Ok(Ok(_))).then_some(peer)
+        };
+        Ok(stream::iter(named)
+            .map(probe)
+            .buffer_unordered(4 * PEERS)
+            .filter_map(std::future::ready)
+            .take(PEERS)
+            .collect()
+            .await)
+    }
+}

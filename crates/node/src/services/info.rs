@@ -1,0 +1,148 @@
+//! Describes services to their owner.
+
+use super::{Services, records::no_service};
+use api::{
+    ApiError, Code, InstanceInfo, LogPage, ServiceInfo, SlotInfo, request::list::GetServiceLog,
+};
+use client::text;
+use protocol::service::{
+    Access, Deployment, InstancePath, ServiceRecord,
+    message::{HostReply, HostRequest},
+};
+use std::time::Duration;
+
+/// A host may be lost without the record showing it yet.
+const LOG_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) fn no_slot(service: &ServiceInfo) -> ApiError {
+    let names: Vec<_> = service.slots.iter().map(|slot| &*slot.name).collect();
+    let error =
+        ApiError::new(Code::NotFound, format!("{} has no such slot for its owner", service.name));
+    if names.is_empty() { error } else { error.next(format!("it has: {}", names.join(", "))) }
+}
+
+impl Services {
+    pub(crate) async fn list(&self) -> Result<Vec<ServiceInfo>, ApiError> {
+        let mut all = Vec::new();
+        for (name, record) in self.records().await? {
+            all.push(self.info(name, record).await);
+        }
+        Ok(all)
+    }
+
+    pub(crate) async fn describe(&self, name: &str) -> Result<ServiceInfo, ApiError> {
+        Ok(self.info(name.into(), self.record(name).await?).await)
+    }
+
+    async fn info(&self, name: String, record: ServiceRecord) -> ServiceInfo {
+        let ServiceRecord { wanted, current, next, failed_update, states, listeners, .. } = record;
+        let (job, now) = (&current.order.payload, self.home().clock.now());
+        let mut notices = Vec::new();
+        let members = self.members(job.program, &current.settings).await.unwrap_or_else(|error| {
+            notices.push(format!("its description cannot be read: {}", error.message));
+            Vec::new()
+        });
+        for member in &members {
+            let is_granted = |wanted: &&_| {
+                member.allowance.networks.iter().any(|rule| {
+                    rule.covers(wanted) || protocol::service::NetworkRule::covers(wanted, rule)
+                })
+            };
+            let who = if member.name.is_empty() {
+                "it".into()
+            } else {
+                format!("its child {}", member.name)
+            };
+            let missing = member.service.networks.iter().filter(|wanted| !is_granted(wanted));
+            notices.extend(missing.map(|rule| {
+                format!(
+                    "{who} wants the network {rule}, which is not allowed; add --allow-network {}",
+                    text::shell_quote(&rule.to_string())
+                )
+            }));
+        }
+        if wanted > 0 && job.expires.since_ms(now) < job.expires.since_ms(job.issued) / 3 {
+            notices.push(format!(
+                "its order ends at {}; a running node of the cluster needs owner.key to renew it",
+                job.expires
+            ));
+        }
+        let slots = members.first().into_iter().flat_map(|member| {
+            let slot = |name: &str| match member.service.slots.get(name) {
+                Some(slot) if slot.access == Access::Relatives => None,
+                slot => Some(SlotInfo {
+                    name: name.into(),
+                    protocol: slot.map_or("http", |it| &it.protocol).into(),
+                }),
+            };
+            member.service.slot_names().into_iter().filter_map(slot)
+        });
+        let updated = next.iter().flat_map(|update| self.instances(update, true));
+        ServiceInfo {
+            name,
+            program: job.program,
+            order: job.id(),
+            expires: job.expires,
+            wanted,
+            needs: job.terms.needs.clone(),
+            slots: slots.collect(),
+            instances: self.instances(&current, false).into_iter().chain(updated).collect(),
+            settings: current.settings,
+            updating: next.map(|update| update.order.payload.program),
+            failed_update,
+            states,
+            listeners,
+            notices,
+        }
+    }
+
+    fn instances(&self, deployment: &Deployment, is_update: bool) -> Vec<InstanceInfo> {
+        let ledger = self.home().chain.ledger();
+        let infos = deployment.instances.iter().map(|(path, instance)| {
+            let node = instance.host.map(|(node, _)| node);
+            let owner = node.and_then(|node| ledger.roster().owner(&self.owner_of(&node)?));
+            InstanceInfo {
+                path: path.clone(),
+                is_update,
+                phase: instance.status.phase,
+                reason: instance.status.reason.clone(),
+                node,
+                owner_name: owner.map(|owner| owner.name.clone()),
+                starts: instance.status.starts,
+                restored: instance.restored.map(|state| state.taken),
+            }
+        });
+        infos.collect()
+    }
+
+    pub(crate) async fn log(&self, request: GetServiceLog) -> Result<LogPage, ApiError> {
+        let (record, path) = (self.record(&request.service).await?, InstancePath(request.instance));
+        let host =
+            record.deployments().find_map(|deployment| deployment.instances.get(&path)?.host);
+        let missing = || ApiError {
+            message: format!("no node runs the instance {}", protocol::printable(&path.0, 80)),
+            ..no_service("")
+        };
+        let (node, epoch) = host.ok_or_else(|| {
+            missing().next(format!(
+                "see which there are with: polity service describe {}",
+                request.service
+            ))
+        })?;
+        let asked = self.ask(
+            node,
+            HostRequest::Log { instance: record.instance_id(epoch), from: request.from },
+        );
+        let reason = match tokio::time::timeout(LOG_TIMEOUT, asked).await {
+            Ok(Ok((HostReply::Log(bytes, next), _))) => {
+                return Ok(LogPage { text: String::from_utf8_lossy(&bytes).into(), next });
+            }
+            Ok(Err(error)) => error.to_string(),
+            Ok(Ok(_)) | Err(_) => "it does not answer".into(),
+        };
+        Err(ApiError::new(
+            Code::Unavailable,
+            format!("the node {} has the log: {reason}", node.short()),
+        ))
+    }
+}

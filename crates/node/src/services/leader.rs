@@ -1,0 +1,326 @@
+//! What the leader of a cluster does for its services: it polls their hosts, and moves their records on.
+//!
+//! A host's lease is renewed only with assignments from a round that has seen its report. So the leader
+//! never renews an instance that it has just given to another node.
+
+use super::{
+    Services, joined, lock,
+    states::{StateTask, due_tasks},
+};
+use crate::home::unavailable;
+use api::ApiError;
+use cluster::Leading;
+use futures::future::try_join_all;
+use identity::{Digest, PublicKey, canonical};
+use protocol::service::{
+    InstancePath, ServiceRecord,
+    message::{Assignments, HostReply, HostRequest, Poll, Report},
+};
+use snapshot::Node;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+use tokio::{
+    sync::{Notify, watch},
+    task::{AbortHandle, JoinSet},
+    time::{Instant, sleep, timeout},
+};
+use work::service::{HostView, advance, assignments};
+
+/// The longest time between two rounds.
+const ROUND: Duration = Duration::from_millis(250);
+/// How long a host with instances, and one without, may keep a poll waiting.
+const WAIT_MS: (u64, u64) = (500, 1_200);
+/// A poll that takes longer is sent again.
+const POLL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a new leader waits for first reports, so that it chooses among all hosts.
+const FIRST_REPORTS: Duration = Duration::from_secs(1);
+/// How long hosts are still polled after the last service has stopped, so that they clean up.
+const LINGER: Duration = Duration::from_secs(5);
+/// The pause after the state of an instance could not be taken over.
+const STATE_RETRY: Duration = Duration::from_secs(1);
+/// Nodes that are polled although no service runs on them or names them: the owner's, then the nearest.
+const CANDIDATES: usize = 64;
+
+/// What a poller and the rounds share about one host.
+struct Link {
+    /// The last report, and when it came or polling began.
+    heard: Mutex<(Option<Arc<Report>>, Instant)>,
+    outgoing: watch::Sender<Option<Outgoing>>,
+}
+
+#[derive(Clone)]
+struct Outgoing {
+    revision: u64,
+    digest: Digest,
+    assignments: Arc<Assignments>,
+    seen: Option<(u64, u64)>,
+}
+
+struct Leader {
+    services: Services,
+    node: Node,
+    began: Instant,
+    links: BTreeMap<PublicKey, (Arc<Link>, AbortHandle)>,
+    reported: Arc<Notify>,
+    tasks: JoinSet<()>,
+    state_tasks: BTreeMap<(String, InstancePath, bool), (StateTask, AbortHandle)>,
+}
+
+impl Services {
+    pub(super) async fn lead_when_elected(self, node: Node) -> anyhow::Result<()> {
+        let mut leadership = self.home().cluster.watch_leadership();
+        loop {
+            let leads = matches!(leadership.now(), Leading::Yes(_));
+            tokio::select! {
+                changed = leadership.changed() => if !changed { return Ok(()) },
+                failed = self.lead(&node), if leads => return failed,
+            }
+        }
+    }
+
+    async fn lead(&self, node: &Node) -> anyhow::Result<()> {
+        let mut changes = self.home().changes.services.subscribe();
+        let has_work = || {
+            self.home()
+                .cluster
+                .read_local(|work| {
+                    work.services().any(|(_, it)| it.is_active() || it.next.is_some())
+                })
+                .0
+        };
+        loop {
+            while !has_work() {
+                changes.changed().await?;
+            }
+            let (links, reported, tasks, state_tasks) = Default::default();
+            let mut leader = Leader {
+                services: self.clone(),
+                node: node.clone(),
+                began: Instant::now(),
+                links,
+                reported,
+                tasks,
+                state_tasks,
+            };
+            let mut last_work = Instant::now();
+            while last_work.elapsed() < LINGER || !leader.state_tasks.is_empty() {
+                if let Err(error) = leader.round().await {
+                    tracing::debug!(%error, "a round for the services failed");
+                }
+                last_work = if has_work() { Instant::now() } else { last_work };
+                tokio::select! {
+                    changed = changes.changed() => changed?,
+                    () = leader.reported.notified() => {}
+                    () = sleep(ROUND) => {}
+                }
+            }
+        }
+    }
+
+    /// Polls one host for as long as this node leads.
+    async fn poll(self, host: PublicKey, link: Arc<Link>, reported: Arc<Notify>) {
+        let mut outgoing = link.outgoing.subscribe();
+        loop {
+            let last = lock(&link.heard).0.clone();
+            let seen = last.as_ref().map(|report| (report.stamp, report.number));
+            let ready = outgoing.wait_for(|it| it.as_ref().is_some_and(|it| it.seen == seen)).await;
+            let Some(Outgoing { revision, digest, assignments, .. }) =
+                ready.ok().and_then(|it| it.clone())
+            else {
+                return;
+            };
+            let poll = Poll {
+                cluster: self.home().cluster.status().cluster.map(|id| id.0).unwrap_or_default(),
+                revision,
+                digest,
+                wait_ms: if assignments.instances.is_empty() { WAIT_MS.1 } else { WAIT_MS.0 },
+                assignments: last
+                    .is_none_or(|it| it.digest != Some(digest))
+                    .then(|| (*assignments).clone()),
+                seen,
+            };
+            let outdated = async {
+                drop(
+                    outgoing.wait_for(|it| it.as_ref().is_some_and(|it| it.digest != digest)).await,
+                )
+            };
+            let answer = tokio::select! {
+                answer = timeout(POLL_TIMEOUT, self.ask(host, HostRequest::Poll(poll))) => answer,
+                () = outdated => continue,
+            };
+            let Ok(Ok((HostReply::Report(report), _))) = answer else {
+                sleep(ROUND).await;
+                continue;
+            };
+            *lock(&link.heard) = (Some(Arc::new(report)), Instant::now());
+            reported.notify_one();
+            // A host that answers at once every time must not keep the leader busy.
+            sleep(ROUND / 25).await;
+        }
+    }
+}
+
+impl Leader {
+    async fn round(&mut self) -> Result<(), ApiError> {
+        while self.tasks.try_join_next().map(joined).is_some() {}
+        let services = self.services.clone();
+        let (cluster, now) = (&services.home().cluster, services.home().clock.now());
+        let all = |work: &work::Work| {
+            let names = work.services().map(|(name, _)| name);
+            (
+                work.services_revision(),
+                names
+                    .filter_map(|name| Some((name.clone(), work.service(name)?.clone())))
+                    .collect::<Vec<_>>(),
+            )
+        };
+        let ((_, records), _) = cluster.read_local(all);
+        self.link_hosts(records.iter().map(|(_, (_, record))| record));
+        let heard: BTreeMap<_, _> =
+            self.links.iter().map(|(node, (link, _))| (*node, lock(&link.heard).clone())).collect();
+        let mut hosts: BTreeMap<_, _> = heard
+            .iter()
+            .filter_map(|(node, heard)| Some((*node, self.view(node, heard)?)))
+            .collect();
+        if self.began.elapsed() >= FIRST_REPORTS
+            || heard.values().all(|(report, _)| report.is_some())
+        {
+            let changed = records.iter().filter_map(|(name, (revision, record))| {
+                let mut next = record.clone();
+                advance(&mut next, &mut hosts, now);
+                (next != *record).then(|| services.replace(name, Some(*revision), Some(next)))
+            });
+            try_join_all(changed.collect::<Vec<_>>()).await?;
+        }
+        // The leases rest on this node having led after the reports came.
+        let (revision, records) = cluster.read(all).await.map_err(unavailable)?;
+        if !matches!(cluster.watch_leadership().now(), Leading::Yes(_)) {
+            return Ok(());
+        }
+        let (mut assigned, mut secrets) = (BTreeMap::new(), BTreeMap::new());
+        // The host reports a secret that cannot be read as a missing one.
+        let read = |name: &String| {
+            services.data.secret(name).ok().flatten().map(|value| value.to_string())
+        };
+        let mut secret =
+            |name: &str| secrets.entry(name.to_string()).or_insert_with_key(read).clone();
+        for (name, (_, record)) in &records {
+            assignments((name, record), &hosts, &mut secret, &mut assigned);
+        }
+        for (node, (link, _)) in &self.links {
+            let seen = heard[node].0.as_ref().map(|report| (report.stamp, report.number));
+            link.send(revision, assigned.remove(node).unwrap_or_default(), seen);
+        }
+        self.start_state_tasks(records.iter().map(|(name, (_, record))| (name, record)));
+        Ok(())
+    }
+
+    /// Polls the nodes that have an instance, or could get one.
+    fn link_hosts<'a>(&mut self, records: impl Iterator<Item = &'a ServiceRecord>) {
+        let (services, me) = (&self.services, self.services.me());
+        let mut peers = services.peers();
+        let rtt_ms = |peer: &PublicKey| {
+            services.parts.peer_info.of(peer).map_or(u64::MAX, |info| info.rtt_ms)
+        };
+        peers.sort_by_cached_key(|peer| {
+            (
+                !services.home().chain.has_same_owner(peer, &me),
+                !self.links.contains_key(peer),
+                rtt_ms(peer),
+            )
+        });
+        let mut wanted: BTreeSet<_> = peers.into_iter().take(CANDIDATES).chain([me]).collect();
+        for deployment in records.flat_map(ServiceRecord::deployments) {
+            wanted.extend(deployment.instances.values().filter_map(|it| Some(it.host?.0)));
+            wanted.extend(&deployment.order.payload.terms.needs.nodes);
+        }
+        self.links
+            .extract_if(.., |node, _| !wanted.contains(node))
+            .for_each(|(_, (_, task))| task.abort());
+        for node in wanted {
+            self.links.entry(node).or_insert_with(|| {
+                let link = Arc::new(Link {
+                    heard: Mutex::new((None, Instant::now())),
+                    outgoing: watch::Sender::new(None),
+                });
+                (
+                    link.clone(),
+                    self.tasks.spawn(services.clone().poll(node, link, self.reported.clone())),
+                )
+            });
+        }
+    }
+
+    /// None for a node that was removed from the network.
+    fn view(
+        &self,
+        node: &PublicKey,
+        (report, time): &(Option<Arc<Report>>, Instant),
+    ) -> Option<HostView> {
+        let (home, ledger) = (self.services.home(), self.services.home().chain.ledger());
+        let barred_until = ledger
+            .roster()
+            .party_of_node(node)
+            .and_then(|party| ledger.roster().barred_until(&party));
+        Some(HostView {
+            owner: self.services.owner_of(node)?,
+            is_home: home.chain.has_same_owner(node, &self.services.me()),
+            silent_ms: client::text::as_ms(time.elapsed()),
+            rtt_ms: self.services.parts.peer_info.of(node).map_or(0, |info| info.rtt_ms),
+            is_excluded: barred_until.is_some_and(|until| until > home.clock.now())
+                || home.cluster.read_local(|work| work.is_cordoned(node)).0,
+            offer: report.as_ref().map(|report| report.offer.clone()),
+            instances: report.iter().flat_map(|report| report.instances.iter().cloned()).collect(),
+        })
+    }
+
+    /// A snapshot is taken over to its end, even if the host has made a newer one meanwhile.
+    fn start_state_tasks<'a>(
+        &mut self,
+        records: impl Iterator<Item = (&'a String, &'a ServiceRecord)>,
+    ) {
+        let keyed = |(name, record): (&'a String, _)| {
+            due_tasks(record).into_iter().map(|(path, task)| {
+                ((name.clone(), path, matches!(task, StateTask::Spread(_))), task)
+            })
+        };
+        let due: BTreeMap<_, _> = records.flat_map(keyed).collect();
+        self.state_tasks.retain(|key, (task, handle)| {
+            let is_replaced = matches!((*task, due.get(key)), (StateTask::Accept(old, _), Some(StateTask::Accept(new, _))) if old != *new);
+            if is_replaced {
+                handle.abort();
+            }
+            !handle.is_finished()
+        });
+        for (key, task) in due {
+            let (services, node, (name, path, _)) =
+                (self.services.clone(), self.node.clone(), key.clone());
+            let run = async move {
+                if let Err(error) = services.run_state_task(&node, (&name, &path), task).await {
+                    tracing::warn!(service = name, instance = %path, %error, "the state of a service is not safe yet");
+                    sleep(STATE_RETRY).await;
+                }
+            };
+            self.state_tasks.entry(key).or_insert_with(|| (task, self.tasks.spawn(run)));
+        }
+    }
+}
+
+impl Link {
+    fn send(&self, revision: u64, assignments: Assignments, seen: Option<(u64, u64)>) {
+        self.outgoing.send_modify(|outgoing| {
+            let (digest, assignments) =
+                match outgoing.take().filter(|last| *last.assignments == assignments) {
+                    Some(last) => (last.digest, last.assignments),
+                    None => (
+                        Digest::of("polity assignments", &[&canonical::encode(&assignments)]),
+                        Arc::new(assignments),
+                    ),
+                };
+            *outgoing = Some(Outgoing { revision, digest, assignments, seen });
+        });
+    }
+}

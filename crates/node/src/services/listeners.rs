@@ -1,0 +1,125 @@
+//! Listens at the addresses at which the owner has published services on this node.
+
+use super::{
+    Services, refused,
+    wire::{accept_all, as_stream, carry},
+};
+use crate::certificates;
+use api::ApiError;
+use protocol::service::{Listener, ServiceRecord};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    task::{AbortHandle, JoinSet},
+};
+use tokio_rustls::TlsAcceptor;
+
+const LISTENERS: usize = 16;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first and the longest pause before the node tries a taken address again.
+const RETRY_MS: (u64, u64) = (50, 60_000);
+
+impl Services {
+    /// Adds a listener to a service, once this node has seen that it can listen there.
+    pub(crate) async fn publish(&self, name: &str, mut listener: Listener) -> Result<(), ApiError> {
+        let (socket, _) = self.bind(&listener).await.map_err(|error| {
+            refused(format!(
+                "this node cannot listen at {}: {error:#}",
+                protocol::printable(&listener.address, 80)
+            ))
+        })?;
+        listener.address = socket.local_addr().map_err(refused)?.to_string();
+        drop(socket);
+        let add = |record: &mut ServiceRecord| {
+            record.listeners.push(listener.clone());
+            (record.listeners.len() <= LISTENERS)
+                .then_some(())
+                .ok_or_else(|| refused(format!("a service has at most {LISTENERS} addresses")))
+        };
+        self.change(name, add).await
+    }
+
+    async fn bind(
+        &self,
+        listener: &Listener,
+    ) -> anyhow::Result<(TcpListener, Option<TlsAcceptor>)> {
+        let addr: SocketAddr = listener.address.parse()?;
+        let acceptor = || {
+            let own = gateway::TlsConfig { addr, names: Vec::new(), certificate: None, key: None };
+            let (config, addresses) = (
+                gateway::TlsConfig { addr, ..self.tls.clone().unwrap_or(own) },
+                self.parts.addresses.clone(),
+            );
+            let mut server = certificates::server_config(
+                config,
+                self.data.clone(),
+                self.home().clock.clone(),
+                Box::new(move || addresses()),
+            )?;
+            // The service decides what is spoken.
+            server.alpn_protocols.clear();
+            anyhow::Ok(TlsAcceptor::from(Arc::new(server)))
+        };
+        let tls = listener.tls.then(acceptor).transpose()?;
+        Ok((TcpListener::bind(addr).await?, tls))
+    }
+
+    pub(super) async fn run_listeners(self) -> anyhow::Result<()> {
+        let (mut changes, me) = (self.home().changes.services.subscribe(), self.me());
+        let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<_, AbortHandle>::new());
+        loop {
+            let own = |work: &work::Work| {
+                let all = work.services().flat_map(|(name, it)| {
+                    it.listeners.iter().map(|it| (name.clone(), it.clone()))
+                });
+                all.filter(|(_, listener)| listener.node == me).collect::<BTreeSet<_>>()
+            };
+            let (wanted, _) = self.home().cluster.read_local(own);
+            running
+                .extract_if(.., |key, _| !wanted.contains(key))
+                .for_each(|(_, task)| task.abort());
+            for key in wanted {
+                running
+                    .entry(key)
+                    .or_insert_with_key(|key| tasks.spawn(self.clone().listen(key.clone())));
+            }
+            tokio::select! {
+                changed = changes.changed() => changed?,
+                Some(ended) = tasks.join_next() => drop(super::joined(ended)),
+            }
+        }
+    }
+
+    async fn listen(self, (name, listener): (String, Listener)) {
+        let mut pause_ms = RETRY_MS.0;
+        let (socket, tls) = loop {
+            match self.bind(&listener).await {
+                Ok(bound) => break bound,
+                Err(error) => {
+                    tracing::warn!(service = name, address = listener.address, %error, "a service cannot be published")
+                }
+            }
+            self.home().clock.pause(pause_ms).await;
+            pause_ms = (4 * pause_ms).min(RETRY_MS.1);
+        };
+        let serve = |stream: TcpStream| {
+            let (services, tls, name, slot) =
+                (self.clone(), tls.clone(), name.clone(), listener.slot.clone());
+            async move {
+                let caller = match tls {
+                    Some(tls) => as_stream(
+                        tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??,
+                    ),
+                    None => as_stream(stream),
+                };
+                carry(caller, services.connect(&name, &slot).await?).await
+            }
+        };
+        accept_all(socket, serve).await;
+    }
+}

@@ -1,0 +1,99 @@
+//! Connects the owner's callers to a running instance.
+
+use super::{Services, no_slot};
+use api::{ApiError, Code};
+use identity::PublicKey;
+use protocol::{
+    port::Stream,
+    service::{
+        InstanceId, Phase,
+        message::{HostRequest, Origin},
+    },
+};
+use std::{sync::atomic::Ordering, time::Duration};
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// How long a caller waits while a service starts, or moves to another node.
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+impl Services {
+    /// An empty `slot` is `http`, or the first.
+    pub(crate) async fn connect(&self, name: &str, slot: &str) -> Result<Stream, ApiError> {
+        let (deadline, mut changes) =
+            (Instant::now() + PATIENCE, self.home().changes.services.subscribe());
+        loop {
+            let running = self.running_instances(name);
+            let turn = self.connections.fetch_add(1, Ordering::Relaxed);
+            let mut problem = None;
+            if let Some((node, instance)) = running.get(turn % running.len().max(1)).copied() {
+                let request =
+                    HostRequest::Connect { instance, slot: slot.into(), from: Origin::Owner };
+                // The home may notice a dead host before the network does.
+                let moved = async {
+                    while changes.changed().await.is_ok()
+                        && self.running_instances(name).contains(&(node, instance))
+                    {
+                    }
+                };
+                tokio::select! {
+                    opened = timeout_at(deadline, self.open(node, request)) => match opened {
+                        Ok(Ok(stream)) => return Ok(stream),
+                        failed => problem = failed.ok().and_then(Result::err),
+                    },
+                    () = moved => continue,
+                }
+            }
+            self.check_worth_waiting(name, slot, (Instant::now() < deadline, problem)).await?;
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// By this machine's copy of the record, so that calls go on while the cluster has no leader.
+    fn running_instances(&self, name: &str) -> Vec<(PublicKey, InstanceId)> {
+        let running = |work: &work::Work| {
+            let (_, record) = work.service(name)?;
+            let roots = record
+                .current
+                .instances
+                .values()
+                .filter(|it| it.parent_run.is_none() && !it.is_stopping);
+            let hosts =
+                roots.filter(|it| it.status.phase == Phase::Running).filter_map(|it| it.host);
+            Some(hosts.map(|(node, epoch)| (node, record.instance_id(epoch))).collect())
+        };
+        self.home().cluster.read_local(running).0.unwrap_or_default()
+    }
+
+    async fn check_worth_waiting(
+        &self,
+        name: &str,
+        slot: &str,
+        (has_time, problem): (bool, Option<anyhow::Error>),
+    ) -> Result<(), ApiError> {
+        let service = match self.describe(name).await {
+            // The cluster elects a leader.
+            Err(error) if error.code == Code::Unavailable && has_time => return Ok(()),
+            described => described?,
+        };
+        service.slot(Some(slot).filter(|it| !it.is_empty())).ok_or_else(|| no_slot(&service))?;
+        let unavailable = |message| ApiError::new(Code::Unavailable, message);
+        if service.wanted == 0 {
+            return Err(unavailable(format!("{name} is stopped"))
+                .next(format!("start it with: polity service scale {name} 1")));
+        }
+        if has_time {
+            return Ok(());
+        }
+        let reason = problem.map(|it| it.to_string()).or(service
+            .instances
+            .into_iter()
+            .map(|it| it.reason)
+            .find(|it| !it.is_empty()));
+        Err(unavailable(format!(
+            "{name} does not answer: {}",
+            reason.as_deref().unwrap_or("it has not started yet")
+        ))
+        .next(format!("see why with: polity service explain {name}")))
+    }
+}

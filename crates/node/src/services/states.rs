@@ -1,0 +1,149 @@
+//! Takes the snapshots of instances over from their hosts, and keeps them safe.
+
+use super::{Services, refused};
+use crate::home::voters;
+use api::{ApiError, Code, request::RequestHandler};
+use futures::{StreamExt, stream::FuturesUnordered};
+use objects::Cid;
+use protocol::service::{InstancePath, SavedState, ServiceRecord, message::HostRequest};
+use snapshot::Node;
+
+/// The time between two snapshots that are spread. Each leaves records in the catalog for 90 days.
+const SPREAD_MS: u64 = 3_600_000;
+
+/// What the leader has to do for the state of one instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StateTask {
+    /// The host of this epoch has a snapshot that the cluster lacks.
+    Accept(u64, SavedState),
+    Spread(SavedState),
+}
+
+/// Snapshots share their data only within a series.
+pub(super) fn series(service: u64, path: &InstancePath) -> String {
+    format!("service {service} {path}")
+}
+
+pub(super) fn due_tasks(record: &ServiceRecord) -> Vec<(InstancePath, StateTask)> {
+    let (current, mut tasks) = (&record.current, Vec::new());
+    for (path, instance) in
+        current.instances.iter().filter(|(path, _)| current.parts[&path.part()].has_state)
+    {
+        let new = instance.status.saved.filter(|saved| record.states.get(path) != Some(saved));
+        tasks.extend(
+            new.zip(instance.host)
+                .map(|(saved, (_, epoch))| (path.clone(), StateTask::Accept(epoch, saved))),
+        );
+    }
+    for (path, state) in record.states.iter().filter(|_| current.settings.durability.is_some()) {
+        let is_due = |last: &SavedState| {
+            last.root != state.root
+                && (state.taken.since_ms(last.taken) >= SPREAD_MS
+                    || !current.instances.contains_key(path))
+        };
+        tasks.extend(
+            record
+                .protected
+                .get(path)
+                .is_none_or(is_due)
+                .then(|| (path.clone(), StateTask::Spread(*state))),
+        );
+    }
+    tasks
+}
+
+impl Services {
+    pub(super) async fn run_state_task(
+        &self,
+        node: &Node,
+        (name, path): (&str, &InstancePath),
+        task: StateTask,
+    ) -> Result<(), ApiError> {
+        match task {
+            StateTask::Accept(epoch, saved) => {
+                self.replicate(saved.root).await?;
+                let accept = |record: &mut ServiceRecord| {
+                    // An instance that has been replaced does not write the state any more.
+                    if record
+                        .current
+                        .instances
+                        .get(path)
+                        .and_then(|it| it.host)
+                        .is_some_and(|(_, it)| it == epoch)
+                    {
+                        record.states.insert(path.clone(), saved);
+                    }
+                    Ok(())
+                };
+                self.change(name, accept).await
+            }
+            StateTask::Spread(state) => {
+                let before = self.record(name).await?;
+                let Some(durability) = before.current.settings.durability else { return Ok(()) };
+                snapshot::spread(node, state.root, durability).await.map_err(refused)?;
+                let note = |record: &mut ServiceRecord| {
+                    record.protected.insert(path.clone(), state);
+                    Ok(())
+                };
+                self.change(name, note).await?;
+                self.release(&**node, (&before, path), vec![state.root]).await
+            }
+        }
+    }
+
+    /// Lets other nodes drop what only the spread snapshot of an instance needed.
+    async fn release(
+        &self,
+        node: &(impl RequestHandler + ?Sized),
+        (record, path): (&ServiceRecord, &InstancePath),
+        others: Vec<Cid>,
+    ) -> Result<(), ApiError> {
+        let Some(state) = record.protected.get(path) else { return Ok(()) };
+        let objects =
+            snapshot::objects_only_in(node, &series(record.id, path), state.root, others).await;
+        self.parts.catalog.release(objects.map_err(refused)?).await
+    }
+
+    pub(crate) async fn remove(
+        &self,
+        node: &impl RequestHandler,
+        name: String,
+    ) -> Result<(), ApiError> {
+        let record = self.record(&name).await?;
+        self.change_or_create(&name, |record| {
+            record.take().map(drop).ok_or_else(|| super::records::no_service(&name))
+        })
+        .await?;
+        for path in record.protected.keys() {
+            if let Err(error) = self.release(node, (&record, path), Vec::new()).await {
+                tracing::warn!(service = name, %error, "the shards of a removed service stay on other nodes");
+            }
+        }
+        Ok(())
+    }
+
+    /// Brings an object with all below it to this node, and to a majority of its cluster.
+    pub(crate) async fn replicate(&self, root: Cid) -> Result<(), ApiError> {
+        (self.parts.fetch)(root)
+            .await
+            .map_err(|reason| ApiError::new(Code::ObjectUnavailable, reason))?;
+        let (others, votes) = voters(&self.home().cluster, self.me());
+        let mut missing = (others.len() + usize::from(votes)) / 2 + 1 - usize::from(votes);
+        let mut requests: FuturesUnordered<_> =
+            others.into_iter().map(|member| self.ask(member, HostRequest::Keep(root))).collect();
+        let mut reasons = Vec::new();
+        while missing > 0 {
+            match requests.next().await {
+                Some(Ok(_)) => missing -= 1,
+                Some(Err(error)) => reasons.push(error.to_string()),
+                None => {
+                    let message =
+                        format!("{root} could not be copied to a majority: {}", reasons.join("; "));
+                    return Err(ApiError::new(Code::Unavailable, message)
+                        .next("see who is away with: polity cluster status"));
+                }
+            }
+        }
+        Ok(())
+    }
+}

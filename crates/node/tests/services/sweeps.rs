@@ -1,0 +1,45 @@
+//! Boxes as the programs of jobs, under each kind of isolation.
+
+use super::{SHELL_SERVER, SLOT, inside, shell, until_nothing_is_left, write_box};
+use crate::{storage::TestNetwork, test_network::inputs};
+
+fn runs_tasks_and_services(isolation: &str) {
+    let mut network = TestNetwork::up(2, |_| {
+        format!("[boxes]\nwithout_limits = true\nisolation = '{isolation}'\n")
+    });
+    let (dir, node) = (network.path(""), &*network.node(0));
+    inputs(&dir, 3);
+    write_box(
+        &dir,
+        "count",
+        &["entry = ['sh', '-c', 'wc -l < $0 > lines; ln -s /etc/hosts link']\n"],
+    );
+    node.polity(&["service", "pack", "count", "--name", "count"]).ok();
+    let run = ["run", "box:count", "--each", "in/*.txt", "--arg", "{}", "-o", "out"];
+    assert!(node.polity(&[&run[..], &["--verify", "2of2"]].concat()).err.contains("not compared"));
+    assert!(node.polity(&run).ok().err.contains("one machine's word"));
+    assert_eq!(shell(&dir, "cat out/*.txt/lines"), "1\n2\n3\n");
+    node.polity(&["verify", "out"]).ok();
+    write_box(&dir, "web", &[SHELL_SERVER, "state = ['/data']\n", SLOT]);
+    node.polity(&["service", "run", "web"]).ok();
+    assert_eq!(inside(node, "web", "echo kept > /data/word; id -u"), "0\n");
+    node.polity(&["service", "stop", "web"]).ok();
+    until_nothing_is_left(node);
+    node.polity(&["service", "export", "web", "--state", "-o", "copy"]).ok();
+    assert_eq!(shell(&dir, "cat copy/data/word"), "kept\n");
+}
+
+#[test]
+fn boxes_run_with_the_built_in_isolation() {
+    runs_tasks_and_services("builtin");
+}
+
+#[test]
+fn boxes_run_with_runc() {
+    runs_tasks_and_services("runc");
+}
+
+#[test]
+fn boxes_run_with_runsc() {
+    runs_tasks_and_services("runsc");
+}

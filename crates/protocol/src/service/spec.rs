@@ -1,0 +1,342 @@
+//! The object that describes a service. Its CID is the same wherever it is packed.
+
+use super::{NetworkRule, USER_IDS, check_name, require};
+use crate::{Error, printable, scheduling::is_default};
+use identity::canonical;
+use objects::Cid;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The slot of a program that has none of its own, and runs once for each call.
+pub const CALL_SLOT: &str = "http";
+/// The ports of a box from this one on belong to its node.
+pub const FIRST_NODE_PORT: u16 = 61_000;
+/// The most instances that one instance can have below it, itself included.
+pub const TREE_INSTANCES: usize = 64;
+const SPEC_BYTES: usize = 1 << 20;
+/// The most slots, networks and lasting directories, each.
+const ITEMS: usize = 64;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Service {
+    pub program: Program,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub description: String,
+    /// The variables of its environment, each with its default. Whoever runs it gives the others.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub variables: BTreeMap<String, Option<String>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub slots: BTreeMap<String, Slot>,
+    /// With less than this for itself it does not start.
+    pub least: Resources,
+    /// Its limits, together with those of its children, unless the order has others.
+    pub most: Resources,
+    /// What it asks for. It gets only what the order allows.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub networks: BTreeSet<NetworkRule>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub children: BTreeMap<String, Child>,
+    /// The directories that last.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub state: BTreeSet<String>,
+    /// How long it may take to become healthy, or to answer a call if it has no slot.
+    pub timeout_ms: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub imported: Option<Imported>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Program {
+    Wasm(WasmProgram),
+    Box(BoxProgram),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WasmProgram {
+    /// A module or a component. That of a script is its interpreter.
+    pub module: Cid,
+    pub arguments: Vec<String>,
+    /// What it finds in `/in`, by path.
+    pub files: BTreeMap<String, Cid>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BoxProgram {
+    /// Its root file system: an [`super::Image`].
+    pub image: Cid,
+    /// The processor, as in `x86_64`.
+    pub arch: String,
+    /// The program and its arguments.
+    pub entry: Vec<String>,
+    /// Its working directory.
+    pub directory: String,
+    pub uid: u32,
+    pub gid: u32,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Slot {
+    pub port: u16,
+    #[serde(default)]
+    pub transport: Transport,
+    /// What it speaks, such as `http` or `postgres`.
+    #[serde(default)]
+    pub protocol: String,
+    #[serde(default)]
+    pub access: Access,
+    /// A description of its interface, such as a document of OpenAPI.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub interface: Option<Cid>,
+    /// A network to which it belongs. Every service that may use that network can connect to it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub offers: Option<String>,
+    /// A path that answers HTTP with a status below 400 while the service works.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub health: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Transport {
+    #[default]
+    Tcp,
+    /// Nodes do not carry it: such a slot serves only its own box.
+    Udp,
+}
+
+/// Who may connect to a slot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Access {
+    /// Its parent, its children, its owner, and those to whom the owner opens it.
+    #[default]
+    Owner,
+    /// Only its parent and its children.
+    Relatives,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Child {
+    pub service: Cid,
+    /// The most instances of it.
+    pub count: u16,
+    /// What each of them takes from the limits of the parent.
+    pub resources: Resources,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Resources {
+    pub memory_bytes: u64,
+    /// Thousandths of a core.
+    pub millicores: u64,
+    /// Processes and threads.
+    pub processes: u64,
+    /// For the scratch layer, and as much again for the directories that last.
+    pub disk_bytes: u64,
+}
+
+/// The package of CEL-AUT from which a service was made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Imported {
+    /// The file as it was.
+    pub package: Cid,
+    /// The SHA3-256 of its service, in hexadecimal.
+    pub id: String,
+    /// Where the program reads its configuration in the form of CEL-AUT.
+    pub config_path: String,
+}
+
+impl Resources {
+    pub const USUAL_LEAST: Self =
+        Self { memory_bytes: 16 << 20, millicores: 10, processes: 8, disk_bytes: 1 << 20 };
+    pub const USUAL_MOST: Self =
+        Self { memory_bytes: 512 << 20, millicores: 2_000, processes: 512, disk_bytes: 1 << 30 };
+
+    /// Combines each resource of two sets.
+    pub fn zip(self, other: Self, combine: impl Fn(u64, u64) -> u64) -> Self {
+        Self {
+            memory_bytes: combine(self.memory_bytes, other.memory_bytes),
+            millicores: combine(self.millicores, other.millicores),
+            processes: combine(self.processes, other.processes),
+            disk_bytes: combine(self.disk_bytes, other.disk_bytes),
+        }
+    }
+
+    fn named(self) -> [(&'static str, u64); 4] {
+        [
+            ("bytes of memory", self.memory_bytes),
+            ("thousandths of a core", self.millicores),
+            ("processes", self.processes),
+            ("bytes of disk", self.disk_bytes),
+        ]
+    }
+}
+
+impl Service {
+    pub const USUAL_TIMEOUT_MS: u64 = 60_000;
+
+    /// A service with nothing but its program.
+    pub fn of(program: Program) -> Self {
+        let (description, variables, slots, networks, children, state, imported) =
+            Default::default();
+        let (least, most) = (Resources::USUAL_LEAST, Resources::USUAL_MOST);
+        let timeout_ms = Self::USUAL_TIMEOUT_MS;
+        Self {
+            program,
+            description,
+            variables,
+            slots,
+            least,
+            most,
+            networks,
+            children,
+            state,
+            timeout_ms,
+            imported,
+        }
+    }
+
+    /// # Errors
+    /// If the bytes are no valid service.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
+        let service: Self = canonical::decode(bytes, SPEC_BYTES)?;
+        service.check().map(|()| service)
+    }
+
+    pub fn as_box(&self) -> Option<&BoxProgram> {
+        if let Program::Box(program) = &self.program { Some(program) } else { None }
+    }
+
+    /// The slots to which something can connect.
+    pub fn slot_names(&self) -> Vec<&str> {
+        let own = self.slots.iter().filter(|(_, slot)| slot.transport == Transport::Tcp);
+        if self.slots.is_empty() { vec![CALL_SLOT] } else { own.map(|(name, _)| &**name).collect() }
+    }
+
+    /// What all its children may take.
+    pub fn of_children(&self) -> Resources {
+        self.children.values().fold(Resources::default(), |sum, child| {
+            sum.zip(child.resources, |sum, one| {
+                sum.saturating_add(one.saturating_mul(child.count.into()))
+            })
+        })
+    }
+
+    /// What remains of some limits for the service itself.
+    ///
+    /// # Errors
+    /// If that is less than it needs.
+    pub fn own_share(&self, limits: Resources) -> Result<Resources, Error> {
+        let needed = self.least.zip(self.of_children(), u64::saturating_add);
+        for ((what, given), (_, needed)) in limits.named().into_iter().zip(needed.named()) {
+            let whose =
+                if self.children.is_empty() { "it needs" } else { "it and its children need" };
+            require(given >= needed, || {
+                format!("{whose} {needed} {what}, and the limit is {given}")
+            })?;
+        }
+        Ok(limits.zip(self.of_children(), u64::saturating_sub))
+    }
+
+    /// # Errors
+    /// The first thing that is wrong.
+    pub fn check(&self) -> Result<(), Error> {
+        let longest = self.slots.len().max(self.networks.len()).max(self.state.len());
+        require(longest <= ITEMS, || {
+            format!("it has more than {ITEMS} slots, networks or directories")
+        })?;
+        require(canonical::encode(self).len() <= SPEC_BYTES, || {
+            "its description is too large".into()
+        })?;
+        require((1..=86_400_000).contains(&self.timeout_ms), || {
+            "its timeout is 0, or more than a day".into()
+        })?;
+        require(self.least.named().iter().all(|(_, least)| *least > 0), || {
+            "one of its least resources is 0".into()
+        })?;
+        self.own_share(self.most)?;
+        self.variables.iter().try_for_each(|(name, value)| {
+            check_variable(name, value.as_deref().unwrap_or_default())
+        })?;
+        self.slots.iter().try_for_each(|(name, slot)| check_name(name).and(slot.check(name)))?;
+        for (name, child) in &self.children {
+            check_name(name)?;
+            require(child.count > 0, || format!("the child {name} has the count 0"))?;
+        }
+        for path in &self.state {
+            let is_nested = self
+                .state
+                .iter()
+                .any(|other| other.strip_prefix(path).is_some_and(|rest| rest.starts_with('/')));
+            require(is_plain_path(path) && !is_nested, || {
+                format!(
+                    "{} cannot last: write an absolute path that has no other such directory",
+                    printable(path, 200)
+                )
+            })?;
+        }
+        let is_simple =
+            self.children.is_empty() && self.state.is_empty() && self.networks.is_empty();
+        require(is_simple || !self.slots.is_empty(), || {
+            "only a box with a slot can have children, networks or directories that last".into()
+        })?;
+        match &self.program {
+            Program::Wasm(_) => require(self.slots.is_empty(), || {
+                "only a box can have slots; other programs answer calls on stdin".into()
+            }),
+            Program::Box(program) => program.check(),
+        }
+    }
+}
+
+impl BoxProgram {
+    fn check(&self) -> Result<(), Error> {
+        require(self.entry.first().is_some_and(|it| !it.is_empty()), || "it has no entry".into())?;
+        require(self.entry.iter().all(|word| !word.contains('\0')), || {
+            "its entry has a zero byte".into()
+        })?;
+        require(self.directory == "/" || is_plain_path(&self.directory), || {
+            "its working directory is no absolute path".into()
+        })?;
+        let is_word = self.arch.len() <= 32
+            && self.arch.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_');
+        require(is_word && !self.arch.is_empty(), || "its processor has no plain name".into())?;
+        require(self.uid.max(self.gid) < USER_IDS, || {
+            format!("its user or group is not below {USER_IDS}")
+        })
+    }
+}
+
+impl Slot {
+    fn check(&self, name: &str) -> Result<(), Error> {
+        require((1..FIRST_NODE_PORT).contains(&self.port), || {
+            format!("the slot {name} needs a port from 1 to {}", FIRST_NODE_PORT - 1)
+        })?;
+        let is_path =
+            |path: &String| path.starts_with('/') && path.bytes().all(|it| it.is_ascii_graphic());
+        require(self.health.iter().all(is_path), || {
+            format!("the health of the slot {name} is no path such as /health")
+        })?;
+        self.offers.iter().try_for_each(|network| check_name(network))
+    }
+}
+
+fn is_plain_path(path: &str) -> bool {
+    path.strip_prefix('/').is_some_and(super::image::is_plain)
+}
+
+pub(super) fn check_variable(name: &str, value: &str) -> Result<(), Error> {
+    let is_valid = !name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0');
+    require(is_valid, || {
+        format!("the variable '{}' has no name, or a = or a zero byte in it", printable(name, 80))
+    })
+}

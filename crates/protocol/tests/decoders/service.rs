@@ -1,0 +1,54 @@
+//! Specimens of a service in a box, and of what its home and its host tell each other.
+
+use identity::Digest;
+use objects::{Cid, Codec};
+use protocol::service::{
+    BoxProgram, ImageItem, ItemContent, Program, Service,
+    message::{Assignments, HostReply, HostRequest, Offer, Poll, Report},
+};
+
+pub(super) fn service() -> Service {
+    let program = BoxProgram {
+        image: Cid::of_value(&image_page()),
+        arch: "x86_64".into(),
+        entry: vec!["/bin/run".into()],
+        directory: "/".into(),
+        uid: 0,
+        gid: 0,
+    };
+    let variables = [("MODE".into(), Some("fast".into()))].into();
+    Service { variables, ..Service::of(Program::Box(program)) }
+}
+
+pub(super) fn image_page() -> Vec<ImageItem> {
+    let item = |path: &str, content| ImageItem {
+        path: path.into(),
+        content,
+        mode: 0o755,
+        uid: 0,
+        gid: 7,
+        modified: 0,
+    };
+    vec![
+        item("bin", ItemContent::Directory),
+        item("bin/run", ItemContent::File(Cid::of(Codec::Raw, b"run"), 3)),
+        item("sbin", ItemContent::Link("bin".into())),
+    ]
+}
+
+pub(super) fn request() -> HostRequest {
+    let standby = [Cid::of_value(&service())].into();
+    HostRequest::Poll(Poll {
+        cluster: Digest([1; 32]),
+        revision: 2,
+        digest: Digest([3; 32]),
+        assignments: Some(Assignments { instances: Vec::new(), standby }),
+        seen: Some((4, 5)),
+        wait_ms: 1_000,
+    })
+}
+
+pub(super) fn reply() -> HostReply {
+    let (digest, offer) = (Some(Digest([3; 32])), Offer::default());
+    HostReply::Report(Report { stamp: 4, number: 5, digest, offer, instances: Vec::new() })
+}

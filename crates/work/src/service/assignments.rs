@@ -1,0 +1,87 @@
+//! Turns the records of services into what each host is to run.
+
+use super::{HostView, placement};
+use identity::PublicKey;
+use protocol::service::{
+    Deployment, Instance, InstancePath, ServiceRecord,
+    message::{Assignment, Assignments, Relative},
+};
+use std::collections::BTreeMap;
+
+/// Adds the instances of a service to the assignments of their hosts. `secret` gives the value of a
+/// secret by its name; a host starts no instance that lacks one.
+pub fn assignments(
+    (name, record): (&str, &ServiceRecord),
+    hosts: &BTreeMap<PublicKey, HostView>,
+    secret: &mut impl FnMut(&str) -> Option<String>,
+    all: &mut BTreeMap<PublicKey, Assignments>,
+) {
+    for deployment in record.deployments() {
+        for (path, instance) in &deployment.instances {
+            let Some((node, epoch)) = instance.host else { continue };
+            let variables = deployment.parts[&path.part()].secrets.iter();
+            let secrets = variables
+                .filter_map(|it| Some((it.clone(), secret(deployment.settings.secrets.get(it)?)?)));
+            all.entry(node).or_default().instances.push(Assignment {
+                id: record.instance_id(epoch),
+                name: name.into(),
+                path: path.clone(),
+                order: deployment.order.clone(),
+                settings: deployment.settings.clone(),
+                state: instance.restored,
+                secrets: secrets.collect(),
+                relatives: relatives(deployment, path, epoch),
+                stop: instance.is_stopping,
+            });
+        }
+    }
+    for node in standbys(&record.current, hosts) {
+        all.entry(node).or_default().standby.insert(record.current.order.payload.program);
+    }
+}
+
+fn relatives(
+    deployment: &Deployment,
+    path: &InstancePath,
+    epoch: u64,
+) -> BTreeMap<InstancePath, Relative> {
+    let is_relative = |(other, instance): &(&InstancePath, &Instance)| {
+        let is_child =
+            instance.parent_run.is_some_and(|(of, _)| of == epoch) && !instance.is_stopping;
+        is_child || path.parent().as_ref() == Some(other)
+    };
+    let relative = |instance: &Instance| Relative {
+        host: instance.host,
+        parent_start: instance.parent_run.map(|(_, start)| start),
+        phase: instance.status.phase,
+        reason: instance.status.reason.clone(),
+        restored: instance.restored.map(|state| state.taken),
+    };
+    deployment
+        .instances
+        .iter()
+        .filter(is_relative)
+        .map(|(path, it)| (path.clone(), relative(it)))
+        .collect()
+}
+
+/// The hosts of a service with boxes, and one more that could take over: one that has unpacked it,
+/// if there is any.
+fn standbys(deployment: &Deployment, hosts: &BTreeMap<PublicKey, HostView>) -> Vec<PublicKey> {
+    let Some(part) = deployment.parts.get("").filter(|part| part.arch.is_some()) else {
+        return Vec::new();
+    };
+    let mut nodes: Vec<_> =
+        deployment.instances.values().filter_map(|it| Some(it.host?.0)).collect();
+    let rank = |(node, host): (&PublicKey, &HostView)| {
+        let offer = placement::check(deployment, part, node, host).ok()?;
+        Some((!offer.unpacked.contains(&deployment.order.payload.program), !host.is_home, *node))
+    };
+    let other = hosts
+        .iter()
+        .filter(|(node, _)| !nodes.is_empty() && !nodes.contains(node))
+        .filter_map(rank)
+        .min();
+    nodes.extend(other.map(|(.., node)| node));
+    nodes
+}

@@ -1,0 +1,186 @@
+//! What the leader decides about a service, from what its hosts report.
+
+use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed};
+use objects::{Cid, Codec};
+use protocol::{
+    Job, Kind, Limits, Placement, Time, Verification,
+    service::{
+        Deployment, InstancePath, Part, Phase, SavedState, ServiceRecord, Settings, Status,
+        message::Offer,
+    },
+};
+use std::collections::BTreeMap;
+use work::service::{HostView, advance, assignments};
+
+const EXPIRES: Time = Time(1_000);
+
+/// A service with a child `db`, which has state, and three hosts of three owners.
+struct Scene {
+    record: ServiceRecord,
+    hosts: BTreeMap<PublicKey, HostView>,
+}
+
+fn node(number: u8) -> PublicKey {
+    PublicKey([number; 32])
+}
+
+impl Scene {
+    fn new(wanted: u16) -> Self {
+        let (network, cid) = (NetworkId(Digest([1; 32])), Cid::of(Codec::DagCbor, b"service"));
+        let job = Job {
+            network,
+            home: node(1),
+            program: cid,
+            table: cid,
+            tasks: 1,
+            engine: Digest::default(),
+            seed: Digest::default(),
+            limits: Limits::default(),
+            placement: Placement::Fast,
+            verification: Verification::SINGLE,
+            issued: Time(0),
+            expires: EXPIRES,
+            nonce: Digest::default(),
+            terms: Default::default(),
+            kind: Kind::Service,
+            owner: None,
+            command: None,
+        };
+        let part = |has_state| Part {
+            arch: Some("x86_64".into()),
+            count: 1,
+            has_state,
+            ..Part::default()
+        };
+        let (order, parts) = (
+            Signed::new(job, network, &SecretKey::from_seed([1; 32])),
+            [(String::new(), part(false)), ("db".into(), part(true))].into(),
+        );
+        let current = Deployment {
+            order,
+            settings: Settings::default(),
+            parts,
+            instances: BTreeMap::new(),
+            refusals: BTreeMap::new(),
+        };
+        let (next, failed_update, states, protected, listeners) = Default::default();
+        let record = ServiceRecord {
+            id: 7,
+            wanted,
+            current,
+            next,
+            failed_update,
+            states,
+            protected,
+            listeners,
+            epochs: 0,
+        };
+        let host = |number: u8| {
+            let offer = Some(Offer { arch: "x86_64".into(), ..Offer::default() });
+            let (owner, rtt_ms, instances) = (node(10 + number), number.into(), BTreeMap::new());
+            (
+                node(number),
+                HostView {
+                    owner,
+                    is_home: number == 1,
+                    silent_ms: 0,
+                    rtt_ms,
+                    is_excluded: false,
+                    offer,
+                    instances,
+                },
+            )
+        };
+        let mut scene = Self { record, hosts: (1..=3).map(host).collect() };
+        scene.step();
+        scene
+    }
+
+    /// Advances, and returns each instance with the number of its host.
+    fn step(&mut self) -> String {
+        advance(&mut self.record, &mut self.hosts, Time(1));
+        let instances = self.record.current.instances.iter();
+        let all: Vec<_> = instances
+            .map(|(path, it)| format!("{path}@{}", it.host.map_or(0, |(node, _)| node.0[0])))
+            .collect();
+        all.join(" ")
+    }
+
+    fn report(&mut self, path: &str, status: Status) -> String {
+        let (node, epoch) = self.record.current.instances[&InstancePath(path.into())].host.unwrap();
+        self.hosts.get_mut(&node).unwrap().instances.insert(self.record.instance_id(epoch), status);
+        self.step()
+    }
+
+    fn silence(&mut self, number: u8, silent_ms: u64) -> String {
+        self.hosts.get_mut(&node(number)).unwrap().silent_ms = silent_ms;
+        self.step()
+    }
+}
+
+fn asking_for(children: &[&str]) -> Status {
+    Status {
+        phase: Phase::Running,
+        starts: 1,
+        children: children.iter().map(|it| it.to_string()).collect(),
+        ..Status::default()
+    }
+}
+
+#[test]
+fn replicas_go_to_different_owners_and_only_declared_children_to_their_parent() {
+    let mut scene = Scene::new(2);
+    assert_eq!(
+        scene.report(
+            "1",
+            asking_for(&["db.0", "db.1", "db.00", "db", "other.0", "db.0/db.0", ".0"])
+        ),
+        "0@1 1@2 1/db.0@2"
+    );
+    let mut all = BTreeMap::new();
+    assignments(("s", &scene.record), &scene.hosts, &mut |_| None, &mut all);
+    assert_eq!(
+        all.values().map(|it| (it.instances.len(), it.standby.len())).collect::<Vec<_>>(),
+        [(1, 1), (2, 1), (0, 1)]
+    );
+}
+
+#[test]
+fn an_instance_moves_only_after_its_lease_and_only_if_another_node_can_take_it() {
+    let mut scene = Scene::new(1);
+    scene.report("0", asking_for(&["db.0"]));
+    assert_eq!(scene.silence(1, 4_400), "0@1 0/db.0@1");
+    [2, 3].into_iter().for_each(|number| drop(scene.silence(number, 9_000)));
+    assert_eq!(scene.silence(1, 9_000), "0@1 0/db.0@1");
+    assert_eq!(scene.silence(3, 0), "0@3");
+}
+
+#[test]
+fn a_child_with_state_ends_only_when_the_home_has_its_last_snapshot() {
+    let mut scene = Scene::new(1);
+    scene.report("0", asking_for(&["db.0"]));
+    let saved = SavedState { root: Cid::of(Codec::DagCbor, b"state"), taken: Time(1) };
+    // The parent has started anew, and asks for the child again.
+    scene.report("0", Status { starts: 2, ..asking_for(&["db.0"]) });
+    scene.report(
+        "0/db.0",
+        Status { phase: Phase::Stopped, saved: Some(saved), ..Status::default() },
+    );
+    let path = InstancePath("0/db.0".into());
+    assert!(scene.record.current.instances[&path].is_stopping);
+    scene.record.states.insert(path.clone(), saved);
+    scene.step();
+    let child = &scene.record.current.instances[&path];
+    assert_eq!(
+        (child.is_stopping, child.restored, child.host),
+        (false, Some(saved), Some((node(1), 3)))
+    );
+}
+
+#[test]
+fn a_host_that_refuses_is_passed_over_and_an_expired_order_runs_nothing() {
+    let mut scene = Scene::new(1);
+    assert_eq!(scene.report("0", Status { phase: Phase::Refused, ..Status::default() }), "0@2");
+    advance(&mut scene.record, &mut scene.hosts, EXPIRES);
+    assert!(scene.record.current.instances.is_empty());
+}
