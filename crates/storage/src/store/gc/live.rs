@@ -2,8 +2,8 @@
 //!
 //! Each block with links (node) is remembered by a salted 128-bit hash, because a missed one would
 //! free everything below it. Leaves are in a salted Bloom filter with 16 bits for each blob of the
-//! store. It takes about one dead leaf in two thousand for live; the next collection has another
-//! salt.
+//! store. In a large store it takes about one dead leaf in two thousand for live; the next
+//! collection has another salt.
 
 use crate::Error;
 use objects::{Cid, Codec};
@@ -14,6 +14,9 @@ use std::{
 
 /// Bits of the Bloom filter for each blob of the store.
 const BITS_PER_BLOB: u64 = 16;
+/// Least size of the filter in words of 64 bits: 1 MiB. With it, a store of some thousand blobs
+/// frees every dead leaf, as its user expects.
+const LEAST_WORDS: u64 = 1 << 17;
 /// Bits that each leaf sets.
 const PROBES: u64 = 8;
 /// Most memory for one node: its hash with the spare capacity of the set, and its place in the list
@@ -41,7 +44,8 @@ impl LiveSet {
         } else {
             most_words.next_power_of_two() / 2
         };
-        let words = (blobs.saturating_mul(BITS_PER_BLOB) / 64).clamp(1, most_words as u64);
+        let words = (blobs.saturating_mul(BITS_PER_BLOB) / 64).max(LEAST_WORDS);
+        let words = words.min(most_words as u64);
         let words = (words as usize).next_power_of_two().min(most_words);
         Self {
             salts: (RandomState::new(), RandomState::new()),
@@ -102,7 +106,7 @@ mod tests {
 
     #[test]
     fn marked_blobs_are_live_and_few_others_are() {
-        let mut live = LiveSet::new(20_000, 64 << 20);
+        let mut live = LiveSet::new(20_000, 128 << 10);
         for n in 0..10_000 {
             live.add_leaf(&cid(Codec::Raw, n));
         }
@@ -114,6 +118,15 @@ mod tests {
         assert!((0..100).all(|n| live.is_live(&cid(Codec::DagPb, n))));
         let wrong = (10_000..20_000).filter(|n| live.is_live(&cid(Codec::Raw, *n))).count();
         assert!(wrong < 50, "{wrong}");
+    }
+
+    #[test]
+    fn a_small_store_takes_no_dead_leaf_for_live() {
+        let mut live = LiveSet::new(20, 64 << 20);
+        for n in 0..20 {
+            live.add_leaf(&cid(Codec::Raw, n));
+        }
+        assert!(!(20..100_000).any(|n| live.is_live(&cid(Codec::Raw, n))));
     }
 
     #[test]
