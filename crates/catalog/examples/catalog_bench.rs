@@ -22,7 +22,8 @@ const QUERIES: u64 = 6_000;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let entries: u64 = std::env::args().nth(1).ok_or("usage: catalog_bench ENTRIES")?.parse()?;
-    let (key, step) = (SecretKey::from_seed([1; 32]), entries / DIFFERENCES * 2);
+    let key = SecretKey::from_seed([1; 32]);
+    let step = entries / DIFFERENCES * 2;
     let [mut own, mut peer] =
         [(); 2].map(|()| Catalog::new(Config::default(), SyncState::new(NOW)));
     let before = resident_bytes()?;
@@ -105,7 +106,8 @@ fn reconcile(
     peer: &mut Catalog,
     me: PublicKey,
 ) -> Result<usize, Box<dyn Error>> {
-    let (mut reconciliation, mut bytes) = (Reconciliation::new(me, NOW), 0);
+    let mut reconciliation = Reconciliation::new(me, NOW);
+    let mut bytes = 0;
     let merge = |catalog: &mut Catalog, records: &[bytes::Bytes]| {
         CheckedRecord::read_all(records, NETWORK)
             .into_iter()

@@ -134,7 +134,8 @@ impl FromStr for Query {
 
 /// Splits a text at its spaces, except at those between double quotes.
 fn words(text: &str) -> Result<Vec<String>, Refusal> {
-    let (mut words, mut is_quoted) = (vec![String::new()], false);
+    let mut words = vec![String::new()];
+    let mut is_quoted = false;
     for character in text.chars() {
         match character {
             '"' => is_quoted = !is_quoted,

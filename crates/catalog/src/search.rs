@@ -57,7 +57,8 @@ impl Catalog {
 
     /// The owners whose names a page may have.
     fn owners(&self, query: &Query, after: Option<&EntryKey>) -> impl Iterator<Item = PublicKey> {
-        let (only, first) = (query.owner, after.map(|key| key.owner));
+        let only = query.owner;
+        let first = after.map(|key| key.owner);
         let all = self.owners_with_records();
         all.filter(move |owner| only.is_none_or(|only| only == *owner) && Some(*owner) >= first)
     }

@@ -83,7 +83,8 @@ impl Catalog {
         writer: Option<(PublicKey, Time)>,
         now: Time,
     ) -> Result<bool, Refusal> {
-        let (owner, time) = (record.key.owner, record.number.time());
+        let owner = record.key.owner;
+        let time = record.number.time();
         if !writer.is_some_and(|(of, until)| of == owner && time <= until) {
             return Err(Refusal::NotAWriter { writer: record.writer, owner });
         }

@@ -118,7 +118,8 @@ impl Located {
         let found = place.resolve(&mut Prefetcher::new(node.clone())).await?.content;
         let cache = machine::cache_dir()
             .ok_or_else(|| Failure::usage("set HOME or XDG_CACHE_HOME to a directory"))?;
-        let (cache, cid) = (cache.join("named"), found.cid);
+        let cache = cache.join("named");
+        let cid = found.cid;
         let dir = cache.join(cid.to_string());
         let prepared = fs::create_dir_all(&dir)
             .and_then(|()| fs::File::open(&dir)?.set_modified(SystemTime::now()));

@@ -1,14 +1,14 @@
 //! The boxes of one node.
 
 use crate::{
-    Config, Doing, RunningBox, UnpackedImage, blocking,
+    Config, IoContext, RunningBox, UnpackedImage, blocking,
     cgroup::OwnGroups,
-    helper::{self, Plan},
+    helper::{self, BoxPlan},
     ids::Ids,
     images::Images,
     state,
 };
-use futures::future::BoxFuture;
+use futures::{TryFutureExt, future::BoxFuture};
 use objects::Cid;
 use protocol::{
     port::Blobs,
@@ -17,13 +17,17 @@ use protocol::{
 use std::{
     collections::{BTreeMap, VecDeque},
     fs, io,
-    net::Ipv4Addr,
+    net::{Ipv4Addr, SocketAddrV4},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
 };
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::{
+    io::AsyncReadExt,
+    sync::{OnceCell, Semaphore},
+};
 
+const ABSENT_ENTRY: &str = "/absent-entry";
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Brings an object with all below it into the node's store, or says why it cannot.
@@ -54,11 +58,13 @@ pub struct BoxSpec {
     pub env: BTreeMap<String, String>,
     /// Small files for the scratch layer, by their paths.
     pub files: Vec<(String, Vec<u8>)>,
-    /// Directories that last: where the box sees each, and where it is.
+    /// State directories: where the box sees each, and where it is.
     pub state: Vec<(String, PathBuf)>,
     /// Addresses that the box takes for its own, so that the node can listen at them.
     pub addresses: Vec<Ipv4Addr>,
     pub limits: Resources,
+    /// What [`RunningBox::terminate`] sends in the place of SIGTERM.
+    pub stop_signal: Option<String>,
 }
 
 impl Boxes {
@@ -68,15 +74,18 @@ impl Boxes {
     /// An error of the file system.
     pub fn new(
         config: Config,
-        (dir, threads): (PathBuf, usize),
+        dir: PathBuf,
+        threads: usize,
         blobs: Arc<dyn Blobs>,
         fetch: Fetch,
     ) -> io::Result<Self> {
-        let (ids, dir) = (Ids::of_this_process()?, std::path::absolute(dir)?);
+        let ids = Ids::of_this_process()?;
+        let dir = std::path::absolute(dir)?;
         state::remove_tree(&dir.join("tasks"))?;
         let images = Arc::new(Images::new(dir.join("images"), config.image_bytes, ids, blobs));
-        let (support, prepared, task_slots) =
-            (OnceCell::new(), Mutex::default(), Semaphore::new(threads));
+        let support = OnceCell::new();
+        let prepared = Mutex::default();
+        let task_slots = Semaphore::new(threads);
         Ok(Self(Arc::new(Shared {
             config,
             dir,
@@ -100,33 +109,56 @@ impl Boxes {
     async fn groups(&self) -> Result<Option<OwnGroups>, String> {
         let probe = || async {
             let boxes = self.clone();
-            blocking(move || boxes.probe()).await.map_err(|error| error.to_string())
+            let groups = blocking(move || boxes.find_groups()).await?;
+            self.try_empty_box(groups.clone())
+                .await
+                .context("boxes need Linux 5.11, and user namespaces for the node's user")?;
+            io::Result::Ok(groups)
         };
-        self.0.support.get_or_init(probe).await.clone()
+        self.0.support.get_or_init(|| probe().map_err(|error| error.to_string())).await.clone()
     }
 
-    fn probe(&self) -> io::Result<Option<OwnGroups>> {
+    fn find_groups(&self) -> io::Result<Option<OwnGroups>> {
         helper::check_available(self.0.config.isolation)?;
         let limited = OwnGroups::find().and_then(|own| {
             own.create(Resources::USUAL_MOST)?;
             own.remove_abandoned().map(|()| own)
         });
-        let groups = match limited {
-            Ok(own) => Some(own),
-            Err(_) if self.0.config.without_limits => None,
-            Err(error) => {
-                return Err(io::Error::other(format!(
-                    "memory, processor and processes cannot be limited ({error}); run the node as root or with \
-                     delegated control groups, or set without_limits = true under [boxes] in config.toml"
-                )));
-            }
-        };
+        match limited {
+            Ok(own) => Ok(Some(own)),
+            Err(_) if self.0.config.without_limits => Ok(None),
+            Err(error) => Err(io::Error::other(format!(
+                "memory, processor and processes cannot be limited ({error}); run the node as root \
+                 or with delegated control groups, or set without_limits = true under [boxes] in \
+                 config.toml"
+            ))),
+        }
+    }
+
+    /// Takes a box through all its steps, up to the start of a program that it does not have.
+    async fn try_empty_box(&self, groups: Option<OwnGroups>) -> io::Result<()> {
         let empty = self.temporary_dir()?;
-        self.0.ids.give(empty.path(), (0, 0))?;
-        let plan = Plan { image: empty.path().into(), scratch_bytes: 1 << 20, ..Plan::default() };
-        RunningBox::create(plan, self.0.ids, None, None)
-            .doing("boxes need Linux 5.11, and user namespaces for the node's user")?;
-        Ok(groups)
+        let ids = self.0.ids;
+        ids.chown(empty.path(), (0, 0))?;
+        let plan = BoxPlan {
+            image: empty.path().into(),
+            isolation: self.0.config.isolation,
+            command: vec![ABSENT_ENTRY.into()],
+            directory: "/".into(),
+            scratch_bytes: 1 << 20,
+            ..BoxPlan::default()
+        };
+        let create = move || {
+            let group = groups.map(|own| own.create(Resources::USUAL_MOST)).transpose()?;
+            RunningBox::create(plan, ids, group, None)
+        };
+        let mut running = blocking(create).await?;
+        running.sockets().listen(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)).await?;
+        let (_stdout, mut stderr) = running.start()?;
+        let mut printed = String::new();
+        stderr.read_to_string(&mut printed).await?;
+        running.remove().await;
+        if printed.contains(ABSENT_ENTRY) { Ok(()) } else { Err(io::Error::other(printed.trim())) }
     }
 
     pub(crate) fn temporary_dir(&self) -> io::Result<tempfile::TempDir> {
@@ -157,8 +189,16 @@ impl Boxes {
     ///
     /// # Errors
     /// An error of the file system.
-    pub fn hand_over(&self, dir: &Path, program: &BoxProgram) -> io::Result<()> {
-        state::walk(dir, |path, _| self.0.ids.give(path, (program.uid, program.gid)))
+    pub fn chown_tree(&self, dir: &Path, program: &BoxProgram) -> io::Result<()> {
+        state::walk(dir, |path, _| self.0.ids.chown(path, (program.uid, program.gid)))
+    }
+
+    /// Gives a restored file to the user and the group that it had on its last host, if both were of a box.
+    ///
+    /// # Errors
+    /// An error of the file system.
+    pub fn restore_owner(&self, path: &Path, uid: u32, gid: u32) -> io::Result<()> {
+        Ids::in_box(uid).zip(Ids::in_box(gid)).map_or(Ok(()), |owner| self.0.ids.chown(path, owner))
     }
 
     /// Makes a box. Its program waits for [`RunningBox::start`].
@@ -175,11 +215,16 @@ impl Boxes {
         self.create_from(self.plan(program, image, spec), image, limits).await
     }
 
-    pub(crate) fn plan(&self, program: &BoxProgram, image: &UnpackedImage, spec: BoxSpec) -> Plan {
-        let BoxSpec { args, mut env, files, state, addresses, limits } = spec;
+    pub(crate) fn plan(
+        &self,
+        program: &BoxProgram,
+        image: &UnpackedImage,
+        spec: BoxSpec,
+    ) -> BoxPlan {
+        let BoxSpec { args, mut env, files, state, addresses, limits, stop_signal } = spec;
         env.entry("PATH".into()).or_insert_with(|| DEFAULT_PATH.into());
         env.entry("HOME".into()).or_insert_with(|| "/tmp".into());
-        Plan {
+        BoxPlan {
             image: image.tree.clone(),
             isolation: self.0.config.isolation,
             command: program.entry.iter().cloned().chain(args).collect(),
@@ -190,18 +235,20 @@ impl Boxes {
             files,
             state,
             addresses,
-            ..Plan::default()
+            stop_signal,
+            ..BoxPlan::default()
         }
     }
 
     pub(crate) async fn create_from(
         &self,
-        plan: Plan,
+        plan: BoxPlan,
         image: &UnpackedImage,
         limits: Resources,
     ) -> io::Result<RunningBox> {
-        let (groups, ids, image) =
-            (self.groups().await.map_err(io::Error::other)?, self.0.ids, image.clone());
+        let groups = self.groups().await.map_err(io::Error::other)?;
+        let ids = self.0.ids;
+        let image = image.clone();
         // The first process of the box waits for the program, and counts too.
         let limits = Resources { processes: limits.processes.saturating_add(1), ..limits };
         blocking(move || {

@@ -1,9 +1,10 @@
 //! The control group of a box, in version 1 or 2 of the kernel's interface.
 //!
 //! In version 1 it lies below the node's own group. Version 2 allows no limits below a group with
-//! processes, so there it lies beside the node's.
+//! processes, so there it lies beside the node's. A node that is alone in its group, as in a unit of
+//! systemd, first moves one level down, so that its boxes stay within that group.
 
-use crate::Doing;
+use crate::IoContext;
 use protocol::service::Resources;
 use std::{
     fs, io,
@@ -14,11 +15,14 @@ use std::{
 
 const MOUNT: &str = "/sys/fs/cgroup";
 const V1_CONTROLLERS: [&str; 4] = ["memory", "cpu", "pids", "freezer"];
+const V2_CONTROLLERS: [&str; 3] = ["memory", "cpu", "pids"];
+/// The group into which a node moves.
+const NODE_GROUP: &str = "polity-node";
 const PERIOD_US: u64 = 100_000;
 /// The kernel takes no higher limit of processes.
 const MOST_PROCESSES: u64 = 4 << 20;
-/// The kernel tells the end of freezing only to those who ask: every millisecond, so many times.
-const FREEZE_LOOKS: u32 = 5_000;
+/// Polls of the freezer, 1 ms apart.
+const FREEZE_POLLS: u32 = 5_000;
 
 /// The groups of this process: one for each of [`V1_CONTROLLERS`], or the only one.
 #[derive(Clone, Debug)]
@@ -31,6 +35,15 @@ pub(crate) struct Cgroup {
     dirs: Vec<PathBuf>,
 }
 
+/// What the kernel has done to keep a box within its limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LimitsReached {
+    /// It has killed a process.
+    pub memory: bool,
+    /// It has refused a new process.
+    pub processes: bool,
+}
+
 impl OwnGroups {
     pub(crate) fn find() -> io::Result<Self> {
         let lines = fs::read_to_string("/proc/self/cgroup")?;
@@ -41,11 +54,19 @@ impl OwnGroups {
                 fields.find(|(names, _)| names.split(',').any(|name| name == controller))?;
             Some(Path::new(MOUNT).join(controller).join(path.trim_start_matches('/')))
         };
-        let v1 = V1_CONTROLLERS.into_iter().map(path_of).collect::<Option<Vec<_>>>();
-        let v2 = path_of("").filter(|_| Path::new(MOUNT).join("cgroup.controllers").exists());
-        v1.or(v2.map(|path| vec![path]))
-            .map(Self)
-            .ok_or_else(|| io::Error::other("this machine has no control groups"))
+        if let Some(groups) = V1_CONTROLLERS.into_iter().map(path_of).collect() {
+            return Ok(Self(groups));
+        }
+        let own = path_of("").filter(|_| Path::new(MOUNT).join("cgroup.controllers").exists());
+        let own = own.ok_or_else(|| io::Error::other("this machine has no control groups"))?;
+        let groups = Self(vec![move_down_if_alone(own)?]);
+        for parent in groups.parents() {
+            let file = parent.join("cgroup.subtree_control");
+            if !lists_controllers(&file)? {
+                write(&file, &V2_CONTROLLERS.map(|name| format!("+{name}")).join(" "))?;
+            }
+        }
+        Ok(groups)
     }
 
     fn is_v2(&self) -> bool {
@@ -84,7 +105,7 @@ impl OwnGroups {
             let dir = parent.join(&name);
             // A node that was killed may have had the same process id.
             remove(&dir);
-            fs::create_dir(&dir).doing(parent.display())?;
+            fs::create_dir(&dir).context(parent.display())?;
             group.dirs.push(dir);
         }
         group.limit(limits).map(|()| group)
@@ -108,9 +129,6 @@ impl Cgroup {
     fn limit(&self, limits: Resources) -> io::Result<()> {
         let quota = (limits.millicores.min(1 << 30) * PERIOD_US / 1_000).max(1_000);
         let is_v2 = self.own.is_v2();
-        if is_v2 && !self.file(("", "cpu.max")).exists() {
-            write(&self.dirs[0].with_file_name("cgroup.subtree_control"), "+memory +cpu +pids")?;
-        }
         self.write(("memory.limit_in_bytes", "memory.max"), limits.memory_bytes)?;
         // A machine without swap lacks this file.
         disk::if_present(self.write(
@@ -126,7 +144,7 @@ impl Cgroup {
     }
 
     /// The files to which a process with one thread writes `0` to enter the group, and to leave it.
-    pub(crate) fn entrances(&self) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    pub(crate) fn membership_files(&self) -> (Vec<PathBuf>, Vec<PathBuf>) {
         // Moving a thread is much faster than moving a process, for which the kernel waits for all cores.
         let name = if self.own.is_v2() { "cgroup.procs" } else { "tasks" };
         let files = |dirs: &[PathBuf]| dirs.iter().map(|dir| dir.join(name)).collect();
@@ -142,7 +160,7 @@ impl Cgroup {
     /// Returns when all processes stand still, or go on.
     pub(crate) fn set_frozen(&self, frozen: bool) -> io::Result<()> {
         let (file, text) = self.freezer(frozen);
-        for _ in 0..FREEZE_LOOKS {
+        for _ in 0..FREEZE_POLLS {
             write(&file, text)?;
             let state = fs::read_to_string(self.file(("freezer.state", "cgroup.events")))?;
             if !frozen || state.lines().any(|line| matches!(line, "FROZEN" | "frozen 1")) {
@@ -153,8 +171,7 @@ impl Cgroup {
         Err(io::Error::other("a process of the box cannot be frozen"))
     }
 
-    /// Whether the kernel has killed a process for lack of memory, and whether it has refused a new one.
-    pub(crate) fn reached_limits(&self) -> io::Result<(bool, bool)> {
+    pub(crate) fn reached_limits(&self) -> io::Result<LimitsReached> {
         let has_counted = |names, counter: &str| {
             let text = fs::read_to_string(self.file(names))?;
             Ok::<_, io::Error>(
@@ -162,10 +179,10 @@ impl Cgroup {
                     .any(|line| line.strip_prefix(counter).is_some_and(|count| count != "0")),
             )
         };
-        Ok((
-            has_counted(("memory.oom_control", "memory.events"), "oom_kill ")?,
-            has_counted(("pids.events", "pids.events"), "max ")?,
-        ))
+        Ok(LimitsReached {
+            memory: has_counted(("memory.oom_control", "memory.events"), "oom_kill ")?,
+            processes: has_counted(("pids.events", "pids.events"), "max ")?,
+        })
     }
 }
 
@@ -175,10 +192,32 @@ impl Drop for Cgroup {
     }
 }
 
+/// Returns the group of version 2 in which this process is afterwards.
+fn move_down_if_alone(own: PathBuf) -> io::Result<PathBuf> {
+    let is_alone =
+        fs::read_to_string(own.join("cgroup.procs"))?.trim() == std::process::id().to_string();
+    if !is_alone
+        || own.ends_with(NODE_GROUP)
+        || !lists_controllers(&own.join("cgroup.controllers"))?
+    {
+        return Ok(own);
+    }
+    let below = own.join(NODE_GROUP);
+    fs::create_dir_all(&below).context(own.display())?;
+    write(&below.join("cgroup.procs"), "0")?;
+    Ok(below)
+}
+
+fn lists_controllers(file: &Path) -> io::Result<bool> {
+    let text = fs::read_to_string(file).context(file.display())?;
+    Ok(V2_CONTROLLERS.iter().all(|wanted| text.split_whitespace().any(|name| name == *wanted)))
+}
+
 /// Unlike `fs::write` this does not try to create the file.
 fn write(path: &Path, text: &str) -> io::Result<()> {
     let file = fs::OpenOptions::new().write(true).open(path);
-    file.and_then(|mut file| io::Write::write_all(&mut file, text.as_bytes())).doing(path.display())
+    file.and_then(|mut file| io::Write::write_all(&mut file, text.as_bytes()))
+        .context(path.display())
 }
 
 fn remove(dir: &Path) {

@@ -45,8 +45,13 @@ impl Ids {
         write("gid_map", format!("0 {gid} {count}"))
     }
 
+    /// The user or group of a box for which an id of the machine stands.
+    pub(crate) fn in_box(id: u32) -> Option<u32> {
+        id.checked_sub(FIRST_ID).filter(|id| *id < USER_IDS)
+    }
+
     /// Gives a file to a user and a group of the box.
-    pub(crate) fn give(self, path: &Path, (uid, gid): (u32, u32)) -> io::Result<()> {
+    pub(crate) fn chown(self, path: &Path, (uid, gid): (u32, u32)) -> io::Result<()> {
         match self {
             Self::Range => lchown(path, Some(FIRST_ID + uid), Some(FIRST_ID + gid)),
             Self::Single => Ok(()),

@@ -1,6 +1,6 @@
 //! Unpacks images into directories, and keeps those that were used last.
 
-use crate::{Doing, blocking, ids::Ids, state::remove_tree};
+use crate::{IoContext, blocking, ids::Ids, state::remove_tree};
 use bytes::Bytes;
 use identity::canonical;
 use objects::{Cid, FileWalker, NODE_BYTES};
@@ -23,6 +23,8 @@ use tokio::{runtime::Handle, sync::OnceCell};
 
 /// What a file or a directory takes on a disk beyond its bytes, roughly.
 const ITEM_BYTES: u64 = 4_096;
+/// Smaller files stay apart, because `cp` refuses to copy a template over a link to it.
+const SHARED_BYTES: u64 = 256 << 10;
 /// In the directory of an image: the tree, and a file with its size that is written last and touched at
 /// each use.
 const TREE: &str = "tree";
@@ -69,7 +71,9 @@ impl Images {
                 return size.set_modified(SystemTime::now());
             }
             fetch.await?;
-            let (images, dir, runtime) = (self.clone(), dir.clone(), Handle::current());
+            let images = self.clone();
+            let dir = dir.clone();
+            let runtime = Handle::current();
             blocking(move || images.unpack(image, &dir, &runtime)).await
         };
         cell.get_or_try_init(|| unpack).await?;
@@ -158,31 +162,39 @@ impl Images {
                 ItemContent::Link(target) => std::os::unix::fs::symlink(target, &path)
                     .and_then(|()| self.finish(&path, item)),
                 ItemContent::File(cid, size_bytes) => {
-                    // Equal files share their space. A write in a box goes to a copy in its scratch layer.
+                    // Large equal files share their space. A write in a box goes to a copy in its scratch
+                    // layer.
                     let first = written
                         .insert((cid, item.mode, item.uid, item.gid, item.modified), path.clone());
-                    match first.map(|first| fs::hard_link(first, &path)) {
+                    match first
+                        .filter(|_| *size_bytes >= SHARED_BYTES)
+                        .map(|first| fs::hard_link(first, &path))
+                    {
                         Some(Ok(())) => Ok(()),
                         _ => write_file(&path, FileWalker::new(*cid, *size_bytes), read)
                             .and_then(|()| self.finish(&path, item)),
                     }
                 }
             };
-            write().doing(protocol::printable(&item.path, 200))?;
+            write().context(protocol::printable(&item.path, 200))?;
         }
         let mut directories = items.iter().filter(|item| item.content == ItemContent::Directory);
         directories.try_for_each(|item| self.finish(&top.join(&item.path), item))?;
         fs::set_permissions(top, Permissions::from_mode(0o755))?;
-        self.ids.give(top, (0, 0))
+        self.ids.chown(top, (0, 0))
     }
 
     fn finish(&self, path: &Path, item: &ImageItem) -> io::Result<()> {
-        self.ids.give(path, (item.uid, item.gid))?;
+        self.ids.chown(path, (item.uid, item.gid))?;
         // A node without root must be able to read and remove what it has written.
         let needed = if item.content == ItemContent::Directory { 0o700 } else { 0o400 };
         if !matches!(item.content, ItemContent::Link(_)) {
             let mode = item.mode | if self.ids == Ids::Single { needed } else { 0 };
             fs::set_permissions(path, Permissions::from_mode(mode))?;
+        }
+        // Web servers tell by the time of a file whether it has changed, so most keep that of their unpacking.
+        if item.modified == 0 {
+            return Ok(());
         }
         let time = Timespec { tv_sec: item.modified.into(), tv_nsec: 0 };
         let times = Timestamps { last_access: time, last_modification: time };

@@ -21,30 +21,42 @@ mod sockets;
 mod state;
 
 pub use boxes::{BoxSpec, Boxes, Fetch};
+pub use cgroup::LimitsReached;
 pub use config::{Config, Isolation};
 pub use helper::run_helper_if_asked;
 pub use images::UnpackedImage;
 pub use running_box::{BoxEnd, RunningBox};
 pub use sockets::Sockets;
-pub use state::{measure_state, remove_tree};
+pub use state::{flush_changed_since, remove_tree, state_bytes};
 
 use std::io;
 
 /// Adds to an error what was being done.
-trait Doing<T> {
-    fn doing(self, what: impl std::fmt::Display) -> io::Result<T>;
+trait IoContext<T> {
+    fn context(self, what: impl std::fmt::Display) -> io::Result<T>;
 }
 
-impl<T, E: Into<io::Error>> Doing<T> for Result<T, E> {
-    fn doing(self, what: impl std::fmt::Display) -> io::Result<T> {
+impl<T, E: Into<io::Error>> IoContext<T> for Result<T, E> {
+    fn context(self, what: impl std::fmt::Display) -> io::Result<T> {
         self.map_err(Into::into)
             .map_err(|error| io::Error::new(error.kind(), format!("{what}: {error}")))
     }
 }
 
+/// The exit code of a process, or 128 and the number of the signal that ended it, as a shell has it.
+fn exit_code(code: Option<i32>, signal: Option<i32>) -> u8 {
+    code.or(signal.map(|signal| 128 + signal)).unwrap_or(255) as u8
+}
+
 /// Runs work that waits for the disk or for a process, on a thread for that.
-async fn blocking<T: Send + 'static>(
+///
+/// # Errors
+/// That of the work.
+pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await?
+    match tokio::task::spawn_blocking(work).await {
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        joined => joined?,
+    }
 }

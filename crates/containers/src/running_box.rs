@@ -1,9 +1,10 @@
 //! One box, as its node sees it.
 
 use crate::{
-    Doing, Sockets, UnpackedImage, blocking,
-    cgroup::Cgroup,
-    helper::{self, Channel, Order, Plan},
+    IoContext, Sockets, UnpackedImage, blocking,
+    cgroup::{Cgroup, LimitsReached},
+    exit_code,
+    helper::{self, BoxPlan, Channel, SupervisorCommand},
     ids::Ids,
 };
 use rustix::{
@@ -23,8 +24,8 @@ use std::{
 };
 use tokio::net::unix::pipe;
 
-/// How often the node looks whether all processes have stopped, a millisecond apart.
-const STOP_LOOKS: u32 = 5_000;
+/// Polls of whether all processes have stopped, 1 ms apart.
+const STOP_POLLS: u32 = 5_000;
 
 /// Dropping it kills its processes, and waits for their end; [`Self::remove`] does so without blocking.
 pub struct RunningBox {
@@ -44,32 +45,31 @@ struct Supervisor {
 pub struct BoxEnd {
     /// The exit code of the program, or 128 and the number of the signal that ended it.
     pub code: u8,
-    /// The kernel has killed a process of the box for lack of memory.
-    pub lacked_memory: bool,
-    /// The kernel has refused it a further process.
-    pub lacked_processes: bool,
+    pub reached: LimitsReached,
 }
 
 impl RunningBox {
     pub(crate) fn create(
-        mut plan: Plan,
+        mut plan: BoxPlan,
         ids: Ids,
         cgroup: Option<Cgroup>,
         image: Option<UnpackedImage>,
     ) -> io::Result<Self> {
         plan.has_one_user = ids == Ids::Single;
         if let Some(cgroup) = &cgroup {
-            (plan.enter_group, plan.leave_group) = cgroup.entrances();
+            (plan.enter_group, plan.leave_group) = cgroup.membership_files();
             let (file, text) = cgroup.freezer(false);
             plan.thaw = Some((file, text.into()));
         }
-        let ((ours, theirs), stdout, stderr) = (UnixStream::pair()?, io::pipe()?, io::pipe()?);
+        let (ours, theirs) = UnixStream::pair()?;
+        let stdout = io::pipe()?;
+        let stderr = io::pipe()?;
         // Programs open /dev/stdout, as another user.
         [&stdout.1, &stderr.1]
             .into_iter()
             .try_for_each(|pipe| rustix::fs::fchmod(pipe, Mode::from_raw_mode(0o666)))?;
-        let (mut channel, mut command) =
-            (Channel::new(ours.try_clone()?), helper::command(helper::SUPERVISOR));
+        let mut channel = Channel::new(ours.try_clone()?);
+        let mut command = helper::command(helper::SUPERVISOR);
         // A Ctrl-C at the node's terminal is for the node.
         command.stdin(OwnedFd::from(theirs)).stdout(stdout.1).stderr(stderr.1).process_group(0);
         let supervisor = Supervisor { process: command.spawn()?, channel: ours };
@@ -77,7 +77,7 @@ impl RunningBox {
         let pidfd = pidfd_open(Pid::from_child(&supervisor.process), PidfdFlags::empty())?;
         channel.send(&plan)?;
         channel.receive_result::<()>()?;
-        ids.map(supervisor.process.id()).doing("the users of the box cannot be set")?;
+        ids.map(supervisor.process.id()).context("the users of the box cannot be set")?;
         channel.send(&())?;
         channel.receive_result::<()>()?;
         let output = Some((stdout.0.into(), stderr.0.into()));
@@ -105,16 +105,16 @@ impl RunningBox {
     /// If it was started before, or the box has ended.
     pub fn start(&mut self) -> io::Result<(pipe::Receiver, pipe::Receiver)> {
         let (stdout, stderr) = self.output.take().ok_or(io::ErrorKind::AlreadyExists)?;
-        self.sockets.order(&Order::Start)?;
+        self.sockets.send(&SupervisorCommand::Start)?;
         Ok((pipe::Receiver::from_owned_fd(stdout)?, pipe::Receiver::from_owned_fd(stderr)?))
     }
 
-    /// Asks the program to end, with SIGTERM.
+    /// Asks the program to end, with its signal for that.
     ///
     /// # Errors
     /// If the box has ended.
     pub fn terminate(&self) -> io::Result<()> {
-        self.sockets.order(&Order::Terminate)
+        self.sockets.send(&SupervisorCommand::Terminate)
     }
 
     /// Waits for the end of the program, with which all other processes of the box end.
@@ -128,18 +128,17 @@ impl RunningBox {
         pidfd.readable().await?;
         let status =
             waitid(WaitId::PidFd(pidfd.as_fd()), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT)?;
-        let code = status
-            .and_then(|it| it.exit_status().or(it.terminating_signal().map(|signal| 128 + signal)));
-        let (lacked_memory, lacked_processes) = self.reached_limits()?;
-        Ok(BoxEnd { code: code.unwrap_or(255) as u8, lacked_memory, lacked_processes })
+        let code = exit_code(
+            status.and_then(|it| it.exit_status()),
+            status.and_then(|it| it.terminating_signal()),
+        );
+        Ok(BoxEnd { code, reached: self.reached_limits()? })
     }
 
-    /// Whether the kernel has killed a process for lack of memory, and whether it has refused a new one.
-    ///
     /// # Errors
     /// An error of the system.
-    pub fn reached_limits(&self) -> io::Result<(bool, bool)> {
-        self.cgroup.as_ref().map_or(Ok((false, false)), |cgroup| cgroup.reached_limits())
+    pub fn reached_limits(&self) -> io::Result<LimitsReached> {
+        self.cgroup.as_ref().map_or(Ok(LimitsReached::default()), |cgroup| cgroup.reached_limits())
     }
 
     /// Returns when all processes of the box stand still, or go on.
@@ -147,7 +146,8 @@ impl RunningBox {
     /// # Errors
     /// If a process hangs in the kernel.
     pub async fn set_frozen(&self, frozen: bool) -> io::Result<()> {
-        let (cgroup, supervisor) = (self.cgroup.clone(), self.supervisor.process.id());
+        let cgroup = self.cgroup.clone();
+        let supervisor = self.supervisor.process.id();
         blocking(move || {
             cgroup.map_or_else(|| signal_all(supervisor, frozen), |it| it.set_frozen(frozen))
         })
@@ -173,7 +173,7 @@ impl Drop for Supervisor {
 
 /// Stops or continues all processes below one, for a box without a control group.
 fn signal_all(top: u32, stops: bool) -> io::Result<()> {
-    for _ in 0..STOP_LOOKS {
+    for _ in 0..STOP_POLLS {
         let (mut waiting, mut has_stopped) = (vec![top], true);
         while let Some(pid) = waiting.pop() {
             // A process that has ended meanwhile needs no signal, and has no threads.

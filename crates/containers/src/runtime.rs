@@ -31,9 +31,9 @@ const PREPARED: usize = 8;
 const TASK_DIR: &str = "/out";
 const OUTPUT_FILES: usize = 10_000;
 
-pub(crate) type Loaded = Result<Arc<Prepared>, NoResult>;
+pub(crate) type Loaded = Result<Arc<LoadedProgram>, NoResult>;
 
-pub(crate) struct Prepared {
+pub(crate) struct LoadedProgram {
     service: Service,
     program: BoxProgram,
     image: UnpackedImage,
@@ -64,9 +64,8 @@ impl Runtime for Boxes {
     fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
         let runner = |loaded: Loaded| {
             let boxes = self.clone();
-            Box::new(move |request| {
-                async move { boxes.run_in(loaded, Some(TASK_DIR), request).await }.boxed()
-            }) as PreparedProgram
+            Box::new(move |request| async move { boxes.run_task(loaded, request).await }.boxed())
+                as PreparedProgram
         };
         future::ready(self.find(program).map(runner)).boxed()
     }
@@ -74,7 +73,7 @@ impl Runtime for Boxes {
     fn run(&self, request: RunRequest) -> Answer<'_, RunResult> {
         Box::pin(async move {
             let loaded = self.load(request.program, &request.bytes).await;
-            self.run_in(loaded, Some(TASK_DIR), request).await
+            self.run_task(loaded, request).await
         })
     }
 }
@@ -96,7 +95,7 @@ impl Boxes {
                     tracing::warn!(program = %cid, %error, "a box cannot run here");
                     NoResult::Refused
                 })?;
-                Ok(Arc::new(Prepared { service, program, image }))
+                Ok(Arc::new(LoadedProgram { service, program, image }))
             }
             Err(_) => Err(NoResult::BadProgram),
         };
@@ -106,24 +105,28 @@ impl Boxes {
         loaded
     }
 
-    /// Runs a program as a task, but in its own working directory.
+    /// Runs a program as a task, but in its own working directory, and without waiting for other tasks.
     pub async fn call(&self, request: RunRequest) -> RunResult {
-        let loaded = self.load(request.program, &request.bytes).await;
-        self.run_in(loaded, None, request).await
+        match self.load(request.program, &request.bytes).await {
+            Ok(loaded) => self.run_in(&loaded, &loaded.program.directory, request).await,
+            Err(reason) => RunResult::NoResult(reason),
+        }
+    }
+
+    async fn run_task(&self, loaded: Loaded, request: RunRequest) -> RunResult {
+        let _slot = self.0.task_slots.acquire().await;
+        match loaded {
+            Ok(loaded) => self.run_in(&loaded, TASK_DIR, request).await,
+            Err(reason) => RunResult::NoResult(reason),
+        }
     }
 
     async fn run_in(
         &self,
-        loaded: Loaded,
-        directory: Option<&str>,
+        prepared: &LoadedProgram,
+        directory: &str,
         request: RunRequest,
     ) -> RunResult {
-        let prepared = match &loaded {
-            Ok(prepared) => prepared,
-            Err(reason) => return RunResult::NoResult(*reason),
-        };
-        let directory = directory.unwrap_or(&prepared.program.directory);
-        let _slot = self.0.task_slots.acquire().await;
         let wall_time = Duration::from_millis(request.limits.wall_ms);
         match tokio::time::timeout(wall_time, self.run_to_end(prepared, directory, request)).await {
             Ok(Ok(output)) => RunResult::Done(output),
@@ -137,17 +140,18 @@ impl Boxes {
 
     async fn run_to_end(
         &self,
-        Prepared { service, program, image }: &Prepared,
+        LoadedProgram { service, program, image }: &LoadedProgram,
         directory: &str,
         request: RunRequest,
     ) -> io::Result<RunOutput> {
         let RunRequest { args, inputs, stdin, env, limits, .. } = request;
-        let (boxes, user) = (self.clone(), program.clone());
+        let boxes = self.clone();
+        let user = program.clone();
         let dir = blocking(move || {
             let dir = boxes.temporary_dir()?;
             write_inputs(&dir.path().join("in"), &inputs)?;
             fs::write(dir.path().join("stdin"), stdin.unwrap_or_default())?;
-            boxes.hand_over(dir.path(), &user).map(|()| dir)
+            boxes.chown_tree(dir.path(), &user).map(|()| dir)
         });
         let dir = dir.await?;
         let defaults = service
@@ -173,7 +177,8 @@ impl Boxes {
             output_bytes: limits.output_bytes,
         });
         let mut running = self.create_from(plan, image, resources).await?;
-        let (outputs, (stdout, stderr)) = (running.open_outputs()?, running.start()?);
+        let outputs = running.open_outputs()?;
+        let (stdout, stderr) = running.start()?;
         let (mut printed, mut errors) = (Vec::new(), Vec::new());
         let reading = future::try_join(
             read(stdout, &mut printed, limits.output_bytes),
@@ -191,12 +196,14 @@ impl Boxes {
         .await?;
         let end = match (end, &files) {
             (None, _) | (_, None) => End::OutputLimit,
-            (Some(BoxEnd { lacked_memory: true, code: 1.., .. }), _) => End::OutOfMemory,
+            (Some(BoxEnd { code: 1.., reached }), _) if reached.memory => End::OutOfMemory,
             (Some(BoxEnd { code, .. }), _) => End::Exit(code.into()),
         };
         errors.truncate(limits.output_bytes as usize);
         printed.truncate(limits.output_bytes as usize - errors.len());
-        let (stdout, stderr, outputs) = (printed.into(), errors.into(), files.unwrap_or_default());
+        let stdout = printed.into();
+        let stderr = errors.into();
+        let outputs = files.unwrap_or_default();
         Ok(RunOutput {
             end,
             fuel_used: 0,
@@ -228,8 +235,8 @@ fn write_inputs(top: &Path, inputs: &[(String, Bytes)]) -> io::Result<()> {
 
 /// The regular files below a directory, sorted, unless they are too many or have more than `room` bytes.
 fn read_outputs(dir: &File, mut room: u64) -> io::Result<Option<Vec<(String, Bytes)>>> {
-    let (top, mut files) =
-        (PathBuf::from(format!("/proc/self/fd/{}/.", dir.as_raw_fd())), Vec::new());
+    let top = PathBuf::from(format!("/proc/self/fd/{}/.", dir.as_raw_fd()));
+    let mut files = Vec::new();
     let read = state::walk(&top, |path, metadata| {
         let Some(name) = path.strip_prefix(&top).ok().filter(|_| metadata.is_file()) else {
             return Ok(());

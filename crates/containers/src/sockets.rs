@@ -2,7 +2,7 @@
 
 use crate::{
     blocking,
-    helper::{Channel, Order},
+    helper::{Channel, SupervisorCommand},
 };
 use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use std::{
@@ -25,18 +25,18 @@ impl Sockets {
         Self(Arc::new((channel.into(), supervisor)))
     }
 
-    pub(crate) fn order(&self, order: &Order) -> io::Result<()> {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).send(order)
+    pub(crate) fn send(&self, command: &SupervisorCommand) -> io::Result<()> {
+        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).send(command)
     }
 
     async fn socket(&self, is_ipv6: bool) -> io::Result<TcpSocket> {
         let shared = self.0.clone();
         blocking(move || {
             let mut channel = shared.0.lock().unwrap_or_else(PoisonError::into_inner);
-            channel.send(&Order::OpenSocket { is_ipv6 })?;
+            channel.send(&SupervisorCommand::OpenSocket { is_ipv6 })?;
             let socket =
                 pidfd_getfd(&shared.1, channel.receive_result()?, PidfdGetfdFlags::empty());
-            channel.send(&Order::CloseSocket)?;
+            channel.send(&SupervisorCommand::CloseSocket)?;
             Ok(TcpSocket::from_std_stream(socket?.into()))
         })
         .await

@@ -1,8 +1,10 @@
-//! Walks the directories that last. A box has made their content, so no link in them is followed.
+//! Walks state directories. A box has made their content, so no link in them is followed.
 
+use crate::IoContext;
 use std::{
-    fs::{self, Metadata, Permissions},
+    fs::{self, File, Metadata, Permissions},
     io,
+    os::fd::AsRawFd,
     os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt},
     path::Path,
 };
@@ -19,7 +21,7 @@ pub(crate) fn walk(
     let mut waiting = vec![top.to_path_buf()];
     while let Some(path) = waiting.pop() {
         let Some(metadata) = disk::if_present(fs::symlink_metadata(&path))? else { continue };
-        visit(&path, &metadata)?;
+        visit(&path, &metadata).context(protocol::printable(&path.to_string_lossy(), 300))?;
         if metadata.is_dir() {
             for entry in disk::if_present(fs::read_dir(&path))?.into_iter().flatten() {
                 waiting.push(entry?.path());
@@ -31,26 +33,50 @@ pub(crate) fn walk(
 
 /// The space that a directory takes on its disk.
 ///
-/// With `flush_since`, in seconds since 1970, this writes out the files that have changed since then, and
-/// the box must be frozen. A write through a memory map changes a file's times only if its page was
-/// clean, so without this the next snapshot could take the file for unchanged.
-///
 /// # Errors
 /// An error of the file system.
-pub fn measure_state(dir: &Path, flush_since: Option<i64>) -> io::Result<u64> {
+pub fn state_bytes(dir: &Path) -> io::Result<u64> {
     let mut total = 0;
     walk(dir, |path, metadata| {
         total += (metadata.blocks() * 512).max(LEAST_BYTES);
-        if metadata.is_file() && flush_since.is_some_and(|since| metadata.ctime() >= since) {
-            fs::OpenOptions::new()
-                .read(true)
-                .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK)
-                .open(path)?
-                .sync_data()?;
-        }
-        Ok(())
+        if metadata.is_dir() { make_readable(path, metadata) } else { Ok(()) }
     })?;
     Ok(total)
+}
+
+/// Prepares the state of a frozen box for a snapshot: writes out the files that have changed since a time,
+/// in seconds since 1970. A write through a memory map changes a file's times only if its page was clean,
+/// so without this the next snapshot could take the file for unchanged.
+///
+/// # Errors
+/// An error of the file system.
+pub fn flush_changed_since(dir: &Path, since: i64) -> io::Result<()> {
+    walk(dir, |path, metadata| {
+        make_readable(path, metadata)?;
+        if metadata.is_file() && metadata.ctime() >= since {
+            open(path, libc::O_NONBLOCK)?.sync_data()?;
+        }
+        Ok(())
+    })
+}
+
+fn open(path: &Path, flags: i32) -> io::Result<File> {
+    File::options().read(true).custom_flags(libc::O_NOFOLLOW | flags).open(path)
+}
+
+/// Root in a box reads its files whatever their modes are, but a node without root does not.
+fn make_readable(path: &Path, metadata: &Metadata) -> io::Result<()> {
+    let needed = if metadata.is_dir() { 0o500 } else { 0o400 };
+    if metadata.mode() & needed == needed || rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    // Through a descriptor, because the box may have put a link in its place.
+    let Some(file) = disk::if_present(open(path, libc::O_PATH))? else { return Ok(()) };
+    if file.metadata()?.ino() != metadata.ino() {
+        return Ok(());
+    }
+    let mode = Permissions::from_mode(metadata.mode() | needed);
+    fs::set_permissions(format!("/proc/self/fd/{}", file.as_raw_fd()), mode)
 }
 
 /// Removes a directory to which no box writes, even if parts of it are read-only.

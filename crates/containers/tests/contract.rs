@@ -46,10 +46,8 @@ async fn boxes_are_a_runtime() {
         canonical::encode(&Image { pages: vec![page.cid], size_bytes: busybox.size_bytes }),
     );
     let program = |script: &str| {
-        let (entry, arch) = (
-            ["/busybox", "sh", "-c", script, "sh"].map(String::from).into(),
-            env::consts::ARCH.into(),
-        );
+        let entry = ["/busybox", "sh", "-c", script, "sh"].map(String::from).into();
+        let arch = env::consts::ARCH.into();
         let program =
             BoxProgram { image: image.cid, arch, entry, directory: "/".into(), uid: 7, gid: 7 };
         Bytes::from(canonical::encode(&Service::of(Program::Box(program))))
@@ -63,11 +61,12 @@ async fn boxes_are_a_runtime() {
         invalid: Bytes::from_static(b"no service"),
     };
     blocks.extend([page, image]);
-    let (blobs, dir) = (Arc::new(sim::blobs::MemoryBlobs::default()), tempfile::tempdir().unwrap());
+    let blobs = Arc::new(sim::blobs::MemoryBlobs::default());
+    let dir = tempfile::tempdir().unwrap();
     blobs.put(blocks.into_iter().map(|block| (block.cid, block.bytes)).collect()).await.unwrap();
     let config = Config { without_limits: true, ..Config::default() };
     let boxes =
-        Boxes::new(config, (dir.path().into(), 2), blobs, Arc::new(|_| async { Ok(()) }.boxed()))
+        Boxes::new(config, dir.path().into(), 2, blobs, Arc::new(|_| async { Ok(()) }.boxed()))
             .unwrap();
     any_runtime(&boxes, &programs).await;
 }

@@ -102,7 +102,8 @@ impl Ledger {
         if self.rules() < CATALOG_RULES {
             return Err(Refusal::OlderRules(CATALOG_RULES));
         }
-        let (owner, issued) = (self.owner_of(&signed.by)?, signed.payload.issued);
+        let owner = self.owner_of(&signed.by)?;
+        let issued = signed.payload.issued;
         let expires = issued.after_ms(Attestation::LIFETIME_MS);
         if expires <= time || issued > time.after_ms(Attestation::LIFETIME_MS) {
             return Err(Refusal::AttestedAtAnotherTime(issued));

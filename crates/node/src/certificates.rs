@@ -123,8 +123,8 @@ fn read_files(
 
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let (now, mut current) =
-            (self.clock.now(), self.current.lock().unwrap_or_else(PoisonError::into_inner));
+        let now = self.clock.now();
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if current.as_ref().is_none_or(|it| now.0.abs_diff(it.checked.0) >= REFRESH_MS) {
             if let Err(error) = self.refresh(&mut current) {
                 tracing::warn!(error = format!("{error:#}"), "the API keeps its old certificate");
@@ -167,7 +167,8 @@ mod tests {
         data.owner_key_or_new([1; 32]).unwrap();
         let clock = Arc::new(SetClock(1_800_000_000_000.into()));
         let config = toml::from_str("addr = '127.0.0.1:0'").unwrap();
-        let (addresses, current) = (Box::new(Vec::new), Mutex::default());
+        let addresses = Box::new(Vec::new);
+        let current = Mutex::default();
         let certificates = Certificates { config, data, clock: clock.clone(), addresses, current };
         let mut current = None;
         let mut after_days = |days: u64| {

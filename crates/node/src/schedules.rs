@@ -19,8 +19,9 @@ pub(crate) async fn run(
     data: DataDir,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<()> {
-    let (mut runs, mut running, mut pause_ms) =
-        (FuturesUnordered::new(), BTreeSet::new(), CHECK_MS);
+    let mut runs = FuturesUnordered::new();
+    let mut running = BTreeSet::new();
+    let mut pause_ms = CHECK_MS;
     loop {
         tokio::select! {
             () = clock.pause(pause_ms) => pause_ms = CHECK_MS,

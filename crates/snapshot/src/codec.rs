@@ -58,7 +58,8 @@ impl ChunkCodec {
         if let Some(cipher) = &self.cipher {
             let wrong = || malformed("a part was not encrypted with its key");
             let (nonce, rest) = sealed.split_first_chunk().ok_or_else(wrong)?;
-            let (nonce, mut rest) = (Nonce::assume_unique_for_key(*nonce), rest.to_vec());
+            let nonce = Nonce::assume_unique_for_key(*nonce);
+            let mut rest = rest.to_vec();
             let length =
                 cipher.open_in_place(nonce, Aad::empty(), &mut rest).map_err(|_| wrong())?.len();
             sealed = Bytes::from(rest).slice(..length);

@@ -29,7 +29,8 @@ pub enum Change {
 /// What has changed from one snapshot to the other, in the order of the paths. Under different keys
 /// equal content has different ids; then all files that are not empty count as modified.
 pub fn diff(old: &Snapshot, new: &Snapshot) -> Vec<Difference> {
-    let (mut old, mut new) = (old.items.iter().peekable(), new.items.iter().peekable());
+    let mut old = old.items.iter().peekable();
+    let mut new = new.items.iter().peekable();
     let mut differences = Vec::new();
     loop {
         let order = match (old.peek(), new.peek()) {

@@ -112,7 +112,8 @@ impl Encryption {
     }
 
     fn new_key(&self) -> Result<SeriesKey, Failure> {
-        let (secret, recipients) = (Zeroizing::new(machine::entropy()?), self.recipients()?);
+        let secret = Zeroizing::new(machine::entropy()?);
+        let recipients = self.recipients()?;
         let encryptor = age::Encryptor::with_recipients(recipients.iter().map(AsRef::as_ref));
         let mut writer = encryptor
             .map_err(Failure::internal)?

@@ -140,7 +140,8 @@ pub async fn objects_only_in(
     one: Cid,
     others: Vec<Cid>,
 ) -> Result<Vec<Cid>, Failure> {
-    let (series, root) = (format::series_of(full_name), read_root(node, one).await?);
+    let series = format::series_of(full_name);
+    let root = read_root(node, one).await?;
     if root.series != series || others.contains(&one) {
         return Ok(Vec::new());
     }

@@ -169,7 +169,8 @@ pub(crate) fn encode_index(items: &[Item]) -> Result<Vec<u8>, Failure> {
 
 /// Reads an index, and refuses one with which a restore could write outside of its target.
 pub(crate) fn decode_index(mut bytes: &[u8]) -> Result<Vec<Item>, Failure> {
-    let (mut items, mut directories) = (Vec::<Item>::new(), Vec::<usize>::new());
+    let mut items = Vec::<Item>::new();
+    let mut directories = Vec::<usize>::new();
     while !bytes.is_empty() {
         let cut = || malformed("its index is cut off");
         let (length, rest) = bytes.split_first_chunk().ok_or_else(cut)?;
@@ -219,7 +220,8 @@ mod tests {
 
     #[test]
     fn an_index_cannot_lead_out_of_the_target() {
-        let (dir, file) = (ItemKind::Directory, ItemKind::File(FileContent::default()));
+        let dir = ItemKind::Directory;
+        let file = ItemKind::File(FileContent::default());
         let link = ItemKind::Symlink(ByteBuf::from("/etc"));
         let good =
             [("", dir.clone()), ("a", dir.clone()), ("a/b", file.clone()), ("a.c", link.clone())];

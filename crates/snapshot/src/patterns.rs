@@ -63,7 +63,8 @@ impl Rule {
         let pattern = Pattern::new(relative).map_err(|error| {
             Failure::usage(format!("the pattern {} is invalid: {}", text::escape(text), error.msg))
         })?;
-        let (from_top, only_directories) = (trimmed.contains('/'), meant.ends_with('/'));
+        let from_top = trimmed.contains('/');
+        let only_directories = meant.ends_with('/');
         Ok(Self {
             text: text.into(),
             pattern,

@@ -101,7 +101,9 @@ impl Schedule {
             run.snapshot = Some(created.entry.reference.clone());
             // Snapshots that lack files or copies must not push out those that have them.
             if let Some(first) = created.left_out.first() {
-                let (count, path, reason) = (created.left_out.len(), &first.path, &first.reason);
+                let count = created.left_out.len();
+                let path = &first.path;
+                let reason = &first.reason;
                 return Err(Failure::usage(format!("{count} left out, such as {path}: {reason}")));
             }
             if let Some(shortfall) = Summary::of(&created.entry).shortfall() {
@@ -200,20 +202,23 @@ mod tests {
     const HOUR: u64 = 3_600_000;
 
     fn at_two(since: Time) -> Schedule {
-        let (plan, keep) = (Plan::default(), Policy::default());
+        let plan = Plan::default();
+        let keep = Policy::default();
         Schedule { plan, at: (2, 0), keep, since, begins_now: false, last_run: None }
     }
 
     #[test]
     fn the_next_time_is_in_the_zone_of_the_machine() {
-        let (schedule, zone) = (at_two(Time(0)), FixedOffset::east_opt(3_600).unwrap());
+        let schedule = at_two(Time(0));
+        let zone = FixedOffset::east_opt(3_600).unwrap();
         assert_eq!(schedule.first_after(Time(24 * HOUR), &zone), Time(25 * HOUR));
         assert_eq!(schedule.first_after(Time(25 * HOUR), &zone), Time(49 * HOUR));
     }
 
     #[test]
     fn a_missed_run_is_made_up_for_once_and_a_failed_one_is_repeated() {
-        let (mut schedule, now) = (at_two(Time(24 * HOUR)), Time(240 * HOUR));
+        let mut schedule = at_two(Time(24 * HOUR));
+        let now = Time(240 * HOUR);
         assert!(schedule.next_run(now) < now);
         schedule.last_run = Some(Run { started: now, snapshot: None, problem: Some("no".into()) });
         assert_eq!(schedule.next_run(now), now.after_ms(HOUR));

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use client::{Exit, Failure};
 use identity::Digest;
 use objects::Cid;
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, ffi::OsStr, os::unix::ffi::OsStrExt, path::PathBuf, sync::Arc};
 
 /// Segments whose tables are in memory at the same time.
 const SEGMENTS_AT_ONCE: usize = 16;
@@ -45,8 +45,9 @@ impl Snapshot {
     /// # Errors
     /// If the key does not fit, or the index is lost. Other losses show when files are read.
     pub async fn open(node: &Node, cid: Cid, unlock: &Unlock) -> Result<Self, Failure> {
-        let (root, blocks, unlock) =
-            (read_root(&**node, cid).await?, BlockReader::new(node), unlock.clone());
+        let root = read_root(&**node, cid).await?;
+        let blocks = BlockReader::new(node);
+        let unlock = unlock.clone();
         blocking(move || {
             let key = root.key.as_ref().map(|wrapped| unlock.unwrap_key(wrapped)).transpose()?;
             Self::read(blocks, (cid, root), Arc::new(ChunkCodec::new(key.as_ref())))
@@ -98,6 +99,12 @@ impl Snapshot {
         })
     }
 
+    /// The path of every item below the top, with its user and its group.
+    pub fn owners(&self) -> Vec<(PathBuf, u32, u32)> {
+        let items = self.items.iter().filter(|item| !item.path.is_empty());
+        items.map(|it| (OsStr::from_bytes(&it.path).into(), it.meta.uid, it.meta.gid)).collect()
+    }
+
     fn add_segments(&mut self, cids: &[Cid]) -> Result<(), Failure> {
         let mut segments = Vec::new();
         for (cid, bytes) in cids.iter().zip(self.blocks.get(cids)?) {
@@ -130,7 +137,8 @@ impl Snapshot {
             return Err(malformed(format!("the table of segment {cid} does not fit its chunks")));
         }
         for (chunk, pieces) in (0..).zip(table) {
-            let (segment, mut offset) = (self.segments.len() as u32, 0);
+            let segment = self.segments.len() as u32;
+            let mut offset = 0;
             for (id, length) in pieces {
                 self.pieces.insert(id, Location { segment, chunk, offset, length });
                 offset += length;
@@ -215,7 +223,8 @@ pub(crate) fn lost(reason: impl std::fmt::Display) -> Failure {
 /// # Errors
 /// If one is out of reach.
 pub async fn segments(node: &Node, root: Cid) -> Result<Vec<(Cid, Segment)>, Failure> {
-    let (root, blocks) = (read_root(&**node, root).await?, BlockReader::new(node));
+    let root = read_root(&**node, root).await?;
+    let blocks = BlockReader::new(node);
     blocking(move || {
         let blocks = root.segments.iter().zip(blocks.get(&root.segments)?);
         blocks.map(|(cid, bytes)| Ok((*cid, format::decode(&bytes.map_err(lost)?)?))).collect()

@@ -131,8 +131,8 @@ pub struct Work {
     heartbeats: bool,
     #[serde(default, skip_serializing_if = "flow::Flows::is_unused")]
     flows: flow::Flows,
-    #[serde(default, skip_serializing_if = "service::Services::is_unused")]
-    services: service::Services,
+    #[serde(default, skip_serializing_if = "service::ServiceTable::is_unused")]
+    services: service::ServiceTable,
 }
 
 impl Work {
@@ -164,7 +164,7 @@ impl Work {
             reservations: BTreeMap::new(),
             heartbeats: false,
             flows: flow::Flows::default(),
-            services: service::Services::default(),
+            services: service::ServiceTable::default(),
         }
     }
 

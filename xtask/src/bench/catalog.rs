@@ -39,7 +39,8 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let mut example = Command::new(env.example(EXAMPLE.1)?);
     let output = process::run(&env.scratch, example.arg(entries.to_string()), LIMIT)?;
     let report: Report = serde_json::from_str(&output.stdout).context(EXAMPLE.1)?;
-    let (queries, scans) = (Sample::new(report.query_ms)?, Sample::new(report.scan_ms)?);
+    let queries = Sample::new(report.query_ms)?;
+    let scans = Sample::new(report.scan_ms)?;
     Ok(vec![
         measure_writes(env)?,
         Figure::new(format!("two replicas of {entries} entries that differ in 100, reconciled"))
@@ -64,8 +65,9 @@ fn measure_writes(env: &BenchEnv) -> anyhow::Result<Figure> {
     let network = LocalNetwork::start(env, NODES, 4)?;
     let apis = network.nodes.iter().map(|node| api_address(&node.data));
     let apis = apis.collect::<anyhow::Result<Vec<_>>>()?;
-    let (writes, mut written, mut visible) =
-        (env.full_or_quick(700, 70) as usize, Vec::new(), Vec::new());
+    let writes = env.full_or_quick(700, 70) as usize;
+    let mut written = Vec::new();
+    let mut visible = Vec::new();
     for n in 0..writes {
         let start = Instant::now();
         let set = send(&apis[n % NODES], "POST /v1/names", &format!(r#"{{"name":"bench/{n}"}}"#))?;

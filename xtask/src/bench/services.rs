@@ -32,8 +32,8 @@ struct Bench<'a> {
 }
 
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    let (bench, dir) =
-        (Bench { env, network: LocalNetwork::start(env, 1, 1)? }, env.new_dir("box")?);
+    let bench = Bench { env, network: LocalNetwork::start(env, 1, 1)? };
+    let dir = env.new_dir("box")?;
     fs::create_dir(dir.join("rootfs"))?;
     fs::copy("/bin/busybox", dir.join("rootfs/true"))
         .context("Debian: apt-get install busybox-static runc")?;
@@ -41,6 +41,8 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let mut figures = bench.starts(&dir)?;
     figures.extend(bench.wasm_services()?);
     figures.push(bench.tasks(&dir)?);
+    drop(bench);
+    figures.push(failover(env)?);
     Ok(figures)
 }
 
@@ -50,8 +52,10 @@ impl Bench<'_> {
     }
 
     /// Runs a service, and returns its address.
-    fn publish(&self, name: &str, path: &Path) -> anyhow::Result<String> {
-        self.polity(&["service", "run", &path.to_string_lossy(), "--name", name])?;
+    fn publish(&self, name: &str, path: &Path, options: &[&str]) -> anyhow::Result<String> {
+        self.polity(
+            &[&["service", "run", &path.to_string_lossy(), "--name", name], options].concat(),
+        )?;
         let url = self.polity(&["service", "publish", name, "--listen", "127.0.0.1:0"])?;
         let address = url.trim().trim_start_matches("http://").trim_end_matches('/').to_string();
         let began = Instant::now();
@@ -62,12 +66,14 @@ impl Bench<'_> {
     }
 
     fn starts(&self, dir: &Path) -> anyhow::Result<Vec<Figure>> {
-        let (address, count) = (self.publish("true", dir)?, self.env.full_or_quick(1_000, 50));
-        let (before, runc) = (self.traces()?, |args: &[&str]| {
+        let address = self.publish("true", dir, &[])?;
+        let count = self.env.full_or_quick(1_000, 50);
+        let before = self.traces()?;
+        let runc = |args: &[&str]| {
             let mut command = Command::new("runc");
             command.arg("--root").arg(dir.join("state")).args(args).current_dir(dir);
             command
-        });
+        };
         ensure!(runc(&["spec"]).status()?.success(), "runc wrote no description");
         let mut spec: Value = serde_json::from_slice(&fs::read(dir.join("config.json"))?)?;
         (spec["process"]["terminal"], spec["process"]["args"]) = (false.into(), ["/true"].into());
@@ -84,8 +90,9 @@ impl Bench<'_> {
                 theirs.push(began.elapsed());
             }
         }
-        let (ours, theirs, after) =
-            (Sample::of_times(&ours)?, Sample::of_times(&theirs)?, self.traces()?);
+        let ours = Sample::of_times(&ours)?;
+        let theirs = Sample::of_times(&theirs)?;
+        let after = self.traces()?;
         let left = after
             .iter()
             .zip(before)
@@ -104,8 +111,8 @@ impl Bench<'_> {
 
     /// The numbers of what a box could leave behind.
     fn traces(&self) -> anyhow::Result<Vec<usize>> {
-        let (pid, data) =
-            (self.network.home().pid(), self.network.home().data.display().to_string());
+        let pid = self.network.home().pid();
+        let data = self.network.home().data.display().to_string();
         let count = |line: String| {
             Ok(Command::new("sh")
                 .args(["-c", &line])
@@ -133,8 +140,8 @@ impl Bench<'_> {
             let path = dir.join(format!("empty-{n}.wasm"));
             fs::write(&path, [EMPTY_MODULE, &[0, 3, 1, b'n', n]].concat()).map(|()| path)
         };
-        let (address, count) =
-            (self.publish("empty", &write(0)?)?, self.env.full_or_quick(2_000, 200));
+        let address = self.publish("empty", &write(0)?, &[])?;
+        let count = self.env.full_or_quick(2_000, 200);
         let calls = (0..count).map(|_| call(&address)).collect::<anyhow::Result<Vec<_>>>()?;
         let resident = || {
             let status = fs::read_to_string(format!("/proc/{}/status", self.network.home().pid()))?;
@@ -162,11 +169,11 @@ impl Bench<'_> {
     }
 
     fn tasks(&self, dir: &Path) -> anyhow::Result<Figure> {
-        let (cid, count) = (
-            self.polity(&["service", "pack", &dir.to_string_lossy()])?,
-            self.env.full_or_quick(1_000, 100),
-        );
-        let (output, before, began) = (self.env.unused_path("out"), busy_ms()?, Instant::now());
+        let cid = self.polity(&["service", "pack", &dir.to_string_lossy()])?;
+        let count = self.env.full_or_quick(1_000, 100);
+        let output = self.env.unused_path("out");
+        let before = busy_ms()?;
+        let began = Instant::now();
         self.polity(&[
             "run",
             &format!("box:{}", cid.trim()),
@@ -183,9 +190,52 @@ impl Bench<'_> {
     }
 }
 
+/// The time from the death of a node to the first answer of its service, with its state, from another one.
+fn failover(env: &BenchEnv) -> anyhow::Result<Figure> {
+    let mut network = LocalNetwork::start(env, 3, 1)?;
+    for node in &mut network.nodes[1..] {
+        node.shut_down()?;
+        fs::write(node.data.join("config.toml"), "[services]\naccept_boxes = 'all'\n")?;
+        node.start_again()?;
+        node.wait_until_ready(env, 3)?;
+    }
+    let dir = env.new_dir("web")?;
+    fs::copy("/bin/busybox", dir.join("sh"))?;
+    let script = "echo started >> /data/index.html; exec /httpd -f -p 80 -h /data";
+    fs::hard_link(dir.join("sh"), dir.join("httpd"))?;
+    let description =
+        format!("entry = ['/sh', '-c', \"{script}\"]\nstate = ['/data']\n[slot.http]\nport = 80");
+    fs::write(dir.join("service.toml"), description)?;
+    let mut keys = Vec::new();
+    for node in &network.nodes[1..] {
+        keys.push(
+            node.query(env, &["status"])?["node"]
+                .as_str()
+                .context("a node has no key")?
+                .to_string(),
+        );
+    }
+    let mut bench = Bench { env, network };
+    let options = ["--node", &keys[0], "--node", &keys[1], "--snapshot-every", "1s"];
+    let address = bench.publish("web", &dir, &options)?;
+    let began = Instant::now();
+    let host = loop {
+        let service = bench.network.home().query(env, &["service", "explain", "web"])?;
+        if service["states"]["0"].is_object() {
+            break keys.iter().position(|key| service["instances"][0]["node"] == **key);
+        }
+        ensure!(began.elapsed() < LIMIT, "the service has no snapshot");
+    };
+    bench.network.nodes[1 + host.context("the service runs on neither node")?].kill()?;
+    Ok(Figure::new("a service with state answers after `kill -9` of its node")
+        .with("", call(&address)?.as_secs_f64() * 1_000.0, Unit::Ms)
+        .goal("", Goal::AtMost(10_000.0)))
+}
+
 fn call(address: &str) -> anyhow::Result<Duration> {
-    let (began, mut stream, mut answer) =
-        (Instant::now(), TcpStream::connect(address)?, String::new());
+    let began = Instant::now();
+    let mut stream = TcpStream::connect(address)?;
+    let mut answer = String::new();
     stream.set_read_timeout(Some(LIMIT))?;
     stream.write_all(b"GET / HTTP/1.1\r\nhost: bench\r\nconnection: close\r\n\r\n")?;
     stream.read_to_string(&mut answer)?;

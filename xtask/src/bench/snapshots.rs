@@ -60,11 +60,13 @@ fn sync(dir: &Path) -> anyhow::Result<()> {
 }
 
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    let (tree, scale) = (env.new_dir("tree")?, env.full_or_quick(1, 16) as usize);
+    let tree = env.new_dir("tree")?;
+    let scale = env.full_or_quick(1, 16) as usize;
     let files = write_tree(&tree, scale)?;
     let bytes = files.iter().map(|(_, size)| size).sum::<usize>() as f64;
     let network = LocalNetwork::start(env, 1, 1)?;
-    let (mut ours, mut theirs) = (Runner { env, peak_bytes: 0.0 }, Runner { env, peak_bytes: 0.0 });
+    let mut ours = Runner { env, peak_bytes: 0.0 };
+    let mut theirs = Runner { env, peak_bytes: 0.0 };
     let polity = |args: &[&str], path: &Path| {
         network.home().polity(&[&["snapshot"], args, &[&path.to_string_lossy()]].concat())
     };
@@ -145,8 +147,8 @@ fn write_tree(dir: &Path, scale: usize) -> anyhow::Result<Vec<(PathBuf, usize)>>
 }
 
 fn content(seed: u64, size: usize) -> Vec<u8> {
-    let (mut state, mut bytes) =
-        ((seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15), Vec::with_capacity(size + 64));
+    let mut state = (seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let mut bytes = Vec::with_capacity(size + 64);
     while bytes.len() < size {
         state ^= state << 13;
         state ^= state >> 7;

@@ -82,7 +82,8 @@ pub(super) fn matches_cid(request: &GetBlock, bytes: &Bytes) -> Result<(), ApiEr
 }
 
 pub(super) fn first_blocks(request: &GetBlocks, blocks: &[Bytes]) -> Result<(), ApiError> {
-    let (got, asked) = (blocks.len(), request.cids.len());
+    let got = blocks.len();
+    let asked = request.cids.len();
     if got > asked || (got == 0) != (asked == 0) {
         return Err(malformed_answer(format!("{got} blocks, {asked} were asked for")));
     }

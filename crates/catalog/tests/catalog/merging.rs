@@ -69,7 +69,8 @@ fn a_write_wins_against_what_its_writer_has_seen_whatever_the_clocks_say() {
 
 #[test]
 fn a_deletion_is_kept_for_ninety_days() {
-    let (set, deletion) = (record(1, "a", 1, tagged("x")), record(2, "a", 2, None));
+    let set = record(1, "a", 1, tagged("x"));
+    let deletion = record(2, "a", 2, None);
     let mut catalog = catalog_of([&set, &deletion]);
     catalog.expire(Time(90 * DAY_MS));
     assert_eq!(catalog.admits(&set, ADMITTED, Time(90 * DAY_MS)), Ok(false), "a replay");
@@ -80,10 +81,11 @@ fn a_deletion_is_kept_for_ninety_days() {
 
 #[test]
 fn records_from_the_future_and_of_strangers_are_refused() {
-    let (mut catalog, late) = (catalog_of([]), record(1, "a", DAY_MS, tagged("x")));
+    let mut catalog = catalog_of([]);
+    let late = record(1, "a", DAY_MS, tagged("x"));
     assert_eq!(catalog.admits(&late, ADMITTED, Time(1)), Err(Refusal::FromTheFuture(Time(DAY_MS))));
-    let (other_owner, removed) =
-        (Some((PublicKey([8; 32]), Time(u64::MAX))), Some((OWNER, Time(5))));
+    let other_owner = Some((PublicKey([8; 32]), Time(u64::MAX)));
+    let removed = Some((OWNER, Time(5)));
     for writer in [None, other_owner, removed] {
         let refusal = Refusal::NotAWriter { writer: late.writer, owner: OWNER };
         assert_eq!(catalog.admits(&late, writer, Time(DAY_MS)), Err(refusal));

@@ -6,7 +6,9 @@ use protocol::catalog::{Entry, EntryType};
 
 /// The names that a query finds, read in pages.
 fn found(catalog: &Catalog, query: &str, limit: usize) -> Vec<String> {
-    let (query, mut after, mut names) = (query.parse().unwrap(), None, Vec::new());
+    let query = query.parse().unwrap();
+    let mut after = None;
+    let mut names = Vec::new();
     loop {
         let page = catalog.search(&query, after.as_deref(), limit);
         assert!(page.entries.len() <= limit);

@@ -25,7 +25,8 @@ fn merge(
 /// Drives a reconciliation as a node does, whose key is that of writer 1. Returns its end, and the bytes
 /// of all messages.
 pub(crate) fn reconcile(own: &mut Catalog, peer: &mut Catalog, now: Time) -> (Next, usize) {
-    let (mut reconciliation, mut bytes) = (Reconciliation::new(writer(1).public(), now), 0);
+    let mut reconciliation = Reconciliation::new(writer(1).public(), now);
+    let mut bytes = 0;
     for _ in 0..10_000 {
         let request = match reconciliation.next(own) {
             Next::Ask(request) => request,
@@ -55,12 +56,14 @@ pub(crate) fn reconcile(own: &mut Catalog, peer: &mut Catalog, now: Time) -> (Ne
 #[test]
 fn the_cost_follows_the_difference_and_not_the_size() {
     let records: Vec<_> = (0..3_000).map(|n| record(1, &format!("n{n}"), n, tagged("x"))).collect();
-    let (mut own, mut peer) = (catalog_of(&records[2..]), catalog_of(&records[..2_998]));
+    let mut own = catalog_of(&records[2..]);
+    let mut peer = catalog_of(&records[..2_998]);
     let (end, bytes) = reconcile(&mut own, &mut peer, Time(DAY_MS));
     assert!(matches!(end, Next::Equal) && bytes < 6_000, "{end:?} after {bytes} bytes");
     assert_eq!([own.root(), peer.root()], [catalog_of(&records).root(); 2]);
     assert!(reconcile(&mut own, &mut peer, Time(DAY_MS)).1 < 120, "equal replicas only greet");
-    let (mut empty, mut other_empty) = (catalog_of([]), catalog_of([]));
+    let mut empty = catalog_of([]);
+    let mut other_empty = catalog_of([]);
     reconcile(&mut empty, &mut peer, Time(DAY_MS));
     reconcile(&mut peer, &mut other_empty, Time(DAY_MS));
     assert_eq!([empty.root(), other_empty.root()], [own.root(); 2]);
@@ -80,8 +83,9 @@ fn one_was_away() -> (Catalog, Catalog, Time) {
         record(2, "deleted/other", 2, tagged("x")),
         record(2, "kept", 3, tagged("x")),
     ];
-    let (mut away, mut current, now) =
-        (catalog_of(&shared), catalog_of(&shared), Time(200 * DAY_MS));
+    let mut away = catalog_of(&shared);
+    let mut current = catalog_of(&shared);
+    let now = Time(200 * DAY_MS);
     reconcile(&mut away, &mut current, Time(DAY_MS));
     away.merge(record(1, "unsent", 2 * DAY_MS, tagged("x")));
     ["deleted/own", "deleted/other"]
@@ -117,7 +121,8 @@ fn a_replica_that_was_away_too_long_takes_the_others_state_and_offers_its_unsent
 
 #[test]
 fn a_lone_node_loses_nothing_when_the_first_other_one_joins() {
-    let (mut alone, now) = (catalog_of([&record(1, "kept", 1, tagged("x"))]), Time(400 * DAY_MS));
+    let mut alone = catalog_of([&record(1, "kept", 1, tagged("x"))]);
+    let now = Time(400 * DAY_MS);
     let mut newcomer = Catalog::new(Default::default(), catalog::SyncState::new(now));
     assert!(alone.is_outdated(now));
     assert!(matches!(reconcile(&mut alone, &mut newcomer, now).0, Next::Equal));

@@ -22,7 +22,11 @@ pub(super) fn replace_by_copies(
     let typed =
         dir.and_then(|dir| options.program.strip_prefix(dir).ok()).unwrap_or(&options.program);
     if let Some(name) = typed.to_str().and_then(|it| it.strip_prefix("box:")) {
-        let copy = block_on(copy_of_box(name.parse().map_err(Failure::usage)?, &context.data()?))?;
+        let not_packed = |_| {
+            Failure::usage("box: takes the CID or the name of a packed service")
+                .next("get one with: polity service pack PATH")
+        };
+        let copy = block_on(copy_of_box(name.parse().map_err(not_packed)?, &context.data()?))?;
         names.push(std::mem::replace(&mut options.program, copy));
     }
     let program =

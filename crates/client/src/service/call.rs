@@ -89,10 +89,9 @@ pub async fn call_verified(
     let memory_bytes =
         info.settings.allowance(&service).limits.memory_bytes.min(limits::TASK_MEMORY_BYTES);
     let Program::Wasm(program) = service.program else {
-        return Err(Failure::usage(
-            "the answer of a box is one machine's word, and cannot be verified",
-        )
-        .next("leave out --verify"));
+        return Err(
+            Failure::usage("the answer of a box cannot be verified").next("leave out --verify")
+        );
     };
     if !info.settings.secrets.is_empty() {
         return Err(Failure::usage(

@@ -25,6 +25,7 @@ pub(super) struct ServiceFile {
     pub(super) directory: Option<String>,
     pub(super) user: Option<String>,
     pub(super) arch: Option<String>,
+    pub(super) stop_signal: Option<String>,
     pub(super) env: BTreeMap<String, String>,
     /// Variables without a default.
     pub(super) needs: BTreeSet<String>,

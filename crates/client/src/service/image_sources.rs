@@ -38,6 +38,7 @@ pub(super) struct RunConfig {
     pub(super) env: Option<Vec<String>>,
     pub(super) working_dir: Option<String>,
     pub(super) user: Option<String>,
+    pub(super) stop_signal: Option<String>,
     pub(super) exposed_ports: Option<BTreeMap<String, Value>>,
     pub(super) volumes: Option<BTreeMap<String, Value>>,
 }
@@ -87,7 +88,7 @@ pub(super) fn add_image(tree: &mut Tree<'_>, path: &Path) -> Result<ImageConfig,
         return add_layout(tree, path);
     }
     if path.is_dir() {
-        return tree.add_path(path, "", &[]).map(|()| ImageConfig::default());
+        return tree.add_path(path, "", &|_| false).map(|()| ImageConfig::default());
     }
     let failed = |error| Failure::file(path, &error);
     if !is_dockerfile(path)
@@ -174,8 +175,9 @@ fn not_one_image(path: &Path, count: usize) -> Failure {
 fn blob(dir: &Path, Descriptor { digest, .. }: &Descriptor) -> Result<PathBuf, Failure> {
     let path = within(dir, &format!("blobs/{}", digest.replacen(':', "/", 1)))?;
     let hash = || {
-        let (mut file, mut hasher, mut buffer) =
-            (File::open(&path)?, Sha256::new(), vec![0; 256 << 10]);
+        let mut file = File::open(&path)?;
+        let mut hasher = Sha256::new();
+        let mut buffer = vec![0; 256 << 10];
         while let count @ 1.. = file.read(&mut buffer)? {
             hasher.update(&buffer[..count]);
         }
@@ -194,7 +196,8 @@ fn blob(dir: &Path, Descriptor { digest, .. }: &Descriptor) -> Result<PathBuf, F
 /// An archive must not make the packer read other files of this machine.
 fn within(dir: &Path, name: &str) -> Result<PathBuf, Failure> {
     let real = |path: &Path| path.canonicalize().map_err(|error| Failure::file(path, &error));
-    let (top, path) = (real(dir)?, real(&dir.join(name))?);
+    let top = real(dir)?;
+    let path = real(&dir.join(name))?;
     Some(path)
         .filter(|it| it.starts_with(top))
         .ok_or_else(|| Failure::usage(format!("{} leads out of the image", text::escape(name))))
@@ -216,7 +219,8 @@ fn build(dockerfile: &Path, layout: &Path) -> Result<(), Failure> {
         .arg(tag)
         .arg("--file")
         .arg(dockerfile)
-        .arg(disk::parent_dir(dockerfile));
+        .arg(".")
+        .current_dir(disk::parent_dir(dockerfile));
     match command.stdin(Stdio::null()).stdout(io::stderr()).status() {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(Failure::new(

@@ -3,6 +3,7 @@
 mod call;
 pub mod celaut;
 mod file;
+mod ignored;
 mod image_sources;
 mod pack;
 mod tar_layer;

@@ -2,6 +2,7 @@
 
 use super::{
     file::{FILE_NAME, ServiceFile, SlotSection},
+    ignored::Ignored,
     image_sources::{self, ImageConfig, RunConfig},
     tree::Tree,
 };
@@ -19,7 +20,7 @@ use protocol::service::{
     BoxProgram, CALL_SLOT, Child, Program, Resources, Service, Slot, Transport, WasmProgram,
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs::File,
     path::{Path, PathBuf},
     sync::Arc,
@@ -63,9 +64,11 @@ impl<N: NodeApi> Packer<'_, N> {
         }
         let (dir, mut file, mut skipped) =
             describe(&path.canonicalize().map_err(|error| Failure::file(path, &error))?)?;
-        let (mut children, mut notes) = (BTreeMap::new(), Vec::new());
+        let mut children = BTreeMap::new();
+        let mut notes = Vec::new();
         for (name, section) in std::mem::take(&mut file.child) {
-            let (source, count) = (dir.join(&section.from), section.count.unwrap_or(1));
+            let source = dir.join(&section.from);
+            let count = section.count.unwrap_or(1);
             let (service, resources) = match section.from.parse() {
                 Ok(cid) => (cid, super::read(&*self.node, cid).await?.most),
                 Err(_) => {
@@ -100,11 +103,12 @@ impl<N: NodeApi> Packer<'_, N> {
             .variables
             .extend(file.env.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
         service.variables.extend(file.needs.iter().map(|name| (name.clone(), None)));
-        service.state = file.state.clone().unwrap_or(if service.slots.is_empty() {
-            Default::default()
-        } else {
-            service.state
-        });
+        if file.state.is_none()
+            && service.slots.is_empty()
+            && !std::mem::take(&mut service.state).is_empty()
+        {
+            notes.push("VOLUME is left out: only a box with a slot has a state.".into());
+        }
         (service.description, service.networks, service.children) =
             (file.description.clone(), file.networks.clone(), children);
         service.timeout_ms = file.timeout.unwrap_or(service.timeout_ms);
@@ -134,9 +138,11 @@ impl<N: NodeApi> Packer<'_, N> {
             || file.user.is_some()
             || file.directory.is_some()
             || file.arch.is_some()
+            || file.stop_signal.is_some()
+            || file.state.is_some()
         {
             return Err(Failure::usage(
-                "image, entry, user, directory and arch describe a box, and do not go with run",
+                "image, entry, user, directory, arch, stop_signal and state are only for a box",
             ));
         }
         let draft = CodeDraft {
@@ -167,8 +173,9 @@ impl<N: NodeApi> Packer<'_, N> {
             interface =
                 Some(send_missing(self.node.clone(), |take| split_stream(file, take)).await?.0.cid);
         }
-        let (protocol, offers, health) =
-            (protocol.clone().unwrap_or_else(|| name.into()), offers.clone(), health.clone());
+        let protocol = protocol.clone().unwrap_or_else(|| name.into());
+        let offers = offers.clone();
+        let health = health.clone();
         Ok(Slot {
             port: *port,
             transport: *transport,
@@ -177,6 +184,7 @@ impl<N: NodeApi> Packer<'_, N> {
             interface,
             offers,
             health,
+            is_optional: false,
         })
     }
 }
@@ -184,9 +192,8 @@ impl<N: NodeApi> Packer<'_, N> {
 /// The directory to which the paths of a description are relative, the description, and what is not part of
 /// the box although it lies in that directory.
 fn describe(path: &Path) -> Result<(PathBuf, ServiceFile, Vec<PathBuf>), Failure> {
-    let (parent, has_ending) = (disk::parent_dir(path).to_path_buf(), |ending: &str| {
-        path.extension().is_some_and(|it| it == ending)
-    });
+    let parent = disk::parent_dir(path).to_path_buf();
+    let has_ending = |ending: &str| path.extension().is_some_and(|it| it == ending);
     let toml = if path.is_dir() {
         Some(path.join(FILE_NAME)).filter(|it| it.exists())
     } else {
@@ -233,82 +240,108 @@ fn pack_box(
     let real = |path: &PathBuf| {
         dir.join(path).canonicalize().map_err(|error| Failure::file(&dir.join(path), &error))
     };
-    let image = file.image.as_ref().map(real).transpose()?;
+    let image = file.image.as_ref().map(real).transpose().map_err(|failure| {
+        failure
+            .next("no image is downloaded; save one first, as with: docker save -o image.tar NAME")
+    })?;
     let ImageConfig { architecture, config } = image
         .as_deref()
         .map_or(Ok(ImageConfig::default()), |it| image_sources::add_image(&mut tree, it))?;
-    let RunConfig { entrypoint, cmd, env, working_dir, user, exposed_ports, volumes } =
+    let RunConfig { entrypoint, cmd, env, working_dir, user, stop_signal, exposed_ports, volumes } =
         config.unwrap_or_default();
-    let (top, is_built) = (
-        if image.is_some() { APP_DIR } else { "" },
-        image.as_deref().is_some_and(image_sources::is_dockerfile),
-    );
+    let top = if image.is_some() { APP_DIR } else { "" };
+    let is_built = image.as_deref().is_some_and(image_sources::is_dockerfile);
     skipped.extend(image);
+    let ignored = Ignored::read(dir)?;
+    let is_skipped = |path: &Path| skipped.iter().any(|it| it == path) || ignored.has(path);
     match &file.files {
         // A Dockerfile copies what it needs.
         None if is_built => {}
-        None => tree.add_path(dir, top, &skipped)?,
+        None => tree.add_path(dir, top, &is_skipped)?,
         Some(paths) => paths.iter().try_for_each(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            tree.add_path(&real(path)?, &format!("{top}/{name}"), &skipped)
+            tree.add_path(&real(path)?, &format!("{top}/{name}"), &is_skipped)
         })?,
     }
     let has_files = file.files.as_ref().map_or(!is_built, |paths| !paths.is_empty());
+    // An entry of the description belongs to its own files.
     let of_image = working_dir.filter(|it| !(it.is_empty() || has_files && file.entry.is_some()));
-    let directory = file
-        .directory
-        .clone()
-        .or(of_image)
-        .unwrap_or_else(|| if has_files { top } else { "" }.into());
-    let directory = format!("/{}", directory.trim_matches('/'));
+    let directory = file.directory.clone().or(of_image).or(has_files.then(|| top.into()));
+    let directory = format!("/{}", directory.unwrap_or_default().trim_matches('/'));
     let entry =
         file.entry.clone().unwrap_or_else(|| entrypoint.into_iter().chain(cmd).flatten().collect());
-    if let Some(program) = entry.first().filter(|it| it.contains('/')) {
-        let path = if program.starts_with('/') {
-            program.clone()
-        } else {
-            format!("{directory}/{program}")
-        };
-        if tree.get(&tree.resolve(&path, true)?).is_none_or(|item| item.mode & 0o111 == 0) {
-            return Err(Failure::usage(format!(
-                "the entry {} is not in the box, or is not executable",
-                text::escape(&path)
-            )));
-        }
-    }
+    check_entry(&tree, &directory, &entry)?;
     let (uid, gid) = file
         .user
         .clone()
         .or(user)
         .filter(|it| !it.is_empty() && it != "root")
         .map_or(Ok((0, 0)), |user| tree.user(&user))?;
-    let arch = file
-        .arch
-        .clone()
-        .or(architecture)
-        .map_or(std::env::consts::ARCH.into(), |it| image_sources::processor(&it).into());
-    let (image, notes) = tree.finish()?;
+    let named = file.arch.as_deref().or(architecture.as_deref()).map(image_sources::processor);
+    let arch = named.or(tree.processor()).unwrap_or(std::env::consts::ARCH).into();
+    let mut variables: BTreeMap<_, _> =
+        tree.home(uid).map(|home| ("HOME".into(), Some(home))).into_iter().collect();
     let variable =
         |line: String| line.split_once('=').map(|(name, value)| (name.into(), Some(value.into())));
+    variables.extend(env.into_iter().flatten().filter_map(variable));
+    let state =
+        file.state.clone().unwrap_or_else(|| volumes.unwrap_or_default().into_keys().collect());
+    let state: BTreeSet<String> =
+        state.iter().map(|path| path.trim_end_matches('/').into()).collect();
+    for path in &state {
+        if tree.has_content_below(&tree.resolve(path, true)?) {
+            tree.note("are hidden by a state, which begins empty", &format!("{path}/*"));
+        }
+    }
+    let (image, mut notes) = tree.finish()?;
     let service = Service {
-        variables: env.into_iter().flatten().filter_map(variable).collect(),
-        slots: exposed_slots(exposed_ports.unwrap_or_default().keys()),
-        state: volumes
-            .unwrap_or_default()
-            .keys()
-            .map(|path| path.trim_end_matches('/').into())
-            .collect(),
+        variables,
+        slots: exposed_slots(exposed_ports.unwrap_or_default().keys(), &mut notes),
+        state,
+        stop_signal: file.stop_signal.clone().or(stop_signal).map(|it| signal_name(&it)),
         ..Service::of(Program::Box(BoxProgram { image, arch, entry, directory, uid, gid }))
     };
     Ok((service, notes))
 }
 
+/// Images also write `INT` and `2` for `SIGINT`.
+fn signal_name(written: &str) -> String {
+    let name = match written {
+        "1" => "HUP",
+        "2" => "INT",
+        "3" => "QUIT",
+        "15" => "TERM",
+        name => name.trim_start_matches("SIG"),
+    };
+    format!("SIG{name}")
+}
+
+/// An entry without a slash is looked for only when the box starts, because its variables decide where.
+fn check_entry(tree: &Tree<'_>, directory: &str, entry: &[String]) -> Result<(), Failure> {
+    let Some(program) = entry.first().filter(|it| it.contains('/')) else { return Ok(()) };
+    let path =
+        if program.starts_with('/') { program.clone() } else { format!("{directory}/{program}") };
+    if tree.get(&tree.resolve(&path, true)?).is_some_and(|item| item.mode & 0o111 != 0) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "the entry {} is not in the box, or is not executable",
+        text::escape(&path)
+    )))
+}
+
 /// The slots for ports such as `8080/tcp`.
-fn exposed_slots<'a>(ports: impl Iterator<Item = &'a String>) -> BTreeMap<String, Slot> {
+fn exposed_slots<'a>(
+    ports: impl Iterator<Item = &'a String>,
+    notes: &mut Vec<String>,
+) -> BTreeMap<String, Slot> {
     let mut slots = BTreeMap::new();
     for text in ports {
         let (port, transport) = text.split_once('/').unwrap_or((text, "tcp"));
-        let Ok(port) = port.parse() else { continue };
+        let Ok(port) = port.parse() else {
+            notes.push(format!("EXPOSE {} is left out: it is not one port.", text::escape(text)));
+            continue;
+        };
         let is_http =
             transport == "tcp" && HTTP_PORTS.contains(&port) && !slots.contains_key(CALL_SLOT);
         let (name, protocol) = if is_http {
@@ -317,7 +350,8 @@ fn exposed_slots<'a>(ports: impl Iterator<Item = &'a String>) -> BTreeMap<String
             (format!("{transport}-{port}"), String::new())
         };
         let transport = if transport == "tcp" { Transport::Tcp } else { Transport::Udp };
-        slots.insert(name, Slot { port, transport, protocol, ..Slot::default() });
+        slots
+            .insert(name, Slot { port, transport, protocol, is_optional: true, ..Slot::default() });
     }
     slots
 }

@@ -38,12 +38,18 @@ pub(super) fn apply(tree: &mut Tree<'_>, path: &Path) -> Result<(), Failure> {
             .map_err(|_| wrong(&String::from_utf8_lossy(bytes), "is not UTF-8"))
     };
     tree.begin_layer();
-    for entry in open(path).map_err(failed)?.entries().map_err(failed)? {
+    let mut archive = open(path).map_err(failed)?;
+    for entry in archive.entries().map_err(failed)? {
         let mut entry = entry.map_err(failed)?;
-        let (name, target) =
-            (as_text(&entry.path_bytes())?, as_text(&entry.link_name_bytes().unwrap_or_default())?);
+        let name = as_text(&entry.path_bytes())?;
+        let target = as_text(&entry.link_name_bytes().unwrap_or_default())?;
         if name.split('/').any(|part| part == "..") {
             return Err(wrong(&name, "leads out of the image"));
+        }
+        let mut extensions = entry.pax_extensions().map_err(failed)?.into_iter().flatten();
+        if extensions.any(|it| it.is_ok_and(|it| it.key_bytes().starts_with(b"GNU.sparse."))) {
+            return Err(wrong(&name, "is a sparse file of the format pax")
+                .next("make the tar file without --sparse"));
         }
         let (parent, last) =
             name.trim_end_matches('/').rsplit_once('/').unwrap_or(("", name.trim_end_matches('/')));
@@ -55,7 +61,8 @@ pub(super) fn apply(tree: &mut Tree<'_>, path: &Path) -> Result<(), Failure> {
             tree.hide(&tree.resolve(&format!("{parent}/{hidden}"), false)?, true);
             continue;
         }
-        let (header, size_bytes) = (entry.header().clone(), entry.size());
+        let header = entry.header().clone();
+        let size_bytes = entry.size();
         let content = match header.entry_type() {
             EntryType::Directory => ItemContent::Directory,
             EntryType::Symlink => ItemContent::Link(target),
@@ -84,8 +91,9 @@ pub(super) fn apply(tree: &mut Tree<'_>, path: &Path) -> Result<(), Failure> {
         // Some programs leave these fields empty.
         let number =
             |field: io::Result<u64>| field.map_or(0, |it| u32::try_from(it).unwrap_or(u32::MAX));
-        let (uid, gid, modified) =
-            (number(header.uid()), number(header.gid()), number(header.mtime()));
+        let uid = number(header.uid());
+        let gid = number(header.gid());
+        let modified = number(header.mtime());
         tree.insert(
             &name,
             ImageItem {
@@ -98,5 +106,6 @@ pub(super) fn apply(tree: &mut Tree<'_>, path: &Path) -> Result<(), Failure> {
             },
         )?;
     }
-    Ok(())
+    // The checksum of a compressed file is at its end.
+    io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop).map_err(failed)
 }

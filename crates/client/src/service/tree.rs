@@ -15,13 +15,16 @@ use std::{
     fs::{self, File},
     io::Read,
     os::unix::fs::MetadataExt,
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 /// As many links as Linux follows in one path.
 const LINKS: usize = 40;
 /// The most that is read of the lists of users and groups.
 const ACCOUNTS_BYTES: u64 = 4 << 20;
+
+/// The header of ELF up to the end of the field `e_machine`.
+const ELF_START_BYTES: u64 = 20;
 
 /// The names of a path. Sorted by them, a directory comes right before its content.
 pub(super) type Names = Vec<String>;
@@ -33,6 +36,8 @@ pub(super) struct Tree<'a> {
     layer: usize,
     /// The content of the files that are called `passwd` or `group`.
     accounts: BTreeMap<Cid, String>,
+    /// The number of programs and libraries for each processor.
+    processors: BTreeMap<&'static str, usize>,
     /// What was left out or changed, by the reason.
     changes: BTreeMap<&'static str, BTreeSet<String>>,
 }
@@ -47,6 +52,20 @@ pub(super) fn plain_item(content: ItemContent, is_executable: bool) -> ImageItem
     ImageItem { path: String::new(), content, mode, uid: 0, gid: 0, modified: 0 }
 }
 
+/// The processor of a file in the format ELF, as Rust names it.
+fn processor_of(start: &[u8]) -> Option<&'static str> {
+    match start.strip_prefix(b"\x7fELF")?.get(14..16)? {
+        [62, 0] => Some("x86_64"),
+        [183, 0] => Some("aarch64"),
+        [243, 0] => Some("riscv64"),
+        [40, 0] => Some("arm"),
+        [3, 0] => Some("x86"),
+        [21, 0] | [0, 21] => Some("powerpc64"),
+        [0, 22] => Some("s390x"),
+        _ => None,
+    }
+}
+
 impl<'a> Tree<'a> {
     pub(super) fn new(take: &'a Take<'a>) -> Self {
         Self {
@@ -54,6 +73,7 @@ impl<'a> Tree<'a> {
             items: BTreeMap::new(),
             layer: 0,
             accounts: BTreeMap::new(),
+            processors: BTreeMap::new(),
             changes: BTreeMap::new(),
         }
     }
@@ -74,7 +94,9 @@ impl<'a> Tree<'a> {
                 .map(String::from)
                 .collect::<Names>()
         };
-        let (mut names, mut rest, mut links) = (Names::new(), split(path), 0);
+        let mut names = Names::new();
+        let mut rest = split(path);
+        let mut links = 0;
         while let Some(name) = rest.pop() {
             if name == ".." {
                 names.pop();
@@ -107,19 +129,23 @@ impl<'a> Tree<'a> {
         path: &str,
         mut content: impl Read,
     ) -> Result<ItemContent, Failure> {
+        let has_accounts = path.ends_with("etc/passwd") || path.ends_with("etc/group");
         let mut start = Vec::new();
-        if path.ends_with("etc/passwd") || path.ends_with("etc/group") {
-            content
-                .by_ref()
-                .take(ACCOUNTS_BYTES)
-                .read_to_end(&mut start)
-                .map_err(|error| Failure::file(path.as_ref(), &error))?;
+        let mut first =
+            content.by_ref().take(if has_accounts { ACCOUNTS_BYTES } else { ELF_START_BYTES });
+        first.read_to_end(&mut start).map_err(|error| Failure::file(path.as_ref(), &error))?;
+        if let Some(processor) = processor_of(&start) {
+            *self.processors.entry(processor).or_default() += 1;
         }
         let root = split_stream(start.chain(content), self.take)?;
-        self.accounts.extend(
-            (!start.is_empty()).then(|| (root.cid, String::from_utf8_lossy(&start).into())),
-        );
+        self.accounts
+            .extend(has_accounts.then(|| (root.cid, String::from_utf8_lossy(&start).into())));
         Ok(ItemContent::File(root.cid, root.bytes))
+    }
+
+    /// The processor that most programs and libraries are for.
+    pub(super) fn processor(&self) -> Option<&'static str> {
+        self.processors.iter().max_by_key(|(_, count)| **count).map(|(name, _)| *name)
     }
 
     /// Adds an item in the place of what is there, and the directories above it.
@@ -156,11 +182,7 @@ impl<'a> Tree<'a> {
     /// Removes what earlier layers have brought below a path, and with `itself` also at it.
     pub(super) fn hide(&mut self, names: &Names, itself: bool) {
         self.remove_below(names, self.layer);
-        let has_content = self
-            .items
-            .range(names.clone()..)
-            .nth(1)
-            .is_some_and(|(next, _)| next.starts_with(names));
+        let has_content = self.has_content_below(names);
         if itself
             && !has_content
             && self.items.get(names).is_some_and(|(_, layer)| *layer < self.layer)
@@ -192,7 +214,7 @@ impl<'a> Tree<'a> {
         &mut self,
         source: &Path,
         path: &str,
-        skipped: &[PathBuf],
+        is_skipped: &dyn Fn(&Path) -> bool,
     ) -> Result<(), Failure> {
         let failed = |error| Failure::file(source, &error);
         let as_text = |name: &Path| {
@@ -223,12 +245,36 @@ impl<'a> Tree<'a> {
         {
             let entry = entry.map_err(failed)?;
             let name = as_text(entry.file_name().as_ref())?;
-            // Neither is part of a program, and both differ from machine to machine.
-            if ![".git", "__pycache__"].contains(&&*name) && !skipped.contains(&entry.path()) {
-                self.add_path(&entry.path(), &format!("{path}/{name}"), skipped)?;
+            let below = format!("{path}/{name}");
+            match &*name {
+                _ if is_skipped(&entry.path()) => {}
+                // Neither is part of a program, and both differ from machine to machine.
+                ".git" | "__pycache__" => {}
+                ".env" => self.note("are left out, because they often have secrets", &below),
+                _ => self.add_path(&entry.path(), &below, is_skipped)?,
             }
         }
         Ok(())
+    }
+
+    /// The fields of the line for a name or a number, in the list of users or that of groups.
+    fn account(&self, file: &str, wanted: &str) -> Option<Vec<&str>> {
+        let ItemContent::File(cid, _) = &self.get(&self.resolve(file, true).ok()?)?.content else {
+            return None;
+        };
+        let mut lines =
+            self.accounts.get(cid)?.lines().map(|line| line.split(':').collect::<Vec<_>>());
+        lines.find(|fields| fields.len() > 2 && (fields[0] == wanted || fields[2] == wanted))
+    }
+
+    /// The home directory of a user, if the image has it.
+    pub(super) fn home(&self, uid: u32) -> Option<String> {
+        let home = *self.account("/etc/passwd", &uid.to_string())?.get(5)?;
+        self.get(&self.resolve(home, true).ok()?).map(|_| home.into())
+    }
+
+    pub(super) fn has_content_below(&self, names: &Names) -> bool {
+        self.items.range(names.clone()..).nth(1).is_some_and(|(next, _)| next.starts_with(names))
     }
 
     /// The numbers for `USER` or `USER:GROUP`, each a name in the image or a number.
@@ -236,15 +282,7 @@ impl<'a> Tree<'a> {
         let (user, group) =
             text.split_once(':').map_or((text, None), |(user, group)| (user, Some(group)));
         let find = |file: &str, wanted: &str| {
-            let Some(ItemContent::File(cid, _)) =
-                self.get(&self.resolve(file, true).ok()?).map(|it| &it.content)
-            else {
-                return None;
-            };
-            let mut lines =
-                self.accounts.get(cid)?.lines().map(|line| line.split(':').collect::<Vec<_>>());
-            let fields = lines
-                .find(|fields| fields.len() > 2 && (fields[0] == wanted || fields[2] == wanted))?;
+            let fields = self.account(file, wanted)?;
             Some((
                 fields[2].parse().ok()?,
                 fields.get(3).and_then(|gid| gid.parse().ok()).unwrap_or(0),
@@ -254,7 +292,7 @@ impl<'a> Tree<'a> {
             let found = find(file, wanted).or(wanted.parse().ok().map(|id| (id, 0)));
             found.ok_or_else(|| {
                 Failure::usage(format!("{file} of the image has no {}", text::escape(wanted)))
-                    .next("give user as a number")
+                    .next("write its number, as in user = \"1000\"")
             })
         };
         let (uid, gid) = look_up("/etc/passwd", user)?;

@@ -1,19 +1,24 @@
 //! The first process of a box: seals it, starts the program, passes SIGTERM on, and collects orphans.
 
-use super::{Plan, oci, root, seccomp};
-use crate::{Doing, Isolation};
+use super::{BoxPlan, oci, root, seccomp};
+use crate::{IoContext, Isolation, exit_code};
 use caps::{CapSet, Capability};
 use nix::{
     mount::{MntFlags, MsFlags, mount, umount2},
     sched::{CloneFlags, unshare},
     sys::{
         prctl,
-        signal::{SigSet, Signal},
+        signal::{SigSet, Signal, kill},
     },
     unistd::{pivot_root, setsid},
 };
-use rustix::process::{Pid, Resource, Rlimit, WaitOptions, kill_process, setrlimit, wait};
-use std::{env, fs, io, os::unix::process::CommandExt, process::Command};
+use rustix::process::{Pid, Resource, Rlimit, WaitOptions, setrlimit, wait};
+use std::{
+    env, fs,
+    io::{self, Read},
+    os::unix::process::CommandExt,
+    process::Command,
+};
 
 /// What root may do in a box, and only to its own files and processes. Images that start as root need
 /// these to become another user.
@@ -32,10 +37,10 @@ pub(super) const PROC_FLAGS: MsFlags =
 /// Returns the exit code of the program.
 pub(super) fn run() -> io::Result<u8> {
     prctl::set_pdeathsig(Signal::SIGKILL)?;
-    let plan: Plan = serde_json::from_slice(&fs::read(root::PLAN)?)?;
+    let plan: BoxPlan = serde_json::from_slice(&fs::read(root::PLAN)?)?;
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWCGROUP)?;
     setsid()?;
-    // No file can outgrow the disk of the box between two looks of the node.
+    // No file can outgrow the disk of the box between two measurements.
     let largest =
         Some(plan.task.as_ref().map_or(0, |task| task.output_bytes + 1).max(plan.scratch_bytes));
     for (resource, limit) in [(Resource::Fsize, largest), (Resource::Core, Some(0))] {
@@ -47,24 +52,43 @@ pub(super) fn run() -> io::Result<u8> {
     };
     let entry = protocol::printable(&plan.command[0], 200);
     let program = command.spawn().map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => io::Error::other(format!(
-            "the entry {entry} is not in the box, or its interpreter is not"
-        )),
+        io::ErrorKind::NotFound => {
+            io::Error::other(format!("the entry {entry} {}", why_not_found(&plan.command[0])))
+        }
         _ => io::Error::other(format!("the entry {entry} cannot start: {error}")),
     })?;
-    wait_for(Pid::from_child(&program))
+    let stop = plan.stop_signal.as_deref().map_or(Ok(Signal::SIGTERM), str::parse)?;
+    wait_for(Pid::from_child(&program), plan.isolation, stop)
+}
+
+/// The kernel says the same about a missing program, and about one whose interpreter is missing.
+fn why_not_found(entry: &str) -> String {
+    let mut start = Vec::new();
+    let read = fs::File::open(entry).and_then(|file| file.take(256).read_to_end(&mut start));
+    let first_line =
+        String::from_utf8_lossy(start.split(|it| *it == b'\n').next().unwrap_or_default());
+    match first_line.strip_prefix("#!") {
+        _ if read.is_err() => "is not in the box, or its interpreter is not".into(),
+        Some(line) if line.ends_with('\r') => {
+            "has the line ends of Windows; save it with LF".into()
+        }
+        Some(line) => format!("needs {}, which is not in the box", protocol::printable(line, 200)),
+        None => "needs a C library that is not in the box; link it statically".into(),
+    }
 }
 
 /// Leaves the machine behind for good, and returns the command for the program.
-fn seal(plan: &Plan) -> io::Result<Command> {
+fn seal(plan: &BoxPlan) -> io::Result<Command> {
     env::set_current_dir(root::ROOT)?;
     // The kernel mounts a new /proc only while another one is in sight.
     if fs::symlink_metadata("proc")?.is_symlink() {
         return Err(io::Error::other("/proc is a link in the image"));
     }
-    mount(Some("proc"), "proc", Some("proc"), PROC_FLAGS, None::<&str>).doing("no /proc")?;
-    pivot_root(".", ".").and_then(|()| umount2(".", MntFlags::MNT_DETACH)).doing("no new root")?;
-    env::set_current_dir(&plan.directory).doing("its working directory")?;
+    mount(Some("proc"), "proc", Some("proc"), PROC_FLAGS, None::<&str>).context("no /proc")?;
+    pivot_root(".", ".")
+        .and_then(|()| umount2(".", MntFlags::MNT_DETACH))
+        .context("no new root")?;
+    env::set_current_dir(&plan.directory).context("its working directory")?;
     let mut command = Command::new(&plan.command[0]);
     command.args(&plan.command[1..]).envs(&plan.env);
     let (uid, gid) = plan.user;
@@ -80,11 +104,9 @@ fn seal(plan: &Plan) -> io::Result<Command> {
     fs::write("/proc/sys/user/max_user_namespaces", "0")?;
     root::bind("/proc/sys", "/proc/sys")?;
     root::restrict("/proc/sys", PROC_FLAGS | MsFlags::MS_RDONLY)?;
-    for capability in caps::all().into_iter().filter(|it| !CAPABILITIES.contains(it)) {
-        // An older kernel lacks the latest ones.
-        if caps::has_cap(None, CapSet::Bounding, capability).unwrap_or(false) {
-            caps::drop(None, CapSet::Bounding, capability).map_err(io::Error::other)?;
-        }
+    let known = caps::runtime::thread_all_supported();
+    for capability in known.into_iter().filter(|it| !CAPABILITIES.contains(it)) {
+        caps::drop(None, CapSet::Bounding, capability).map_err(io::Error::other)?;
     }
     // The program must not read or trace this process, which keeps its rights and has the node's executable.
     prctl::set_dumpable(false)?;
@@ -92,21 +114,20 @@ fn seal(plan: &Plan) -> io::Result<Command> {
     Ok(command)
 }
 
-fn wait_for(program: Pid) -> io::Result<u8> {
+fn wait_for(program: Pid, isolation: Isolation, stop: Signal) -> io::Result<u8> {
     // Only now, because a program inherits what is blocked.
     let signals = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM]);
     signals.thread_block()?;
     loop {
         while let Some((pid, status)) = wait(WaitOptions::NOHANG)? {
             if pid == program {
-                return Ok(status
-                    .exit_status()
-                    .or(status.terminating_signal().map(|it| 128 + it))
-                    .unwrap_or(255) as u8);
+                return Ok(exit_code(status.exit_status(), status.terminating_signal()));
             }
         }
-        if signals.wait()? == Signal::SIGTERM {
-            kill_process(program, rustix::process::Signal::TERM)?;
+        match (signals.wait()?, isolation) {
+            (Signal::SIGTERM, Isolation::Runsc) => oci::signal_in_runsc(stop)?,
+            (Signal::SIGTERM, _) => kill(nix::unistd::Pid::from_raw(program.as_raw_pid()), stop)?,
+            _ => {}
         }
     }
 }

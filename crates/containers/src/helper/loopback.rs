@@ -30,10 +30,8 @@ fn request(kind: u16, flags: i32, body: &[u8]) -> io::Result<()> {
         SockFlag::SOCK_CLOEXEC,
         SockProtocol::NetlinkRoute,
     )?;
-    let (length, flags) = (
-        (HEADER_BYTES + body.len()) as u32,
-        (flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16,
-    );
+    let length = (HEADER_BYTES + body.len()) as u32;
+    let flags = (flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
     let message =
         [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], body]
             .concat();

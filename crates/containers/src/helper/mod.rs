@@ -37,13 +37,14 @@ static IS_AVAILABLE: AtomicBool = AtomicBool::new(false);
 
 /// Everything about one box. It has secrets, so it travels in no argument.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Plan {
+pub(crate) struct BoxPlan {
     pub(crate) image: PathBuf,
     pub(crate) isolation: Isolation,
     pub(crate) command: Vec<String>,
     pub(crate) env: BTreeMap<String, String>,
     pub(crate) directory: String,
     pub(crate) user: (u32, u32),
+    pub(crate) stop_signal: Option<String>,
     pub(crate) has_one_user: bool,
     pub(crate) scratch_bytes: u64,
     pub(crate) files: Vec<(String, Vec<u8>)>,
@@ -65,7 +66,7 @@ pub(crate) struct TaskFiles {
 
 /// What the node asks of a supervisor.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Order {
+pub(crate) enum SupervisorCommand {
     /// The answer is the number of a new socket, which the node copies.
     OpenSocket {
         is_ipv6: bool,

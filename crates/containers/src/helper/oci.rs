@@ -1,9 +1,9 @@
 //! Lets runc or runsc start the program, from a bundle as the OCI runtime specification describes it. They
 //! run within the namespaces and the control group of the box.
 
-use super::{Plan, init, root, seccomp};
-use crate::{Doing, Isolation};
-use nix::mount::mount;
+use super::{BoxPlan, init, root, seccomp};
+use crate::{IoContext, Isolation};
+use nix::{mount::mount, sys::signal::Signal};
 use serde_json::{Value, json};
 use std::{
     fs, io,
@@ -28,38 +28,49 @@ pub(super) fn program(isolation: Isolation) -> io::Result<Option<PathBuf>> {
     })
 }
 
-pub(super) fn prepare(plan: &Plan) -> io::Result<Command> {
+pub(super) fn prepare(plan: &BoxPlan) -> io::Result<Command> {
     // The runtime looks for its processes by the ids that it knows.
-    mount(Some("proc"), "/proc", Some("proc"), init::PROC_FLAGS, None::<&str>).doing("no /proc")?;
+    mount(Some("proc"), "/proc", Some("proc"), init::PROC_FLAGS, None::<&str>)
+        .context("no /proc")?;
     fs::write(Path::new(root::STAGE).join("config.json"), serde_json::to_vec(&bundle(plan))?)?;
-    let mut command = Command::new(program(plan.isolation)?.ok_or(io::ErrorKind::NotFound)?);
-    command.current_dir(root::STAGE).arg(format!("--root={}/state", root::STAGE));
-    match plan.isolation {
+    let mut command = command(plan.isolation)?;
+    if plan.isolation == Isolation::Runsc {
         // The host of this network is the box.
-        Isolation::Runsc => {
-            command.args(["--network=host", "--ignore-cgroups", "--file-access=shared"])
+        command.args(["--network=host", "--ignore-cgroups", "--file-access=shared"]);
+        // Since 2023 it keeps writes in an overlay of its own, unless it is told not to.
+        let flags = self::command(plan.isolation)?.arg("flags").output()?;
+        if [flags.stdout, flags.stderr]
+            .iter()
+            .any(|it| String::from_utf8_lossy(it).contains("-overlay2"))
+        {
+            command.arg("--overlay2=none");
         }
-        Isolation::Runc | Isolation::Builtin => command.arg("--rootless=true"),
-    };
+    } else {
+        command.arg("--rootless=true");
+    }
     command.args(["run", "box"]);
     Ok(command)
 }
 
-fn bundle(plan: &Plan) -> Value {
+/// Unlike runc, runsc passes no signal on.
+pub(super) fn signal_in_runsc(signal: Signal) -> io::Result<()> {
+    // It fails if the program has ended, or has not begun. The node kills what does not end.
+    command(Isolation::Runsc)?
+        .args(["kill", "box", &(signal as i32).to_string()])
+        .status()
+        .map(drop)
+}
+
+fn command(isolation: Isolation) -> io::Result<Command> {
+    let mut command = Command::new(program(isolation)?.ok_or(io::ErrorKind::NotFound)?);
+    command.current_dir(root::STAGE).arg(format!("--root={}/state", root::STAGE));
+    Ok(command)
+}
+
+fn bundle(plan: &BoxPlan) -> Value {
     let capabilities = init::CAPABILITIES.map(|it| it.to_string());
+    let (uid, gid) = if plan.has_one_user { (0, 0) } else { plan.user };
     let held = if plan.user.0 == 0 { &capabilities[..] } else { &[] };
-    let deny = |names: Value, args: Value| json!({ "names": names, "args": args, "action": "SCMP_ACT_ERRNO", "errnoRet": libc::ENOSYS });
-    let names: Vec<_> =
-        seccomp::DENIED.iter().map(|(name, _)| name.trim_start_matches("SYS_")).collect();
-    let mut rules = vec![deny(names.into(), json!([]))];
-    let other_families = (0..64).filter(|family| !seccomp::FAMILIES.contains(family));
-    rules.extend(other_families.map(|family| {
-        // The kernel reads only the lower half of the argument.
-        deny(json!(["socket", "socketpair"]), json!([{ "index": 0, "value": u32::MAX, "valueTwo": family, "op": "SCMP_CMP_MASKED_EQ" }]))
-    }));
-    let new_user = libc::CLONE_NEWUSER;
-    rules.push(deny(json!(["clone"]), json!([{ "index": 0, "value": new_user, "valueTwo": new_user, "op": "SCMP_CMP_MASKED_EQ" }])));
-    rules.push(deny(json!(["clone3"]), json!([])));
     json!({
         "ociVersion": "1.0.2",
         "root": { "path": root::ROOT },
@@ -67,7 +78,7 @@ fn bundle(plan: &Plan) -> Value {
             "args": plan.command,
             "env": plan.env.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>(),
             "cwd": plan.directory,
-            "user": { "uid": plan.user.0, "gid": plan.user.1 },
+            "user": { "uid": uid, "gid": gid },
             "capabilities": { "bounding": capabilities, "effective": held, "permitted": held },
             "noNewPrivileges": true,
         },
@@ -77,7 +88,21 @@ fn bundle(plan: &Plan) -> Value {
         "linux": {
             "namespaces": [{ "type": "mount" }, { "type": "pid" }],
             "readonlyPaths": ["/proc/sys"],
-            "seccomp": { "defaultAction": "SCMP_ACT_ALLOW", "syscalls": rules },
+            "seccomp": { "defaultAction": "SCMP_ACT_ALLOW", "syscalls": denied_calls() },
         },
     })
+}
+
+fn denied_calls() -> Vec<Value> {
+    let deny = |names: &[&str], args: &[Value]| json!({ "names": names, "args": args, "action": "SCMP_ACT_ERRNO", "errnoRet": libc::ENOSYS });
+    let first_is = |mask: u32, value: i32| json!({ "index": 0, "value": mask, "valueTwo": value, "op": "SCMP_CMP_MASKED_EQ" });
+    let names: Vec<_> =
+        seccomp::DENIED.iter().map(|(name, _)| name.trim_start_matches("SYS_")).collect();
+    let new_user = first_is(libc::CLONE_NEWUSER.cast_unsigned(), libc::CLONE_NEWUSER);
+    let mut rules = vec![deny(&names, &[]), deny(&["clone"], &[new_user]), deny(&["clone3"], &[])];
+    for family in (0..64).filter(|family| !seccomp::FAMILIES.contains(family)) {
+        // The kernel reads only the lower half of the argument.
+        rules.push(deny(&["socket", "socketpair"], &[first_is(u32::MAX, family)]));
+    }
+    rules
 }

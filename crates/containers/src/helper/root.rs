@@ -3,8 +3,8 @@
 //! The links of an image can name anything. So every path within the box is resolved with the box's root
 //! as the root, and is used only through its descriptor.
 
-use super::Plan;
-use crate::Doing;
+use super::BoxPlan;
+use crate::IoContext;
 use nix::mount::{MsFlags, mount};
 use rustix::{
     fs::{self as at, AtFlags, Mode, OFlags, ResolveFlags, StatVfsMountFlags},
@@ -24,8 +24,13 @@ pub(super) const PLAN: &str = "/dev/shm/plan.json";
 pub(crate) const OUTPUTS: &str = "/dev/shm/root/out";
 const SCRATCH: &str = "/dev/shm/scratch";
 const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
-const DEVICE_LINKS: [(&str, &str); 4] =
-    [("fd", "/proc/self/fd"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")];
+const DEVICE_LINKS: [(&str, &str); 5] = [
+    ("ptmx", "pts/ptmx"),
+    ("fd", "/proc/self/fd"),
+    ("stdin", "fd/0"),
+    ("stdout", "fd/1"),
+    ("stderr", "fd/2"),
+];
 const PLAIN: MsFlags = MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV);
 const PAGE_BYTES: u64 = 4_096;
 
@@ -40,9 +45,9 @@ struct Root(OwnedFd);
 
 impl Sources {
     /// The user of the box could not reach them by their paths.
-    pub(super) fn open(plan: &Plan) -> io::Result<Self> {
+    pub(super) fn open(plan: &BoxPlan) -> io::Result<Self> {
         mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
-            .doing("no private mounts")?;
+            .context("no private mounts")?;
         Ok(Self {
             image: open_dir(&plan.image)?,
             state: plan.state.iter().map(|(_, dir)| open_dir(dir)).collect::<io::Result<_>>()?,
@@ -51,7 +56,7 @@ impl Sources {
     }
 }
 
-pub(super) fn build(plan: &Plan, sources: Sources) -> io::Result<()> {
+pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
     rustix::process::umask(Mode::from_raw_mode(0o022));
     mount_memory(STAGE, None, 0o700)?;
     [ROOT, SCRATCH].into_iter().try_for_each(fs::create_dir)?;
@@ -61,7 +66,7 @@ pub(super) fn build(plan: &Plan, sources: Sources) -> io::Result<()> {
     let layers =
         format!("lowerdir={},upperdir={upper},workdir={work},userxattr", path_of(&sources.image));
     mount(Some("box"), ROOT, Some("overlay"), PLAIN, Some(&*layers))
-        .doing("no overlay file system")?;
+        .context("no overlay file system")?;
     let root = Root(open_dir(ROOT.as_ref())?);
     root.directory("/proc")?;
     root.add_devices(&shared)?;
@@ -95,10 +100,8 @@ pub(super) fn build(plan: &Plan, sources: Sources) -> io::Result<()> {
 
 impl Root {
     fn open(&self, path: &Path) -> Result<OwnedFd, Errno> {
-        let (flags, within) = (
-            OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC,
-            ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS,
-        );
+        let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let within = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
         // The kernel gives up if anything is mounted or renamed on the machine while it follows `..`.
         let mut attempts =
             (0..64).map(|_| at::openat2(&self.0, path, flags, Mode::empty(), within));
@@ -115,24 +118,22 @@ impl Root {
             }
             (opened, _) => opened,
         };
-        opened.doing(format_args!("{} cannot be a directory in the box", path.display()))
+        opened.context(format_args!("{} cannot be a directory in the box", path.display()))
     }
 
     fn write_file(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
-        let (dir, flags) = (
-            self.directory(format!("{parent}/"))?,
-            OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC,
-        );
+        let dir = self.directory(format!("{parent}/"))?;
+        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         disk::if_present(at::unlinkat(&dir, name, AtFlags::empty()).map_err(Into::into))
-            .doing(path)?;
-        File::from(at::openat(&dir, name, flags, Mode::from_raw_mode(0o644)).doing(path)?)
+            .context(path)?;
+        File::from(at::openat(&dir, name, flags, Mode::from_raw_mode(0o644)).context(path)?)
             .write_all(bytes)
     }
 
     fn bind(&self, source: &str, path: &str, flags: MsFlags) -> io::Result<()> {
-        bind(source, &path_of(&self.directory(path)?)).doing(path)?;
-        restrict(&path_of(&self.directory(path)?), PLAIN | flags).doing(path)
+        bind(source, &path_of(&self.directory(path)?)).context(path)?;
+        restrict(&path_of(&self.directory(path)?), PLAIN | flags).context(path)
     }
 
     fn add_devices(&self, shared: &str) -> io::Result<()> {
@@ -142,18 +143,22 @@ impl Root {
             let path = format!("{}/{name}", path_of(&dev));
             File::create_new(&path)
                 .and_then(|_| bind(&format!("/dev/{name}"), &path))
-                .doing(name)?;
+                .context(name)?;
         }
         DEVICE_LINKS
             .into_iter()
             .try_for_each(|(name, target)| at::symlinkat(target, &dev, name))?;
+        let terminals = path_of(&self.directory("/dev/pts")?);
+        let options = "newinstance,ptmxmode=0666,mode=0620,max=32";
+        mount(Some("box"), &*terminals, Some("devpts"), MsFlags::MS_NOSUID, Some(options))
+            .context("no terminals")?;
         self.bind(shared, "/dev/shm", MsFlags::empty())
     }
 }
 
 fn open_dir(path: &Path) -> io::Result<OwnedFd> {
     at::open(path, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
-        .doing(path.display())
+        .context(path.display())
 }
 
 fn path_of(dir: &OwnedFd) -> String {
@@ -166,7 +171,7 @@ fn mount_memory(path: &str, size_bytes: Option<u64>, mode: u32) -> io::Result<()
     });
     let options = format!("mode={mode:o}{}", bounds.unwrap_or_default());
     mount(Some("box"), path, Some("tmpfs"), PLAIN, Some(&*options))
-        .doing("no file system in memory")
+        .context("no file system in memory")
 }
 
 pub(super) fn bind(source: &str, target: &str) -> io::Result<()> {

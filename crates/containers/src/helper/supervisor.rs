@@ -1,7 +1,7 @@
 //! Makes a box, starts its init on request, and ends it when the node goes.
 
-use super::{Channel, INIT, Order, Plan, loopback, root};
-use crate::Doing;
+use super::{BoxPlan, Channel, INIT, SupervisorCommand, loopback, root};
+use crate::{IoContext, exit_code};
 use nix::{
     sched::{CloneFlags, unshare},
     unistd::{Gid, Uid, setgroups, sethostname, setresgid, setresuid},
@@ -14,7 +14,7 @@ use std::{
     fs::{self, File},
     io::{self, Write},
     os::{
-        fd::{AsFd, AsRawFd, OwnedFd},
+        fd::{AsFd, AsRawFd, OwnedFd, RawFd},
         unix::process::ExitStatusExt,
     },
     path::PathBuf,
@@ -37,10 +37,12 @@ struct Init {
 
 /// Returns the exit code of the program.
 pub(super) fn run() -> io::Result<u8> {
+    close_inherited_files()?;
     let mut channel = Channel::new(io::stdin().as_fd().try_clone_to_owned()?.into());
-    let plan: Plan = channel.receive()?;
+    let plan: BoxPlan = channel.receive()?;
     let mut files = channel.report(HostFiles::open(&plan).and_then(|files| {
-        unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS).doing("no user namespace")?;
+        unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS)
+            .context("no user namespace")?;
         Ok(files)
     }))?;
     // The node sets the users of the new namespace now.
@@ -55,14 +57,28 @@ pub(super) fn run() -> io::Result<u8> {
         let _thawed = file.write_all(text.as_bytes());
     }
     let status = process.wait()?;
-    served
-        .map(|()| status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(255) as u8)
+    served.map(|()| exit_code(status.code(), status.signal()))
+}
+
+/// Whatever started the node may have left it descriptors that every new program inherits.
+fn close_inherited_files() -> io::Result<()> {
+    let entries = fs::read_dir("/proc/self/fd")?.collect::<io::Result<Vec<_>>>()?;
+    let numbers: Vec<RawFd> =
+        entries.into_iter().filter_map(|it| it.file_name().to_str()?.parse().ok()).collect();
+    for number in numbers.into_iter().filter(|number| *number > 2) {
+        match nix::unistd::close(number) {
+            // That of the listing is closed already.
+            Ok(()) | Err(nix::errno::Errno::EBADF) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
 }
 
 impl HostFiles {
-    fn open(plan: &Plan) -> io::Result<Self> {
+    fn open(plan: &BoxPlan) -> io::Result<Self> {
         let open =
-            |path: &PathBuf| fs::OpenOptions::new().write(true).open(path).doing(path.display());
+            |path: &PathBuf| fs::OpenOptions::new().write(true).open(path).context(path.display());
         Ok(Self {
             enter_group: plan.enter_group.iter().map(open).collect::<io::Result<_>>()?,
             leave_group: plan.leave_group.iter().map(open).collect::<io::Result<_>>()?,
@@ -78,9 +94,10 @@ impl HostFiles {
     }
 }
 
-fn build(plan: &Plan) -> io::Result<()> {
+fn build(plan: &BoxPlan) -> io::Result<()> {
     let sources = root::Sources::open(plan)?;
-    let (uid, gid) = (Uid::from_raw(0), Gid::from_raw(0));
+    let uid = Uid::from_raw(0);
+    let gid = Gid::from_raw(0);
     if !plan.has_one_user {
         setgroups(&[])?;
     }
@@ -89,9 +106,9 @@ fn build(plan: &Plan) -> io::Result<()> {
         | CloneFlags::CLONE_NEWIPC
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWPID;
-    unshare(namespaces).doing("no namespaces")?;
+    unshare(namespaces).context("no namespaces")?;
     sethostname("box")?;
-    loopback::set_up(&plan.addresses).doing("no loopback")?;
+    loopback::set_up(&plan.addresses).context("no loopback")?;
     root::build(plan, sources)
 }
 
@@ -110,15 +127,15 @@ fn serve(channel: &mut Channel, files: &mut HostFiles, init: &mut Option<Init>) 
             }
         }
         match channel.receive() {
-            Ok(Order::OpenSocket { is_ipv6 }) => {
+            Ok(SupervisorCommand::OpenSocket { is_ipv6 }) => {
                 let socket = if is_ipv6 { TcpSocket::new_v6() } else { TcpSocket::new_v4() };
                 channel
                     .send(&socket.as_ref().map(AsRawFd::as_raw_fd).map_err(ToString::to_string))?;
                 lent = socket.ok();
             }
-            Ok(Order::CloseSocket) => drop(lent.take()),
-            Ok(Order::Start) => start(files, init)?,
-            Ok(Order::Terminate) => init
+            Ok(SupervisorCommand::CloseSocket) => drop(lent.take()),
+            Ok(SupervisorCommand::Start) => start(files, init)?,
+            Ok(SupervisorCommand::Terminate) => init
                 .iter()
                 .try_for_each(|it| kill_process(Pid::from_child(&it.process), Signal::TERM))?,
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
@@ -130,11 +147,11 @@ fn serve(channel: &mut Channel, files: &mut HostFiles, init: &mut Option<Init>) 
 /// The init is born in the control group, so nothing of the box ever runs without limits.
 fn start(files: &mut HostFiles, init: &mut Option<Init>) -> io::Result<()> {
     let change_group = |files: &mut [File]| {
-        files.iter_mut().try_for_each(|file| file.write_all(b"0")).doing("no control group")
+        files.iter_mut().try_for_each(|file| file.write_all(b"0")).context("no control group")
     };
     change_group(&mut files.enter_group)?;
     let process = super::command(INIT).stdin(files.stdin.try_clone()?).spawn();
-    let process = process.doing("every user must be able to execute the file of polity")?;
+    let process = process.context("every user must be able to execute the file of polity")?;
     *init =
         Some(Init { pidfd: pidfd_open(Pid::from_child(&process), PidfdFlags::empty())?, process });
     change_group(&mut files.leave_group)

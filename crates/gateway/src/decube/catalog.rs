@@ -73,7 +73,8 @@ struct CatalogResults {
 }
 
 pub(super) fn routes() -> Vec<Route> {
-    let (new, item) = (json::<NewCatalogItem>(), json::<CatalogItem>());
+    let new = json::<NewCatalogItem>();
+    let item = json::<CatalogItem>();
     let mut all = vec![route(
         (Method::GET, "/catalog/query"),
         ("QueryCatalog", "Finds the entries of all owners by their type and metadata."),
@@ -161,7 +162,8 @@ async fn query(call: Call) -> HandlerResult {
     let limit = limit.unwrap_or(100).min(path::ENTRIES as u32);
     let mut found = CatalogResults { results: Vec::new(), next: after };
     for _ in 0..PAGES {
-        let (after, left) = (found.next.take(), limit - found.results.len() as u32);
+        let after = found.next.take();
+        let left = limit - found.results.len() as u32;
         let request = SearchNames { query: query.clone(), under: None, after, limit: Some(left) };
         let page = call.node.ask(request).await?;
         found.results.extend(page.entries.into_iter().map(CatalogItem::from));

@@ -147,7 +147,8 @@ async fn committed(node: &Node, digest: Digest) -> Result<CommittedTransaction, 
     let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
     let Inclusion { index, size, path } = Inclusion::of(&leaves, placed.index as usize)
         .ok_or_else(|| ApiError::new(Code::Internal, "the block lacks its transaction"))?;
-    let (leaf, hashes) = (BASE64.encode(&placed.tx.encode()), path.iter().map(hex).collect());
+    let leaf = BASE64.encode(&placed.tx.encode());
+    let hashes = path.iter().map(hex).collect();
     Ok(CommittedTransaction {
         transaction: describe(&placed.tx)?,
         status: "committed".into(),
@@ -184,10 +185,11 @@ async fn block(mut call: Call) -> HandlerResult {
     let FinalBlock { block, finality } = call.node.ask(GetFinalBlock { height }).await?;
     let present = call.node.ask(GetValidators {}).await?.validators;
     let present: Vec<_> = present.iter().map(|validator| validator.node).collect();
-    let (header, encode) = (&block.header, |it: &Header| BASE64.encode(&canonical::encode(it)));
+    let header = &block.header;
+    let encode = |it: &Header| BASE64.encode(&canonical::encode(it));
     let commit_proof = finality.map(|finality| {
-        let (signed, certificate) =
-            (finality.above.last().unwrap_or(header), &finality.certificate);
+        let signed = finality.above.last().unwrap_or(header);
+        let certificate = &finality.certificate;
         let validators = Some(&present).filter(|all| validators_digest(all) == signed.validators);
         let signatures =
             certificate.signatures.iter().map(|(index, signature)| ValidatorSignature {

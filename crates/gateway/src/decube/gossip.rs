@@ -177,7 +177,8 @@ async fn write(node: &Node, delta: Delta) -> Result<bool, ApiError> {
     let parts =
         key.split_once(':').ok_or_else(|| malformed("the key has the form snapshots:ID"))?;
     let (entry_type, name): (EntryType, _) = (parts.0.parse().map_err(malformed)?, parts.1);
-    let (tags, cid) = (data.tag.into_iter().chain(data.tags).collect(), data.cid);
+    let tags = data.tag.into_iter().chain(data.tags).collect();
+    let cid = data.cid;
     let mut request = SetName {
         name: name.into(),
         entry_type,

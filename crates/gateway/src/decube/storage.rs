@@ -47,7 +47,8 @@ struct NewChunk {
 }
 
 pub(super) fn routes() -> Vec<Route> {
-    let (object, stored) = ("/storage/objects/{*object_id}", json::<StoredObject>());
+    let object = "/storage/objects/{*object_id}";
+    let stored = json::<StoredObject>();
     vec![
         route(
             (Method::PUT, object),
@@ -127,7 +128,8 @@ impl Node {
     ) -> Result<(SetName, StoredObject), ApiError> {
         let StoredFile { cid, size_bytes: size } = file;
         let metadata = [("size".into(), size.into()), ("sha256".into(), hash.clone().into())];
-        let (full, metadata) = (self.own(name).await?, metadata.into_iter().collect());
+        let full = self.own(name).await?;
+        let metadata = metadata.into_iter().collect();
         let request = SetName { name: full, cid: Some(cid), metadata, ..SetName::default() };
         Ok((request, StoredObject { name: name.to_string(), cid, size, hash }))
     }

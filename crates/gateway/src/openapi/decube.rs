@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 pub(super) fn describe(operations: &mut Operations) {
     for Route { method, path, id, about, request, answer, .. } in decube::routes() {
-        let (path, generator) = (path.replace('*', ""), &mut operations.generator);
+        let path = path.replace('*', "");
+        let generator = &mut operations.generator;
         let content = match answer {
             Content::Json(schema) => json!({ path::JSON: { "schema": schema(generator) } }),
             Content::Bytes => json!({ path::BYTES: {} }),

@@ -68,7 +68,9 @@ pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
         Any::CheckName(CheckName { name }) => CheckName::reply(ok(name)),
         Any::RemoveName(RemoveName { name }) => RemoveName::reply(ok(entry(&name))),
         Any::GetName(GetName { name, .. }) => {
-            let (path, lost, versions) = (Vec::new(), vec![entry(&name)], vec!["1.2.0".into()]);
+            let path = Vec::new();
+            let lost = vec![entry(&name)];
+            let versions = vec!["1.2.0".into()];
             GetName::reply(ok(NameInfo { entry: entry(&name), path, superseded: lost, versions }))
         }
         Any::SearchNames(_) => {

@@ -19,8 +19,9 @@ use protocol::{
 use std::future::ready;
 
 fn service() -> ServiceInfo {
-    let (cid, node, path) =
-        (Cid::of(Codec::DagCbor, b"service"), PublicKey([3; 32]), InstancePath::root(0));
+    let cid = Cid::of(Codec::DagCbor, b"service");
+    let node = PublicKey([3; 32]);
+    let path = InstancePath::root(0);
     let instance = InstanceInfo {
         path: path.clone(),
         is_update: false,

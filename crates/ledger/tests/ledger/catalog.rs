@@ -26,7 +26,8 @@ fn attest(polity: &Polity, node: u8, attestation: Attestation) -> Tx {
 #[test]
 fn a_request_of_an_owner_is_taken_once_and_only_near_its_time() {
     let mut polity = Polity::with(|params| params.rules = RULES);
-    let (issued, tx) = (polity.time(), attest(&polity, 101, request(polity.time())));
+    let issued = polity.time();
+    let tx = attest(&polity, 101, request(polity.time()));
     polity.block(vec![tx.clone()]);
     let id = request(issued).request_id(polity.network());
     let found = polity.ledger.attested(&public(1), &id).unwrap();

@@ -165,7 +165,8 @@ impl ApiService {
     }
 
     async fn make_final(&self, attestation: Attestation, id: Digest) -> Result<Attested, ApiError> {
-        let (owner, chain) = (self.catalog.owner()?, &self.home.chain);
+        let owner = self.catalog.owner()?;
+        let chain = &self.home.chain;
         let tx = Tx::Attest(Box::new(Signed::new(attestation, chain.network(), &self.home.key)));
         let find = |ledger: &Ledger| ledger.attested(&owner, &id);
         self.submit_until_final(&tx, |ledger| find(ledger).is_some()).await?;

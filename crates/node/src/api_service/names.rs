@@ -25,7 +25,8 @@ impl ApiService {
         &self,
         read: impl FnOnce(&NameResolver<'_>) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
-        let (me, ledger) = (self.catalog.owner()?, self.home.chain.ledger());
+        let me = self.catalog.owner()?;
+        let ledger = self.home.chain.ledger();
         read(&NameResolver { me, ledger: &ledger, catalog: &self.catalog.lock() })
     }
 

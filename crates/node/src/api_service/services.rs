@@ -1,7 +1,7 @@
 //! Signs the orders of services, puts them on the ledger, and renews them.
 
 use super::{ApiService, internal};
-use crate::services::{new_record, refused};
+use crate::flows::refused;
 use api::{ApiError, Code, ServiceChange, ServiceInfo, ServiceOrder};
 use identity::{Digest, Signed};
 use objects::Cid;
@@ -9,12 +9,12 @@ use protocol::{
     Job, Kind, Limits, NodeRequirements, Placement, Scheduling, Tx, Verification,
     service::{Deployment, Listener, SERVICE_RULES, ServiceRecord, Settings, check_name},
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The most instances of one service, with their children.
 const INSTANCES: usize = 256;
 /// The pause between two looks at the age of the orders, as a share of their lifetime.
-const LOOKS_PER_LIFETIME: u64 = 16;
+const CHECKS_PER_LIFETIME: u64 = 16;
 const LONGEST_PAUSE_MS: u64 = 60_000;
 
 impl ApiService {
@@ -25,19 +25,25 @@ impl ApiService {
     ) -> Result<ServiceInfo, ApiError> {
         let ServiceOrder { program, instances, settings, needs } = order;
         check_name(&name).and(settings.check()).map_err(refused)?;
-        let parts = self.services.check(program, &settings).await?;
+        let components = self.services.check(program, &settings).await?;
         self.home.require_rules(SERVICE_RULES).await?;
         if self.home.cluster.read_local(|work| work.services_revision()).0 == 0 {
             self.home.wait_for_members().await?;
         }
         self.services.replicate(program).await?;
         let order = self.order_service(program, &settings, needs).await?;
-        let (instances_now, refusals) = Default::default();
-        let deployment = Deployment { order, settings, parts, instances: instances_now, refusals };
-        let new = new_record(deployment.clone())?;
+        let deployment = Deployment {
+            order,
+            settings,
+            components,
+            instances: BTreeMap::new(),
+            refusals: BTreeMap::new(),
+        };
+        let new = ServiceRecord::new(getrandom::u64().map_err(internal)?, deployment.clone());
         let change = |record: &mut Option<ServiceRecord>| {
             let record = record.get_or_insert_with(|| new.clone());
-            let (old, new) = (&record.current.order.payload, &deployment.order.payload);
+            let old = &record.current.order.payload;
+            let new = &deployment.order.payload;
             record.failed_update = None;
             if (old.program, old.table, &old.terms) == (new.program, new.table, &new.terms) {
                 (record.current.order, record.next) = (deployment.order.clone(), None);
@@ -101,8 +107,9 @@ impl ApiService {
         settings: &Settings,
         needs: NodeRequirements,
     ) -> Result<Signed<Job>, ApiError> {
-        let ((owner, key), ledger, issued) =
-            (self.owner_key()?, self.home.chain.ledger(), self.home.clock.now());
+        let (owner, key) = self.owner_key()?;
+        let ledger = self.home.chain.ledger();
+        let issued = self.home.clock.now();
         let job = Job {
             network: ledger.network(),
             home: self.me(),
@@ -122,7 +129,8 @@ impl ApiService {
             owner: (owner != key.public()).then_some(owner),
             command: None,
         };
-        let (id, order) = (job.id(), Signed::new(job, ledger.network(), &key));
+        let id = job.id();
+        let order = Signed::new(job, ledger.network(), &key);
         Job::check(&order, ledger.network()).map_err(refused)?;
         let tx = Tx::Order(Box::new(order.clone()));
         self.submit_until_final(&tx, |ledger| ledger.order_height(&id).is_some()).await?;
@@ -135,7 +143,7 @@ impl ApiService {
             let lifetime_ms = self.home.chain.ledger().params().job_lifetime_ms;
             self.home
                 .clock
-                .pause((lifetime_ms / LOOKS_PER_LIFETIME).clamp(1, LONGEST_PAUSE_MS))
+                .pause((lifetime_ms / CHECKS_PER_LIFETIME).clamp(1, LONGEST_PAUSE_MS))
                 .await;
             let running = |work: &work::Work| {
                 work.services()
@@ -159,7 +167,8 @@ impl ApiService {
             .cluster
             .read_local(|work| work.service(name).map(|(_, it)| it.current.clone()));
         let Some(Deployment { order: old, settings, .. }) = found else { return Ok(()) };
-        let (job, ledger) = (&old.payload, self.home.chain.ledger());
+        let job = &old.payload;
+        let ledger = self.home.chain.ledger();
         let is_young =
             self.home.clock.now().since_ms(job.issued) < job.expires.since_ms(job.issued) / 2;
         if is_young && ledger.check_present_key(&Job::submitter(&old), &old.by).is_ok() {

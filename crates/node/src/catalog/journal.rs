@@ -43,7 +43,8 @@ impl RecordJournal {
                 sync_state
             }
         };
-        let (mut catalog, all) = (Catalog::new(config, stored.clone()), log.range());
+        let mut catalog = Catalog::new(config, stored.clone());
+        let all = log.range();
         for first in all.clone().step_by(BATCH_RECORDS) {
             for bytes in log.read(first..all.end.min(first + BATCH_RECORDS as u64)).await? {
                 catalog.merge(CheckedRecord::read_stored(&bytes).with_context(damaged)?);

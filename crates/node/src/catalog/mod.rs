@@ -77,7 +77,8 @@ impl CatalogService {
         (store, shard_manager): (Store, ShardManager),
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
-        let (data, config) = (startup.options.data.clone(), startup.config.catalog);
+        let data = startup.options.data.clone();
+        let config = startup.config.catalog;
         let (journal, catalog) =
             RecordJournal::open(data.root().join("catalog"), config, startup.clock.now()).await?;
         let (to_publish, published) = mpsc::channel(gossip::QUEUE_RECORDS);
@@ -118,7 +119,8 @@ impl CatalogService {
 
     /// The content that this node keeps if it has it: what its owner has named.
     pub(crate) fn named_content(&self) -> Vec<Cid> {
-        let (owner, ledger) = (self.owner().ok(), self.chain.ledger());
+        let owner = self.owner().ok();
+        let ledger = self.chain.ledger();
         // Any node can name this owner as a holder. That counts only if the owner holds a grant of it.
         let grantors = self.data.grants().map(|all| {
             all.iter().map(|chain| ledger.principal(&chain.root_key())).collect::<BTreeSet<_>>()
@@ -148,7 +150,9 @@ impl CatalogService {
         let read = tokio::task::spawn_blocking(move || CheckedRecord::read_all(&records, network));
         let read = read.await.map_err(internal)?;
         let journal = self.journal.clone().lock_owned().await;
-        let (ledger, now, mut new) = (self.chain.ledger(), self.clock.now(), Vec::new());
+        let ledger = self.chain.ledger();
+        let now = self.clock.now();
+        let mut new = Vec::new();
         let admit = |record: Result<CheckedRecord, Refusal>| {
             let record = record?;
             let writer = ledger.catalog_writer(&record.writer);

@@ -56,7 +56,8 @@ impl CatalogService {
             let Some((owner, _)) = self.chain.ledger().catalog_writer(&manifest.by) else {
                 continue;
             };
-            let (root, created) = (manifest.payload.root, manifest.payload.created);
+            let root = manifest.payload.root;
+            let created = manifest.payload.created;
             let release = self.lock().records_of(&key_of(owner, root)).last().map(|it| it.number);
             // An object can be protected again after its release.
             if release.is_some_and(|number| number.time() > created) {

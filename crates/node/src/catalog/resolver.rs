@@ -98,7 +98,8 @@ impl<'a> NameResolver<'a> {
         let record = checked.decode();
         let version = record.version.map(String::from);
         let at = version.as_ref().map(|version| format!("@{version}")).unwrap_or_default();
-        let (name, owner) = (record.name.to_string(), record.owner);
+        let name = record.name.to_string();
+        let owner = record.owner;
         let owner_name = self.ledger.roster().owner(&owner).map_or("", |it| it.name.as_str());
         let is_meant = |text: &String| self.split_owner(text) == Ok((owner, &name));
         let short = [name.clone(), format!("{owner_name}/{name}")].into_iter().find(is_meant);

@@ -168,7 +168,8 @@ impl CatalogService {
 
     /// Drops these records, expired deletions, and what removed nodes wrote after their removal.
     async fn clean_up(&self, ids: &[identity::Digest]) -> Result<(), ApiError> {
-        let (mut journal, ledger) = (self.journal.clone().lock_owned().await, self.chain.ledger());
+        let mut journal = self.journal.clone().lock_owned().await;
+        let ledger = self.chain.ledger();
         let (sync_state, rewritten) = {
             let mut catalog = self.lock();
             ids.iter().for_each(|id| catalog.forget(id));

@@ -66,7 +66,9 @@ impl CatalogService {
     }
 
     fn sign(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
-        let (me, now, ledger) = (self.key.public(), self.clock.now(), self.chain.ledger());
+        let me = self.key.public();
+        let now = self.clock.now();
+        let ledger = self.chain.ledger();
         let mut catalog = self.lock();
         if change.only_if_absent && catalog.entry(&change.key).is_some() {
             return Err(exists(&change.key));
@@ -82,7 +84,8 @@ impl CatalogService {
     async fn forward(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
         let PendingWrite { key, entry, only_if_absent, .. } = change;
         let grant = self.held_grant(&key)?;
-        let (name, version) = (key.name.clone(), key.version.clone());
+        let name = key.name.clone();
+        let version = key.version.clone();
         let write = ForwardedWrite { grant, name, version, entry, only_if_absent };
         let request = SyncRequest::Write(Box::new(write));
         let ledger = self.chain.ledger();
@@ -120,7 +123,8 @@ impl CatalogService {
     /// A grant in this node's directory with which its owner may write a name of another one.
     fn held_grant(&self, key: &EntryKey) -> Result<GrantChain, ApiError> {
         let grants = self.data.grants().map_err(crate::api_service::internal)?;
-        let (me, mut problem) = (self.owner()?, format!("you hold no grant to write {}", key.name));
+        let me = self.owner()?;
+        let mut problem = format!("you hold no grant to write {}", key.name);
         for chain in grants.into_iter().rev() {
             match self.check_grant(&chain, me, key) {
                 Ok(true) => return Ok(chain),
@@ -143,7 +147,8 @@ impl CatalogService {
         holder: PublicKey,
         key: &EntryKey,
     ) -> Result<bool, ledger::Refusal> {
-        let (ledger, grant) = (self.chain.ledger(), &chain.last().payload);
+        let ledger = self.chain.ledger();
+        let grant = &chain.last().payload;
         let is_meant = ledger.principal(&chain.root_key()) == key.owner
             && ledger.principal(&grant.holder) == holder
             && grant.allows(&Permission::Write(key.name.clone()));

@@ -27,6 +27,7 @@ mod trace;
 mod trial;
 
 pub(crate) use info::describe;
+pub(crate) use start::refused;
 
 use crate::home::{Home, unavailable};
 use api::{ApiError, Code, FlowInfo};

@@ -12,7 +12,7 @@ use work::flow::FlowUpdate;
 /// The exit code with which programs refuse their arguments.
 const USAGE_EXIT: End = End::Exit(2);
 
-pub(super) fn refused(error: impl ToString) -> ApiError {
+pub(crate) fn refused(error: impl ToString) -> ApiError {
     ApiError::new(Code::Refused, error.to_string())
 }
 

@@ -2,6 +2,7 @@
 
 use protocol::service::AddressRange;
 use serde::{Deserialize, Serialize};
+use std::net::{IpAddr, Ipv4Addr};
 
 /// `config.example.toml` explains each field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +29,16 @@ impl Owners {
     }
 }
 
+impl Config {
+    /// Whether a box must not reach an address. One of this machine also counts as loopback.
+    pub(super) fn denies(&self, address: IpAddr, is_here: bool, is_own: bool) -> bool {
+        let mut ranges = self.deny.iter().chain(self.deny_to_others.iter().filter(|_| !is_own));
+        ranges.any(|range| {
+            range.contains(address) || (is_here && range.contains(Ipv4Addr::LOCALHOST.into()))
+        })
+    }
+}
+
 impl Default for Config {
     fn default() -> Self {
         let ranges =
@@ -41,6 +52,28 @@ impl Default for Config {
                 "10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 100.64.0.0/10 fc00::/7",
             ),
             disk_bytes_of_others: 16 << 30,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn by_default_no_box_reaches_this_machine_and_only_own_ones_reach_private_networks() {
+        for (address, is_here, to_own, to_others) in [
+            ("127.0.0.9", false, true, true),
+            ("::1", false, true, true),
+            ("169.254.1.1", false, true, true),
+            ("192.0.2.1", true, true, true),
+            ("192.168.1.1", false, false, true),
+            ("fd12::1", false, false, true),
+            ("192.0.2.1", false, false, false),
+        ] {
+            let denies =
+                |is_own| Config::default().denies(address.parse().unwrap(), is_here, is_own);
+            assert_eq!((denies(true), denies(false)), (to_own, to_others), "{address}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Fetches whole objects for boxes and services. They start before the part that can do that, and it needs
-//! them in turn, so a channel lies between them.
+//! Fetches whole objects for boxes and services. Boxes start before `Maintenance`, so they request fetches
+//! over a channel.
 
 use crate::{
     maintenance::{FetchOptions, Maintenance},
@@ -24,13 +24,20 @@ pub(crate) fn open_boxes(
 ) -> anyhow::Result<(Boxes, Fetch, Requests)> {
     let (sender, requests) = mpsc::channel(0);
     let fetch: Fetch = Arc::new(move |root| {
-        let (mut sender, (answer, answered)) = (sender.clone(), oneshot::channel());
+        let mut sender = sender.clone();
+        let (answer, answered) = oneshot::channel();
         let fetch = async move { sender.send((root, answer)).await.ok().and(answered.await.ok()) };
         fetch.map(|result| result.unwrap_or_else(|| Err("the node stops".into()))).boxed()
     });
-    let place = (startup.options.data.root().join("boxes"), startup.config.execution.threads());
-    let boxes =
-        Boxes::new(startup.config.boxes.clone(), place, Arc::new(store.clone()), fetch.clone())?;
+    let dir = startup.options.data.root().join("boxes");
+    let threads = startup.config.execution.threads();
+    let boxes = Boxes::new(
+        startup.config.boxes.clone(),
+        dir,
+        threads,
+        Arc::new(store.clone()),
+        fetch.clone(),
+    )?;
     Ok((boxes, fetch, requests))
 }
 

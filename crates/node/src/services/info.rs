@@ -6,7 +6,7 @@ use api::{
 };
 use client::text;
 use protocol::service::{
-    Access, Deployment, InstancePath, ServiceRecord,
+    Access, Deployment, HostEpoch, InstancePath, ServiceRecord,
     message::{HostReply, HostRequest},
 };
 use std::time::Duration;
@@ -36,24 +36,26 @@ impl Services {
 
     async fn info(&self, name: String, record: ServiceRecord) -> ServiceInfo {
         let ServiceRecord { wanted, current, next, failed_update, states, listeners, .. } = record;
-        let (job, now) = (&current.order.payload, self.home().clock.now());
+        let job = &current.order.payload;
+        let now = self.home().clock.now();
         let mut notices = Vec::new();
-        let members = self.members(job.program, &current.settings).await.unwrap_or_else(|error| {
-            notices.push(format!("its description cannot be read: {}", error.message));
-            Vec::new()
-        });
-        for member in &members {
+        let components =
+            self.resolve(job.program, &current.settings).await.unwrap_or_else(|error| {
+                notices.push(format!("its description cannot be read: {}", error.message));
+                Vec::new()
+            });
+        for component in &components {
             let is_granted = |wanted: &&_| {
-                member.allowance.networks.iter().any(|rule| {
+                component.allowance.networks.iter().any(|rule| {
                     rule.covers(wanted) || protocol::service::NetworkRule::covers(wanted, rule)
                 })
             };
-            let who = if member.name.is_empty() {
+            let who = if component.name.is_empty() {
                 "it".into()
             } else {
-                format!("its child {}", member.name)
+                format!("its child {}", component.name)
             };
-            let missing = member.service.networks.iter().filter(|wanted| !is_granted(wanted));
+            let missing = component.service.networks.iter().filter(|wanted| !is_granted(wanted));
             notices.extend(missing.map(|rule| {
                 format!(
                     "{who} wants the network {rule}, which is not allowed; add --allow-network {}",
@@ -67,15 +69,15 @@ impl Services {
                 job.expires
             ));
         }
-        let slots = members.first().into_iter().flat_map(|member| {
-            let slot = |name: &str| match member.service.slots.get(name) {
+        let slots = components.first().into_iter().flat_map(|component| {
+            let slot = |name: &str| match component.service.slots.get(name) {
                 Some(slot) if slot.access == Access::Relatives => None,
                 slot => Some(SlotInfo {
                     name: name.into(),
                     protocol: slot.map_or("http", |it| &it.protocol).into(),
                 }),
             };
-            member.service.slot_names().into_iter().filter_map(slot)
+            component.service.slot_names().into_iter().filter_map(slot)
         });
         let updated = next.iter().flat_map(|update| self.instances(update, true));
         ServiceInfo {
@@ -99,7 +101,7 @@ impl Services {
     fn instances(&self, deployment: &Deployment, is_update: bool) -> Vec<InstanceInfo> {
         let ledger = self.home().chain.ledger();
         let infos = deployment.instances.iter().map(|(path, instance)| {
-            let node = instance.host.map(|(node, _)| node);
+            let node = instance.host.map(|it| it.node);
             let owner = node.and_then(|node| ledger.roster().owner(&self.owner_of(&node)?));
             InstanceInfo {
                 path: path.clone(),
@@ -116,14 +118,16 @@ impl Services {
     }
 
     pub(crate) async fn log(&self, request: GetServiceLog) -> Result<LogPage, ApiError> {
-        let (record, path) = (self.record(&request.service).await?, InstancePath(request.instance));
+        let record = self.record(&request.service).await?;
+        let path = InstancePath(request.instance);
         let host =
             record.deployments().find_map(|deployment| deployment.instances.get(&path)?.host);
+        let host = host.or(record.ended.get(&path).copied());
         let missing = || ApiError {
             message: format!("no node runs the instance {}", protocol::printable(&path.0, 80)),
             ..no_service("")
         };
-        let (node, epoch) = host.ok_or_else(|| {
+        let HostEpoch { node, epoch } = host.ok_or_else(|| {
             missing().next(format!(
                 "see which there are with: polity service describe {}",
                 request.service
@@ -142,7 +146,7 @@ impl Services {
         };
         Err(ApiError::new(
             Code::Unavailable,
-            format!("the node {} has the log: {reason}", node.short()),
+            format!("the log was on the node {}: {reason}", node.short()),
         ))
     }
 }

@@ -4,17 +4,18 @@
 //! never renews an instance that it has just given to another node.
 
 use super::{
-    Services, joined, lock,
-    states::{StateTask, due_tasks},
+    Services, lock, propagate_panic,
+    state_replication::{StateTask, due_tasks},
 };
 use crate::home::unavailable;
-use api::ApiError;
+use anyhow::{Context, anyhow};
+use api::{ApiError, Code};
 use cluster::Leading;
 use futures::future::try_join_all;
 use identity::{Digest, PublicKey, canonical};
 use protocol::service::{
     InstancePath, ServiceRecord,
-    message::{Assignments, HostReply, HostRequest, Poll, Report},
+    message::{Assignments, HostReply, HostRequest, Poll, Report, ReportAck},
 };
 use snapshot::Node;
 use std::{
@@ -32,7 +33,8 @@ use work::service::{HostView, advance, assignments};
 /// The longest time between two rounds.
 const ROUND: Duration = Duration::from_millis(250);
 /// How long a host with instances, and one without, may keep a poll waiting.
-const WAIT_MS: (u64, u64) = (500, 1_200);
+const BUSY_WAIT_MS: u64 = 500;
+const IDLE_WAIT_MS: u64 = 1_200;
 /// A poll that takes longer is sent again.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a new leader waits for first reports, so that it chooses among all hosts.
@@ -46,9 +48,28 @@ const CANDIDATES: usize = 64;
 
 /// What a poller and the rounds share about one host.
 struct Link {
-    /// The last report, and when it came or polling began.
-    heard: Mutex<(Option<Arc<Report>>, Instant)>,
+    last_poll: Mutex<LastPoll>,
     outgoing: watch::Sender<Option<Outgoing>>,
+}
+
+#[derive(Clone)]
+struct LastPoll {
+    report: Option<Arc<Report>>,
+    /// When the report came, or polling began.
+    time: Instant,
+    /// Why a later poll has failed.
+    error: Option<String>,
+}
+
+/// The records of all services, each with its name and its revision.
+type Records = Vec<(String, (u64, ServiceRecord))>;
+
+/// An instance has at most one task that accepts a snapshot, and one that spreads one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct StateTaskKey {
+    service: String,
+    path: InstancePath,
+    is_spread: bool,
 }
 
 #[derive(Clone)]
@@ -56,7 +77,7 @@ struct Outgoing {
     revision: u64,
     digest: Digest,
     assignments: Arc<Assignments>,
-    seen: Option<(u64, u64)>,
+    seen: Option<ReportAck>,
 }
 
 struct Leader {
@@ -66,7 +87,7 @@ struct Leader {
     links: BTreeMap<PublicKey, (Arc<Link>, AbortHandle)>,
     reported: Arc<Notify>,
     tasks: JoinSet<()>,
-    state_tasks: BTreeMap<(String, InstancePath, bool), (StateTask, AbortHandle)>,
+    state_tasks: BTreeMap<StateTaskKey, (StateTask, AbortHandle)>,
 }
 
 impl Services {
@@ -95,20 +116,22 @@ impl Services {
             while !has_work() {
                 changes.changed().await?;
             }
-            let (links, reported, tasks, state_tasks) = Default::default();
             let mut leader = Leader {
                 services: self.clone(),
                 node: node.clone(),
                 began: Instant::now(),
-                links,
-                reported,
-                tasks,
-                state_tasks,
+                links: BTreeMap::new(),
+                reported: Arc::default(),
+                tasks: JoinSet::new(),
+                state_tasks: BTreeMap::new(),
             };
             let mut last_work = Instant::now();
             while last_work.elapsed() < LINGER || !leader.state_tasks.is_empty() {
-                if let Err(error) = leader.round().await {
-                    tracing::debug!(%error, "a round for the services failed");
+                match leader.round().await {
+                    Ok(()) => {}
+                    // The cluster elects a leader, and says so itself.
+                    Err(error) if error.code == Code::Unavailable => {}
+                    Err(error) => tracing::warn!(%error, "no lease of a service was renewed"),
                 }
                 last_work = if has_work() { Instant::now() } else { last_work };
                 tokio::select! {
@@ -124,8 +147,8 @@ impl Services {
     async fn poll(self, host: PublicKey, link: Arc<Link>, reported: Arc<Notify>) {
         let mut outgoing = link.outgoing.subscribe();
         loop {
-            let last = lock(&link.heard).0.clone();
-            let seen = last.as_ref().map(|report| (report.stamp, report.number));
+            let last = lock(&link.last_poll).report.clone();
+            let seen = last.as_deref().map(Report::ack);
             let ready = outgoing.wait_for(|it| it.as_ref().is_some_and(|it| it.seen == seen)).await;
             let Some(Outgoing { revision, digest, assignments, .. }) =
                 ready.ok().and_then(|it| it.clone())
@@ -136,7 +159,7 @@ impl Services {
                 cluster: self.home().cluster.status().cluster.map(|id| id.0).unwrap_or_default(),
                 revision,
                 digest,
-                wait_ms: if assignments.instances.is_empty() { WAIT_MS.1 } else { WAIT_MS.0 },
+                wait_ms: if assignments.instances.is_empty() { IDLE_WAIT_MS } else { BUSY_WAIT_MS },
                 assignments: last
                     .is_none_or(|it| it.digest != Some(digest))
                     .then(|| (*assignments).clone()),
@@ -151,11 +174,18 @@ impl Services {
                 answer = timeout(POLL_TIMEOUT, self.ask(host, HostRequest::Poll(poll))) => answer,
                 () = outdated => continue,
             };
-            let Ok(Ok((HostReply::Report(report), _))) = answer else {
+            let report =
+                answer.context("it takes too long").flatten().and_then(|answer| match answer {
+                    (HostReply::Report(report), _) => Ok(Arc::new(report)),
+                    _ => Err(anyhow!("it broke the protocol")),
+                });
+            if let Err(error) = &report {
+                lock(&link.last_poll).error = Some(format!("{error:#}"));
                 sleep(ROUND).await;
                 continue;
-            };
-            *lock(&link.heard) = (Some(Arc::new(report)), Instant::now());
+            }
+            *lock(&link.last_poll) =
+                LastPoll { report: report.ok(), time: Instant::now(), error: None };
             reported.notify_one();
             // A host that answers at once every time must not keep the leader busy.
             sleep(ROUND / 25).await;
@@ -163,64 +193,82 @@ impl Services {
     }
 }
 
+fn all_records(work: &work::Work) -> (u64, Records) {
+    let with_revision = |(name, _): (&String, _)| Some((name.clone(), work.service(name)?.clone()));
+    (work.services_revision(), work.services().filter_map(with_revision).collect())
+}
+
 impl Leader {
     async fn round(&mut self) -> Result<(), ApiError> {
-        while self.tasks.try_join_next().map(joined).is_some() {}
-        let services = self.services.clone();
-        let (cluster, now) = (&services.home().cluster, services.home().clock.now());
-        let all = |work: &work::Work| {
-            let names = work.services().map(|(name, _)| name);
-            (
-                work.services_revision(),
-                names
-                    .filter_map(|name| Some((name.clone(), work.service(name)?.clone())))
-                    .collect::<Vec<_>>(),
-            )
-        };
-        let ((_, records), _) = cluster.read_local(all);
+        while self.tasks.try_join_next().map(propagate_panic).is_some() {}
+        let cluster = self.services.home().cluster.clone();
+        let ((_, records), _) = cluster.read_local(all_records);
         self.link_hosts(records.iter().map(|(_, (_, record))| record));
-        let heard: BTreeMap<_, _> =
-            self.links.iter().map(|(node, (link, _))| (*node, lock(&link.heard).clone())).collect();
-        let mut hosts: BTreeMap<_, _> = heard
+        let polls: BTreeMap<_, _> = self
+            .links
             .iter()
-            .filter_map(|(node, heard)| Some((*node, self.view(node, heard)?)))
+            .map(|(node, (link, _))| (*node, lock(&link.last_poll).clone()))
             .collect();
-        if self.began.elapsed() >= FIRST_REPORTS
-            || heard.values().all(|(report, _)| report.is_some())
+        let mut hosts =
+            polls.iter().filter_map(|(node, poll)| Some((*node, self.view(node, poll)?))).collect();
+        if self.began.elapsed() >= FIRST_REPORTS || polls.values().all(|poll| poll.report.is_some())
         {
-            let changed = records.iter().filter_map(|(name, (revision, record))| {
-                let mut next = record.clone();
-                advance(&mut next, &mut hosts, now);
-                (next != *record).then(|| services.replace(name, Some(*revision), Some(next)))
-            });
-            try_join_all(changed.collect::<Vec<_>>()).await?;
+            self.advance_records(records, &mut hosts).await?;
         }
         // The leases rest on this node having led after the reports came.
-        let (revision, records) = cluster.read(all).await.map_err(unavailable)?;
+        let (revision, records) = cluster.read(all_records).await.map_err(unavailable)?;
         if !matches!(cluster.watch_leadership().now(), Leading::Yes(_)) {
             return Ok(());
         }
-        let (mut assigned, mut secrets) = (BTreeMap::new(), BTreeMap::new());
+        let mut assigned = self.assignments(&records, &hosts);
+        for (node, (link, _)) in &self.links {
+            let seen = polls[node].report.as_deref().map(Report::ack);
+            link.send(revision, assigned.remove(node).unwrap_or_default(), seen);
+        }
+        self.start_state_tasks(&records);
+        Ok(())
+    }
+
+    async fn advance_records(
+        &self,
+        records: Records,
+        hosts: &mut BTreeMap<PublicKey, HostView>,
+    ) -> Result<(), ApiError> {
+        let now = self.services.home().clock.now();
+        let mut changes = Vec::new();
+        for (name, (revision, record)) in &records {
+            let mut next = record.clone();
+            advance(&mut next, hosts, now);
+            if next != *record {
+                changes.push(self.services.replace(name, Some(*revision), Some(next)));
+            }
+        }
+        try_join_all(changes).await.map(drop)
+    }
+
+    fn assignments(
+        &self,
+        records: &Records,
+        hosts: &BTreeMap<PublicKey, HostView>,
+    ) -> BTreeMap<PublicKey, Assignments> {
+        let mut assigned = BTreeMap::new();
+        let mut secrets = BTreeMap::new();
         // The host reports a secret that cannot be read as a missing one.
         let read = |name: &String| {
-            services.data.secret(name).ok().flatten().map(|value| value.to_string())
+            self.services.data.secret(name).ok().flatten().map(|value| value.to_string())
         };
         let mut secret =
             |name: &str| secrets.entry(name.to_string()).or_insert_with_key(read).clone();
-        for (name, (_, record)) in &records {
-            assignments((name, record), &hosts, &mut secret, &mut assigned);
+        for (name, (_, record)) in records {
+            assignments(name, record, hosts, &mut secret, &mut assigned);
         }
-        for (node, (link, _)) in &self.links {
-            let seen = heard[node].0.as_ref().map(|report| (report.stamp, report.number));
-            link.send(revision, assigned.remove(node).unwrap_or_default(), seen);
-        }
-        self.start_state_tasks(records.iter().map(|(name, (_, record))| (name, record)));
-        Ok(())
+        assigned
     }
 
     /// Polls the nodes that have an instance, or could get one.
     fn link_hosts<'a>(&mut self, records: impl Iterator<Item = &'a ServiceRecord>) {
-        let (services, me) = (&self.services, self.services.me());
+        let services = &self.services;
+        let me = self.services.me();
         let mut peers = services.peers();
         let rtt_ms = |peer: &PublicKey| {
             services.parts.peer_info.of(peer).map_or(u64::MAX, |info| info.rtt_ms)
@@ -234,7 +282,7 @@ impl Leader {
         });
         let mut wanted: BTreeSet<_> = peers.into_iter().take(CANDIDATES).chain([me]).collect();
         for deployment in records.flat_map(ServiceRecord::deployments) {
-            wanted.extend(deployment.instances.values().filter_map(|it| Some(it.host?.0)));
+            wanted.extend(deployment.instances.values().filter_map(|it| Some(it.host?.node)));
             wanted.extend(&deployment.order.payload.terms.needs.nodes);
         }
         self.links
@@ -243,7 +291,11 @@ impl Leader {
         for node in wanted {
             self.links.entry(node).or_insert_with(|| {
                 let link = Arc::new(Link {
-                    heard: Mutex::new((None, Instant::now())),
+                    last_poll: Mutex::new(LastPoll {
+                        report: None,
+                        time: Instant::now(),
+                        error: None,
+                    }),
                     outgoing: watch::Sender::new(None),
                 });
                 (
@@ -258,9 +310,10 @@ impl Leader {
     fn view(
         &self,
         node: &PublicKey,
-        (report, time): &(Option<Arc<Report>>, Instant),
+        LastPoll { report, time, error }: &LastPoll,
     ) -> Option<HostView> {
-        let (home, ledger) = (self.services.home(), self.services.home().chain.ledger());
+        let home = self.services.home();
+        let ledger = self.services.home().chain.ledger();
         let barred_until = ledger
             .roster()
             .party_of_node(node)
@@ -272,35 +325,39 @@ impl Leader {
             rtt_ms: self.services.parts.peer_info.of(node).map_or(0, |info| info.rtt_ms),
             is_excluded: barred_until.is_some_and(|until| until > home.clock.now())
                 || home.cluster.read_local(|work| work.is_cordoned(node)).0,
-            offer: report.as_ref().map(|report| report.offer.clone()),
+            capacity: report.as_ref().map(|report| report.capacity.clone()),
+            poll_error: error.clone(),
             instances: report.iter().flat_map(|report| report.instances.iter().cloned()).collect(),
         })
     }
 
     /// A snapshot is taken over to its end, even if the host has made a newer one meanwhile.
-    fn start_state_tasks<'a>(
-        &mut self,
-        records: impl Iterator<Item = (&'a String, &'a ServiceRecord)>,
-    ) {
-        let keyed = |(name, record): (&'a String, _)| {
-            due_tasks(record).into_iter().map(|(path, task)| {
-                ((name.clone(), path, matches!(task, StateTask::Spread(_))), task)
-            })
-        };
-        let due: BTreeMap<_, _> = records.flat_map(keyed).collect();
+    fn start_state_tasks(&mut self, records: &Records) {
+        let mut due = BTreeMap::new();
+        for (name, (_, record)) in records {
+            for (path, task) in due_tasks(record) {
+                due.insert(
+                    StateTaskKey { service: name.clone(), path, is_spread: task.is_spread() },
+                    task,
+                );
+            }
+        }
         self.state_tasks.retain(|key, (task, handle)| {
-            let is_replaced = matches!((*task, due.get(key)), (StateTask::Accept(old, _), Some(StateTask::Accept(new, _))) if old != *new);
-            if is_replaced {
+            if let StateTask::Accept(old_epoch, _) = task
+                && let Some(StateTask::Accept(epoch, _)) = due.get(key)
+                && epoch != old_epoch
+            {
                 handle.abort();
             }
             !handle.is_finished()
         });
         for (key, task) in due {
-            let (services, node, (name, path, _)) =
-                (self.services.clone(), self.node.clone(), key.clone());
+            let services = self.services.clone();
+            let node = self.node.clone();
+            let StateTaskKey { service, path, .. } = key.clone();
             let run = async move {
-                if let Err(error) = services.run_state_task(&node, (&name, &path), task).await {
-                    tracing::warn!(service = name, instance = %path, %error, "the state of a service is not safe yet");
+                if let Err(error) = services.run_state_task(&node, &service, &path, task).await {
+                    tracing::warn!(service, instance = %path, %error, "a snapshot is not safe yet");
                     sleep(STATE_RETRY).await;
                 }
             };
@@ -310,7 +367,7 @@ impl Leader {
 }
 
 impl Link {
-    fn send(&self, revision: u64, assignments: Assignments, seen: Option<(u64, u64)>) {
+    fn send(&self, revision: u64, assignments: Assignments, seen: Option<ReportAck>) {
         self.outgoing.send_modify(|outgoing| {
             let (digest, assignments) =
                 match outgoing.take().filter(|last| *last.assignments == assignments) {

@@ -22,7 +22,8 @@ use tokio_rustls::TlsAcceptor;
 const LISTENERS: usize = 16;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first and the longest pause before the node tries a taken address again.
-const RETRY_MS: (u64, u64) = (50, 60_000);
+const FIRST_RETRY_MS: u64 = 50;
+const LONGEST_RETRY_MS: u64 = 60_000;
 
 impl Services {
     /// Adds a listener to a service, once this node has seen that it can listen there.
@@ -51,10 +52,8 @@ impl Services {
         let addr: SocketAddr = listener.address.parse()?;
         let acceptor = || {
             let own = gateway::TlsConfig { addr, names: Vec::new(), certificate: None, key: None };
-            let (config, addresses) = (
-                gateway::TlsConfig { addr, ..self.tls.clone().unwrap_or(own) },
-                self.parts.addresses.clone(),
-            );
+            let config = gateway::TlsConfig { addr, ..self.tls.clone().unwrap_or(own) };
+            let addresses = self.parts.addresses.clone();
             let mut server = certificates::server_config(
                 config,
                 self.data.clone(),
@@ -70,8 +69,10 @@ impl Services {
     }
 
     pub(super) async fn run_listeners(self) -> anyhow::Result<()> {
-        let (mut changes, me) = (self.home().changes.services.subscribe(), self.me());
-        let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<_, AbortHandle>::new());
+        let mut changes = self.home().changes.services.subscribe();
+        let me = self.me();
+        let mut tasks = JoinSet::new();
+        let mut running = BTreeMap::<_, AbortHandle>::new();
         loop {
             let own = |work: &work::Work| {
                 let all = work.services().flat_map(|(name, it)| {
@@ -90,13 +91,13 @@ impl Services {
             }
             tokio::select! {
                 changed = changes.changed() => changed?,
-                Some(ended) = tasks.join_next() => drop(super::joined(ended)),
+                Some(ended) = tasks.join_next() => drop(super::propagate_panic(ended)),
             }
         }
     }
 
     async fn listen(self, (name, listener): (String, Listener)) {
-        let mut pause_ms = RETRY_MS.0;
+        let mut pause_ms = FIRST_RETRY_MS;
         let (socket, tls) = loop {
             match self.bind(&listener).await {
                 Ok(bound) => break bound,
@@ -105,11 +106,13 @@ impl Services {
                 }
             }
             self.home().clock.pause(pause_ms).await;
-            pause_ms = (4 * pause_ms).min(RETRY_MS.1);
+            pause_ms = (4 * pause_ms).min(LONGEST_RETRY_MS);
         };
         let serve = |stream: TcpStream| {
-            let (services, tls, name, slot) =
-                (self.clone(), tls.clone(), name.clone(), listener.slot.clone());
+            let services = self.clone();
+            let tls = tls.clone();
+            let name = name.clone();
+            let slot = listener.slot.clone();
             async move {
                 let caller = match tls {
                     Some(tls) => as_stream(

@@ -4,27 +4,26 @@
 //! moves the record on (`leader`), and every member routes connections by it (`routes`). `host` is the other
 //! side: it runs what leaders assign to this node.
 
+mod components;
 mod config;
 mod fetching;
 mod host;
 mod info;
 mod leader;
 mod listeners;
-mod parts;
 mod records;
 mod routes;
-mod states;
+mod state_replication;
 mod wire;
 
+pub(crate) use components::tree_size;
 pub(crate) use config::Config;
 pub(crate) use fetching::{fetch_all, open_boxes};
 pub(crate) use info::no_slot;
-pub(crate) use parts::tree_size;
-pub(crate) use records::new_record;
 
 use crate::{
-    catalog::CatalogService, home::Home, measure::OwnProfiles, peer_info_cache::PeerInfoCache,
-    startup::StartupContext, task_set::TaskSet, worker::Executor,
+    catalog::CatalogService, flows::refused, home::Home, measure::OwnProfiles,
+    peer_info_cache::PeerInfoCache, startup::StartupContext, task_set::TaskSet, worker::Executor,
 };
 use api::{ApiError, Code, NodeApi};
 use client::data::DataDir;
@@ -62,6 +61,7 @@ pub(crate) struct Shared {
     host: host::Host,
     /// Counts connections, so that instances get them in turn.
     connections: AtomicUsize,
+    outgoing: wire::OutgoingStreams,
 }
 
 impl Deref for Services {
@@ -74,9 +74,10 @@ impl Deref for Services {
 
 impl Services {
     pub(crate) fn start(startup: &StartupContext, parts: Parts) -> anyhow::Result<Self> {
-        let (config, tls) = (startup.config.services.clone(), startup.config.gateway.tls.clone());
-        let (data, host) =
-            (startup.options.data.clone(), host::Host::new(startup.config.labels.clone())?);
+        let config = startup.config.services.clone();
+        let tls = startup.config.gateway.tls.clone();
+        let data = startup.options.data.clone();
+        let host = host::Host::new(startup.config.labels.clone())?;
         Ok(Self(Arc::new(Shared {
             parts,
             config,
@@ -84,12 +85,15 @@ impl Services {
             data,
             host,
             connections: AtomicUsize::new(0),
+            outgoing: wire::OutgoingStreams::default(),
         })))
     }
 
     /// `node` takes and restores the snapshots.
     pub(crate) fn spawn(&self, node: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
-        tasks.spawn("the services for other nodes", self.clone().serve()?);
+        tasks.spawn("the requests about services", self.clone().serve(wire::CONTROL)?);
+        tasks.spawn("the connections to services", self.clone().serve(wire::CONNECTION)?);
+        tasks.spawn("the end of forgotten services", self.clone().forget_silent_homes());
         tasks.spawn("the instances of services", self.clone().run_instances(node.clone()));
         tasks.spawn("the placement of services", self.clone().lead_when_elected(node.clone()));
         tasks.spawn("the addresses of services", self.clone().run_listeners());
@@ -110,8 +114,8 @@ impl Services {
 
     /// A service from this node's store, or else from its peers.
     async fn read_service(&self, cid: Cid) -> Result<(Service, bytes::Bytes), ApiError> {
-        let (home, unavailable) =
-            (self.home(), |reason| ApiError::new(Code::ObjectUnavailable, reason));
+        let home = self.home();
+        let unavailable = |reason| ApiError::new(Code::ObjectUnavailable, reason);
         if !home.store.has(vec![cid]).await.map_err(crate::home::blob_error)?[0] {
             home.fetcher
                 .fetch_all(&[cid], &self.peers())
@@ -140,7 +144,7 @@ impl Services {
         let mut roots = self.host.objects();
         for (_, record) in self.records().await? {
             roots.extend(
-                record.states.values().chain(record.protected.values()).map(|state| state.root),
+                record.states.values().chain(record.spread.values()).map(|state| state.root),
             );
             for deployment in record.deployments() {
                 roots.push(deployment.order.payload.program);
@@ -166,16 +170,12 @@ impl Services {
     }
 }
 
-pub(crate) fn refused(reason: impl ToString) -> ApiError {
-    ApiError::new(Code::Refused, reason.to_string())
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Passes the panic of a task on, which ends the node.
-fn joined<T>(result: Result<T, tokio::task::JoinError>) -> Option<T> {
+fn propagate_panic<T>(result: Result<T, tokio::task::JoinError>) -> Option<T> {
     match result {
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         result => result.ok(),

@@ -3,7 +3,7 @@
 use super::Services;
 use crate::{api_service::internal, home::unavailable};
 use api::{ApiError, Code};
-use protocol::service::{Deployment, ServiceRecord};
+use protocol::service::ServiceRecord;
 use work::{
     Input, Work,
     service::{SERVICES, ServiceInput},
@@ -11,22 +11,6 @@ use work::{
 
 /// How often a change is made anew because another one came first.
 const ATTEMPTS: usize = 32;
-
-pub(crate) fn new_record(current: Deployment) -> Result<ServiceRecord, ApiError> {
-    let (next, failed_update, states, protected, listeners) = Default::default();
-    let id = getrandom::u64().map_err(internal)?;
-    Ok(ServiceRecord {
-        id,
-        wanted: 0,
-        current,
-        next,
-        failed_update,
-        states,
-        protected,
-        listeners,
-        epochs: 0,
-    })
-}
 
 pub(super) fn no_service(name: &str) -> ApiError {
     ApiError::new(

@@ -14,14 +14,14 @@ use std::{sync::atomic::Ordering, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// How long a caller waits while a service starts, or moves to another node.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const CONNECT_WAIT: Duration = Duration::from_secs(30);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Services {
     /// An empty `slot` is `http`, or the first.
     pub(crate) async fn connect(&self, name: &str, slot: &str) -> Result<Stream, ApiError> {
-        let (deadline, mut changes) =
-            (Instant::now() + PATIENCE, self.home().changes.services.subscribe());
+        let deadline = Instant::now() + CONNECT_WAIT;
+        let mut changes = self.home().changes.services.subscribe();
         loop {
             let running = self.running_instances(name);
             let turn = self.connections.fetch_add(1, Ordering::Relaxed);
@@ -44,7 +44,7 @@ impl Services {
                     () = moved => continue,
                 }
             }
-            self.check_worth_waiting(name, slot, (Instant::now() < deadline, problem)).await?;
+            self.check_worth_waiting(name, slot, Instant::now() < deadline, problem).await?;
             sleep(RETRY_PAUSE).await;
         }
     }
@@ -60,7 +60,7 @@ impl Services {
                 .filter(|it| it.parent_run.is_none() && !it.is_stopping);
             let hosts =
                 roots.filter(|it| it.status.phase == Phase::Running).filter_map(|it| it.host);
-            Some(hosts.map(|(node, epoch)| (node, record.instance_id(epoch))).collect())
+            Some(hosts.map(|it| (it.node, record.instance_id(it.epoch))).collect())
         };
         self.home().cluster.read_local(running).0.unwrap_or_default()
     }
@@ -69,7 +69,8 @@ impl Services {
         &self,
         name: &str,
         slot: &str,
-        (has_time, problem): (bool, Option<anyhow::Error>),
+        has_time: bool,
+        problem: Option<anyhow::Error>,
     ) -> Result<(), ApiError> {
         let service = match self.describe(name).await {
             // The cluster elects a leader.

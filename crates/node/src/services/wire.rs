@@ -1,6 +1,6 @@
 //! Carries requests to hosts, and the bytes of connections.
 
-use super::Services;
+use super::{Services, lock, propagate_panic};
 use crate::stream_permits::{StreamLimits, StreamPermits};
 use anyhow::{Context, bail};
 use identity::{PublicKey, canonical};
@@ -9,23 +9,107 @@ use protocol::{
     printable,
     service::message::{HostReply, HostRequest, MESSAGE_BYTES},
 };
-use std::time::Duration;
+use socket2::{SockRef, TcpKeepalive};
+use std::{
+    collections::BTreeMap,
+    io,
+    pin::{Pin, pin},
+    sync::{Arc, Mutex, Weak},
+    task::{self, Poll},
+    time::Duration,
+};
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream},
+    sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinSet,
 };
 use tokio_util::compat::{FuturesAsyncReadCompatExt, TokioAsyncReadCompatExt};
 
-const SERVICE: Protocol = Protocol("/polity/service/1");
+/// Connections have a protocol of their own, so that they keep no poll from renewing a lease.
+pub(super) const CONTROL: Protocol = Protocol("/polity/service/1");
+pub(super) const CONNECTION: Protocol = Protocol("/polity/service-connection/1");
+/// Callers decide how many streams a node opens, so no number of them is an offence. The network has a
+/// limit for each peer.
+const STREAM_LIMITS: StreamLimits =
+    StreamLimits { streams: 4_096, strangers: 0, per_peer: usize::MAX };
 /// Connections to services leave half of the streams with a peer to the rest of the node.
-const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 4_096, strangers: 0, per_peer: 256 };
+const CONNECTIONS_PER_PEER: usize = 256;
+/// Requests for logs and copies to one peer. Further ones wait.
+const REQUESTS_PER_PEER: usize = 32;
+/// After this silence the kernel begins to ask whether a caller is still there.
+const KEEPALIVE: Duration = Duration::from_secs(60);
+/// How long one direction of a connection stays open after the server has ended, or a write to it has failed.
+const LINGER: Duration = Duration::from_secs(5);
+const COPY_BYTES: usize = 32 << 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Open connections at one address. Further ones wait.
 pub(super) const CONNECTIONS: usize = 200;
 
 /// A reply, with the connection if it is [`HostReply::Connected`].
 pub(super) type Answer = (HostReply, Option<Stream>);
+
+/// The permits for streams to each peer, by their number.
+#[derive(Default)]
+pub(super) struct OutgoingStreams(Mutex<BTreeMap<(PublicKey, usize), Weak<Semaphore>>>);
+
+/// A connection that holds a permit until it is dropped.
+struct Counted {
+    stream: Stream,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+pub(super) fn counted(stream: Stream, permit: Option<OwnedSemaphorePermit>) -> Stream {
+    Box::new(Counted { stream, _permit: permit })
+}
+
+impl OutgoingStreams {
+    async fn permit(&self, peer: PublicKey, most: usize) -> anyhow::Result<OwnedSemaphorePermit> {
+        let permits = {
+            let mut all = lock(&self.0);
+            all.retain(|_, permits| permits.strong_count() > 0);
+            let known = all.get(&(peer, most)).and_then(Weak::upgrade);
+            let permits = known.unwrap_or_else(|| Arc::new(Semaphore::new(most)));
+            all.insert((peer, most), Arc::downgrade(&permits));
+            permits
+        };
+        Ok(permits.acquire_owned().await?)
+    }
+}
+
+impl futures::AsyncRead for Counted {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut task::Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_read(context, buffer)
+    }
+}
+
+impl futures::AsyncWrite for Counted {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut task::Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_flush(
+        mut self: Pin<&mut Self>,
+        context: &mut task::Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_close(
+        mut self: Pin<&mut Self>,
+        context: &mut task::Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_close(context)
+    }
+}
 
 impl Services {
     /// # Errors
@@ -38,13 +122,21 @@ impl Services {
         if node == self.me() {
             return self.answer(node, request).await;
         }
-        let mut stream = self.home().streams.open(node, SERVICE).await?;
+        let permit = |most| self.outgoing.permit(node, most);
+        let (protocol, held) = match request {
+            HostRequest::Poll(_) => (CONTROL, None),
+            HostRequest::Connect { .. } => (CONNECTION, Some(permit(CONNECTIONS_PER_PEER).await?)),
+            HostRequest::Log { .. } | HostRequest::Keep(_) => {
+                (CONTROL, Some(permit(REQUESTS_PER_PEER).await?))
+            }
+        };
+        let mut stream = self.home().streams.open(node, protocol).await?;
         write_frame(&mut stream, &canonical::encode(&request)).await?;
         let reply =
             read_frame(&mut stream, MESSAGE_BYTES).await?.context("the node closed the stream")?;
         match canonical::parse(&reply, MESSAGE_BYTES)? {
             HostReply::Refused(reason) => bail!("{}", printable(&reason, 300)),
-            HostReply::Connected => Ok((HostReply::Connected, Some(stream))),
+            HostReply::Connected => Ok((HostReply::Connected, Some(counted(stream, held)))),
             reply => Ok((reply, None)),
         }
     }
@@ -59,10 +151,14 @@ impl Services {
         answer.context("the node did not answer in time")??.1.context("the node broke the protocol")
     }
 
-    pub(super) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let (streams, is_admitted) = (self.home().streams.clone(), self.home().chain.is_admitted());
-        let (incoming, permits) =
-            (streams.accept(SERVICE)?, StreamPermits::new(streams, is_admitted, STREAM_LIMITS));
+    pub(super) fn serve(
+        self,
+        protocol: Protocol,
+    ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
+        let streams = self.home().streams.clone();
+        let is_admitted = self.home().chain.is_admitted();
+        let incoming = streams.accept(protocol)?;
+        let permits = StreamPermits::new(streams, is_admitted, STREAM_LIMITS);
         let handle = move |Incoming { peer, stream }, permit| {
             let services = self.clone();
             async move {
@@ -97,10 +193,32 @@ pub(super) fn as_stream(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static
     Box::new(io.compat())
 }
 
-/// Copies bytes both ways until both sides have ended.
-pub(super) async fn carry(one: Stream, other: Stream) -> anyhow::Result<()> {
-    tokio::io::copy_bidirectional(&mut one.compat(), &mut other.compat()).await?;
+/// Copies bytes both ways until the server has ended, and the caller has, or has had its time for that.
+pub(super) async fn carry(caller: Stream, server: Stream) -> anyhow::Result<()> {
+    let (from_caller, to_caller) = tokio::io::split(caller.compat());
+    let (from_server, to_server) = tokio::io::split(server.compat());
+    let mut request = pin!(copy_and_close(from_caller, to_server));
+    let mut response = pin!(copy_and_close(from_server, to_caller));
+    tokio::select! {
+        // A server can answer although it does not read the whole request.
+        sent = &mut request => match sent {
+            Ok(()) => response.await?,
+            Err(error) => tokio::time::timeout(LINGER, response).await.unwrap_or(Err(error))?,
+        },
+        answered = &mut response => {
+            answered?;
+            tokio::time::timeout(LINGER, request).await??;
+        }
+    }
     Ok(())
+}
+
+async fn copy_and_close(
+    from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+) -> io::Result<()> {
+    tokio::io::copy_buf(&mut BufReader::with_capacity(COPY_BYTES, from), &mut to).await?;
+    to.shutdown().await
 }
 
 /// Serves each connection in a task of its own, until this is dropped.
@@ -110,18 +228,25 @@ where
 {
     let mut open = JoinSet::new();
     loop {
-        let ended = tokio::select! {
-            accepted = listener.accept(), if open.len() < CONNECTIONS => {
-                accepted.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| drop(open.spawn(serve(stream))))).map_err(|error| (error.into(), true))
-            }
-            Some(ended) = open.join_next() => super::joined(ended).unwrap_or(Ok(())).map_err(|error| (error, false)),
-        };
-        if let Err((error, must_pause)) = ended {
-            tracing::debug!(%error, "a connection of a service ended early");
-            // The process may have run out of file descriptors.
-            if must_pause {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
+        tokio::select! {
+            accepted = accept(&listener), if open.len() < CONNECTIONS => match accepted {
+                Ok(stream) => drop(open.spawn(serve(stream))),
+                Err(error) => {
+                    tracing::debug!(%error, "a connection to a service was not accepted");
+                    // The process may have run out of file descriptors.
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+            },
+            Some(ended) = open.join_next() => if let Some(Err(error)) = propagate_panic(ended) {
+                tracing::debug!(%error, "a connection of a service ended early");
+            },
         }
     }
+}
+
+async fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
+    let (stream, _) = listener.accept().await?;
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE / 6);
+    SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
+    stream.set_nodelay(true).map(|()| stream)
 }

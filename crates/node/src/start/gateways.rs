@@ -14,7 +14,8 @@ pub(super) async fn start(
     network: &Network,
     tasks: &mut TaskSet,
 ) -> anyhow::Result<(gateway::ServerHandle, oneshot::Sender<()>)> {
-    let (data, config) = (&startup.options.data, &startup.config.gateway);
+    let data = &startup.options.data;
+    let config = &startup.config.gateway;
     let token = match data.token()? {
         Some(token) => token.to_string(),
         None => {

@@ -27,8 +27,8 @@ pub(super) fn curl(args: &[&str], body: &str) -> (u16, Value) {
 }
 
 fn send(node: &Node, line: &str, body: &str) -> (u16, Value) {
-    let (api, (method, path)) =
-        (DataDir::at(&node.data).api().unwrap().unwrap(), line.split_once(' ').unwrap());
+    let api = DataDir::at(&node.data).api().unwrap().unwrap();
+    let (method, path) = line.split_once(' ').unwrap();
     let token = format!("authorization: Bearer {}", *api.token);
     curl(&["-X", method, "-H", &token, &format!("http://{}{path}", api.addr)], body)
 }
@@ -68,8 +68,8 @@ fn a_transaction_is_proven_by_its_block_and_the_validators() {
     };
     inclusion.check(&bytes(&proof["leaf"]), &digest(&block["tx_root"])).unwrap();
     let commit = &block["commit_proof"];
-    let (message, signatures) =
-        (bytes(&commit["message"]), commit["signatures"].as_array().unwrap());
+    let message = bytes(&commit["message"]);
+    let signatures = commit["signatures"].as_array().unwrap();
     assert!(
         message.ends_with(&commit["block_hash"].as_str().unwrap().parse::<Digest>().unwrap().0)
     );

@@ -61,7 +61,8 @@ fn a_name_reaches_other_owners_and_stands_for_its_content() {
 #[test]
 fn another_owner_writes_only_the_names_of_its_grant_until_that_is_revoked() {
     let mut network = TestNetwork::up(2, |_| String::new());
-    let (owner, holder) = (owner_of(network.node(0)), owner_of(network.node(1)));
+    let owner = owner_of(network.node(0));
+    let holder = owner_of(network.node(1));
     fs::write(network.path("result.txt"), "42").unwrap();
     let set = |network: &mut TestNetwork, name: &str| {
         network.polity(1, &["name", "set", &format!("{owner}/{name}"), "result.txt"])
@@ -94,10 +95,8 @@ fn a_replica_that_diverges_is_shown() {
     known(network.node(1), "owner 1/one");
     assert!(network.polity(0, &["name", "status", "--sync"]).ok().out.contains("equal"));
     network.polity(0, &["name", "set", "two", "a"]).ok();
-    let (there, here) = (
-        network.polity(0, &["name", "status", "--sync"]),
-        network.polity(1, &["name", "status", "--sync", "--json"]),
-    );
+    let there = network.polity(0, &["name", "status", "--sync"]);
+    let here = network.polity(1, &["name", "status", "--sync", "--json"]);
     assert!(there.code == Some(123) && there.out.contains("diverges"), "{there:?}");
     assert!(here.json()["peers"][0]["problem"].as_str().unwrap().ends_with("is full"), "{here:?}");
 }

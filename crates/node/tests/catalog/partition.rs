@@ -12,7 +12,8 @@ use std::{collections::BTreeSet, fs};
 #[test]
 fn three_of_seven_nodes_are_cut_off_and_all_end_with_one_root() {
     let dir = tempfile::tempdir().unwrap();
-    let (dir, split) = (dir.path(), SplitNetwork::new());
+    let dir = dir.path();
+    let split = SplitNetwork::new();
     let places =
         [(LEFT, 4001), (LEFT, 4002), (LEFT, 4003), (LEFT, 4004), (RIGHT, 4001), (RIGHT, 4002)];
     let genesis = dir.join("genesis.polity");

@@ -36,8 +36,8 @@ fn a_guest_reaches_the_api_by_tls_with_the_rights_of_its_grant() {
     );
 
     let token = guest(&["grant", "token", grant["grant"].as_str().unwrap()]).ok().out;
-    let (token, authority) =
-        (format!("authorization: Bearer {}", token.trim()), dir.join("owner.pem"));
+    let token = format!("authorization: Bearer {}", token.trim());
+    let authority = dir.join("owner.pem");
     let route = format!("::{addr}");
     let send = |host: &str, more: &[&str], body: &str| {
         let url = format!("https://{host}/catalog/images");

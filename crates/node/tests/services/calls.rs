@@ -1,8 +1,12 @@
 //! Programs without a slot: calls, verified calls, addresses, replicas and rights.
 
-use super::{SLOT, explain, nodes, shell, write_box};
-use crate::test_network::{polity, until};
-use std::fs;
+use super::{SHELL_SERVER, SLOT, explain, inside, nodes, shell, until_explained, write_box};
+use crate::test_network::{MAX_WAIT, POLITY, polity, until};
+use std::{
+    fs,
+    io::{Read, Write},
+    net::TcpStream,
+};
 
 /// Prints a text, and then what it reads.
 fn echo(prefix: &str) -> Vec<u8> {
@@ -46,6 +50,14 @@ fn a_program_answers_calls_and_keeps_its_address_through_an_update() {
     assert_eq!(shell(&dir, &curl), "one c");
     node.polity(&["service", "update", "echo", "two.wasm"]).ok();
     assert_eq!(shell(&dir, &curl), "two c");
+    let secure =
+        node.polity(&["service", "publish", "echo", "--listen", "0.0.0.0:0", "--json"]).ok().json();
+    let address =
+        secure["listeners"][1]["address"].as_str().unwrap().replace("0.0.0.0", "localhost");
+    fs::write(dir.join("ca.pem"), node.polity(&["key", "authority"]).ok().out).unwrap();
+    let curl =
+        format!("curl -s --retry 9 --retry-connrefused --cacert ca.pem -d d https://{address}");
+    assert_eq!(shell(&dir, &curl), "two d");
     let teapot = node.polity(&["service", "call", "echo", "--json"]);
     assert_eq!((teapot.code, &teapot.json()["status"]), (Some(123), &418.into()));
 
@@ -65,10 +77,7 @@ fn a_box_without_a_slot_gets_the_request_and_its_secret() {
     write_box(&dir, "cgi", &[entry, "needs = ['KEY']\n"]);
     let node = &*network.node(0);
     assert!(node.polity(&["service", "run", "cgi"]).err.contains("needs the variable KEY"));
-    shell(
-        &dir,
-        &format!("echo hunter2 | {} secret set key --data owner-1", crate::test_network::POLITY),
-    );
+    shell(&dir, &format!("echo hunter2 | {} secret set key --data owner-1", POLITY));
     // Without its name, the other owner does not get the secret.
     node.polity(&["service", "run", "cgi", "--secret", "KEY=key", "--instances", "2"]).ok();
     assert!(
@@ -112,10 +121,7 @@ fn the_holder_of_a_grant_calls_only_the_service_that_it_names() {
     ["echo.wasm", "raw"]
         .into_iter()
         .for_each(|source| drop(node.polity(&["service", "run", source]).ok()));
-    let raw = format!(
-        "echo ping | {} service call raw --raw --data owner-1",
-        crate::test_network::POLITY
-    );
+    let raw = format!("echo ping | {} service call raw --raw --data owner-1", POLITY);
     assert_eq!(shell(&dir, &raw), "ping\n");
     let guest = |args: &[&str]| polity(&dir, &[args, &["--data", "guest"]].concat());
     let key = guest(&["key", "show", "--json"]).ok().json()["owner"].as_str().unwrap().to_string();
@@ -126,4 +132,55 @@ fn the_holder_of_a_grant_calls_only_the_service_that_it_names() {
     assert_eq!(until("the call", || Some(guest(&["service", "call", "echo"]).ok().out)), "hello");
     assert!(guest(&["service", "call", "raw"]).err.contains("does not allow 'call:raw'"));
     assert_ne!(guest(&["service", "stop", "echo"]).code, Some(0));
+}
+
+#[test]
+fn more_callers_than_a_host_takes_wait_and_cost_no_lease() {
+    let mut network = nodes(2);
+    let dir = network.path("");
+    write_box(&dir, "echo", &["entry = ['nc', '-ll', '-p', '8080', '-e', 'cat']\n", SLOT]);
+    let node = &*network.node(0);
+    node.polity(&["service", "run", "echo", "--owner", "owner 2"]).ok();
+    let callers = |_| {
+        let url = node.polity(&["service", "publish", "echo", "--listen", "127.0.0.1:0"]).ok().out;
+        let address = url.trim().trim_start_matches("http://").trim_end_matches('/');
+        until("the address", || TcpStream::connect(address).ok());
+        (0..100).map(|_| TcpStream::connect(address).unwrap()).collect::<Vec<_>>()
+    };
+    let all: Vec<_> = (0..3).flat_map(callers).collect();
+    std::thread::scope(|scope| {
+        for mut caller in all {
+            scope.spawn(move || {
+                let mut answer = [0];
+                caller.set_read_timeout(Some(MAX_WAIT)).unwrap();
+                caller.write_all(b"x").and_then(|()| caller.read_exact(&mut answer)).unwrap();
+                assert_eq!(&answer, b"x");
+            });
+        }
+    });
+    assert_eq!(explain(node, "echo")["instances"][0]["phase"], "running");
+}
+
+#[test]
+fn a_new_secret_restarts_a_box_after_its_calls_have_ended() {
+    let mut network = nodes(1);
+    let dir = network.path("");
+    write_box(&dir, "web", &[SHELL_SERVER, "state = ['/data']\n", SLOT]);
+    let set =
+        |value| shell(&dir, &format!("echo {value} | {POLITY} secret set key --data owner-1"));
+    set("old");
+    let node = &*network.node(0);
+    node.polity(&["service", "run", "web", "--secret", "KEY=key"]).ok();
+    std::thread::scope(|scope| {
+        let script = "touch /data/begun; until [ -e /data/go ]; do usleep 9000; done; echo $KEY";
+        let call = scope.spawn(|| inside(node, "web", script));
+        let state = shell(&dir, "echo owner-1/services/*/*/state/data");
+        let state = dir.join(state.trim());
+        until("the call", || state.join("begun").exists().then_some(()));
+        set("new");
+        until_explained(node, "web", "is stopping");
+        fs::write(state.join("go"), "").unwrap();
+        assert_eq!(call.join().unwrap(), "old\n");
+    });
+    assert_eq!(inside(node, "web", "echo $KEY"), "new\n");
 }

@@ -77,7 +77,8 @@ fn an_application_and_its_database_outlive_their_node() {
 
 #[test]
 fn an_instance_that_loses_its_home_stands_still_before_another_one_starts() {
-    let (split, dir) = (SplitNetwork::new(), tempfile::tempdir().unwrap());
+    let split = SplitNetwork::new();
+    let dir = tempfile::tempdir().unwrap();
     let addresses = [LEFT, RIGHT].map(|address| (address, free_port()));
     let homes = found_at(dir.path(), &addresses, 1, Params { rules: RULES, ..Params::default() });
     let genesis = dir.path().join("genesis.polity");
@@ -85,7 +86,8 @@ fn an_instance_that_loses_its_home_stands_still_before_another_one_starts() {
         fs::write(homes[at].join("config.toml"), SETTINGS).unwrap();
         Node::up_with(half.prefix(), &homes[at], &["--genesis", genesis.to_str().unwrap()], None)
     };
-    let (mut home, mut other) = (start(0, &split.left), start(1, &split.right));
+    let mut home = start(0, &split.left);
+    let mut other = start(1, &split.right);
     [&mut home, &mut other].into_iter().for_each(|node| node.ready(2));
     // Each line has the time of the machine, which both halves share.
     let entry = "entry = ['sh', '-c', 'httpd -p 8080 -h /www; while :; do cut -d\" \" -f1 /proc/uptime >> /data/ticks; usleep 20000; done']\n";
@@ -145,6 +147,9 @@ fn state_stays_through_updates_stops_and_restarts_and_a_bad_update_changes_nothi
             && failed.err.contains("code 3; its last line: oops"),
         "{failed:?}"
     );
+    assert!(
+        network.polity(0, &["service", "logs", "notes", "update"]).ok().out.starts_with("oops\n")
+    );
     assert_eq!(add(network.node(0), "b"), "a b\n");
     network.polity(0, &["service", "update", "notes", "newer"]).ok();
     assert_eq!(add(network.node(0), "c"), "a b c2\n");
@@ -160,4 +165,44 @@ fn state_stays_through_updates_stops_and_restarts_and_a_bad_update_changes_nothi
     assert!(network.polity(0, &["service", "remove", "notes"]).err.contains("has a state"));
     network.polity(0, &["service", "scale", "notes", "1"]).ok();
     assert_eq!(add(network.node(0), "e"), "a b c2 d2 e2\n");
+}
+
+#[test]
+fn a_node_that_refuses_a_service_after_a_restart_loses_nothing_of_its_state() {
+    let mut network = nodes(1);
+    write_box(&network.path(""), "notes", &[SHELL_SERVER, STATE, SLOT]);
+    network.polity(0, &["service", "run", "notes"]).ok();
+    inside(
+        network.node(0),
+        "notes",
+        "cd /data; echo a > own; chown 99:98 own; chmod 0 own; mkfifo pipe",
+    );
+    let look = "cd /data; stat -c '%n %u:%g' *; cat own";
+    let before = inside(network.node(0), "notes", look);
+    let config = network.node(0).data.join("config.toml");
+    network.kill(0);
+    fs::write(&config, "[services]\naccept_boxes = 'none'\n").unwrap();
+    network.restart(0);
+    until_explained(network.node(0), "notes", "is waiting");
+    until_nothing_is_left(network.node(0));
+    network.kill(0);
+    fs::write(&config, SETTINGS).unwrap();
+    network.restart(0);
+    network.polity(0, &["service", "stop", "notes"]).ok();
+    network.polity(0, &["service", "run", "notes", "--env", "AGAIN=1"]).ok();
+    assert_eq!(inside(network.node(0), "notes", look), before);
+}
+
+#[test]
+fn a_state_with_a_durability_is_spread_over_other_nodes() {
+    let mut network = nodes(3);
+    write_box(&network.path(""), "notes", &[SHELL_SERVER, STATE, SLOT]);
+    let node = &*network.node(0);
+    node.polity(&["service", "run", "notes", "--durability", "2+1", "--failover", "9s"]).ok();
+    inside(node, "notes", "echo a > /data/word");
+    node.polity(&["service", "stop", "notes"]).ok();
+    let root = explain(node, "notes")["states"]["0"]["root"].as_str().unwrap().to_string();
+    let is_spread = || node.polity(&["storage", "where", &root, "--json"]).out.contains("holders");
+    until("its shards", || is_spread().then_some(()));
+    node.polity(&["service", "remove", "notes", "--force"]).ok();
 }

@@ -6,7 +6,8 @@ use crate::storage::TestNetwork;
 #[test]
 fn a_service_that_cannot_run_says_why() {
     let mut network = nodes(1);
-    let (dir, node) = (network.path(""), &*network.node(0));
+    let dir = network.path("");
+    let node = &*network.node(0);
     for (name, lines, reason) in [
         ("foreign", &["arch = 's390x'\n", SHELL_SERVER, SLOT][..], "the box is for s390x"),
         ("absent", &["entry = ['nothing']\n", SLOT], "the entry nothing is not in the box"),
@@ -33,7 +34,8 @@ fn a_service_that_cannot_run_says_why() {
 #[test]
 fn a_box_stays_within_its_limits_or_is_refused_where_it_would_have_none() {
     let mut network = TestNetwork::up(2, |_| String::new());
-    let (dir, node) = (network.path(""), &*network.node(0));
+    let dir = network.path("");
+    let node = &*network.node(0);
     let limits = "state = ['/data']\n[most]\nmemory = '64M'\nprocesses = 32\ndisk = '8M'\n";
     write_box(&dir, "greedy", &[SHELL_SERVER, limits, SLOT]);
     let elsewhere =
@@ -59,6 +61,8 @@ fn a_box_stays_within_its_limits_or_is_refused_where_it_would_have_none() {
         |script| node.polity(&["service", "call", "greedy", "/cgi-bin/sh", "--body", script]);
     attempt("for n in 1 2 3; do head -c 4000000 /dev/zero > /data/$n; done");
     until_explained(node, "greedy", "raise --disk");
+    // It does not start again, so it cannot write more.
+    assert!(node.polity(&["service", "scale", "greedy", "1"]).err.contains("raise --disk"));
     node.polity(&["service", "run", "greedy", "--disk", "32M"]).ok();
     assert_eq!(inside(node, "greedy", "ls /data | wc -l"), "3\n");
     attempt("exec >/dev/null 2>&1; bomb() { sleep 999 & bomb & bomb; }; bomb");

@@ -17,7 +17,7 @@ fn the_same_tree_gives_one_cid_whatever_its_umask_times_and_owner() {
     );
     shell(
         &dir,
-        "umask 077; cp -r one two; find two -exec touch -h -d 2001-01-01 {} +; mkdir two/app/.git; [ $(id -u) != 0 ] || chown -Rh 12:34 two",
+        "umask 077; cp -r one two; find two -exec touch -h -d 2001-01-01 {} +; mkdir two/app/.git; echo KEY=1 > two/app/.env; [ $(id -u) != 0 ] || chown -Rh 12:34 two",
     );
     let mut pack = |at, path| network.polity(at, &["service", "pack", path]).ok().out;
     let first = pack(0, "one/app");
@@ -29,16 +29,19 @@ fn the_same_tree_gives_one_cid_whatever_its_umask_times_and_owner() {
 #[test]
 fn an_image_keeps_neither_devices_nor_set_id_bits_and_leads_nowhere_else() {
     let mut network = nodes(1);
-    let (dir, node) = (network.path(""), &*network.node(0));
+    let dir = network.path("");
+    let node = &*network.node(0);
     write_base(&dir);
     shell(
         &dir,
-        "mkdir victim app; echo x > base/suid; chmod 4755 base/suid; ln -s $PWD/victim base/away; ln -s ../../.. base/up; echo in > file; \
+        "mkdir victim app; echo x | tee base/suid base/twin; chmod 4755 base/suid base/twin; ln -s $PWD/victim base/away; ln -s ../../.. base/up; echo in > file; \
          tar -cf image.tar -C base . -C / dev/null; tar -rf image.tar --transform 's,^,away/,' file; gzip -k image.tar; \
-         tar -cPf escape.tar --transform 's,^,../,' file; head -c 300000 image.tar > cut.tar",
+         tar -cPf escape.tar --transform 's,^,../,' file; head -c 300000 image.tar > cut.tar; \
+         (head -c -8 image.tar.gz; echo 1234567) > damaged.tgz; truncate -s 9M hole; tar -cSf sparse.tar --format=posix hole",
     );
     let describe = |image: &str| {
-        let entry = "['sh', '-c', 'stat -c %a /suid; cat /away/file /up/up/suid']";
+        let entry =
+            "['sh', '-c', 'stat -c %a /suid; cp /suid /twin && cat /away/file /up/up/suid']";
         fs::write(dir.join("app/service.toml"), format!("image = '../{image}'\nentry = {entry}"))
             .unwrap();
         node.polity(&["service", "run", "app"])
@@ -54,6 +57,8 @@ fn an_image_keeps_neither_devices_nor_set_id_bits_and_leads_nowhere_else() {
     for (image, reason) in [
         ("escape.tar", "leads out of the image"),
         ("cut.tar", "is cut off"),
+        ("damaged.tgz", "checksum"),
+        ("sparse.tar", "without --sparse"),
         ("file", "no tar file"),
     ] {
         assert!(describe(image).err.contains(reason), "{image}");
@@ -63,7 +68,8 @@ fn an_image_keeps_neither_devices_nor_set_id_bits_and_leads_nowhere_else() {
 #[test]
 fn a_dockerfile_and_the_archives_of_its_image_give_one_service() {
     let mut network = nodes(1);
-    let (dir, node) = (network.path(""), &*network.node(0));
+    let dir = network.path("");
+    let node = &*network.node(0);
     write_base(&dir);
     let storage = format!(
         "[storage]\ndriver = 'vfs'\ngraphroot = '{0}/graph'\nrunroot = '{0}/run'\n",
@@ -72,7 +78,7 @@ fn a_dockerfile_and_the_archives_of_its_image_give_one_service() {
     fs::write(dir.join("storage.conf"), storage).unwrap();
     fs::write(dir.join("Containerfile"), "FROM scratch\nCOPY base /\n").unwrap();
     fs::create_dir(dir.join("app")).unwrap();
-    let steps = "RUN rm /bin/api && echo built > /www/index.html\nENV A=b\nEXPOSE 8080\nCMD [\"httpd\", \"-f\", \"-p\", \"8080\", \"-h\", \"/www\"]";
+    let steps = "RUN rm /bin/api && echo built > /www/index.html\nENV A=b\nEXPOSE 8080 443\nSTOPSIGNAL 3\nCMD [\"httpd\", \"-f\", \"-p\", \"8080\", \"-h\", \"/www\"]";
     fs::write(dir.join("app/Dockerfile"), format!("FROM localhost/base\n{steps}\n")).unwrap();
     let packed = shell(
         &dir,
@@ -96,17 +102,14 @@ fn a_dockerfile_and_the_archives_of_its_image_give_one_service() {
 #[test]
 fn a_package_of_celaut_keeps_its_ids_and_its_bytes() {
     let mut network = nodes(1);
-    let (dir, node) = (network.path(""), &*network.node(0));
-    let (package, expected) = (
-        include_bytes!("tiny.celaut.bee"),
-        serde_json::from_str::<Value>(include_str!("tiny.json")).unwrap(),
-    );
+    let dir = network.path("");
+    let node = &*network.node(0);
+    let package = include_bytes!("tiny.celaut.bee");
+    let expected = serde_json::from_str::<Value>(include_str!("tiny.json")).unwrap();
     fs::write(dir.join("tiny.celaut.bee"), package).unwrap();
     let imported = node.polity(&["service", "import", "tiny.celaut.bee", "--json"]).ok().json();
-    let (cid, blocks) = (
-        imported["cid"].as_str().unwrap(),
-        expected["blocks_in_closing_order"].as_array().unwrap(),
-    );
+    let cid = imported["cid"].as_str().unwrap();
+    let blocks = expected["blocks_in_closing_order"].as_array().unwrap();
     assert_eq!(
         imported["blocks"],
         blocks.iter().map(|block| block["id"].clone()).collect::<Value>()

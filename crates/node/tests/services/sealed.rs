@@ -3,7 +3,10 @@
 use super::{SETTINGS, SHELL_SERVER, SLOT, inside, until_explained, write_box};
 use crate::test_network::{Node, found, namespace::Namespace, until};
 use protocol::{Params, RULES};
-use std::{fs, process::Child};
+use std::{
+    fs::{self, File},
+    process::Child,
+};
 
 /// A node, and a web server that all addresses of its namespace lead to.
 struct World {
@@ -16,7 +19,8 @@ struct World {
 impl World {
     /// Runs the service `a` with these options.
     fn with(options: &[&str]) -> Self {
-        let (namespace, dir) = (Namespace::network(), tempfile::tempdir().unwrap());
+        let namespace = Namespace::network();
+        let dir = tempfile::tempdir().unwrap();
         let homes = found(dir.path(), 1, 1, Params { rules: RULES, ..Params::default() });
         fs::write(homes[0].join("config.toml"), format!("{SETTINGS}deny = ['10.77.0.3']\n"))
             .unwrap();
@@ -37,6 +41,10 @@ impl World {
                 .then_some(())
         });
         let genesis = dir.path().join("genesis.polity");
+        // The node inherits the file, as it would from a script that holds a lock.
+        let index = File::open(dir.path().join("index.html")).unwrap();
+        let inherited = rustix::io::fcntl_dupfd_cloexec(&index, 9).unwrap();
+        rustix::io::fcntl_setfd(&inherited, rustix::io::FdFlags::empty()).unwrap();
         let mut node = Node::up_with(
             namespace.prefix(),
             &homes[0],
@@ -117,26 +125,24 @@ fn a_box_does_not_reach_the_files_and_processes_of_its_machine() {
     for way in ["", "/..", "/proc/1/root", "/proc/self/root/..", "/proc/1/cwd/../../.."] {
         assert!(!world.reaches(&format!("cat {way}{file}")), "{way}");
     }
-    for way in [
-        "mount -t tmpfs none /tmp",
-        "unshare -U true",
-        "chroot /bin /busybox true",
-        "mknod /tmp/disk b 8 0",
-        "cat /proc/1/exe",
-        "cat /proc/1/environ",
-        "echo 1 > /proc/sys/net/ipv4/ip_forward",
-        "dmesg",
-        "ls /sys/fs",
+    assert!(!inside(&world.node, "a", "ls -l /proc/self/fd").contains("index.html"));
+    for (way, answer) in [
+        ("mount -t tmpfs none /tmp", "Function not implemented"),
+        ("unshare -U true", "Function not implemented"),
+        ("chroot /bin /busybox true", "Operation not permitted"),
+        ("mknod /tmp/disk b 8 0", "Operation not permitted"),
+        ("cat /proc/1/exe", "Permission denied"),
+        ("cat /proc/1/environ", "Permission denied"),
+        ("echo 1 > /proc/sys/net/ipv4/ip_forward", "Read-only file system"),
+        ("dmesg", "Function not implemented"),
+        ("ls /sys/fs", "No such file or directory"),
     ] {
-        assert_eq!(
-            inside(&world.node, "a", &format!("({way}) >/dev/null 2>&1 || echo refused")),
-            "refused\n",
-            "{way}"
-        );
+        let printed = inside(&world.node, "a", way);
+        assert!(printed.contains(answer), "{way}: {printed}");
     }
     assert_eq!(
         inside(&world.node, "a", "ps | grep -c 'polity [u]p'; ls /dev | xargs"),
-        "0\nfd full null random shm stderr stdin stdout urandom zero\n"
+        "0\nfd full null ptmx pts random shm stderr stdin stdout urandom zero\n"
     );
 }
 

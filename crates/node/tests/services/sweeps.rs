@@ -1,13 +1,14 @@
 //! Boxes as the programs of jobs, under each kind of isolation.
 
-use super::{SHELL_SERVER, SLOT, inside, shell, until_nothing_is_left, write_box};
+use super::{SLOT, inside, shell, until_nothing_is_left, write_box};
 use crate::{storage::TestNetwork, test_network::inputs};
 
 fn runs_tasks_and_services(isolation: &str) {
     let mut network = TestNetwork::up(2, |_| {
         format!("[boxes]\nwithout_limits = true\nisolation = '{isolation}'\n")
     });
-    let (dir, node) = (network.path(""), &*network.node(0));
+    let dir = network.path("");
+    let node = &*network.node(0);
     inputs(&dir, 3);
     write_box(
         &dir,
@@ -20,13 +21,14 @@ fn runs_tasks_and_services(isolation: &str) {
     assert!(node.polity(&run).ok().err.contains("one machine's word"));
     assert_eq!(shell(&dir, "cat out/*.txt/lines"), "1\n2\n3\n");
     node.polity(&["verify", "out"]).ok();
-    write_box(&dir, "web", &[SHELL_SERVER, "state = ['/data']\n", SLOT]);
+    let entry = "entry = ['sh', '-c', 'trap \"echo ended >> /data/word; exit\" USR1; httpd -f -p 8080 -h /www & wait']\n";
+    write_box(&dir, "web", &[entry, "state = ['/data']\nstop_signal = 'USR1'\n", SLOT]);
     node.polity(&["service", "run", "web"]).ok();
     assert_eq!(inside(node, "web", "echo kept > /data/word; id -u"), "0\n");
     node.polity(&["service", "stop", "web"]).ok();
     until_nothing_is_left(node);
     node.polity(&["service", "export", "web", "--state", "-o", "copy"]).ok();
-    assert_eq!(shell(&dir, "cat copy/data/word"), "kept\n");
+    assert_eq!(shell(&dir, "cat copy/data/word"), "kept\nended\n");
 }
 
 #[test]

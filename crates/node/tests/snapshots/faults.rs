@@ -30,8 +30,8 @@ fn a_restore_overwrites_nothing_unasked_and_stays_in_its_target() {
         shell(&dir, "cat back/extra; rm back/extra; ls outside; stat -c %a back"),
         "extra\n751\n"
     );
-    let (mut found, mut expected) =
-        (describe_tree(&dir.join("back")), describe_tree(&dir.join("tree")));
+    let mut found = describe_tree(&dir.join("back"));
+    let mut expected = describe_tree(&dir.join("tree"));
     [&mut found, &mut expected].into_iter().for_each(|all| drop(all.pop_first()));
     assert_same(&found, &expected);
 

@@ -60,9 +60,11 @@ fn write_tree(dir: &Path) {
 
 /// Everything about every item that a snapshot promises to keep.
 fn describe_tree(dir: &Path) -> BTreeMap<PathBuf, String> {
-    let (mut found, mut waiting) = (BTreeMap::new(), vec![dir.to_path_buf()]);
+    let mut found = BTreeMap::new();
+    let mut waiting = vec![dir.to_path_buf()];
     while let Some(path) = waiting.pop() {
-        let (it, mut attribute) = (fs::symlink_metadata(&path).unwrap(), [0; 64]);
+        let it = fs::symlink_metadata(&path).unwrap();
+        let mut attribute = [0; 64];
         let content = match it.file_type() {
             kind if kind.is_file() => Digest::plain(&fs::read(&path).unwrap()).to_string(),
             kind if kind.is_symlink() => fs::read_link(&path).unwrap().display().to_string(),

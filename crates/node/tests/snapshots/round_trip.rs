@@ -92,7 +92,8 @@ fn kill_when(mut command: Command, is_under_way: impl Fn() -> bool) -> bool {
 #[test]
 fn a_crate_registry_survives_a_kill_in_every_step() {
     let mut network = one_node();
-    let (tree, dir) = (network.path("registry"), network.path(""));
+    let tree = network.path("registry");
+    let dir = network.path("");
     copy_registry(&tree);
     let stored = || shell(&dir, "du -sb owner-1/store | cut -f1").trim().parse::<u64>().unwrap();
     for (round, change) in
@@ -102,7 +103,8 @@ fn a_crate_registry_survives_a_kill_in_every_step() {
     {
         shell(&tree, change);
         // The command of --after holds the first attempt, so that the kill comes before the name does.
-        let (before, hold) = (stored(), "while [ -e /proc/$PPID/exe ]; do sleep 0.1; done");
+        let before = stored();
+        let hold = "while [ -e /proc/$PPID/exe ]; do sleep 0.1; done";
         let attempt = network
             .node(0)
             .command(&["snapshot", "create", "registry", "registry", "--after", hold]);
@@ -137,7 +139,8 @@ fn a_crate_registry_survives_a_kill_in_every_step() {
 
 #[test]
 fn a_database_returns_from_its_dump() {
-    let (mut network, database) = (one_node(), Postgres::start());
+    let mut network = one_node();
+    let database = Postgres::start();
     database.query(
         "create table t as select n, md5(n::text) as text from generate_series(1, 200000) n",
     );

@@ -45,7 +45,8 @@ impl FromStr for AttestationType {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         Self::ALL.into_iter().find(|known| known.as_str() == text).ok_or_else(|| {
-            let (shown, all) = (printable(text, 80), Self::ALL.map(Self::as_str).join(", "));
+            let shown = printable(text, 80);
+            let all = Self::ALL.map(Self::as_str).join(", ");
             Error::invalid("type", format!("'{shown}' is none of {all}"))
         })
     }

@@ -73,7 +73,8 @@ impl Entry {
             (1..=limits::NAME_BYTES).contains(&tag.len()) && tag.chars().all(is_printable)
         };
         let Some(tag) = self.tags.iter().find(|tag| !is_valid(tag)) else { return Ok(()) };
-        let (shown, most) = (printable(tag, 80), limits::NAME_BYTES);
+        let shown = printable(tag, 80);
+        let most = limits::NAME_BYTES;
         Err(Error::invalid("tag", format!("'{shown}' is not 1 to {most} bytes of printable text")))
     }
 }
@@ -130,7 +131,8 @@ impl FromStr for EntryType {
     fn from_str(text: &str) -> Result<Self, Error> {
         let singular = text.strip_suffix('s').unwrap_or(text);
         Self::ALL.into_iter().find(|known| known.as_str() == singular).ok_or_else(|| {
-            let (shown, all) = (printable(text, 80), Self::ALL.map(Self::as_str).join(", "));
+            let shown = printable(text, 80);
+            let all = Self::ALL.map(Self::as_str).join(", ");
             Error::invalid("type", format!("'{shown}' is none of {all}"))
         })
     }

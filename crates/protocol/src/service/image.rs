@@ -60,7 +60,8 @@ pub(super) fn is_plain(path: &str) -> bool {
 /// With the first path that breaks this.
 pub fn check_items(items: &[ImageItem]) -> Result<(), Error> {
     require(items.len() <= IMAGE_ITEMS, || format!("its image has more than {IMAGE_ITEMS} files"))?;
-    let (mut directories, mut last) = (Vec::<&str>::new(), None::<&str>);
+    let mut directories = Vec::<&str>::new();
+    let mut last = None::<&str>;
     for ImageItem { path, content, mode, uid, gid, .. } in items {
         let parent = path.rsplit_once('/').map(|(parent, _)| parent);
         while directories.pop_if(|open| Some(*open) != parent).is_some() {}

@@ -5,10 +5,10 @@
 //! next request repeats it: that renews the lease of the instances from the time of the stamp on. So a
 //! host's lease always ends before the leader thinks that it does, however long messages take.
 
-use super::{InstanceId, InstancePath, SavedState, Settings, Status};
+use super::{HostEpoch, InstanceId, InstancePath, SavedState, Settings, Status};
 use crate::{Job, Time};
 use bytes::Bytes;
-use identity::{Digest, PublicKey, Signed};
+use identity::{Digest, Signed};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,10 +55,17 @@ pub struct Poll {
     pub digest: Digest,
     /// Absent if the host has reported this digest.
     pub assignments: Option<Assignments>,
-    /// The stamp and the number of the last report.
-    pub seen: Option<(u64, u64)>,
+    pub seen: Option<ReportAck>,
     /// How long the host may wait for something new to report.
     pub wait_ms: u64,
+}
+
+/// Names the last [`Report`] that the leader has seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReportAck {
+    pub stamp: u64,
+    pub change_count: u64,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,8 +96,7 @@ pub struct Assignment {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Relative {
-    /// Its host and its epoch.
-    pub host: Option<(PublicKey, u64)>,
+    pub host: Option<HostEpoch>,
     /// The start of this instance that asked for the child.
     pub parent_start: Option<u32>,
     pub phase: super::Phase,
@@ -114,18 +120,24 @@ pub enum HostReply {
 #[serde(deny_unknown_fields)]
 pub struct Report {
     pub stamp: u64,
-    /// Changes with every change of a status.
-    pub number: u64,
-    /// That of the assignments which the host has.
+    /// Counts the changes of the statuses.
+    pub change_count: u64,
+    /// The digest of the host's assignments.
     pub digest: Option<Digest>,
-    pub offer: Offer,
+    pub capacity: HostCapacity,
     pub instances: Vec<(InstanceId, Status)>,
+}
+
+impl Report {
+    pub fn ack(&self) -> ReportAck {
+        ReportAck { stamp: self.stamp, change_count: self.change_count }
+    }
 }
 
 /// What a host can do for the owner that asks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Offer {
+pub struct HostCapacity {
     /// Why it runs no service of this owner, and why no box.
     pub refuses: Option<String>,
     pub refuses_boxes: Option<String>,

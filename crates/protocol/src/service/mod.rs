@@ -15,8 +15,8 @@ mod spec;
 pub use image::{IMAGE_ITEMS, Image, ImageItem, ItemContent, PAGE_ITEMS, USER_IDS, check_items};
 pub use network::{AddressRange, NetworkRule};
 pub use record::{
-    Deployment, Instance, InstanceId, InstancePath, Listener, Part, Phase, SavedState,
-    ServiceRecord, Status,
+    Component, Deployment, FAILED_UPDATE, HostEpoch, HostRefusal, Instance, InstanceId,
+    InstancePath, Listener, ParentRun, Phase, SavedState, ServiceRecord, Status,
 };
 pub use settings::{Allowance, Settings};
 pub use spec::{

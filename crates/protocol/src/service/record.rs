@@ -10,6 +10,8 @@ use std::{
     fmt,
 };
 
+pub const FAILED_UPDATE: &str = "update";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceRecord {
@@ -25,7 +27,10 @@ pub struct ServiceRecord {
     /// The last snapshot of each instance that the cluster has.
     pub states: BTreeMap<InstancePath, SavedState>,
     /// The snapshots that are spread over other nodes.
-    pub protected: BTreeMap<InstancePath, SavedState>,
+    pub spread: BTreeMap<InstancePath, SavedState>,
+    /// The last host of each instance that has ended, which may still have its log. That of an update
+    /// which has failed is under [`FAILED_UPDATE`].
+    pub ended: BTreeMap<InstancePath, HostEpoch>,
     pub listeners: Vec<Listener>,
     /// How often an instance was given to a host.
     pub epochs: u64,
@@ -37,18 +42,25 @@ pub struct ServiceRecord {
 pub struct Deployment {
     pub order: Signed<Job>,
     pub settings: Settings,
-    /// The service and all below it, by [`InstancePath::part`].
-    pub parts: BTreeMap<String, Part>,
+    /// The service and all below it, by [`InstancePath::component`].
+    pub components: BTreeMap<String, Component>,
     pub instances: BTreeMap<InstancePath, Instance>,
-    /// The hosts that could not prepare an instance, each with the time and its reason.
+    /// The hosts that could not prepare an instance.
     #[serde(with = "pairs")]
-    pub refusals: BTreeMap<PublicKey, (Time, String)>,
+    pub refusals: BTreeMap<PublicKey, HostRefusal>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HostRefusal {
+    pub time: Time,
+    pub reason: String,
 }
 
 /// What the home must know about a service or a child to place it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Part {
+pub struct Component {
     /// The processor of a box.
     pub arch: Option<String>,
     /// Without its children.
@@ -78,15 +90,30 @@ pub struct InstanceId {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Instance {
-    /// Its host and its epoch.
-    pub host: Option<(PublicKey, u64)>,
-    /// The epoch and the start of the parent that asked for it.
-    pub parent_run: Option<(u64, u32)>,
+    pub host: Option<HostEpoch>,
+    pub parent_run: Option<ParentRun>,
     /// It is to end, and the home waits for its last snapshot.
     pub is_stopping: bool,
     /// The state with which it began on this host.
     pub restored: Option<SavedState>,
     pub status: Status,
+}
+
+/// The host of an instance, and the epoch under which it has got it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HostEpoch {
+    pub node: PublicKey,
+    pub epoch: u64,
+}
+
+/// The run of a parent's program that has asked for a child.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ParentRun {
+    pub epoch: u64,
+    /// As [`Status::starts`].
+    pub start: u32,
 }
 
 /// What a host says about an instance.
@@ -122,6 +149,8 @@ pub enum Phase {
     /// Its host cannot prepare it.
     Refused,
     Stopping,
+    /// It does not run, and its host fails to take its last snapshot.
+    Unsaved,
     Stopped,
 }
 
@@ -146,6 +175,22 @@ pub struct Listener {
 }
 
 impl ServiceRecord {
+    /// A service of which no instance is wanted yet.
+    pub fn new(id: u64, current: Deployment) -> Self {
+        Self {
+            id,
+            wanted: 0,
+            current,
+            next: None,
+            failed_update: None,
+            states: BTreeMap::new(),
+            spread: BTreeMap::new(),
+            ended: BTreeMap::new(),
+            listeners: Vec::new(),
+            epochs: 0,
+        }
+    }
+
     pub fn deployments(&self) -> impl Iterator<Item = &Deployment> {
         [&self.current].into_iter().chain(&self.next)
     }
@@ -162,7 +207,14 @@ impl ServiceRecord {
 
 impl Deployment {
     pub fn has_state(&self) -> bool {
-        self.parts.values().any(|part| part.has_state)
+        self.components.values().any(|component| component.has_state)
+    }
+}
+
+impl Phase {
+    /// Whether an instance may stay as it is until its owner or an operator acts.
+    pub fn is_stuck(self) -> bool {
+        matches!(self, Self::Waiting | Self::Failing | Self::Unreachable | Self::Unsaved)
     }
 }
 
@@ -186,11 +238,11 @@ impl InstancePath {
     }
 
     /// These names with slashes between them; empty for the service itself.
-    pub fn part(&self) -> String {
+    pub fn component(&self) -> String {
         self.names().collect::<Vec<_>>().join("/")
     }
 
-    /// Its number among the instances of its part below its parent, if that is written in the usual way.
+    /// Its number among the instances of its component below its parent, if that is written in the usual way.
     pub fn number(&self) -> Option<u16> {
         let digits = self.0.rsplit('.').next()?;
         digits.parse().ok().filter(|number: &u16| number.to_string() == digits)

@@ -17,6 +17,9 @@ const SPEC_BYTES: usize = 1 << 20;
 /// The most slots, networks and lasting directories, each.
 const ITEMS: usize = 64;
 
+const STOP_SIGNALS: [&str; 7] =
+    ["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH"];
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Service {
@@ -42,6 +45,9 @@ pub struct Service {
     pub state: BTreeSet<String>,
     /// How long it may take to become healthy, or to answer a call if it has no slot.
     pub timeout_ms: u64,
+    /// What asks its program to end, if not SIGTERM, such as `SIGINT`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stop_signal: Option<String>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub imported: Option<Imported>,
 }
@@ -98,6 +104,9 @@ pub struct Slot {
     /// A path that answers HTTP with a status below 400 while the service works.
     #[serde(default, skip_serializing_if = "is_default")]
     pub health: Option<String>,
+    /// The service can be healthy although nothing listens here, as long as another slot does.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_optional: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -186,22 +195,19 @@ impl Service {
 
     /// A service with nothing but its program.
     pub fn of(program: Program) -> Self {
-        let (description, variables, slots, networks, children, state, imported) =
-            Default::default();
-        let (least, most) = (Resources::USUAL_LEAST, Resources::USUAL_MOST);
-        let timeout_ms = Self::USUAL_TIMEOUT_MS;
         Self {
             program,
-            description,
-            variables,
-            slots,
-            least,
-            most,
-            networks,
-            children,
-            state,
-            timeout_ms,
-            imported,
+            description: String::new(),
+            variables: BTreeMap::new(),
+            slots: BTreeMap::new(),
+            least: Resources::USUAL_LEAST,
+            most: Resources::USUAL_MOST,
+            networks: BTreeSet::new(),
+            children: BTreeMap::new(),
+            state: BTreeSet::new(),
+            timeout_ms: Self::USUAL_TIMEOUT_MS,
+            stop_signal: None,
+            imported: None,
         }
     }
 
@@ -263,6 +269,9 @@ impl Service {
         require(self.least.named().iter().all(|(_, least)| *least > 0), || {
             "one of its least resources is 0".into()
         })?;
+        require(self.stop_signal.iter().all(|it| STOP_SIGNALS.contains(&&**it)), || {
+            format!("its stop_signal is none of {}", STOP_SIGNALS.join(", "))
+        })?;
         self.own_share(self.most)?;
         self.variables.iter().try_for_each(|(name, value)| {
             check_variable(name, value.as_deref().unwrap_or_default())
@@ -279,7 +288,7 @@ impl Service {
                 .any(|other| other.strip_prefix(path).is_some_and(|rest| rest.starts_with('/')));
             require(is_plain_path(path) && !is_nested, || {
                 format!(
-                    "{} cannot last: write an absolute path that has no other such directory",
+                    "the state {} is no absolute path, or has another state within it",
                     printable(path, 200)
                 )
             })?;
@@ -287,7 +296,7 @@ impl Service {
         let is_simple =
             self.children.is_empty() && self.state.is_empty() && self.networks.is_empty();
         require(is_simple || !self.slots.is_empty(), || {
-            "only a box with a slot can have children, networks or directories that last".into()
+            "only a box with a slot can have children, networks or a state".into()
         })?;
         match &self.program {
             Program::Wasm(_) => require(self.slots.is_empty(), || {

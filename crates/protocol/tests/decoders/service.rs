@@ -4,7 +4,7 @@ use identity::Digest;
 use objects::{Cid, Codec};
 use protocol::service::{
     BoxProgram, ImageItem, ItemContent, Program, Service,
-    message::{Assignments, HostReply, HostRequest, Offer, Poll, Report},
+    message::{Assignments, HostCapacity, HostReply, HostRequest, Poll, Report, ReportAck},
 };
 
 pub(super) fn service() -> Service {
@@ -43,12 +43,13 @@ pub(super) fn request() -> HostRequest {
         revision: 2,
         digest: Digest([3; 32]),
         assignments: Some(Assignments { instances: Vec::new(), standby }),
-        seen: Some((4, 5)),
+        seen: Some(ReportAck { stamp: 4, change_count: 5 }),
         wait_ms: 1_000,
     })
 }
 
 pub(super) fn reply() -> HostReply {
-    let (digest, offer) = (Some(Digest([3; 32])), Offer::default());
-    HostReply::Report(Report { stamp: 4, number: 5, digest, offer, instances: Vec::new() })
+    let digest = Some(Digest([3; 32]));
+    let capacity = HostCapacity::default();
+    HostReply::Report(Report { stamp: 4, change_count: 5, digest, capacity, instances: Vec::new() })
 }

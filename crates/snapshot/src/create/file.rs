@@ -70,7 +70,9 @@ impl OpenFile {
         mut read: impl FnMut(io::Take<&File>, &mut Vec<Extent>) -> io::Result<u64>,
     ) -> io::Result<ReadFile> {
         let Self { file, before, is_settled } = self;
-        let (mut content, size, mut at) = (content_of(&before), before.len(), 0);
+        let mut content = content_of(&before);
+        let size = before.len();
+        let mut at = 0;
         let is_sparse = before.blocks() * 512 < size;
         while at < size {
             let (start, end) = if is_sparse { next_data(&file, at, size)? } else { (at, size) };

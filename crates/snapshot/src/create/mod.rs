@@ -134,7 +134,8 @@ pub async fn create(
     let series = format::series_of(&call(&**node, CheckName { name: plan.name.clone() }).await?);
     let (codec, key, parent, mut notes) =
         prepare(node, data, plan, (series, last.as_ref())).await?;
-    let (started, pause) = (machine::now(), Pause::begin(plan).await?);
+    let started = machine::now();
+    let pause = Pause::begin(plan).await?;
     let sent = store(node, (plan, data), (series, codec, key, parent), progress).await;
     let after_failure = pause.end().await.err();
     let (Stored { cid, root, scan }, sent) = sent?;
@@ -179,8 +180,9 @@ pub async fn create_unnamed(
     (series, dir): (&str, PathBuf),
     last: Option<Cid>,
 ) -> Result<Cid, Failure> {
-    let (series, codec, blocks) =
-        (format::series_of(series), Arc::new(ChunkCodec::new(None)), BlockReader::new(node));
+    let series = format::series_of(series);
+    let codec = Arc::new(ChunkCodec::new(None));
+    let blocks = BlockReader::new(node);
     let shared_codec = codec.clone();
     let read_parent = async {
         let Some(cid) = last else { return Ok(None) };
@@ -216,7 +218,8 @@ async fn store(
     (series, codec, key, parent): (Digest, Arc<ChunkCodec>, Option<bytes::Bytes>, Parent),
     progress: Progress,
 ) -> Result<(Stored, send::SendStats), Failure> {
-    let (plan, data) = (plan.clone(), data.clone());
+    let plan = plan.clone();
+    let data = data.clone();
     let produce = move |take: &Take<'_>| {
         let packer = Packer::new(&codec, series, &parent, take);
         let scan = reader::read(&plan, &data, (&parent, &packer), &progress)?;
@@ -279,7 +282,9 @@ async fn prepare(
         return Err(Failure::usage("the last snapshot of this name is encrypted")
             .next("add --recipient or --passphrase-file; or --fresh, to go on without a key"));
     }
-    let (blocks, data, plan) = (BlockReader::new(node), data.clone(), plan.clone());
+    let blocks = BlockReader::new(node);
+    let data = data.clone();
+    let plan = plan.clone();
     blocking(move || {
         let last_key = root.as_ref().and_then(|(_, root)| root.key.as_ref());
         let key = plan.encryption.key_for((&data, series), last_key, plan.fresh)?;

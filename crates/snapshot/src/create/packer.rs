@@ -139,8 +139,8 @@ impl<'a> Packer<'a> {
         key: Option<Bytes>,
     ) -> Result<(Cid, Root), Failure> {
         let mut sealer = self.codec.sealer()?;
-        let (mut cutter, mut ids) =
-            (Cutter::new(index, INDEX_PIECES, self.codec.cut_seed()), Vec::new());
+        let mut cutter = Cutter::new(index, INDEX_PIECES, self.codec.cut_seed());
+        let mut ids = Vec::new();
         let (mut bundle, mut bytes) = (Vec::new(), 0);
         while let Some(piece) = cutter.next_piece().map_err(Failure::internal)? {
             bytes += piece.len();

@@ -62,7 +62,8 @@ impl Parent {
     /// The stored content of a file, if the file looks as it did then.
     pub(super) fn unchanged(&self, item: &Item) -> Option<&FileContent> {
         let at = self.items.binary_search_by(|old| names(&old.path).cmp(names(&item.path))).ok()?;
-        let (old, now) = (self.items[at].file()?, item.file()?);
+        let old = self.items[at].file()?;
+        let now = item.file()?;
         let is_same = old.stamp.is_some()
             && (old.stamp, old.size, self.items[at].meta.modified)
                 == (now.stamp, now.size, item.meta.modified);

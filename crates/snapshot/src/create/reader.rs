@@ -87,7 +87,9 @@ pub(super) fn read(
         return Ok(scan);
     };
     let (top, mut scan) = walk::list(plan, paths, data)?;
-    let (mut wanted, mut first_names, mut further_names) = (Vec::new(), HashMap::new(), Vec::new());
+    let mut wanted = Vec::new();
+    let mut first_names = HashMap::new();
+    let mut further_names = Vec::new();
     for (at, item) in scan.items.iter_mut().enumerate() {
         let old = parent.unchanged(item).filter(|_| !plan.read_all);
         let ItemKind::File(content) = &mut item.kind else { continue };
@@ -120,7 +122,8 @@ fn with_workers(
     std::thread::scope(|scope| {
         let spawn = |queue: Arc<Mutex<mpsc::Receiver<ReadWork>>>| {
             scope.spawn(move || {
-                let (mut sealer, mut results) = (packer.codec.sealer()?, Results::default());
+                let mut sealer = packer.codec.sealer()?;
+                let mut results = Results::default();
                 let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
                 while let Some(job) = next() {
                     progress(work(job, (packer, &mut sealer), &mut results)?);
@@ -270,7 +273,8 @@ impl Feeder<'_> {
 
     /// Cuts data into pieces, adds an extent for each, and returns their bytes.
     fn cut(&self, item: usize, data: impl Read, extents: &mut Vec<Extent>) -> io::Result<u64> {
-        let (mut cutter, mut total) = (Cutter::new(data, FILE_PIECES, self.seed), 0);
+        let mut cutter = Cutter::new(data, FILE_PIECES, self.seed);
+        let mut total = 0;
         while let Some(piece) = cutter.next_piece()? {
             total += piece.len() as u64;
             self.send(ReadWork::Piece(item, extents.len(), piece))?;
@@ -303,7 +307,8 @@ fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
             Failure::usage("there is no data to save").next("did the program that makes it fail?")
         );
     }
-    let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+    let uid = rustix::process::geteuid().as_raw();
+    let gid = rustix::process::getegid().as_raw();
     let meta = Meta {
         mode: 0o600,
         uid,

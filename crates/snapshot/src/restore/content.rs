@@ -104,7 +104,8 @@ fn has_piece(
 
 /// Whether a file of the right size has this content.
 pub(super) fn is_in(snapshot: &Snapshot, content: &FileContent, path: &Path) -> io::Result<bool> {
-    let (file, mut end) = (open(path, OFlags::RDONLY)?, 0);
+    let file = open(path, OFlags::RDONLY)?;
+    let mut end = 0;
     for piece in layout(snapshot, content).map_err(io::Error::other)? {
         if !is_zero(&file, end, piece.1)? || !has_piece(snapshot, &file, &piece)? {
             return Ok(false);
@@ -154,7 +155,8 @@ impl<'a> Transfer<'a> {
                 }
             }
         }
-        let (file, missing) = (self.files.len(), pieces.len().into());
+        let file = self.files.len();
+        let missing = pieces.len().into();
         self.files.push(WantedFile { item, size: content.size, missing, problem: OnceLock::new() });
         for (piece, offset, location) in pieces {
             let cid = self.snapshot.chunk_of(location);
@@ -172,7 +174,8 @@ impl<'a> Transfer<'a> {
     pub(super) fn run(self, progress: &Progress, report: &mut Restored) -> Result<(), Failure> {
         let free = machine::free_bytes(&self.target.options.target)?;
         if free < self.bytes {
-            let (needed, free) = (text::format_size(self.bytes), text::format_size(free));
+            let needed = text::format_size(self.bytes);
+            let free = text::format_size(free);
             return Err(Failure::new(
                 Exit::Internal,
                 format!("the files need {needed}, and the disk has {free} free"),

@@ -122,7 +122,8 @@ impl MetadataWriter {
     /// Sets the attributes of an item, and removes those that it has inherited or had before. Returns
     /// the mode that goes with the result.
     fn set_attributes(&self, item: &Item, handle: Handle<'_>) -> io::Result<u32> {
-        let (saved, mut mode) = (&item.meta.xattrs, item.meta.mode & 0o7777);
+        let saved = &item.meta.xattrs;
+        let mut mode = item.meta.mode & 0o7777;
         let present = handle.attributes()?;
         let is_extra = |name: &&[u8]| {
             let is_ours = name.starts_with(b"user.")

@@ -121,7 +121,8 @@ impl<'a> Restorer<'a> {
         let top = self.target.make_top(items.first().is_some_and(|item| item.path.is_empty()))?;
         self.directories.insert(b"", top);
         let mut transfer = Transfer::new(self.snapshot, self.target);
-        let (mut specials, mut first_names) = (Vec::new(), HashMap::<_, &Item>::new());
+        let mut specials = Vec::new();
+        let mut first_names = HashMap::<_, &Item>::new();
         for item in items.iter().copied().filter(|item| !item.path.is_empty()) {
             // What is in the way of the directory is reported.
             let Some(parent) = self.directories.get(item.parent()).copied() else { continue };

@@ -6,8 +6,8 @@ use identity::PublicKey;
 use protocol::{
     Job, Time, printable,
     service::{
-        Deployment, Instance, InstanceId, InstancePath, Phase, SavedState, ServiceRecord, Status,
-        TREE_INSTANCES,
+        Deployment, FAILED_UPDATE, HostEpoch, HostRefusal, Instance, InstanceId, InstancePath,
+        ParentRun, Phase, SavedState, ServiceRecord, Status, TREE_INSTANCES,
     },
 };
 use std::collections::BTreeMap;
@@ -23,14 +23,16 @@ struct Step<'a> {
     service: u64,
     hosts: &'a mut BTreeMap<PublicKey, HostView>,
     states: &'a BTreeMap<InstancePath, SavedState>,
+    ended: &'a mut BTreeMap<InstancePath, HostEpoch>,
     epochs: &'a mut u64,
 }
 
 /// `hosts` has every node that has an instance or could take one. Their free memory shrinks by what this
 /// places on them.
 pub fn advance(record: &mut ServiceRecord, hosts: &mut BTreeMap<PublicKey, HostView>, now: Time) {
-    let ServiceRecord { id, wanted, current, next, failed_update, states, epochs, .. } = record;
-    let mut step = Step { now, service: *id, hosts, states, epochs };
+    let ServiceRecord { id, wanted, current, next, failed_update, states, ended, epochs, .. } =
+        record;
+    let mut step = Step { now, service: *id, hosts, states, ended, epochs };
     // Two versions cannot share one state, so the old one stops first.
     let takes_turns = next.as_ref().is_some_and(|next| next.has_state() || current.has_state());
     step.run(current, if takes_turns { 0 } else { *wanted }, true);
@@ -39,11 +41,10 @@ pub fn advance(record: &mut ServiceRecord, hosts: &mut BTreeMap<PublicKey, HostV
         return;
     };
     step.run(update, *wanted, false);
-    let is_stuck = |it: &Instance| {
-        matches!(it.status.phase, Phase::Failing | Phase::Waiting | Phase::Unreachable)
-    };
-    if let Some((path, stuck)) = update.instances.iter().find(|(_, it)| is_stuck(it)) {
+    if let Some((path, stuck)) = update.instances.iter().find(|(_, it)| it.status.phase.is_stuck())
+    {
         *failed_update = Some(format!("instance {path}: {}", stuck.status.reason));
+        ended.extend(stuck.host.map(|host| (InstancePath(FAILED_UPDATE.into()), host)));
         *next = None;
     } else if update.instances.values().all(|it| it.status.phase == Phase::Running) {
         *current = next.take().expect("there is an update");
@@ -53,22 +54,23 @@ pub fn advance(record: &mut ServiceRecord, hosts: &mut BTreeMap<PublicKey, HostV
 impl Step<'_> {
     /// The state of an update counts only once the update is current.
     fn run(&mut self, deployment: &mut Deployment, wanted: u16, keeps_state: bool) {
-        deployment.refusals.retain(|_, (time, _)| self.now.since_ms(*time) < REFUSAL_MS);
+        deployment.refusals.retain(|_, refusal| self.now.since_ms(refusal.time) < REFUSAL_MS);
         let paths: Vec<_> = deployment.instances.keys().cloned().collect();
-        paths.iter().for_each(|path| self.observe(deployment, path));
+        paths.iter().for_each(|path| self.observe(deployment, path, keeps_state));
         let count = if deployment.order.payload.expires > self.now { wanted } else { 0 };
         let wanted = wanted_instances(deployment, count);
-        let Deployment { instances, parts, .. } = deployment;
+        let Deployment { instances, components, .. } = deployment;
         instances.retain(|path, instance| {
             instance.is_stopping |= wanted.get(path) != Some(&instance.parent_run);
-            let Status { phase, saved, .. } = &instance.status;
-            let is_saved = *phase == Phase::Stopped
-                && saved.is_none_or(|it| self.states.get(path) == Some(&it));
+            let is_saved = instance.status.phase == Phase::Stopped
+                && self.has_snapshot(path, &instance.status);
             let has_unsaved = keeps_state
-                && parts[&path.part()].has_state
+                && components[&path.component()].has_state
                 && instance.host.is_some()
                 && !is_saved;
-            !instance.is_stopping || has_unsaved
+            let stays = !instance.is_stopping || has_unsaved;
+            self.ended.extend(instance.host.filter(|_| !stays).map(|host| (path.clone(), host)));
+            stays
         });
         for (path, parent_run) in wanted {
             let new = || Instance { parent_run, ..Instance::default() };
@@ -78,9 +80,14 @@ impl Step<'_> {
         }
     }
 
+    /// Whether the cluster has the last snapshot that a host has reported.
+    fn has_snapshot(&self, path: &InstancePath, status: &Status) -> bool {
+        status.saved.is_none_or(|saved| self.states.get(path) == Some(&saved))
+    }
+
     /// Takes what the host says about an instance, or notices that the host is lost.
-    fn observe(&mut self, deployment: &mut Deployment, path: &InstancePath) {
-        let Some((node, epoch)) = deployment.instances[path].host else { return };
+    fn observe(&mut self, deployment: &mut Deployment, path: &InstancePath, keeps_state: bool) {
+        let Some(HostEpoch { node, epoch }) = deployment.instances[path].host else { return };
         let host = self.hosts.get(&node);
         if host.is_none_or(|it| it.silent_ms > deployment.settings.failover_ms() + FENCING_MS) {
             return self.take_from_lost_host(deployment, path, node);
@@ -88,26 +95,35 @@ impl Step<'_> {
         let id =
             InstanceId { owner: Job::submitter(&deployment.order), service: self.service, epoch };
         let Some(reported) = host.and_then(|host| host.instances.get(&id)) else { return };
+        let must_move = host.is_some_and(|it| it.is_excluded)
+            && placement::choose(deployment, path, self.hosts).is_ok();
         let instance = deployment.instances.get_mut(path).expect("it was listed");
+        instance.is_stopping |= must_move;
         let reason = printable(&reported.reason, REASON_CHARS);
         let is_declared = |child: &&String| {
             let child_path = path.child(child);
-            let count = deployment.parts.get(&child_path.part()).map_or(0, |part| part.count);
+            let count = deployment
+                .components
+                .get(&child_path.component())
+                .map_or(0, |component| component.count);
             !child.contains('/')
                 && !child.starts_with('.')
                 && child_path.number().is_some_and(|number| number < count)
         };
         let children =
             reported.children.iter().filter(is_declared).take(TREE_INSTANCES).cloned().collect();
-        if reported.phase == Phase::Refused {
-            deployment.refusals.insert(node, (self.now, reason.clone()));
+        // After a restart, a host that refuses may have the newest state.
+        if reported.phase == Phase::Refused && (!keeps_state || self.has_snapshot(path, reported)) {
+            deployment
+                .refusals
+                .insert(node, HostRefusal { time: self.now, reason: reason.clone() });
             instance.host = None;
         }
         instance.status = Status { reason, children, ..*reported };
     }
 
     /// A lost host has data that no snapshot has. So the instance waits for it, unless another node can
-    /// take over, or the instance is to end for good.
+    /// take over, or the host was removed from the network.
     fn take_from_lost_host(
         &mut self,
         deployment: &mut Deployment,
@@ -128,16 +144,16 @@ impl Step<'_> {
     }
 
     fn place(&mut self, deployment: &mut Deployment, path: &InstancePath) {
-        let (chosen, part) =
-            (placement::choose(deployment, path, self.hosts), &deployment.parts[&path.part()]);
+        let chosen = placement::choose(deployment, path, self.hosts);
+        let component = &deployment.components[&path.component()];
         let instance = deployment.instances.get_mut(path).expect("it is wanted");
         match chosen {
             Ok(node) => {
                 *self.epochs += 1;
-                instance.host = Some((node, *self.epochs));
-                instance.restored = self.states.get(path).copied().filter(|_| part.has_state);
+                instance.host = Some(HostEpoch { node, epoch: *self.epochs });
+                instance.restored = self.states.get(path).copied().filter(|_| component.has_state);
                 instance.status = Status { phase: Phase::Preparing, ..Status::default() };
-                self.hosts.get_mut(&node).expect("it was chosen").reserve(part);
+                self.hosts.get_mut(&node).expect("it was chosen").reserve(component);
             }
             Err(reason) => instance.status = Status { reason, ..Status::default() },
         }
@@ -148,17 +164,17 @@ impl Step<'_> {
 fn wanted_instances(
     deployment: &Deployment,
     count: u16,
-) -> BTreeMap<InstancePath, Option<(u64, u32)>> {
+) -> BTreeMap<InstancePath, Option<ParentRun>> {
     let mut wanted: BTreeMap<_, _> =
         (0..count).map(|number| (InstancePath::root(number), None)).collect();
     // A parent sorts before its children.
     for (path, instance) in &deployment.instances {
         let is_wanted = !instance.is_stopping && wanted.get(path) == Some(&instance.parent_run);
-        let Some((_, epoch)) = instance.host.filter(|_| is_wanted) else { continue };
+        let Some(HostEpoch { epoch, .. }) = instance.host.filter(|_| is_wanted) else { continue };
         let children = instance.status.children.iter();
-        wanted.extend(
-            children.map(|child| (path.child(child), Some((epoch, instance.status.starts)))),
-        );
+        wanted.extend(children.map(|child| {
+            (path.child(child), Some(ParentRun { epoch, start: instance.status.starts }))
+        }));
     }
     wanted
 }

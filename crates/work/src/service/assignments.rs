@@ -3,7 +3,7 @@
 use super::{HostView, placement};
 use identity::PublicKey;
 use protocol::service::{
-    Deployment, Instance, InstancePath, ServiceRecord,
+    Deployment, HostEpoch, Instance, InstancePath, ServiceRecord,
     message::{Assignment, Assignments, Relative},
 };
 use std::collections::BTreeMap;
@@ -11,15 +11,16 @@ use std::collections::BTreeMap;
 /// Adds the instances of a service to the assignments of their hosts. `secret` gives the value of a
 /// secret by its name; a host starts no instance that lacks one.
 pub fn assignments(
-    (name, record): (&str, &ServiceRecord),
+    name: &str,
+    record: &ServiceRecord,
     hosts: &BTreeMap<PublicKey, HostView>,
     secret: &mut impl FnMut(&str) -> Option<String>,
     all: &mut BTreeMap<PublicKey, Assignments>,
 ) {
     for deployment in record.deployments() {
         for (path, instance) in &deployment.instances {
-            let Some((node, epoch)) = instance.host else { continue };
-            let variables = deployment.parts[&path.part()].secrets.iter();
+            let Some(HostEpoch { node, epoch }) = instance.host else { continue };
+            let variables = deployment.components[&path.component()].secrets.iter();
             let secrets = variables
                 .filter_map(|it| Some((it.clone(), secret(deployment.settings.secrets.get(it)?)?)));
             all.entry(node).or_default().instances.push(Assignment {
@@ -47,12 +48,12 @@ fn relatives(
 ) -> BTreeMap<InstancePath, Relative> {
     let is_relative = |(other, instance): &(&InstancePath, &Instance)| {
         let is_child =
-            instance.parent_run.is_some_and(|(of, _)| of == epoch) && !instance.is_stopping;
+            instance.parent_run.is_some_and(|run| run.epoch == epoch) && !instance.is_stopping;
         is_child || path.parent().as_ref() == Some(other)
     };
     let relative = |instance: &Instance| Relative {
         host: instance.host,
-        parent_start: instance.parent_run.map(|(_, start)| start),
+        parent_start: instance.parent_run.map(|run| run.start),
         phase: instance.status.phase,
         reason: instance.status.reason.clone(),
         restored: instance.restored.map(|state| state.taken),
@@ -68,14 +69,16 @@ fn relatives(
 /// The hosts of a service with boxes, and one more that could take over: one that has unpacked it,
 /// if there is any.
 fn standbys(deployment: &Deployment, hosts: &BTreeMap<PublicKey, HostView>) -> Vec<PublicKey> {
-    let Some(part) = deployment.parts.get("").filter(|part| part.arch.is_some()) else {
+    let Some(component) =
+        deployment.components.get("").filter(|component| component.arch.is_some())
+    else {
         return Vec::new();
     };
     let mut nodes: Vec<_> =
-        deployment.instances.values().filter_map(|it| Some(it.host?.0)).collect();
+        deployment.instances.values().filter_map(|it| Some(it.host?.node)).collect();
     let rank = |(node, host): (&PublicKey, &HostView)| {
-        let offer = placement::check(deployment, part, node, host).ok()?;
-        Some((!offer.unpacked.contains(&deployment.order.payload.program), !host.is_home, *node))
+        let capacity = placement::check(deployment, component, node, host).ok()?;
+        Some((!capacity.unpacked.contains(&deployment.order.payload.program), !host.is_home, *node))
     };
     let other = hosts
         .iter()

@@ -22,7 +22,7 @@ pub const SERVICES: usize = 1_024;
 const REMEMBERED: usize = 1_024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Services {
+pub(crate) struct ServiceTable {
     /// Each with the revision of its last change.
     by_name: BTreeMap<String, (u64, ServiceRecord)>,
     revision: u64,
@@ -42,7 +42,7 @@ pub struct ServiceInput {
     pub record: Option<Box<ServiceRecord>>,
 }
 
-impl Services {
+impl ServiceTable {
     pub(crate) fn is_unused(&self) -> bool {
         self.revision == 0
     }
@@ -73,7 +73,7 @@ impl Work {
         if self.has_applied(request) || self.service(&name).map(|(revision, _)| *revision) != from {
             return;
         }
-        let Services { by_name, revision, applied } = &mut self.services;
+        let ServiceTable { by_name, revision, applied } = &mut self.services;
         *revision += 1;
         match record {
             Some(record) => by_name.insert(name, (*revision, *record)),

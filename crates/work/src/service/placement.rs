@@ -3,7 +3,7 @@
 use identity::PublicKey;
 use protocol::{
     Job, printable,
-    service::{Deployment, InstanceId, InstancePath, Part, Status, message::Offer},
+    service::{Component, Deployment, InstanceId, InstancePath, Status, message::HostCapacity},
 };
 use std::collections::BTreeMap;
 
@@ -23,14 +23,29 @@ pub struct HostView {
     /// Its owner is barred for a lie, or the node is cordoned.
     pub is_excluded: bool,
     /// None before its first report.
-    pub offer: Option<Offer>,
+    pub capacity: Option<HostCapacity>,
+    /// Why its last poll has failed.
+    pub poll_error: Option<String>,
     pub instances: BTreeMap<InstanceId, Status>,
 }
 
+/// Of two hosts the lower one is better. The first field counts most.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    lacks_parent: bool,
+    replicas_of_owner: usize,
+    replicas_on_node: usize,
+    must_unpack: bool,
+    /// In quarters of its memory, so that small differences do not outweigh the distance.
+    load: u64,
+    is_of_another_owner: bool,
+    rtt_ms: u64,
+}
+
 impl HostView {
-    pub(super) fn reserve(&mut self, part: &Part) {
-        if let Some(offer) = self.offer.as_mut().filter(|_| part.arch.is_some()) {
-            offer.free_bytes = offer.free_bytes.saturating_sub(part.limits.memory_bytes);
+    pub(super) fn reserve(&mut self, component: &Component) {
+        if let Some(capacity) = self.capacity.as_mut().filter(|_| component.arch.is_some()) {
+            capacity.free_bytes = capacity.free_bytes.saturating_sub(component.limits.memory_bytes);
         }
     }
 }
@@ -41,45 +56,48 @@ pub(super) fn choose(
     path: &InstancePath,
     hosts: &BTreeMap<PublicKey, HostView>,
 ) -> Result<PublicKey, String> {
-    let part = &deployment.parts[&path.part()];
-    let host_of = |path: &InstancePath| deployment.instances.get(path)?.host.map(|(node, _)| node);
+    let component = &deployment.components[&path.component()];
+    let host_of = |path: &InstancePath| deployment.instances.get(path)?.host.map(|it| it.node);
     let parent = path.parent().and_then(|parent| host_of(&parent));
-    let is_replica = |other: &&InstancePath| *other != path && other.part() == path.part();
+    let is_replica =
+        |other: &&InstancePath| *other != path && other.component() == path.component();
     let replicas: Vec<_> =
         deployment.instances.keys().filter(is_replica).filter_map(host_of).collect();
-    let rank = |(node, host, offer): &(&PublicKey, &HostView, &Offer)| {
-        let of_owner = replicas
-            .iter()
-            .filter(|it| hosts.get(it).is_some_and(|it| it.owner == host.owner))
-            .count();
-        let on_node = replicas.iter().filter(|it| it == node).count();
-        // In quarters of its memory, so that small differences do not outweigh the distance.
-        let load = 4
-            - (offer.free_bytes.min(offer.memory_bytes) / offer.memory_bytes.div_ceil(4).max(1))
-                .min(3);
-        let must_unpack =
-            part.arch.is_some() && !offer.unpacked.contains(&deployment.order.payload.program);
-        (parent != Some(**node), of_owner, on_node, must_unpack, load, !host.is_home, host.rtt_ms)
+    let rank = |(node, host, capacity): &(&PublicKey, &HostView, &HostCapacity)| {
+        let has_same_owner =
+            |other: &&PublicKey| hosts.get(other).is_some_and(|it| it.owner == host.owner);
+        let quarter_bytes = capacity.memory_bytes.div_ceil(4).max(1);
+        Rank {
+            lacks_parent: parent != Some(**node),
+            replicas_of_owner: replicas.iter().filter(has_same_owner).count(),
+            replicas_on_node: replicas.iter().filter(|it| it == node).count(),
+            must_unpack: component.arch.is_some()
+                && !capacity.unpacked.contains(&deployment.order.payload.program),
+            load: 4 - (capacity.free_bytes / quarter_bytes).min(3),
+            is_of_another_owner: !host.is_home,
+            rtt_ms: host.rtt_ms,
+        }
     };
     let checked =
-        hosts.iter().map(|(node, host)| (node, host, check(deployment, part, node, host)));
-    let fitting = checked.clone().filter_map(|(node, host, offer)| Some((node, host, offer.ok()?)));
+        hosts.iter().map(|(node, host)| (node, host, check(deployment, component, node, host)));
+    let fitting =
+        checked.clone().filter_map(|(node, host, capacity)| Some((node, host, capacity.ok()?)));
     fitting.min_by_key(rank).map(|(node, ..)| *node).ok_or_else(|| {
-        let reason = |(node, _, offer): (&PublicKey, _, Result<_, String>)| {
-            Some(format!("{} {}", node.short(), offer.err()?))
+        let reason = |(node, _, capacity): (&PublicKey, _, Result<_, String>)| {
+            Some(format!("{} {}", node.short(), capacity.err()?))
         };
         let reasons: Vec<_> = checked.filter_map(reason).take(SHOWN_REASONS).collect();
         format!("no node can run it: {}", reasons.join("; "))
     })
 }
 
-/// The offer of a host that can run a part, or why it cannot.
+/// The capacity of a host that can run a component, or why it cannot.
 pub(super) fn check<'a>(
     deployment: &Deployment,
-    part: &Part,
+    component: &Component,
     node: &PublicKey,
     host: &'a HostView,
-) -> Result<&'a Offer, String> {
+) -> Result<&'a HostCapacity, String> {
     let unless = |holds: bool, reason: &str| if holds { Ok(()) } else { Err(reason.to_string()) };
     let quoted = |reason: &String| Err(printable(reason, 300));
     let needs = &deployment.order.payload.terms.needs;
@@ -87,23 +105,31 @@ pub(super) fn check<'a>(
     unless(needs.nodes.is_empty() || needs.nodes.contains(node), "is not among --node")?;
     unless(needs.owners.is_empty() || needs.owners.contains(&host.owner), "is not of --owner")?;
     let may_know = is_named || host.owner == Job::submitter(&deployment.order);
-    unless(may_know || part.secrets.is_empty(), "gets secrets only if --owner or --node names it")?;
+    unless(
+        may_know || component.secrets.is_empty(),
+        "gets secrets only if --owner or --node names it",
+    )?;
     unless(!host.is_excluded, "is cordoned, or its owner is barred")?;
-    let offer =
-        host.offer.as_ref().filter(|_| host.silent_ms < ANSWER_MS).ok_or("does not answer")?;
-    offer.refuses.as_ref().map_or(Ok(()), quoted)?;
+    let Some(capacity) = host.capacity.as_ref().filter(|_| host.silent_ms < ANSWER_MS) else {
+        let detail = host.poll_error.as_ref().map(|error| format!(" ({})", printable(error, 300)));
+        return Err(format!("does not answer{}", detail.unwrap_or_default()));
+    };
+    capacity.refuses.as_ref().map_or(Ok(()), quoted)?;
     if let Some((name, value)) =
-        needs.labels.iter().find(|(name, value)| offer.labels.get(*name) != Some(value))
+        needs.labels.iter().find(|(name, value)| capacity.labels.get(*name) != Some(value))
     {
         return Err(format!("lacks the label {name}={value}"));
     }
-    if let Some(arch) = &part.arch {
-        offer.refuses_boxes.as_ref().map_or(Ok(()), quoted)?;
+    if let Some(arch) = &component.arch {
+        capacity.refuses_boxes.as_ref().map_or(Ok(()), quoted)?;
         unless(
-            *arch == offer.arch,
-            &format!("has the processor {}, and the box is for {arch}", printable(&offer.arch, 32)),
+            *arch == capacity.arch,
+            &format!(
+                "has the processor {}, and the box is for {arch}",
+                printable(&capacity.arch, 32)
+            ),
         )?;
-        unless(part.limits.memory_bytes <= offer.free_bytes, "has too little free memory")?;
+        unless(component.limits.memory_bytes <= capacity.free_bytes, "has too little free memory")?;
     }
-    deployment.refusals.get(node).map_or(Ok(offer), |(_, reason)| Err(format!("failed: {reason}")))
+    deployment.refusals.get(node).map_or(Ok(capacity), |it| Err(format!("failed: {}", it.reason)))
 }

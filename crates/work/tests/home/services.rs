@@ -5,8 +5,8 @@ use objects::{Cid, Codec};
 use protocol::{
     Job, Kind, Limits, Placement, Time, Verification,
     service::{
-        Deployment, InstancePath, Part, Phase, SavedState, ServiceRecord, Settings, Status,
-        message::Offer,
+        Component, Deployment, HostEpoch, InstancePath, Phase, SavedState, ServiceRecord, Settings,
+        Status, message::HostCapacity,
     },
 };
 use std::collections::BTreeMap;
@@ -26,7 +26,8 @@ fn node(number: u8) -> PublicKey {
 
 impl Scene {
     fn new(wanted: u16) -> Self {
-        let (network, cid) = (NetworkId(Digest([1; 32])), Cid::of(Codec::DagCbor, b"service"));
+        let network = NetworkId(Digest([1; 32]));
+        let cid = Cid::of(Codec::DagCbor, b"service");
         let job = Job {
             network,
             home: node(1),
@@ -46,38 +47,27 @@ impl Scene {
             owner: None,
             command: None,
         };
-        let part = |has_state| Part {
+        let component = |has_state| Component {
             arch: Some("x86_64".into()),
             count: 1,
             has_state,
-            ..Part::default()
+            ..Component::default()
         };
-        let (order, parts) = (
-            Signed::new(job, network, &SecretKey::from_seed([1; 32])),
-            [(String::new(), part(false)), ("db".into(), part(true))].into(),
-        );
+        let order = Signed::new(job, network, &SecretKey::from_seed([1; 32]));
+        let components = [(String::new(), component(false)), ("db".into(), component(true))].into();
         let current = Deployment {
             order,
             settings: Settings::default(),
-            parts,
+            components,
             instances: BTreeMap::new(),
             refusals: BTreeMap::new(),
         };
-        let (next, failed_update, states, protected, listeners) = Default::default();
-        let record = ServiceRecord {
-            id: 7,
-            wanted,
-            current,
-            next,
-            failed_update,
-            states,
-            protected,
-            listeners,
-            epochs: 0,
-        };
+        let record = ServiceRecord { wanted, ..ServiceRecord::new(7, current) };
         let host = |number: u8| {
-            let offer = Some(Offer { arch: "x86_64".into(), ..Offer::default() });
-            let (owner, rtt_ms, instances) = (node(10 + number), number.into(), BTreeMap::new());
+            let capacity = Some(HostCapacity { arch: "x86_64".into(), ..HostCapacity::default() });
+            let owner = node(10 + number);
+            let rtt_ms = number.into();
+            let instances = BTreeMap::new();
             (
                 node(number),
                 HostView {
@@ -86,7 +76,8 @@ impl Scene {
                     silent_ms: 0,
                     rtt_ms,
                     is_excluded: false,
-                    offer,
+                    poll_error: None,
+                    capacity,
                     instances,
                 },
             )
@@ -101,13 +92,14 @@ impl Scene {
         advance(&mut self.record, &mut self.hosts, Time(1));
         let instances = self.record.current.instances.iter();
         let all: Vec<_> = instances
-            .map(|(path, it)| format!("{path}@{}", it.host.map_or(0, |(node, _)| node.0[0])))
+            .map(|(path, it)| format!("{path}@{}", it.host.map_or(0, |it| it.node.0[0])))
             .collect();
         all.join(" ")
     }
 
     fn report(&mut self, path: &str, status: Status) -> String {
-        let (node, epoch) = self.record.current.instances[&InstancePath(path.into())].host.unwrap();
+        let HostEpoch { node, epoch } =
+            self.record.current.instances[&InstancePath(path.into())].host.unwrap();
         self.hosts.get_mut(&node).unwrap().instances.insert(self.record.instance_id(epoch), status);
         self.step()
     }
@@ -138,7 +130,7 @@ fn replicas_go_to_different_owners_and_only_declared_children_to_their_parent() 
         "0@1 1@2 1/db.0@2"
     );
     let mut all = BTreeMap::new();
-    assignments(("s", &scene.record), &scene.hosts, &mut |_| None, &mut all);
+    assignments("s", &scene.record, &scene.hosts, &mut |_| None, &mut all);
     assert_eq!(
         all.values().map(|it| (it.instances.len(), it.standby.len())).collect::<Vec<_>>(),
         [(1, 1), (2, 1), (0, 1)]
@@ -173,7 +165,7 @@ fn a_child_with_state_ends_only_when_the_home_has_its_last_snapshot() {
     let child = &scene.record.current.instances[&path];
     assert_eq!(
         (child.is_stopping, child.restored, child.host),
-        (false, Some(saved), Some((node(1), 3)))
+        (false, Some(saved), Some(HostEpoch { node: node(1), epoch: 3 }))
     );
 }
 
@@ -183,4 +175,41 @@ fn a_host_that_refuses_is_passed_over_and_an_expired_order_runs_nothing() {
     assert_eq!(scene.report("0", Status { phase: Phase::Refused, ..Status::default() }), "0@2");
     advance(&mut scene.record, &mut scene.hosts, EXPIRES);
     assert!(scene.record.current.instances.is_empty());
+}
+
+fn snapshot() -> SavedState {
+    SavedState { root: Cid::of(Codec::DagCbor, b"state"), taken: Time(1) }
+}
+
+#[test]
+fn a_host_that_refuses_keeps_the_instance_until_the_home_has_its_state() {
+    let mut scene = Scene::new(1);
+    scene.report("0", asking_for(&["db.0"]));
+    let refused = Status { phase: Phase::Refused, saved: Some(snapshot()), ..Status::default() };
+    assert_eq!(scene.report("0/db.0", refused), "0@1 0/db.0@1");
+    scene.record.states.insert(InstancePath("0/db.0".into()), snapshot());
+    assert_eq!(scene.step(), "0@1 0/db.0@2");
+}
+
+#[test]
+fn an_instance_leaves_a_cordoned_node_if_another_one_can_take_it() {
+    let mut scene = Scene::new(1);
+    scene.hosts.values_mut().for_each(|host| host.is_excluded = true);
+    assert_eq!(scene.report("0", asking_for(&[])), "0@1");
+    scene.hosts.get_mut(&node(3)).unwrap().is_excluded = false;
+    assert_eq!(scene.step(), "0@3");
+}
+
+#[test]
+fn an_update_with_state_starts_after_the_old_version_and_gives_way_if_it_fails() {
+    let mut scene = Scene::new(1);
+    let update = Deployment { instances: BTreeMap::new(), ..scene.record.current.clone() };
+    scene.record.next = Some(update);
+    assert_eq!(scene.step(), "");
+    let id = scene.record.instance_id(scene.record.epochs);
+    let failing = Status { phase: Phase::Failing, reason: "oops".into(), ..Status::default() };
+    scene.hosts.get_mut(&node(1)).unwrap().instances.insert(id, failing);
+    scene.step();
+    assert_eq!(scene.record.failed_update.as_deref(), Some("instance 0: oops"));
+    assert_eq!(scene.step(), "0@1");
 }

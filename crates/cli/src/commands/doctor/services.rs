@@ -9,7 +9,6 @@ use api::{
     },
 };
 use client::text;
-use protocol::service::Phase;
 
 /// Nothing if boxes have their limits and there is no service, or the node is too old for both.
 pub(super) async fn checks(node: &impl NodeApi) -> Vec<Check> {
@@ -35,10 +34,7 @@ pub(super) async fn checks(node: &impl NodeApi) -> Vec<Check> {
 }
 
 fn problem(service: &ServiceInfo) -> Option<Check> {
-    let failed = service
-        .instances
-        .iter()
-        .find(|it| matches!(it.phase, Phase::Waiting | Phase::Failing | Phase::Unreachable));
+    let failed = service.instances.iter().find(|it| it.phase.is_stuck());
     let check = match failed {
         Some(instance) => {
             Check::bad("services", format!("Service {}: {}.", service.name, instance.reason))

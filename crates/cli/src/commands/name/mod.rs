@@ -60,7 +60,8 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
 }
 
 pub(super) async fn remove(names: Vec<String>, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (node, mut deletions) = (connect::node(&context.data()?)?, Vec::new());
+    let node = connect::node(&context.data()?)?;
+    let mut deletions = Vec::new();
     for name in names {
         let deletion = call(&node, RemoveName { name }).await?;
         context.out.print_message(format!("Deleted {}", deletion.reference));

@@ -102,7 +102,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     metadata.extend(size.map(|size| ("size".into(), size.into())));
     metadata.extend(file.map(|file| (FILE_FIELD.into(), file.into())));
     metadata.extend(args.meta);
-    let (entry_type, tags) = (args.entry_type.unwrap_or(usual), args.tag.into_iter().collect());
+    let entry_type = args.entry_type.unwrap_or(usual);
+    let tags = args.tag.into_iter().collect();
     let request = SetName {
         name,
         entry_type,

@@ -37,8 +37,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 fn status_text(status: &CatalogStatus) -> String {
-    let (records, deletions) =
-        (text::format_number(status.records), text::format_number(status.deletions));
+    let records = text::format_number(status.records);
+    let deletions = text::format_number(status.deletions);
     let mut fields = vec![
         ("root", status.root.to_string()),
         ("records", format!("{records}, of which {deletions} are deletions")),

@@ -180,11 +180,26 @@ pub(super) async fn drain(args: DrainArgs, context: &Context<'_>) -> Result<Exit
     let ledger = why_ledger_stops_without(&api.status().await?, &nodes, &node);
     let stopped: Vec<_> =
         queue.into_iter().chain(ledger.map(|why| ("the ledger gets no new blocks", why))).collect();
-    let (node, mut warnings) = (text::short_id(node), String::new());
+    let services = match api::request::call(&api, api::request::list::ListServices {}).await {
+        // A node of an earlier version has none.
+        Err(error) if matches!(error.code, api::Code::NotFound | api::Code::Unsupported) => {
+            Vec::new()
+        }
+        listed => listed?,
+    };
+    let mut warnings = String::new();
+    for service in services.iter().filter(|it| it.instances.iter().any(|it| it.node == Some(node)))
+    {
+        warnings.push_str(&format!(
+            " The service {} is still there, and moves once another node fits.",
+            service.name
+        ));
+    }
+    let node = text::short_id(node);
     for (what, why) in &stopped {
         warnings.push_str(&format!(" While it is stopped, {what}: {why}."));
     }
-    context.out.print_message(match stopped.is_empty() {
+    context.out.print_message(match warnings.is_empty() {
         true => format!("{node} has no tasks any more. You can stop it now."),
         false => format!("{node} has no tasks any more.{warnings}"),
     });

@@ -72,8 +72,8 @@ fn header(text: &str) -> Result<(String, String), &'static str> {
 
 fn read_body(typed: &str) -> Result<Vec<u8>, Failure> {
     let Some(path) = typed.strip_prefix('@').map(Path::new) else { return Ok(typed.into()) };
-    let (source, mut bytes) =
-        (if path == "-" { Path::new("/dev/stdin") } else { path }, Vec::new());
+    let source = if path == "-" { Path::new("/dev/stdin") } else { path };
+    let mut bytes = Vec::new();
     let read = std::fs::File::open(source)
         .and_then(|file| file.take(BODY_BYTES + 1).read_to_end(&mut bytes));
     match read.map_err(|error| Failure::file(path, &error))? as u64 {
@@ -145,8 +145,8 @@ async fn pipe(stream: protocol::port::Stream, out: Out) -> Result<Exit, Failure>
     if out.json {
         return Err(Failure::usage("--raw and --json both write to stdout"));
     }
-    let ((mut reader, mut writer), mut stdout) =
-        (tokio::io::split(stream.compat()), tokio::io::stdout());
+    let (mut reader, mut writer) = tokio::io::split(stream.compat());
+    let mut stdout = tokio::io::stdout();
     let send = async {
         tokio::io::copy(&mut tokio::io::stdin(), &mut writer).await?;
         writer.shutdown().await?;

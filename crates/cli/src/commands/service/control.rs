@@ -7,12 +7,13 @@ use api::{
     request::{call, list::RemoveService},
 };
 use client::{exit::Exit, failure::Failure, text};
-use protocol::service::Phase;
+use protocol::service::{CALL_SLOT, Phase};
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-/// The first and the longest pause between two looks at a service.
-const LOOK: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+/// The first and the longest pause between two polls of a service.
+const FIRST_POLL: Duration = Duration::from_millis(10);
+const LONGEST_POLL: Duration = Duration::from_millis(250);
 /// After this time without a change the command says what it waits for.
 const QUIET: Duration = Duration::from_secs(2);
 
@@ -93,18 +94,23 @@ pub(super) async fn follow(
     node: &Node,
     out: Out,
 ) -> Result<Exit, Failure> {
-    let (name, is_update) = (service.name.clone(), service.updating.is_some());
-    let (mut pause, mut since, mut told) = (LOOK.0, Instant::now(), String::new());
+    let name = service.name.clone();
+    let is_update = service.updating.is_some();
+    let mut pause = FIRST_POLL;
+    let mut since = Instant::now();
+    let mut told = String::new();
     let explain = format!("see more with: polity service explain {name}");
     while !detach && !is_settled(&service) {
-        let is_stuck = |it: &&InstanceInfo| {
-            matches!(it.phase, Phase::Failing | Phase::Waiting)
-                && service.updating.is_none()
-                && service.wanted > 0
+        // An update that is stuck is given up, and what fails can still be stopped or replaced.
+        let is_stuck = |it: &&InstanceInfo| match it.phase {
+            Phase::Unreachable | Phase::Unsaved => !it.is_update,
+            phase => phase.is_stuck() && service.updating.is_none() && service.wanted > 0,
         };
-        if let Some(InstanceInfo { path, reason, .. }) = service.instances.iter().find(is_stuck) {
+        if let Some(InstanceInfo { path, phase, reason, .. }) =
+            service.instances.iter().find(is_stuck)
+        {
             let message = format!(
-                "instance {path} of {name} does not run, and your node keeps trying: {}",
+                "instance {path} of {name} is {phase}, and your node keeps trying: {}",
                 text::escape(reason)
             );
             return Err(Failure::new(Exit::Stopped, message).next(explain));
@@ -119,25 +125,28 @@ pub(super) async fn follow(
             (told, since) = (now, Instant::now());
         }
         tokio::time::sleep(pause).await;
-        (service, pause) = (get(node, &name).await?, (pause * 5 / 4).min(LOOK.1));
+        (service, pause) = (get(node, &name).await?, (pause * 5 / 4).min(LONGEST_POLL));
         if let Some(reason) = service.failed_update.as_ref().filter(|_| is_update) {
             let message = format!(
                 "the update failed, and {name} goes on as it was: {}",
                 text::escape(reason)
             );
-            return Err(Failure::new(Exit::Stopped, message));
+            return Err(Failure::new(Exit::Stopped, message)
+                .next(format!("see what it has printed with: polity service logs {name} update")));
         }
     }
     service
         .notices
         .iter()
         .for_each(|notice| out.print_message(format!("Note: {}", text::escape(notice))));
+    let speaks_http = service.slot(None).is_some_and(|slot| slot.protocol == CALL_SLOT);
+    let command = if speaks_http { "call" } else { "open" };
     out.data(&service, String::new)?;
     out.print_message(match service.wanted {
         _ if detach => format!("Your node takes care of it; {explain}"),
         0 => format!("{name} is stopped."),
         count => format!(
-            "{name} runs with {}. Reach it with: polity service call {name}",
+            "{name} runs with {}. Reach it with: polity service {command} {name}",
             text::plural(count.into(), "instance")
         ),
     });

@@ -123,8 +123,8 @@ fn spec_fields(cid: Cid, service: &Service, limits: Resources) -> Vec<(&'static 
     };
     let slots =
         joined(service.slots.iter().map(|(name, slot)| format!("{name} on port {}", slot.port)));
-    let (memory, disk) =
-        (text::format_size(limits.memory_bytes), text::format_size(limits.disk_bytes));
+    let memory = text::format_size(limits.memory_bytes);
+    let disk = text::format_size(limits.disk_bytes);
     let of_box = format!(
         ", {} cores, {} processes, {disk} of disk",
         limits.millicores as f64 / 1_000.0,
@@ -148,7 +148,7 @@ fn spec_fields(cid: Cid, service: &Service, limits: Resources) -> Vec<(&'static 
             ),
         ),
         ("children", joined(service.children.keys())),
-        ("lasting", joined(&service.state)),
+        ("state in", joined(&service.state)),
         ("wants", joined(&service.networks)),
     ]
 }
@@ -198,10 +198,8 @@ pub(super) async fn explain(args: Args, node: &Node, out: Out) -> Result<Exit, F
     };
     let mut lines = vec![format!("{} is {}.", service.name, state_of(&service))];
     for instance in &service.instances {
-        let (which, place) = (
-            if instance.is_update { "The update's instance" } else { "Instance" },
-            place_of(instance),
-        );
+        let which = if instance.is_update { "The update's instance" } else { "Instance" };
+        let place = place_of(instance);
         lines.push(format!(
             "{which} {} is {}{}{place}.",
             instance.path,

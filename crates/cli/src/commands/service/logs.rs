@@ -25,7 +25,7 @@ pub(in crate::commands) struct Args {
     /// The service
     #[arg(value_name = "NAME")]
     name: String,
-    /// An instance such as 1 or 0/db.0, or the name of a child
+    /// An instance such as 1 or 0/db.0, the name of a child, or 'update' for one that has failed
     #[arg(value_name = "INSTANCE", default_value = "0")]
     instance: String,
     /// Keep printing what is new
@@ -36,7 +36,7 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failure> {
     let mut paths = get(node, &args.name).await?.instances.into_iter().map(|it| it.path);
     let instance =
-        paths.find(|path| path.part() == args.instance).map_or(args.instance, |path| path.0);
+        paths.find(|path| path.component() == args.instance).map_or(args.instance, |path| path.0);
     let mut request = GetServiceLog { service: args.name, instance, from: 0 };
     loop {
         match call(&**node, request.clone()).await {

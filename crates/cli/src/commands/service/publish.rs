@@ -96,7 +96,8 @@ pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failu
 }
 
 pub(super) async fn open(args: OpenArgs, node: &Node, out: Out) -> Result<Exit, Failure> {
-    let (service, mut interruption) = (get(node, &args.name).await?, Interruption::listen()?);
+    let service = get(node, &args.name).await?;
+    let mut interruption = Interruption::listen()?;
     let slot = service
         .slot(args.slot.as_deref())
         .ok_or_else(|| Failure::usage(format!("{} has no such slot", service.name)))?;

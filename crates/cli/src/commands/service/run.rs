@@ -19,7 +19,7 @@ use std::{env, path::Path, time::Duration};
 const AFTER: &str = "\
 The command returns when the service runs; your node keeps it running, on
 whichever node fits. For a name that exists it acts as 'update', with these
-options in the place of the earlier ones.
+options in the place of all earlier ones; only the number of instances stays.
 
 The operator of a node can read all that a service on it has. So a service with
 secrets runs only on your own nodes, and on those that --owner or --node names.

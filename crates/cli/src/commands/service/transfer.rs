@@ -138,7 +138,8 @@ pub(super) async fn export(
 }
 
 async fn export_file(name: &str, path: &Path, node: &Node) -> Result<(), Failure> {
-    let (format, failed) = (format_of(path)?, |error| Failure::file(path, &error));
+    let format = format_of(path)?;
+    let failed = |error| Failure::file(path, &error);
     let (_, service, _) = describe::find(node, name).await?;
     let mode = std::os::unix::fs::PermissionsExt::from_mode(0o666);
     let mut file = tempfile::Builder::new()

@@ -43,9 +43,12 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (plan, out) = (Plan { fresh: args.fresh, ..args.plan.into_plan(args.name) }, context.out);
+    let plan = Plan { fresh: args.fresh, ..args.plan.into_plan(args.name) };
+    let out = context.out;
     plan.check()?;
-    let (node, data, (bar, progress)) = (node(context)?, context.data()?, progress_bar(out));
+    let node = node(context)?;
+    let data = context.data()?;
+    let (bar, progress) = progress_bar(out);
     let mut interruption = Interruption::listen()?;
     // A terminal that closes must not leave a program paused.
     let _hangups = plan

@@ -60,7 +60,8 @@ fn summary_text(entry: &EntryInfo, root: Cid, segments: &[(Cid, Segment)]) -> St
         segments.iter().map(|(_, segment)| segment.size_bytes).fold(0, u64::saturating_add);
     let left_out =
         if left_out > 0 { format!("; {left_out} could not be read") } else { String::new() };
-    let (stored, added) = (text::format_size(stored), text::format_size(added));
+    let stored = text::format_size(stored);
+    let added = text::format_size(added);
     let mut fields = vec![
         ("snapshot", entry.reference.clone()),
         ("taken", format!("{created}, named by node …{}", entry.writer.short())),

@@ -39,6 +39,7 @@ fn row(entry: &EntryInfo) -> Vec<String> {
     ];
     let remarks: Vec<_> = flags.into_iter().flatten().chain(entry.tags.iter().cloned()).collect();
     let if_known = |text| if entry.cid.is_some() { text } else { String::new() };
-    let (files, added) = (if_known(text::format_number(files)), if_known(text::format_size(added)));
+    let files = if_known(text::format_number(files));
+    let added = if_known(text::format_size(added));
     vec![entry.reference.clone(), files, text::format_size(size), added, remarks.join(", ")]
 }

@@ -62,7 +62,8 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (node, out) = (node(context)?, context.out);
+    let node = node(context)?;
+    let out = context.out;
     let entry = snapshot::find(&node, &args.name).await?;
     if args.output.as_deref() == Some(Path::new("-")) && out.json {
         return Err(Failure::usage("-o - and --json both write to stdout"));
@@ -135,8 +136,8 @@ async fn join_chunks(
     (target, force): (&Path, bool),
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    let (chunks, failed) =
-        (snapshot::uploaded_chunks(node, entry).await?, |error| Failure::file(target, &error));
+    let chunks = snapshot::uploaded_chunks(node, entry).await?;
+    let failed = |error| Failure::file(target, &error);
     if !force && target.symlink_metadata().is_ok() {
         return Err(Failure::usage(format!("{} exists", text::path(target)))
             .next("name another file with -o, or add --force"));

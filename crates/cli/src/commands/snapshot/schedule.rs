@@ -53,7 +53,8 @@ fn time_of_day(text: &str) -> Result<(u32, u32), &'static str> {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (data, out) = (context.data()?, context.out);
+    let data = context.data()?;
+    let out = context.out;
     let Some(name) = args.name else { return list(context) };
     let Some(at) = args.at else {
         if !schedule::remove(&data, &name)? {

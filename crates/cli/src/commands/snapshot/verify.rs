@@ -18,17 +18,17 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (node, (bar, progress)) = (node(context)?, progress_bar(context.out));
+    let node = node(context)?;
+    let (bar, progress) = progress_bar(context.out);
     let entry = snapshot::find(&node, &args.name).await?;
     let verified = snapshot::verify(open(&node, &entry, &args.key.read()?).await?, progress).await;
     bar.close();
     let verified = verified?;
     print_problems("Cannot be restored", &verified.problems, context.out);
-    let (files, segments) = (
-        text::plural(verified.files as usize, "file"),
-        text::plural(verified.segments as usize, "segment"),
-    );
-    let (lost, damaged) = (verified.problems.len(), verified.damaged_segments.len());
+    let files = text::plural(verified.files as usize, "file");
+    let segments = text::plural(verified.segments as usize, "segment");
+    let lost = verified.problems.len();
+    let damaged = verified.damaged_segments.len();
     context.out.data(&verified, || match lost + damaged {
         0 => format!("{} is whole: {files} in {segments}", entry.reference),
         _ => format!("{} is damaged: {lost} of {files}, {damaged} of {segments}", entry.reference),

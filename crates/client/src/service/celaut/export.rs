@@ -83,7 +83,8 @@ async fn read_value<T: DeserializeOwned>(node: &impl NodeApi, cid: Cid) -> Resul
 }
 
 async fn filesystem(node: &impl NodeApi, image: Cid) -> Result<Filesystem, Failure> {
-    let (Image { pages, size_bytes }, mut items) = (read_value(node, image).await?, Vec::new());
+    let Image { pages, size_bytes } = read_value(node, image).await?;
+    let mut items = Vec::new();
     if size_bytes >= PACKAGE_BYTES {
         return Err(Failure::usage("a package of CEL-AUT has less than 2 GiB"));
     }

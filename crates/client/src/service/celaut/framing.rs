@@ -30,8 +30,10 @@ fn contradicts(Hashes { hashes }: &Hashes, found: &Hash) -> bool {
 }
 
 pub(super) fn read(mut bytes: &[u8]) -> Result<Package, String> {
-    let (mut parts, mut open) = (BTreeMap::new(), None::<(i32, Vec<u8>)>);
-    let (mut open_blocks, mut blocks) = (Vec::<(Hashes, usize)>::new(), Vec::new());
+    let mut parts = BTreeMap::new();
+    let mut open = None::<(i32, Vec<u8>)>;
+    let mut open_blocks = Vec::<(Hashes, usize)>::new();
+    let mut blocks = Vec::new();
     while !bytes.is_empty() {
         let record = bytes
             .split_first_chunk()
@@ -78,10 +80,8 @@ pub(super) fn write(service: Bytes) -> impl Iterator<Item = Vec<u8>> {
             .step_by(CHUNK_BYTES)
             .map(move |at| bytes.slice(at..bytes.len().min(at + CHUNK_BYTES)));
         let chunks = chunks.map(|chunk| Buffer { chunk: Some(chunk), ..Buffer::default() });
-        let (first, last) = (
-            Buffer { head: Some(Head { index }), ..Buffer::default() },
-            Buffer { separator: true, ..Buffer::default() },
-        );
+        let first = Buffer { head: Some(Head { index }), ..Buffer::default() };
+        let last = Buffer { separator: true, ..Buffer::default() };
         [first].into_iter().chain(chunks).chain([last])
     };
     let records = [(METADATA, metadata.into()), (SERVICE, service)].into_iter().flat_map(part);

@@ -47,8 +47,8 @@ pub async fn import(
         };
         let bytes = whole_file::read_bounded(&path, PACKAGE_BYTES)
             .map_err(|error| Failure::file(&path, &error))?;
-        let (package, framing::Package { service, id, blocks }) =
-            (split_stream(&bytes[..], take)?.cid, framing::read(&bytes).map_err(wrong)?);
+        let package = split_stream(&bytes[..], take)?.cid;
+        let framing::Package { service, id, blocks } = framing::read(&bytes).map_err(wrong)?;
         drop(bytes);
         let mut foreign =
             messages::Service::decode(service).map_err(|error| wrong(error.to_string()))?;
@@ -109,11 +109,9 @@ fn add_branches(tree: &mut Tree<'_>, dir: &str, filesystem: Filesystem) -> Resul
         };
         // Packages without modes expect that they can execute every file.
         let plain = plain_item(content, true);
-        let (mode, uid, gid) = (
-            number("mode").unwrap_or(plain.mode),
-            number("uid").unwrap_or(0),
-            number("gid").unwrap_or(0),
-        );
+        let mode = number("mode").unwrap_or(plain.mode);
+        let uid = number("uid").unwrap_or(0);
+        let gid = number("gid").unwrap_or(0);
         tree.insert(&path, ImageItem { mode, uid, gid, ..plain })?;
         below.map_or(Ok(()), |below| add_branches(tree, &path, below))?;
     }

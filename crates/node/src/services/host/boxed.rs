@@ -1,11 +1,12 @@
 //! Keeps the box of an instance running, and frozen whenever it must not write its state.
 
-use super::{box_api::BoxApi, hosted::Endpoint, life::Prepared, state::blocking};
-use anyhow::{Context, bail};
+use super::{box_api::BoxApi, box_config::configure_box, hosted::Endpoint, life::PreparedInstance};
+use anyhow::{Context, bail, ensure};
 use client::text::format_size;
-use containers::{BoxEnd, BoxSpec, RunningBox};
-use protocol::service::Phase;
+use containers::{BoxEnd, BoxSpec, LimitsReached, RunningBox, blocking};
+use protocol::service::{Phase, message::Assignment};
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -20,25 +21,27 @@ use tokio::{
 };
 
 /// The first and the longest pause before a program that has ended is started again.
-const RESTART: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(30));
-/// How long a program may take to end after SIGTERM.
+const FIRST_RESTART: Duration = Duration::from_millis(200);
+const LONGEST_RESTART: Duration = Duration::from_secs(30);
+/// How long open connections may take to end, and then the program.
 const GRACE: Duration = Duration::from_secs(10);
-/// The shortest time between two looks at the disk and the limits of a box. A look takes at most a
+/// The shortest time between two checks of the disk and the limits of a box. A check takes at most a
 /// twentieth of the time.
-const LOOK: Duration = Duration::from_secs(1);
+const LIMITS_POLL: Duration = Duration::from_secs(1);
 
 /// A box with its program started.
 pub(super) struct Run<'a> {
-    pub(super) prepared: &'a Prepared,
+    pub(super) prepared: &'a PreparedInstance,
     pub(super) running: &'a RunningBox,
     /// Odd while the box is frozen.
     pub(super) freezes: AtomicU64,
 }
 
-impl Prepared {
+impl PreparedInstance {
     /// Returns when the instance is to end, and has.
     pub(super) async fn keep_box_running(self: Arc<Self>) {
-        let (hosted, mut pause) = (&self.hosted, RESTART.0);
+        let hosted = &self.hosted;
+        let mut pause = FIRST_RESTART;
         loop {
             let began = Instant::now();
             tokio::select! {
@@ -48,38 +51,47 @@ impl Prepared {
             }
             let ended = self.run_box().await;
             hosted.update(|status| status.children.clear());
-            let Err(error) = ended else { return };
+            let Err(error) = ended else { continue };
             hosted.note(Some(Phase::Failing), format!("{error:#}"));
-            pause = if began.elapsed() > 2 * RESTART.1 { RESTART.0 } else { pause };
+            pause = if began.elapsed() > 2 * LONGEST_RESTART { FIRST_RESTART } else { pause };
             if timeout(pause, hosted.until_ending()).await.is_ok() {
                 return;
             }
-            pause = (2 * pause).min(RESTART.1);
+            pause = (2 * pause).min(LONGEST_RESTART);
         }
     }
 
-    /// An error says why the program has ended by itself, or had to be ended.
+    /// Returns when the instance is to end, or has new secrets. An error says why the program has ended by
+    /// itself, or had to be ended.
     async fn run_box(self: &Arc<Self>) -> anyhow::Result<()> {
-        let (hosted, log_start) = (&self.hosted, self.hosted.log.position());
+        let hosted = &self.hosted;
+        let log_start = self.hosted.log.position();
         hosted.update(|status| {
             status.starts += 1;
             // A program that keeps failing stays so until it is healthy.
             status.phase =
                 if status.phase == Phase::Failing { Phase::Failing } else { Phase::Starting };
         });
+        self.check_disk().await?;
+        let secrets = hosted.assignment().secrets.clone();
         let (program, image) =
             self.service.as_box().zip(self.image.as_ref()).context("it is no box")?;
         let state = self.services.state_mounts(hosted, &self.service);
-        let mut spec =
-            BoxSpec { env: self.environment()?, state, limits: self.limits, ..BoxSpec::default() };
-        let setup = BoxApi::describe_in(self, &mut spec)?;
+        let mut spec = BoxSpec {
+            env: self.environment()?,
+            state,
+            limits: self.limits,
+            stop_signal: self.service.stop_signal.clone(),
+            ..BoxSpec::default()
+        };
+        let setup = configure_box(self, &mut spec)?;
         let mut running = self.services.parts.boxes.create(program, image, spec).await?;
         let mut tasks = JoinSet::new();
         tasks.spawn(BoxApi::listen(self.clone(), setup, running.sockets()).await?);
         let (stdout, stderr) = running.start()?;
         let run = Run { prepared: self, running: &running, freezes: AtomicU64::new(0) };
         let supervised = async {
-            let ended = run.supervise().await;
+            let ended = run.supervise(&secrets).await;
             hosted.set_endpoint(None);
             self.withdraw_offers().await;
             ended
@@ -88,7 +100,8 @@ impl Prepared {
             self.copy_to_log(stdout),
             self.copy_to_log(stderr)
         ));
-        let (mut supervised, mut is_logging) = (Box::pin(supervised), true);
+        let mut supervised = Box::pin(supervised);
+        let mut is_logging = true;
         let ended = loop {
             tokio::select! {
                 ended = &mut supervised => break ended,
@@ -108,6 +121,19 @@ impl Prepared {
         })
     }
 
+    async fn check_disk(&self) -> anyhow::Result<()> {
+        let dir = self.services.state_dir(&self.hosted);
+        let most = self.limits.disk_bytes;
+        let used = blocking(move || containers::state_bytes(&dir)).await?;
+        ensure!(
+            used <= most,
+            "its state has {}, more than {}; raise --disk",
+            format_size(used),
+            format_size(most)
+        );
+        Ok(())
+    }
+
     async fn copy_to_log(&self, mut pipe: pipe::Receiver) {
         let mut buffer = vec![0; 16 << 10];
         while let Ok(count @ 1..) = pipe.read(&mut buffer).await {
@@ -121,8 +147,9 @@ impl Prepared {
 }
 
 impl Run<'_> {
-    async fn supervise(&self) -> anyhow::Result<()> {
-        let (hosted, has_state) = (&self.prepared.hosted, !self.prepared.service.state.is_empty());
+    async fn supervise(&self, secrets: &BTreeMap<String, String>) -> anyhow::Result<()> {
+        let hosted = &self.prepared.hosted;
+        let has_state = !self.prepared.service.state.is_empty();
         let healthy = async {
             self.until_healthy().await?;
             let slots = Arc::new(self.prepared.service.slots.clone());
@@ -131,47 +158,50 @@ impl Run<'_> {
             self.prepared.announce_offers().await;
             self.watch_health().await
         };
+        // A leader that lacks a secret sends none, which is no reason to end the program.
+        let has_new_secrets =
+            |it: &Assignment| it.secrets.len() == secrets.len() && it.secrets != *secrets;
         tokio::select! {
             end = self.running.ended() => bail!("{}", self.end_text(end?)),
             failed = healthy => return failed,
             failed = self.watch_limits() => return failed,
             ended = self.guard_state(), if has_state => ended?,
             () = hosted.until_ending(), if !has_state => {}
-        }
-        // If the home has not asked for a last snapshot, another instance may have the state by now.
-        if !has_state || (hosted.is_assigned() && hosted.assignment().stop) {
-            hosted.set_endpoint(None);
-            hosted.update(|status| status.phase = Phase::Stopping);
-            let lease_ends = async {
-                if has_state {
-                    hosted.until_lease_ends().await
-                } else {
-                    std::future::pending().await
-                }
-            };
-            let end = async {
-                self.running.set_frozen(false).await.and_then(|()| self.running.terminate())?;
-                timeout(GRACE, self.running.ended()).await?
-            };
-            tokio::select! {
-                biased;
-                () = lease_ends => {}
-                ended = end => if let Err(error) = ended {
-                    hosted.note(None, format!("it was killed after SIGTERM: {error}"));
-                },
+            () = hosted.until(|it, _| has_new_secrets(it).then_some(())) => {
+                hosted.log.append(b"polity: it starts again, because a secret has changed\n");
             }
+        }
+        hosted.set_endpoint(None);
+        hosted.update(|status| status.phase = Phase::Stopping);
+        // Without a lease, another instance may have the state by now.
+        tokio::select! {
+            biased;
+            () = hosted.until_lease_ends(), if has_state => {}
+            ended = self.end_program() => if let Err(error) = ended {
+                hosted.note(None, format!("it was killed, because it did not end: {error}"));
+            },
         }
         Ok(())
     }
 
-    fn end_text(&self, BoxEnd { code, lacked_memory, lacked_processes }: BoxEnd) -> String {
+    async fn end_program(&self) -> std::io::Result<()> {
+        self.running.set_frozen(false).await?;
+        let hosted = &self.prepared.hosted;
+        if timeout(GRACE, hosted.until_connections_end()).await.is_err() {
+            hosted.log.append(b"polity: connections are still open at its end\n");
+        }
+        self.running.terminate()?;
+        timeout(GRACE, self.running.ended()).await?.map(drop)
+    }
+
+    fn end_text(&self, BoxEnd { code, reached }: BoxEnd) -> String {
         let limits = self.prepared.limits;
         match code {
-            _ if lacked_memory => format!(
+            _ if reached.memory => format!(
                 "it needed more than its {} of memory; raise --memory",
                 format_size(limits.memory_bytes)
             ),
-            _ if lacked_processes => {
+            _ if reached.processes => {
                 format!("it ended at its limit of {} processes", limits.processes)
             }
             129.. => format!("it ended with the signal {}", code - 128),
@@ -182,7 +212,7 @@ impl Run<'_> {
     /// Takes the snapshots, and keeps the box frozen while it has no lease. Returns when the instance is to
     /// end.
     async fn guard_state(&self) -> anyhow::Result<()> {
-        let Prepared { hosted, services, node, .. } = self.prepared;
+        let PreparedInstance { hosted, services, node, .. } = self.prepared;
         let interval = Duration::from_millis(hosted.assignment().settings.snapshot_ms());
         let mut due = Instant::now() + interval;
         loop {
@@ -217,20 +247,16 @@ impl Run<'_> {
 
     /// Returns only with the reason to end the box.
     async fn watch_limits(&self) -> anyhow::Result<()> {
-        let Prepared { hosted, services, limits, .. } = self.prepared;
-        let (mut pause, mut noted) = (LOOK, (false, false));
+        let PreparedInstance { hosted, limits, .. } = self.prepared;
+        let mut pause = LIMITS_POLL;
+        let mut noted = LimitsReached::default();
         loop {
             sleep(pause).await;
-            let (began, dir) = (Instant::now(), services.state_dir(hosted));
-            if blocking(move || containers::measure_state(&dir, None)).await? > limits.disk_bytes {
-                bail!(
-                    "its directories that last have more than {}; raise --disk",
-                    format_size(limits.disk_bytes)
-                );
-            }
-            pause = LOOK.max(20 * began.elapsed());
+            let began = Instant::now();
+            self.prepared.check_disk().await?;
+            pause = LIMITS_POLL.max(20 * began.elapsed());
             let reached = self.running.reached_limits()?;
-            if reached.0 && !noted.0 {
+            if reached.memory && !noted.memory {
                 hosted.note(
                     None,
                     format!(
@@ -239,7 +265,7 @@ impl Run<'_> {
                     ),
                 );
             }
-            if reached.1 && !noted.1 {
+            if reached.processes && !noted.processes {
                 hosted.note(
                     None,
                     format!("it has reached its limit of {} processes", limits.processes),

@@ -2,17 +2,17 @@
 
 use super::{
     hosted::Endpoint,
-    http::{self, Body},
-    life::Prepared,
+    http::{self, Body, Refusal},
+    life::PreparedInstance,
 };
 use crate::services::{
-    joined,
+    propagate_panic,
     wire::{CONNECTIONS, as_stream},
 };
 use anyhow::{anyhow, bail};
 use bytes::Bytes;
 use futures::FutureExt;
-use http_body_util::{BodyExt, Limited};
+use http_body_util::BodyExt;
 use hyper::{Request, Response, StatusCode, body::Incoming};
 use identity::{Digest, canonical};
 use protocol::{
@@ -22,39 +22,74 @@ use protocol::{
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{
-    sync::{Semaphore, mpsc},
+    sync::{Semaphore, SemaphorePermit, mpsc},
     task::JoinSet,
     time::timeout,
 };
 
 const BODY_BYTES: usize = 64 << 20;
-/// Calls of one instance whose bodies are in memory. Further ones wait.
+/// The bodies that one instance has in memory. A call for which there is no room gets 503.
+const ALL_BODIES_BYTES: usize = 8 * BODY_BYTES;
+/// Calls of one instance that run. Further ones wait.
 const CALLS_AT_ONCE: usize = 8;
 /// How long the calls under way may take after the instance was told to end.
 const GRACE: Duration = Duration::from_secs(10);
 
-impl Prepared {
+/// What the calls of one instance share.
+struct Permits {
+    runs: Semaphore,
+    body_bytes: Semaphore,
+}
+
+/// Reads the body of a request. Its permits count it until they are dropped.
+async fn read_body(
+    mut body: Incoming,
+    room: &Semaphore,
+) -> Result<(Bytes, SemaphorePermit<'_>), Refusal> {
+    let is_full = |_| (StatusCode::SERVICE_UNAVAILABLE, "the service is busy".to_string());
+    let mut permit = room.try_acquire_many(0).map_err(is_full)?;
+    let mut bytes = Vec::new();
+    while let Some(frame) = body.frame().await {
+        let frame =
+            frame.map_err(|_| (StatusCode::BAD_REQUEST, "the request is cut off".to_string()))?;
+        let Some(data) = frame.data_ref() else { continue };
+        if bytes.len() + data.len() > BODY_BYTES {
+            return Err((StatusCode::PAYLOAD_TOO_LARGE, "the request has more than 64 MiB".into()));
+        }
+        permit.merge(room.try_acquire_many(data.len() as u32).map_err(is_full)?);
+        bytes.extend_from_slice(data);
+    }
+    Ok((bytes.into(), permit))
+}
+
+impl PreparedInstance {
     /// Returns when the instance is to end.
     pub(super) async fn serve_calls(self: Arc<Self>) {
-        let (hosted, calls) = (&self.hosted, Arc::new(Semaphore::new(CALLS_AT_ONCE)));
-        let ((sender, mut connections), mut open) = (mpsc::channel(1), JoinSet::new());
+        let hosted = &self.hosted;
+        let calls = Arc::new(Permits {
+            runs: Semaphore::new(CALLS_AT_ONCE),
+            body_bytes: Semaphore::new(ALL_BODIES_BYTES),
+        });
+        let (sender, mut connections) = mpsc::channel(1);
+        let mut open = JoinSet::new();
         hosted.set_endpoint(Some(Endpoint::Calls(sender)));
         hosted.update(|status| (status.phase, status.starts) = (Phase::Running, 1));
         loop {
             tokio::select! {
-                () = hosted.until_ending() => break,
-                Some(stream) = connections.recv(), if open.len() < CONNECTIONS => {
-                    let (prepared, calls) = (self.clone(), calls.clone());
-                    let handle = move |request| prepared.clone().answer(request, calls.clone()).boxed();
-                    open.spawn(async move { http::serve(as_stream(stream), &handle).await });
-                }
-                Some(ended) = open.join_next() => if let Some(Err(error)) = joined(ended) {
-                    tracing::debug!(%error, "a connection of a service ended early");
-                },
-            }
+                            () = hosted.until_ending() => break,
+                            Some(stream) = connections.recv(), if open.len() < CONNECTIONS => {
+            let prepared = self.clone();
+            let calls = calls.clone();
+                                let handle = move |request| prepared.clone().answer(request, calls.clone()).boxed();
+                                open.spawn(async move { http::serve(as_stream(stream), &handle).await });
+                            }
+                            Some(ended) = open.join_next() => if let Some(Err(error)) = propagate_panic(ended) {
+                                tracing::debug!(%error, "a connection of a service ended early");
+                            },
+                        }
         }
         hosted.set_endpoint(None);
-        if timeout(GRACE, calls.acquire_many(CALLS_AT_ONCE as u32)).await.is_err() {
+        if timeout(GRACE, calls.runs.acquire_many(CALLS_AT_ONCE as u32)).await.is_err() {
             hosted.log.append(b"polity: calls were cut off at its end\n");
         }
     }
@@ -62,20 +97,16 @@ impl Prepared {
     async fn answer(
         self: Arc<Self>,
         request: Request<Incoming>,
-        calls: Arc<Semaphore>,
+        calls: Arc<Permits>,
     ) -> Response<Body> {
-        let (_turn, (head, body)) = (calls.acquire().await, request.into_parts());
-        let patience = Duration::from_millis(self.service.timeout_ms);
-        let body = match timeout(patience, Limited::new(body, BODY_BYTES).collect()).await {
-            Ok(Ok(body)) => body.to_bytes(),
-            Ok(Err(_)) => {
-                return http::error(
-                    StatusCode::PAYLOAD_TOO_LARGE,
-                    "the request is cut off, or has more than 64 MiB",
-                );
-            }
+        let (head, body) = request.into_parts();
+        let limit = Duration::from_millis(self.service.timeout_ms);
+        let (body, _room) = match timeout(limit, read_body(body, &calls.body_bytes)).await {
+            Ok(Ok(read)) => read,
+            Ok(Err((status, message))) => return http::error(status, message),
             Err(_) => return http::error(StatusCode::REQUEST_TIMEOUT, "the request took too long"),
         };
+        let _turn = calls.runs.acquire().await;
         let headers = head.headers.iter().map(|(name, value)| {
             (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into())
         });
@@ -88,7 +119,7 @@ impl Prepared {
         self.run_once(variables, body).await.unwrap_or_else(|error| {
             // The caller may be a stranger, so only the owner learns the reason.
             self.hosted.note(None, format!("a call failed: {error:#}"));
-            let is_busy = error.to_string() == NoResult::Busy.to_string();
+            let is_busy = error.downcast_ref() == Some(&NoResult::Busy);
             let status = if is_busy {
                 StatusCode::SERVICE_UNAVAILABLE
             } else {
@@ -105,8 +136,8 @@ impl Prepared {
     ) -> anyhow::Result<Response<Body>> {
         // A caller cannot replace a variable of the owner.
         env.extend(self.environment()?);
-        let (parts, memory_bytes) =
-            (&self.services.parts, self.limits.memory_bytes.min(limits::TASK_MEMORY_BYTES));
+        let parts = &self.services.parts;
+        let memory_bytes = self.limits.memory_bytes.min(limits::TASK_MEMORY_BYTES);
         let mut request = RunRequest {
             program: self.cid,
             bytes: Bytes::new(),
@@ -136,7 +167,7 @@ impl Prepared {
                     .executor
                     .program(program.module, &[])
                     .await
-                    .map_err(|reason| anyhow!("{reason}"))?;
+                    .map_err(|reason| anyhow!(reason))?;
                 run(RunRequest {
                     program: program.module,
                     args: program.arguments.clone(),
@@ -147,7 +178,7 @@ impl Prepared {
         };
         let output = match result {
             RunResult::Done(output) => output,
-            RunResult::NoResult(reason) => bail!("{reason}"),
+            RunResult::NoResult(reason) => bail!(reason),
         };
         self.hosted.log.append(&output.stderr);
         if !output.end.is_success() {

@@ -1,6 +1,6 @@
 //! Connects a box to the hosts that its order allows and the operator does not deny.
 
-use super::life::Prepared;
+use super::life::PreparedInstance;
 use crate::services::wire::as_stream;
 use anyhow::{Context, anyhow};
 use protocol::{port::Stream, printable, service::NetworkRule};
@@ -24,7 +24,7 @@ pub(super) struct Direct {
     pub(super) address: SocketAddrV4,
 }
 
-impl Prepared {
+impl PreparedInstance {
     /// The rules with one host and one port. A name gets an address of loopback.
     pub(super) fn direct_destinations(&self) -> Vec<Direct> {
         let mut names = Vec::new();
@@ -88,18 +88,10 @@ impl Prepared {
     }
 
     fn is_denied(&self, address: IpAddr) -> bool {
-        let (config, address) = (&self.services.config, address.to_canonical());
-        let of_others = if self.services.is_own(self.hosted.id.owner) {
-            &[][..]
-        } else {
-            &config.deny_to_others
-        };
+        let address = address.to_canonical();
         // Only an address of this machine can be bound.
-        let is_here = !address.is_loopback() && UdpSocket::bind((address, 0)).is_ok();
-        let mut ranges = config.deny.iter().chain(of_others);
-        ranges.any(|range| {
-            range.contains(address) || (is_here && range.contains(Ipv4Addr::LOCALHOST.into()))
-        })
+        let is_here = UdpSocket::bind((address, 0)).is_ok();
+        self.services.config.denies(address, is_here, self.services.is_own(self.hosted.id.owner))
     }
 }
 

@@ -11,7 +11,8 @@ use std::{sync::atomic::Ordering, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The first and the longest pause between two probes of a program that starts.
-const FIRST_PROBES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+const FIRST_START_PROBE: Duration = Duration::from_millis(2);
+const LONGEST_START_PROBE: Duration = Duration::from_millis(100);
 /// The pause between later probes, and how long each may take.
 const PROBE: Duration = Duration::from_secs(5);
 /// So many probes in a row fail before the program is started anew.
@@ -20,7 +21,8 @@ const FAILURES: u32 = 3;
 impl Run<'_> {
     pub(super) async fn until_healthy(&self) -> anyhow::Result<()> {
         let limit = Duration::from_millis(self.prepared.service.timeout_ms);
-        let (mut waited, mut pause) = (Duration::ZERO, FIRST_PROBES.0);
+        let mut waited = Duration::ZERO;
+        let mut pause = FIRST_START_PROBE;
         loop {
             let began = Instant::now();
             let (probed, counts) = self.probe_all(|_| true).await;
@@ -32,7 +34,7 @@ impl Run<'_> {
             );
             sleep(pause).await;
             waited += if counts { began.elapsed() } else { Duration::ZERO };
-            pause = (pause * 5 / 4).min(FIRST_PROBES.1);
+            pause = (pause * 5 / 4).min(LONGEST_START_PROBE);
         }
     }
 
@@ -53,16 +55,31 @@ impl Run<'_> {
 
     /// The result, and whether it counts: the box was not frozen meanwhile.
     async fn probe_all(&self, is_wanted: impl Fn(&Slot) -> bool) -> (anyhow::Result<()>, bool) {
-        let (freezes, mut result) = (self.freezes.load(Ordering::Relaxed), Ok(()));
-        for slot in self.prepared.service.slots.values() {
-            if result.is_ok() && slot.transport == Transport::Tcp && is_wanted(slot) {
-                result = timeout(PROBE, self.probe(slot))
-                    .await
-                    .with_context(|| format!("its port {} does not answer", slot.port))
-                    .flatten();
+        let freezes = self.freezes.load(Ordering::Relaxed);
+        let slots = self.prepared.service.slots.values();
+        let result = self
+            .probe_slots(
+                slots.filter(|it| it.transport == Transport::Tcp && is_wanted(it)).collect(),
+            )
+            .await;
+        (result, freezes.is_multiple_of(2) && self.freezes.load(Ordering::Relaxed) == freezes)
+    }
+
+    /// At least one must work, and all that are not optional.
+    async fn probe_slots(&self, slots: Vec<&Slot>) -> anyhow::Result<()> {
+        let mut failures = Vec::new();
+        for slot in &slots {
+            let probed = timeout(PROBE, self.probe(slot)).await;
+            match probed
+                .with_context(|| format!("its port {} does not answer", slot.port))
+                .flatten()
+            {
+                Err(error) if slot.is_optional => failures.push(error),
+                probed => probed?,
             }
         }
-        (result, freezes.is_multiple_of(2) && self.freezes.load(Ordering::Relaxed) == freezes)
+        let all_failed = failures.len() == slots.len();
+        failures.into_iter().next().filter(|_| all_failed).map_or(Ok(()), Err)
     }
 
     async fn probe(&self, slot: &Slot) -> anyhow::Result<()> {

@@ -1,7 +1,10 @@
 //! One instance on this node: what its home wants, how it is, and how to reach it.
 
 use super::{FORGOTTEN, HomeId, HomeSignals, log::Log};
-use crate::services::{lock, wire::as_stream};
+use crate::services::{
+    lock,
+    wire::{as_stream, counted},
+};
 use anyhow::{Context, bail, ensure};
 use containers::Sockets;
 use identity::PublicKey;
@@ -23,12 +26,13 @@ use std::{
 };
 use tokio::{
     io::DuplexStream,
-    sync::{mpsc, watch},
+    sync::{Semaphore, mpsc, watch},
     time::{Instant, sleep_until},
 };
 
 /// The bytes that wait in each direction of a connection to a program without a slot.
 const PIPE_BYTES: usize = 64 << 10;
+const MOST_CONNECTIONS: u32 = 16_384;
 
 pub(super) struct Hosted {
     pub(super) id: InstanceId,
@@ -38,8 +42,10 @@ pub(super) struct Hosted {
     signals: Arc<HomeSignals>,
     status: Mutex<Status>,
     endpoint: Mutex<Option<Endpoint>>,
+    /// A permit for each connection to a slot.
+    connections: Arc<Semaphore>,
     reserved_bytes: AtomicU64,
-    pub(super) log: Log,
+    pub(super) log: Arc<Log>,
 }
 
 /// Where the connections to an instance go.
@@ -51,18 +57,16 @@ pub(super) enum Endpoint {
 
 impl Hosted {
     pub(super) fn new(home: HomeId, assignment: Assignment, signals: Arc<HomeSignals>) -> Self {
-        let (id, status) =
-            (assignment.id, Status { phase: Phase::Preparing, ..Status::default() }.into());
-        let (endpoint, reserved_bytes, log) = Default::default();
         Self {
-            id,
+            id: assignment.id,
             home,
             assignment: watch::Sender::new((Arc::new(assignment), true)),
             signals,
-            status,
-            endpoint,
-            reserved_bytes,
-            log,
+            status: Mutex::new(Status { phase: Phase::Preparing, ..Status::default() }),
+            endpoint: Mutex::default(),
+            reserved_bytes: AtomicU64::default(),
+            connections: Arc::new(Semaphore::new(MOST_CONNECTIONS as usize)),
+            log: Arc::default(),
         }
     }
 
@@ -153,13 +157,19 @@ impl Hosted {
     /// Tells the owner what has gone wrong, in the log and in the status.
     pub(super) fn note(&self, phase: Option<Phase>, reason: String) {
         self.log.append(format!("polity: {reason}\n").as_bytes());
-        self.update(|status| {
-            (status.phase, status.reason) = (phase.unwrap_or(status.phase), reason)
-        });
+        match phase {
+            Some(phase) => self.update(|status| (status.phase, status.reason) = (phase, reason)),
+            // It waits for the next regular report, so that a box cannot flood the log of the cluster.
+            None => lock(&self.status).reason = reason,
+        }
     }
 
     pub(super) fn set_endpoint(&self, endpoint: Option<Endpoint>) {
         *lock(&self.endpoint) = endpoint;
+    }
+
+    pub(super) async fn until_connections_end(&self) {
+        drop(self.connections.acquire_many(MOST_CONNECTIONS).await);
     }
 
     pub(super) fn reserve(&self, memory_bytes: u64) {
@@ -180,7 +190,8 @@ impl Hosted {
     /// Connects a node, which has this owner, to a slot. An empty `slot` is `http`, or the first.
     pub(super) async fn connect(
         &self,
-        (node, owner): (PublicKey, PublicKey),
+        node: PublicKey,
+        owner: PublicKey,
         slot: &str,
         from: Origin,
     ) -> anyhow::Result<Stream> {
@@ -188,7 +199,7 @@ impl Hosted {
             .assignment()
             .relatives
             .values()
-            .any(|it| it.host.is_some_and(|(host, _)| host == node));
+            .any(|it| it.host.is_some_and(|host| host.node == node));
         let admits = |slot: &Slot| {
             slot.transport == Transport::Tcp
                 && match from {
@@ -205,12 +216,16 @@ impl Hosted {
                 let found =
                     if slot.is_empty() { usual() } else { slots.get(slot).filter(|it| admits(it)) };
                 let port = found.context("the instance has no such slot for this caller")?.port;
-                Ok(as_stream(
-                    sockets
-                        .connect(port)
-                        .await
-                        .with_context(|| format!("nothing listens on its port {port}"))?,
-                ))
+                let permit = self
+                    .connections
+                    .clone()
+                    .try_acquire_owned()
+                    .context("it has too many connections")?;
+                let stream = sockets
+                    .connect(port)
+                    .await
+                    .with_context(|| format!("nothing listens on its port {port}"))?;
+                Ok(counted(as_stream(stream), Some(permit)))
             }
             Endpoint::Calls(connections) => {
                 ensure!(

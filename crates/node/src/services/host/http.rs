@@ -17,6 +17,8 @@ const IDLE: Duration = Duration::from_secs(60);
 pub(super) type Body = Either<Full<Bytes>, Incoming>;
 pub(super) type Handler<'a> =
     dyn Fn(Request<Incoming>) -> BoxFuture<'static, Response<Body>> + Send + Sync + 'a;
+/// The status and the reason of a request that is not served.
+pub(super) type Refusal = (StatusCode, String);
 /// The task that carries a connection. It ends when this is dropped.
 pub(super) type Connection = AbortOnDropHandle<hyper::Result<()>>;
 

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 const SAVE_RETRY: Duration = Duration::from_secs(5);
 
 /// An instance with all that it needs to start.
-pub(super) struct Prepared {
+pub(super) struct PreparedInstance {
     pub(super) services: Services,
     pub(super) node: Node,
     pub(super) hosted: Arc<Hosted>,
@@ -22,13 +22,14 @@ pub(super) struct Prepared {
     pub(super) allowance: Allowance,
     /// Without its children.
     pub(super) limits: Resources,
-    /// The slots of its parent under the name of none, and those of each child under its name.
-    pub(super) slots_of_relatives: BTreeMap<Option<String>, Vec<String>>,
+    pub(super) parent_slots: Vec<String>,
+    /// By the name of the child.
+    pub(super) child_slots: BTreeMap<String, Vec<String>>,
     pub(super) image: Option<UnpackedImage>,
 }
 
 impl Services {
-    pub(super) async fn live(self, hosted: Arc<Hosted>, node: Node) {
+    pub(super) async fn run_instance(self, hosted: Arc<Hosted>, node: Node) {
         let prepared = tokio::select! {
             biased;
             () = hosted.until_ending() => None,
@@ -40,8 +41,15 @@ impl Services {
             }
             Some(Ok(prepared)) => Arc::new(prepared).keep_box_running().await,
             Some(Err(error)) => {
-                hosted.note(Some(Phase::Refused), format!("{error:#}"));
-                hosted.until_ending().await;
+                hosted.reserve(0);
+                // After a restart of the node its disk may be ahead of every snapshot.
+                tokio::select! {
+                    () = hosted.until_ending() => {}
+                    () = self.save_until_done(&hosted, &node) => {
+                        hosted.note(Some(Phase::Refused), format!("{error:#}"));
+                        hosted.until_ending().await;
+                    }
+                }
             }
             None => {}
         }
@@ -57,42 +65,39 @@ impl Services {
     /// Does not return: the home drops the instance once it has the snapshot.
     async fn leave_last_snapshot(&self, hosted: &Hosted, node: &Node) {
         hosted.update(|status| status.phase = Phase::Stopping);
-        while let Err(error) = self.save_state(hosted, node).await {
-            hosted.note(None, format!("its last snapshot failed: {error:#}"));
-            tokio::time::sleep(SAVE_RETRY).await;
-        }
+        self.save_until_done(hosted, node).await;
         hosted.update(|status| status.phase = Phase::Stopped);
         std::future::pending().await
     }
 
-    async fn prepare(&self, hosted: &Arc<Hosted>, node: &Node) -> anyhow::Result<Prepared> {
+    async fn save_until_done(&self, hosted: &Hosted, node: &Node) {
+        while let Err(error) = self.save_state(hosted, node).await {
+            hosted.note(Some(Phase::Unsaved), format!("its last snapshot failed: {error:#}"));
+            tokio::time::sleep(SAVE_RETRY).await;
+        }
+    }
+
+    async fn prepare(&self, hosted: &Arc<Hosted>, node: &Node) -> anyhow::Result<PreparedInstance> {
         let assignment = hosted.assignment();
         self.check_order(&assignment)?;
-        let mut members =
-            self.members(assignment.order.payload.program, &assignment.settings).await?;
-        let at = members.iter().position(|member| member.name == assignment.path.part());
-        let member = members.swap_remove(at.context("the service has no such child")?);
+        let mut components =
+            self.resolve(assignment.order.payload.program, &assignment.settings).await?;
+        let at =
+            components.iter().position(|component| component.name == assignment.path.component());
+        let component = components.swap_remove(at.context("the service has no such child")?);
         let slots_of = |path: &InstancePath| {
-            let relative = members.iter().find(|member| member.name == path.part());
+            let relative = components.iter().find(|component| component.name == path.component());
             relative.into_iter().flat_map(|it| it.service.slot_names()).map(String::from).collect()
         };
-        let children = member
-            .service
-            .children
-            .keys()
-            .map(|name| (Some(name.clone()), slots_of(&assignment.path.child(name))));
-        let slots_of_relatives = assignment
-            .path
-            .parent()
-            .map(|parent| (None, slots_of(&parent)))
-            .into_iter()
-            .chain(children)
-            .collect();
-        let (limits, is_own) =
-            (member.service.own_share(member.allowance.limits)?, self.is_own(hosted.id.owner));
-        let image = match &member.service.program {
+        let parent_slots = assignment.path.parent().as_ref().map(slots_of).unwrap_or_default();
+        let children = component.service.children.keys();
+        let child_slots =
+            children.map(|name| (name.clone(), slots_of(&assignment.path.child(name)))).collect();
+        let limits = component.service.own_share(component.allowance.limits)?;
+        let is_own = self.is_own(hosted.id.owner);
+        let image = match &component.service.program {
             Program::Wasm(program) => {
-                (self.parts.fetch)(member.cid).await.map_err(|reason| anyhow!(reason))?;
+                (self.parts.fetch)(component.cid).await.map_err(|reason| anyhow!(reason))?;
                 drop(
                     self.parts
                         .executor
@@ -113,22 +118,25 @@ impl Services {
                 );
                 self.reserve_memory(hosted, limits.memory_bytes)?;
                 let image = self.parts.boxes.unpack(program).await?;
-                self.restore_state(hosted, node, (&member.service, limits))
+                self.restore_state(hosted, node, &component.service, limits)
                     .await
                     .context("its state cannot be restored")?;
                 Some(image)
             }
         };
-        let (services, node, hosted) = (self.clone(), node.clone(), hosted.clone());
-        Ok(Prepared {
+        let services = self.clone();
+        let node = node.clone();
+        let hosted = hosted.clone();
+        Ok(PreparedInstance {
             services,
             node,
             hosted,
-            cid: member.cid,
-            service: member.service,
-            allowance: member.allowance,
+            cid: component.cid,
+            service: component.service,
+            allowance: component.allowance,
             limits,
-            slots_of_relatives,
+            parent_slots,
+            child_slots,
             image,
         })
     }
@@ -147,10 +155,11 @@ impl Services {
     }
 }
 
-impl Prepared {
+impl PreparedInstance {
     /// The variables of the program, once the home has sent every secret among them.
     pub(super) fn environment(&self) -> anyhow::Result<BTreeMap<String, String>> {
-        let (assignment, declared) = (self.hosted.assignment(), &self.service.variables);
+        let assignment = self.hosted.assignment();
+        let declared = &self.service.variables;
         let gets =
             |name: &String| assignment.path.parent().is_none() || declared.contains_key(name);
         let mut secrets = assignment.settings.secrets.iter();

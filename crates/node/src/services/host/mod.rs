@@ -1,6 +1,8 @@
 //! The instances that this node hosts, and its answers to their homes and their callers.
 
 mod box_api;
+mod box_config;
+mod box_ports;
 mod boxed;
 mod calls;
 mod egress;
@@ -10,30 +12,31 @@ mod http;
 mod life;
 mod log;
 mod offers;
-mod state;
+mod proxy;
+mod state_dirs;
+mod supervision;
 
-use super::{Services, joined, lock, wire::Answer};
+use super::{Services, lock, wire::Answer};
 use anyhow::{Context, anyhow, ensure};
-use futures::future::join_all;
 use hosted::Hosted;
 use identity::{Digest, PublicKey};
 use objects::Cid;
 use protocol::{
     Job, Kind,
     service::{
-        InstanceId, Settings,
-        message::{Assignment, Assignments, HostReply, HostRequest, Offer, Poll, Report},
+        InstanceId,
+        message::{
+            Assignment, Assignments, HostCapacity, HostReply, HostRequest, Poll, Report, ReportAck,
+        },
     },
 };
-use snapshot::Node;
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, Mutex},
     time::Duration,
 };
 use tokio::{
     sync::{Notify, watch},
-    task::{AbortHandle, JoinSet},
     time::{Instant, timeout},
 };
 
@@ -45,8 +48,6 @@ const HOMES_PER_OWNER: usize = 64;
 const LONGEST_WAIT_MS: u64 = 2_000;
 /// A home that has not asked for this long is forgotten, and its instances end.
 const FORGOTTEN: Duration = Duration::from_secs(600);
-/// The pause before a service that could not be unpacked is tried again.
-const STANDBY_RETRY: Duration = Duration::from_secs(30);
 
 /// An owner, and one of its clusters.
 type HomeId = (PublicKey, Digest);
@@ -65,6 +66,8 @@ pub(super) struct Host {
 struct Table {
     homes: BTreeMap<HomeId, KnownHome>,
     instances: BTreeMap<InstanceId, Arc<Hosted>>,
+    /// The logs of the instances that have ended last.
+    old_logs: VecDeque<(InstanceId, Arc<log::Log>)>,
     /// The services whose images are unpacked for a home that may need them.
     unpacked: BTreeSet<Cid>,
 }
@@ -102,6 +105,12 @@ impl Host {
         lock(&self.table).instances.get(id).cloned().context("the node does not have this instance")
     }
 
+    fn log(&self, id: &InstanceId) -> anyhow::Result<Arc<log::Log>> {
+        let table = lock(&self.table);
+        let old = table.old_logs.iter().find(|(of, _)| of == id).map(|(_, log)| log);
+        table.instances.get(id).map(|it| &it.log).or(old).cloned().context("it has dropped it")
+    }
+
     fn time_of(&self, stamp: u64) -> Option<Instant> {
         let since = Duration::from_millis(stamp.checked_sub(self.first_stamp.0)?);
         (since <= self.first_stamp.1.elapsed()).then(|| self.first_stamp.1 + since)
@@ -121,12 +130,12 @@ impl Services {
             }
             HostRequest::Connect { instance, slot, from } => {
                 let stream =
-                    self.host.instance(&instance)?.connect((peer, owner), &slot, from).await?;
+                    self.host.instance(&instance)?.connect(peer, owner, &slot, from).await?;
                 Ok((HostReply::Connected, Some(stream)))
             }
             HostRequest::Log { instance, from } => {
                 ensure!(instance.owner == owner, "only its owner reads the log of an instance");
-                let (bytes, next) = self.host.instance(&instance)?.log.read(from);
+                let (bytes, next) = self.host.log(&instance)?.read(from);
                 Ok((HostReply::Log(bytes, next), None))
             }
             HostRequest::Keep(root) => {
@@ -149,33 +158,33 @@ impl Services {
     async fn answer_poll(&self, owner: PublicKey, poll: Poll) -> anyhow::Result<Report> {
         // Before any assignment is taken, which would be refused without it.
         let memory_bytes = self.memory_bytes()?;
-        let (id, is_own, wait) = (
-            (owner, poll.cluster),
-            self.is_own(owner),
-            Duration::from_millis(poll.wait_ms.min(LONGEST_WAIT_MS)),
-        );
+        let id = (owner, poll.cluster);
+        let is_own = self.is_own(owner);
+        let wait = Duration::from_millis(poll.wait_ms.min(LONGEST_WAIT_MS));
         let refuses_boxes =
             self.check_boxes(is_own).await.err().map(|reason| format!("runs no boxes: {reason}"));
         let (seen, digest) = (poll.seen, poll.digest);
         let (signals, is_current) = self.take_assignments(id, poll, refuses_boxes.is_none())?;
-        if let Some((stamp, number)) = seen.filter(|_| is_current) {
+        if let Some(ReportAck { stamp, change_count }) = seen.filter(|_| is_current) {
             let time = self.host.time_of(stamp);
             signals.confirmed.send_modify(|confirmed| *confirmed = time.max(*confirmed));
             let mut changes = signals.changes.subscribe();
             // Without a change the report goes out after the wait, to renew the lease.
-            let _changed = timeout(wait, changes.wait_for(|now| *now != number || time.is_none()))
-                .await
-                .is_ok();
+            let _changed =
+                timeout(wait, changes.wait_for(|now| *now != change_count || time.is_none()))
+                    .await
+                    .is_ok();
         }
 
-        let (number, table) = (*signals.changes.borrow(), lock(&self.host.table));
+        let change_count = *signals.changes.borrow();
+        let table = lock(&self.host.table);
         let known = table.homes.get(&id).context("the node has forgotten this cluster")?;
         let reserved = table
             .instances
             .values()
             .map(|hosted| hosted.reserved_bytes())
             .fold(0, u64::saturating_add);
-        let offer = Offer {
+        let capacity = HostCapacity {
             refuses: (!self.config.accept.includes(is_own))
                 .then(|| "accepts no services of this owner".into()),
             refuses_boxes,
@@ -195,9 +204,9 @@ impl Services {
             self.host.first_stamp.0 + client::text::as_ms(self.host.first_stamp.1.elapsed());
         Ok(Report {
             stamp,
-            number,
+            change_count,
             digest: known.digest.filter(|it| *it == digest),
-            offer,
+            capacity,
             instances,
         })
     }
@@ -210,10 +219,6 @@ impl Services {
         runs_boxes: bool,
     ) -> anyhow::Result<(Arc<HomeSignals>, bool)> {
         let Table { homes, instances, .. } = &mut *lock(&self.host.table);
-        homes.retain(|_, home| {
-            lock(&home.signals.last_poll).elapsed() < FORGOTTEN
-                || Arc::strong_count(&home.signals) > 1
-        });
         ensure!(
             homes.contains_key(&id)
                 || homes.keys().filter(|(owner, _)| *owner == id.0).count() < HOMES_PER_OWNER,
@@ -261,7 +266,8 @@ impl Services {
         &self,
         Assignment { id, order, settings, .. }: &Assignment,
     ) -> anyhow::Result<()> {
-        let (ledger, job) = (self.home().chain.ledger(), &order.payload);
+        let ledger = self.home().chain.ledger();
+        let job = &order.payload;
         ensure!(
             self.config.accept.includes(self.is_own(id.owner)),
             "the node accepts no services of this owner"
@@ -278,67 +284,5 @@ impl Services {
         );
         ensure!(job.expires > self.home().clock.now(), "its order has expired");
         Ok(settings.check()?)
-    }
-
-    /// Starts a task for each new instance, and for each service that is to be unpacked.
-    pub(super) async fn run_instances(self, node: Node) -> anyhow::Result<()> {
-        let (mut tasks, mut living, mut standby) =
-            (JoinSet::new(), BTreeSet::new(), BTreeMap::<Cid, AbortHandle>::new());
-        loop {
-            tokio::select! {
-                () = self.host.assigned.notified() => {}
-                Some(ended) = tasks.join_next() => {
-                    let Some(id) = joined(ended).flatten() else { continue };
-                    living.remove(&id);
-                    let table = &mut *lock(&self.host.table);
-                    // If the home still wants it, its next poll says so again.
-                    table.instances.remove(&id).and_then(|it| table.homes.get_mut(&it.home)).into_iter().for_each(|home| home.digest = None);
-                }
-            }
-            let kept = {
-                let table = &mut *lock(&self.host.table);
-                for hosted in table.instances.values().filter(|hosted| living.insert(hosted.id)) {
-                    let (life, id) = (self.clone().live(hosted.clone(), node.clone()), hosted.id);
-                    tasks.spawn(futures::FutureExt::map(life, move |()| Some(id)));
-                }
-                let wanted: BTreeSet<_> =
-                    table.homes.values().flat_map(|home| home.standby.iter().copied()).collect();
-                standby
-                    .extract_if(.., |cid, _| !wanted.contains(cid))
-                    .for_each(|(_, task)| task.abort());
-                table.unpacked.retain(|cid| wanted.contains(cid));
-                for cid in wanted {
-                    standby.entry(cid).or_insert_with(|| tasks.spawn(self.clone().stand_by(cid)));
-                }
-                let current = table.homes.iter().filter(|(_, home)| home.digest.is_some());
-                let of_home = |id: &HomeId| {
-                    table.instances.values().filter(|it| it.home == *id).map(|it| it.id).collect()
-                };
-                current.map(|(id, _)| (*id, of_home(id))).collect()
-            };
-            self.remove_unassigned_states(kept).await;
-        }
-    }
-
-    /// Keeps the images of a service unpacked, until this is aborted.
-    async fn stand_by(self, cid: Cid) -> Option<InstanceId> {
-        let unpack = || async {
-            let members = self.members(cid, &Settings::default()).await?;
-            let programs = members.iter().filter_map(|member| member.service.as_box());
-            let images = join_all(programs.map(|program| self.parts.boxes.unpack(program))).await;
-            anyhow::Ok(images.into_iter().collect::<Result<Vec<_>, _>>()?)
-        };
-        loop {
-            match unpack().await {
-                Ok(_images) => {
-                    lock(&self.host.table).unpacked.insert(cid);
-                    std::future::pending::<()>().await;
-                }
-                Err(error) => {
-                    tracing::debug!(service = %cid, %error, "a service cannot be unpacked in advance")
-                }
-            }
-            tokio::time::sleep(STANDBY_RETRY).await;
-        }
     }
 }

@@ -1,7 +1,7 @@
 //! Networks that services offer. A host names each slot with an offer in the catalog, for as long as its
 //! instance is healthy.
 
-use super::life::Prepared;
+use super::life::PreparedInstance;
 use crate::{catalog::PendingWrite, services::Services};
 use catalog::{CheckedRecord, EntryKey};
 use futures::{StreamExt, stream};
@@ -85,7 +85,7 @@ impl Services {
     }
 }
 
-impl Prepared {
+impl PreparedInstance {
     fn offers(&self) -> Vec<(&str, Peer)> {
         let peer = |slot: &String| Peer {
             node: self.services.me(),
@@ -100,8 +100,8 @@ impl Prepared {
     }
 
     pub(super) async fn announce_offers(&self) {
-        let (services, entry) =
-            (&self.services, Entry { entry_type: EntryType::Service, ..Entry::default() });
+        let services = &self.services;
+        let entry = Entry { entry_type: EntryType::Service, ..Entry::default() };
         for (network, peer) in self.offers() {
             let announce = async {
                 // A node that was killed could not withdraw its offers.
@@ -140,7 +140,8 @@ impl Prepared {
     }
 
     async fn living_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
-        let (services, connected) = (&self.services, self.services.peers());
+        let services = &self.services;
+        let connected = self.services.peers();
         let mut named = services.named_peers(network)?;
         named.retain(|it| {
             it.instance != self.hosted.id

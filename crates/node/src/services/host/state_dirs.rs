@@ -1,8 +1,9 @@
-//! The directories of an instance that last: where they are on its host, and their snapshots.
+//! The state directories of an instance: where they are on its host, and their snapshots.
 
 use super::{HomeId, hosted::Hosted};
-use crate::services::{Services, states::series};
+use crate::services::{Services, state_replication::series};
 use anyhow::{Context, anyhow, ensure};
+use containers::blocking;
 use disk::if_present;
 use identity::{Digest, canonical};
 use protocol::service::{InstanceId, Resources, SavedState, Service};
@@ -19,7 +20,7 @@ use std::{
 const STATE: &str = "state";
 const PARTIAL: &str = "partial";
 
-/// The name of a directory that lasts, in snapshots and on the host. These lie side by side, so that none
+/// The name of a state directory, in snapshots and on the host. These lie side by side, so that none
 /// is reached through a link that a box has made in another.
 fn flat_name(path: &str) -> String {
     path.trim_start_matches('/').replace('%', "%25").replace('/', "%2F")
@@ -29,23 +30,35 @@ fn name_of(id: &InstanceId) -> String {
     format!("{:016x}-{}", id.service, id.epoch)
 }
 
-pub(super) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await?
-}
-
 impl Services {
+    fn dir_of_homes(&self) -> PathBuf {
+        self.data.root().join("services")
+    }
+
+    pub(super) async fn dirs_of_other_homes(&self, homes: &[HomeId]) -> io::Result<Vec<PathBuf>> {
+        let top = self.dir_of_homes();
+        let list = move || {
+            if_present(fs::read_dir(top))?
+                .into_iter()
+                .flatten()
+                .map(|entry| Ok(entry?.path()))
+                .collect()
+        };
+        let mut dirs: Vec<PathBuf> = blocking(list).await?;
+        dirs.retain(|dir| homes.iter().all(|home| self.dir_of_home(home) != *dir));
+        Ok(dirs)
+    }
+
     fn dir_of_home(&self, home: &HomeId) -> PathBuf {
         let name = Digest::of("polity home of services", &[&canonical::encode(home)]);
-        self.data.root().join("services").join(format!("{:.24}", name.to_string()))
+        self.dir_of_homes().join(format!("{:.24}", name.to_string()))
     }
 
     pub(super) fn state_dir(&self, hosted: &Hosted) -> PathBuf {
         self.dir_of_home(&hosted.home).join(name_of(&hosted.id)).join(STATE)
     }
 
-    /// Each directory that lasts: where the box sees it, and where it is.
+    /// Each state directory: where the box sees it, and where it is.
     pub(super) fn state_mounts(
         &self,
         hosted: &Hosted,
@@ -63,7 +76,8 @@ impl Services {
         &self,
         hosted: &Hosted,
         node: &Node,
-        (service, limits): (&Service, Resources),
+        service: &Service,
+        limits: Resources,
     ) -> anyhow::Result<()> {
         let (dir, Some(program)) = (self.state_dir(hosted), service.as_box().cloned()) else {
             return Ok(());
@@ -73,6 +87,7 @@ impl Services {
         }
         let partial = dir.with_file_name(PARTIAL);
         DirBuilder::new().recursive(true).mode(0o700).create(&partial)?;
+        let mut owners = Vec::new();
         if let Some(state) = hosted.assignment().state {
             (self.parts.fetch)(state.root).await.map_err(|reason| anyhow!(reason))?;
             let snapshot = Snapshot::open(node, state.root, &Unlock::Nothing).await?;
@@ -80,6 +95,8 @@ impl Services {
                 snapshot.data_bytes() <= limits.disk_bytes.saturating_mul(2),
                 "it is far larger than the disk of the service; raise --disk"
             );
+            // Only root in a box can have made files of other users, or use them.
+            owners.extend((program.uid == 0).then(|| snapshot.owners()).into_iter().flatten());
             // The last host could have put anything into it.
             let options = RestoreOptions {
                 target: partial.join(""),
@@ -93,10 +110,8 @@ impl Services {
                 .first()
                 .map_or(Ok(()), |it| Err(anyhow!("{}: {}", it.path, it.reason)))?;
         }
-        let (names, boxes) = (
-            service.state.iter().map(|path| flat_name(path)).collect::<Vec<_>>(),
-            self.parts.boxes.clone(),
-        );
+        let names = service.state.iter().map(|path| flat_name(path)).collect::<Vec<_>>();
+        let boxes = self.parts.boxes.clone();
         let finish = move || {
             for path in names.iter().map(|name| partial.join(name)) {
                 match if_present(fs::symlink_metadata(&path))? {
@@ -104,11 +119,14 @@ impl Services {
                     Some(found) if found.is_dir() => {}
                     Some(_) => {
                         return Err(io::Error::other(
-                            "a directory that lasts is something else in the snapshot",
+                            "a state directory is something else in the snapshot",
                         ));
                     }
                 }
-                boxes.hand_over(&path, &program)?;
+                boxes.chown_tree(&path, &program)?;
+            }
+            for (path, uid, gid) in owners {
+                boxes.restore_owner(&partial.join(path), uid, gid)?;
             }
             fs::rename(&partial, &dir)?;
             fs::File::open(disk::parent_dir(&dir))?.sync_all()
@@ -118,19 +136,19 @@ impl Services {
 
     /// Takes a snapshot, if the instance has a state here. No process of it may run meanwhile.
     pub(super) async fn save_state(&self, hosted: &Hosted, node: &Node) -> anyhow::Result<()> {
-        let (dir, assignment, taken) =
-            (self.state_dir(hosted), hosted.assignment(), self.home().clock.now());
+        let dir = self.state_dir(hosted);
+        let assignment = hosted.assignment();
+        let taken = self.home().clock.now();
         if !dir.try_exists()? {
             return Ok(());
         }
-        let (last, flushed) = (hosted.status().saved, dir.clone());
+        let last = hosted.status().saved;
+        let flushed = dir.clone();
         // The times of files come from a coarser clock.
         let since = last.map_or(0, |state| (state.taken.0 / 1_000).cast_signed() - 2);
-        blocking(move || containers::measure_state(&flushed, Some(since))).await?;
-        let (series, parent) = (
-            series(hosted.id.service, &assignment.path),
-            last.or(assignment.state).map(|state| state.root),
-        );
+        blocking(move || containers::flush_changed_since(&flushed, since)).await?;
+        let series = series(hosted.id.service, &assignment.path);
+        let parent = last.or(assignment.state).map(|state| state.root);
         let root = snapshot::create_unnamed(node, &self.data, (&series, dir), parent).await?;
         hosted.update(|status| status.saved = Some(SavedState { root, taken }));
         Ok(())
@@ -139,8 +157,8 @@ impl Services {
     /// Removes the directories of all instances of these homes except the given ones.
     pub(super) async fn remove_unassigned_states(&self, kept: Vec<(HomeId, Vec<InstanceId>)>) {
         for (home, instances) in kept {
-            let (dir, names) =
-                (self.dir_of_home(&home), instances.iter().map(name_of).collect::<Vec<_>>());
+            let dir = self.dir_of_home(&home);
+            let names = instances.iter().map(name_of).collect::<Vec<_>>();
             let remove = move || {
                 for entry in if_present(fs::read_dir(&dir))?.into_iter().flatten() {
                     let path = entry?.path();

@@ -2,14 +2,20 @@
 
 use super::{Services, refused};
 use crate::home::voters;
+use anyhow::Context;
 use api::{ApiError, Code, request::RequestHandler};
 use futures::{StreamExt, stream::FuturesUnordered};
 use objects::Cid;
 use protocol::service::{InstancePath, SavedState, ServiceRecord, message::HostRequest};
 use snapshot::Node;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The time between two snapshots that are spread. Each leaves records in the catalog for 90 days.
 const SPREAD_MS: u64 = 3_600_000;
+
+/// The next attempt goes on with what has been copied by then.
+const COPY_TIMEOUT: Duration = Duration::from_secs(1_800);
 
 /// What the leader has to do for the state of one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,20 +25,27 @@ pub(super) enum StateTask {
     Spread(SavedState),
 }
 
+impl StateTask {
+    pub(super) fn is_spread(self) -> bool {
+        matches!(self, Self::Spread(_))
+    }
+}
+
 /// Snapshots share their data only within a series.
 pub(super) fn series(service: u64, path: &InstancePath) -> String {
     format!("service {service} {path}")
 }
 
 pub(super) fn due_tasks(record: &ServiceRecord) -> Vec<(InstancePath, StateTask)> {
-    let (current, mut tasks) = (&record.current, Vec::new());
+    let current = &record.current;
+    let mut tasks = Vec::new();
     for (path, instance) in
-        current.instances.iter().filter(|(path, _)| current.parts[&path.part()].has_state)
+        current.instances.iter().filter(|(path, _)| current.components[&path.component()].has_state)
     {
         let new = instance.status.saved.filter(|saved| record.states.get(path) != Some(saved));
         tasks.extend(
             new.zip(instance.host)
-                .map(|(saved, (_, epoch))| (path.clone(), StateTask::Accept(epoch, saved))),
+                .map(|(saved, host)| (path.clone(), StateTask::Accept(host.epoch, saved))),
         );
     }
     for (path, state) in record.states.iter().filter(|_| current.settings.durability.is_some()) {
@@ -43,7 +56,7 @@ pub(super) fn due_tasks(record: &ServiceRecord) -> Vec<(InstancePath, StateTask)
         };
         tasks.extend(
             record
-                .protected
+                .spread
                 .get(path)
                 .is_none_or(is_due)
                 .then(|| (path.clone(), StateTask::Spread(*state))),
@@ -56,7 +69,8 @@ impl Services {
     pub(super) async fn run_state_task(
         &self,
         node: &Node,
-        (name, path): (&str, &InstancePath),
+        name: &str,
+        path: &InstancePath,
         task: StateTask,
     ) -> Result<(), ApiError> {
         match task {
@@ -69,7 +83,7 @@ impl Services {
                         .instances
                         .get(path)
                         .and_then(|it| it.host)
-                        .is_some_and(|(_, it)| it == epoch)
+                        .is_some_and(|it| it.epoch == epoch)
                     {
                         record.states.insert(path.clone(), saved);
                     }
@@ -82,11 +96,11 @@ impl Services {
                 let Some(durability) = before.current.settings.durability else { return Ok(()) };
                 snapshot::spread(node, state.root, durability).await.map_err(refused)?;
                 let note = |record: &mut ServiceRecord| {
-                    record.protected.insert(path.clone(), state);
+                    record.spread.insert(path.clone(), state);
                     Ok(())
                 };
                 self.change(name, note).await?;
-                self.release(&**node, (&before, path), vec![state.root]).await
+                self.release(&**node, &before, path, vec![state.root]).await
             }
         }
     }
@@ -95,10 +109,11 @@ impl Services {
     async fn release(
         &self,
         node: &(impl RequestHandler + ?Sized),
-        (record, path): (&ServiceRecord, &InstancePath),
+        record: &ServiceRecord,
+        path: &InstancePath,
         others: Vec<Cid>,
     ) -> Result<(), ApiError> {
-        let Some(state) = record.protected.get(path) else { return Ok(()) };
+        let Some(state) = record.spread.get(path) else { return Ok(()) };
         let objects =
             snapshot::objects_only_in(node, &series(record.id, path), state.root, others).await;
         self.parts.catalog.release(objects.map_err(refused)?).await
@@ -114,8 +129,8 @@ impl Services {
             record.take().map(drop).ok_or_else(|| super::records::no_service(&name))
         })
         .await?;
-        for path in record.protected.keys() {
-            if let Err(error) = self.release(node, (&record, path), Vec::new()).await {
+        for path in record.spread.keys() {
+            if let Err(error) = self.release(node, &record, path, Vec::new()).await {
                 tracing::warn!(service = name, %error, "the shards of a removed service stay on other nodes");
             }
         }
@@ -129,8 +144,11 @@ impl Services {
             .map_err(|reason| ApiError::new(Code::ObjectUnavailable, reason))?;
         let (others, votes) = voters(&self.home().cluster, self.me());
         let mut missing = (others.len() + usize::from(votes)) / 2 + 1 - usize::from(votes);
-        let mut requests: FuturesUnordered<_> =
-            others.into_iter().map(|member| self.ask(member, HostRequest::Keep(root))).collect();
+        let ask = |member| async move {
+            let answer = timeout(COPY_TIMEOUT, self.ask(member, HostRequest::Keep(root))).await;
+            answer.context("a machine takes too long").flatten()
+        };
+        let mut requests: FuturesUnordered<_> = others.into_iter().map(ask).collect();
         let mut reasons = Vec::new();
         while missing > 0 {
             match requests.next().await {
