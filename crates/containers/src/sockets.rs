@@ -10,10 +10,17 @@ use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4},
     os::fd::OwnedFd,
     sync::{Arc, Mutex, PoisonError},
+    time::Duration,
 };
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::{
+    net::{TcpListener, TcpSocket, TcpStream},
+    time::timeout,
+};
 
 const BACKLOG: u32 = 256;
+/// How long one attempt to connect may take, and how many there are.
+const HANDSHAKE: Duration = Duration::from_millis(200);
+const HANDSHAKES: u32 = 300;
 
 /// A cheap copy.
 #[derive(Clone)]
@@ -45,20 +52,28 @@ impl Sockets {
     /// Connects to a port of the box.
     ///
     /// # Errors
-    /// If nothing listens there, or the box has ended.
+    /// If nothing listens there, the program accepts nothing for a minute, or the box has ended.
     pub async fn connect(&self, port: u16) -> io::Result<TcpStream> {
-        let stream =
-            match self.socket(false).await?.connect((Ipv4Addr::LOCALHOST, port).into()).await {
-                // A program that listens at `localhost` may have chosen IPv6.
-                Err(refused) => {
-                    let other = async {
-                        self.socket(true).await?.connect((Ipv6Addr::LOCALHOST, port).into()).await
-                    };
-                    other.await.map_err(|_| refused)?
-                }
-                Ok(stream) => stream,
-            };
+        let stream = match self.connect_to((Ipv4Addr::LOCALHOST, port).into()).await {
+            // A program that listens at `localhost` may have chosen IPv6.
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                self.connect_to((Ipv6Addr::LOCALHOST, port).into()).await.map_err(|_| error)?
+            }
+            connected => connected?,
+        };
         stream.set_nodelay(true).map(|()| stream)
+    }
+
+    /// The kernel ignores a handshake while the program's backlog is full, which is often only five. It
+    /// would try again after pauses that double, so some of many callers would wait for minutes.
+    async fn connect_to(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        for _ in 0..HANDSHAKES {
+            let socket = self.socket(address.is_ipv6()).await?;
+            if let Ok(connected) = timeout(HANDSHAKE, socket.connect(address)).await {
+                return connected;
+            }
+        }
+        Err(io::Error::new(io::ErrorKind::TimedOut, "the program accepts no connections"))
     }
 
     /// Listens within the box.

@@ -40,11 +40,13 @@ pub(super) fn run() -> io::Result<u8> {
     let plan: BoxPlan = serde_json::from_slice(&fs::read(root::PLAN)?)?;
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWCGROUP)?;
     setsid()?;
-    // No file can outgrow the disk of the box between two measurements.
-    let largest =
-        Some(plan.task.as_ref().map_or(0, |task| task.output_bytes + 1).max(plan.scratch_bytes));
-    for (resource, limit) in [(Resource::Fsize, largest), (Resource::Core, Some(0))] {
-        setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
+    setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
+    // No file can outgrow the disk of the box between two measurements. runsc cannot have this limit,
+    // because it keeps the memory of the box in a file that grows by whole gigabytes.
+    if plan.isolation != Isolation::Runsc {
+        let output_bytes = plan.task.as_ref().map_or(0, |task| task.output_bytes + 1);
+        let largest = Some(output_bytes.max(plan.scratch_bytes));
+        setrlimit(Resource::Fsize, Rlimit { current: largest, maximum: largest })?;
     }
     let mut command = match plan.isolation {
         Isolation::Builtin => seal(&plan)?,

@@ -148,10 +148,16 @@ impl Root {
         DEVICE_LINKS
             .into_iter()
             .try_for_each(|(name, target)| at::symlinkat(target, &dev, name))?;
-        let terminals = path_of(&self.directory("/dev/pts")?);
+        let terminals = self.directory("/dev/pts")?;
         let options = "newinstance,ptmxmode=0666,mode=0620,max=32";
-        mount(Some("box"), &*terminals, Some("devpts"), MsFlags::MS_NOSUID, Some(options))
-            .context("no terminals")?;
+        mount(
+            Some("box"),
+            &*path_of(&terminals),
+            Some("devpts"),
+            MsFlags::MS_NOSUID,
+            Some(options),
+        )
+        .context("no terminals")?;
         self.bind(shared, "/dev/shm", MsFlags::empty())
     }
 }

@@ -52,8 +52,7 @@ fn a_program_answers_calls_and_keeps_its_address_through_an_update() {
     assert_eq!(shell(&dir, &curl), "two c");
     let secure =
         node.polity(&["service", "publish", "echo", "--listen", "0.0.0.0:0", "--json"]).ok().json();
-    let address =
-        secure["listeners"][1]["address"].as_str().unwrap().replace("0.0.0.0", "localhost");
+    let address = secure[1]["address"].as_str().unwrap().replace("0.0.0.0", "localhost");
     fs::write(dir.join("ca.pem"), node.polity(&["key", "authority"]).ok().out).unwrap();
     let curl =
         format!("curl -s --retry 9 --retry-connrefused --cacert ca.pem -d d https://{address}");
@@ -143,7 +142,8 @@ fn more_callers_than_a_host_takes_wait_and_cost_no_lease() {
     node.polity(&["service", "run", "echo", "--owner", "owner 2"]).ok();
     let callers = |_| {
         let url = node.polity(&["service", "publish", "echo", "--listen", "127.0.0.1:0"]).ok().out;
-        let address = url.trim().trim_start_matches("http://").trim_end_matches('/');
+        let address =
+            url.lines().last().unwrap().trim_start_matches("http://").trim_end_matches('/');
         until("the address", || TcpStream::connect(address).ok());
         (0..100).map(|_| TcpStream::connect(address).unwrap()).collect::<Vec<_>>()
     };

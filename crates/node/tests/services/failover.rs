@@ -9,6 +9,7 @@ use crate::test_network::{
     split_network::{LEFT, RIGHT, SplitNetwork},
     until,
 };
+use objects::{Cid, Codec};
 use protocol::{Params, RULES};
 use std::fs;
 
@@ -201,7 +202,9 @@ fn a_state_with_a_durability_is_spread_over_other_nodes() {
     node.polity(&["service", "run", "notes", "--durability", "2+1", "--failover", "9s"]).ok();
     inside(node, "notes", "echo a > /data/word");
     node.polity(&["service", "stop", "notes"]).ok();
-    let root = explain(node, "notes")["states"]["0"]["root"].as_str().unwrap().to_string();
+    let root = explain(node, "notes")["states"]["0"]["root"].as_str().unwrap().parse::<Cid>();
+    // The root is spread last, as a block without links.
+    let root = Cid::from_digest(Codec::Raw, root.unwrap().digest()).to_string();
     let is_spread = || node.polity(&["storage", "where", &root, "--json"]).out.contains("holders");
     until("its shards", || is_spread().then_some(()));
     node.polity(&["service", "remove", "notes", "--force"]).ok();
