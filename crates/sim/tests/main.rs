@@ -3,6 +3,7 @@
 
 mod bound;
 mod contracts;
+mod endless;
 mod fleet;
 mod hostile;
 mod world;

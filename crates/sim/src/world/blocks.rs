@@ -1,6 +1,6 @@
 //! How transactions get into blocks, and how nodes apply the blocks.
 
-use super::{BLOCK_MS, Event, World};
+use super::{Event, World};
 use crate::liars::ProposerAction;
 use identity::PublicKey;
 use ledger::{Effect, Ledger};
@@ -55,7 +55,7 @@ impl World {
             || (self.fresh && !self.chain.is_idle());
         if !self.block_due && reason {
             self.block_due = true;
-            self.schedule(BLOCK_MS, Event::MakeBlock);
+            self.schedule(self.block_ms, Event::MakeBlock);
         }
     }
 
@@ -131,7 +131,12 @@ impl World {
         while self.nodes[node].up && self.nodes[node].ledger.tip().height < height {
             let ledger = &self.nodes[node].ledger;
             let next = ledger.tip().height.next();
-            let made = self.chain.made(next).expect("all final blocks are kept");
+            let Some(made) = self.chain.made(next) else {
+                // The chain has forgotten the block, so the node begins at the oldest known state.
+                let oldest = self.chain.blocks().first().expect("the last block is kept");
+                self.nodes[node].ledger = oldest.after.clone();
+                continue;
+            };
             if next.0 as usize % self.nodes.len() == node {
                 let (after, _) =
                     ledger.apply(&made.block, &made.checked).expect("a final block applies");

@@ -16,11 +16,13 @@ struct Waiting {
     held_by: BTreeSet<PublicKey>,
 }
 
-/// All final blocks, and the waiting transactions.
+/// The final blocks, and the waiting transactions.
 pub(super) struct Chain {
     tip: Ledger,
+    /// The number of blocks before the first of `blocks`.
+    forgotten: usize,
     blocks: Vec<FinalBlock>,
-    /// The block of each transaction, and its position there.
+    /// The place in `blocks` of each transaction's block, and its position there.
     index: BTreeMap<Digest, (usize, usize)>,
     pool: BTreeMap<Digest, Waiting>,
     /// The current view of the consensus engine.
@@ -50,6 +52,7 @@ impl Chain {
     pub(super) fn new(polity: &Polity) -> Self {
         Self {
             tip: Ledger::genesis(&polity.genesis),
+            forgotten: 0,
             blocks: Vec::new(),
             index: BTreeMap::new(),
             pool: BTreeMap::new(),
@@ -65,10 +68,18 @@ impl Chain {
         self.tip.tip().height
     }
 
-    /// The block at a height above 0.
+    /// The block at a height above 0, unless it is forgotten.
     pub(super) fn made(&self, height: Height) -> Option<&FinalBlock> {
         let index = usize::try_from(height.0.checked_sub(1)?).ok()?;
-        self.blocks.get(index)
+        self.blocks.get(index.checked_sub(self.forgotten)?)
+    }
+
+    pub(super) fn forget_blocks_below(&mut self, height: Height) {
+        let count = self.blocks.partition_point(|made| made.block.header.height < height);
+        self.blocks.drain(..count);
+        self.forgotten += count;
+        self.index.retain(|_, (at, _)| *at >= count);
+        self.index.values_mut().for_each(|(at, _)| *at -= count);
     }
 
     pub(super) fn blocks(&self) -> &[FinalBlock] {

@@ -51,6 +51,14 @@ impl Duties {
     pub(super) fn is_clear(&self) -> bool {
         self.filed.is_empty() && self.running.is_empty() && self.accused.is_empty()
     }
+
+    /// Forgets what the node has found, sent and seen about other jobs. Open duties stay.
+    pub(super) fn retain_jobs(&mut self, is_kept: impl Fn(&JobId) -> bool) {
+        self.found.retain(|(job, _), _| is_kept(job));
+        self.last_sent.retain(|(job, _), _| is_kept(job));
+        self.last_filed.retain(|((job, _), _), _| is_kept(job));
+        self.rulings.retain(|(_, (job, _)), _| is_kept(job));
+    }
 }
 
 impl World {
@@ -246,6 +254,9 @@ impl World {
             if before.is_none() {
                 *first = verdicts.clone();
             }
+            if first == verdicts {
+                continue;
+            }
             let (first, second) = (first.clone(), verdicts.clone());
             let contradiction = Contradiction::Verdicts { first, second };
             // An earlier ruling that the task could not be run is no contradiction.
@@ -318,7 +329,9 @@ impl World {
     /// Ends a repeated run. The task has an outcome only if its job was really submitted; otherwise
     /// its inputs do not exist.
     pub(super) fn finish_rerun(&mut self, node: usize, at: TaskId) {
-        let found = self.jobs.contains_key(&at.0).then(|| truth::right(at.0, at.1));
+        // An endless world forgets old jobs, and none of its nodes invents one.
+        let was_submitted = self.endless.is_some() || self.jobs.contains_key(&at.0);
+        let found = was_submitted.then(|| truth::right(at.0, at.1));
         let duties = &mut self.nodes[node].duties;
         duties.running.remove(&at);
         duties.found.insert(at, found);

@@ -1,12 +1,14 @@
 //! Homes: their inputs, the effects that they request, and their messages with workers.
 
 use super::{
-    BEGIN, Event, Ordered, TaskId, World, describe, duties::DisputeRole, lie_records,
+    BEGIN, Event, Ordered, Plan, TaskId, World, describe, duties::DisputeRole, lie_records,
     lie_records::Reach, truth, worker::WorkerAction,
 };
 use identity::{PublicKey, Signed};
 use ledger::Refusal;
-use protocol::{Agreements, Dispute, JobEvent, JobId, Machine, ToHome, ToWorker, Tx};
+use protocol::{
+    Agreements, Dispute, Job, JobEvent, JobId, Machine, TaskTable, ToHome, ToWorker, Tx,
+};
 use work::{Effect, Input, TaskStatus};
 
 impl World {
@@ -25,10 +27,15 @@ impl World {
         if self.nodes[home].is_honest() {
             self.waiting.insert(job, self.now);
         }
+        self.submit_order(plan, order, table);
+    }
+
+    pub(super) fn submit_order(&mut self, plan: Plan, order: Signed<Job>, table: TaskTable) {
+        let (home, job) = (plan.home, order.payload.id());
         let sealed = order.payload.is_ordered_first();
-        self.jobs.insert(job, Ordered { plan, table, signer: order.by });
         let tip = self.nodes[home].ledger.tip();
         let (drawn, beacon) = (tip.height, tip.beacon);
+        self.jobs.insert(job, Ordered { plan, table, height: drawn, signer: order.by });
         let input =
             if sealed { Input::Seal { order } } else { Input::Submit { order, drawn, beacon } };
         self.submit_input(home, input);
@@ -91,6 +98,9 @@ impl World {
         let mut effects = Vec::new();
         let Some(owner) = &mut self.nodes[home].home else { return };
         owner.work.step(self.now, input, &mut effects);
+        if let Some(activity) = &mut self.endless {
+            activity.inputs += 1;
+        }
         for effect in effects {
             self.carry_out(home, effect);
         }
@@ -144,6 +154,9 @@ impl World {
             assert!(!paused, "task {task} is assigned although its job is paused");
             let cordon = owner.work.node(node).and_then(|view| view.load.cordon);
             assert_eq!(cordon, None, "task {task} is assigned to a cordoned node");
+        }
+        if let Some(activity) = &mut self.endless {
+            activity.events.push((job, event.clone()));
         }
         let ended = matches!(event, JobEvent::Finished { .. });
         let written = if ended { owner.written.remove(&job) } else { None };

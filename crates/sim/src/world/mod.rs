@@ -4,14 +4,16 @@
 //! Every node has a ledger and applies all blocks; some are homes of jobs and have a `Work`.
 //! Messages take random time and may be lost, nodes crash and restart, partitions separate groups
 //! of nodes, and some nodes lie. A run ends when every job of an honest home has a verified receipt
-//! and the ledger waits for nothing.
+//! and the ledger waits for nothing. An [`EndlessWorld`] goes on for as long as somebody watches.
 
 mod blocks;
 mod chain;
 mod check;
 mod describe;
 mod duties;
+mod endless;
 mod faults;
+mod forget;
 mod home;
 mod lie_records;
 mod newcomer;
@@ -27,6 +29,7 @@ mod trace;
 pub(crate) mod truth;
 mod worker;
 
+pub use endless::{EndlessWorld, NodeFaults, Refused};
 pub(crate) use node::claims_in;
 pub use polity::Polity;
 pub use setting::{Cordon, NodeBehaviour, Partition, Plan, Replacement, Setting};
@@ -36,6 +39,7 @@ pub use trace::Trace;
 use crate::Random;
 use chain::Chain;
 use duties::{Duties, TaskId};
+use endless::HomeActivity;
 use identity::{PublicKey, SecretKey};
 use ledger::Ledger;
 use lie_records::LieRecords;
@@ -52,7 +56,7 @@ use worker::{ReplicaId, Worker};
 const BEGIN: Time = Time(1_800_000_000_000);
 /// The time at which jobs, crashes and partitions can start.
 const FIRST_MS: u64 = 30;
-/// Time from a waiting transaction to the next block.
+/// The usual time from a waiting transaction to the next block.
 const BLOCK_MS: u64 = 100;
 /// How long a worker gathers commitments for a batch.
 const GATHER_MS: u64 = 5;
@@ -102,6 +106,8 @@ enum Event {
 struct Ordered {
     plan: Plan,
     table: TaskTable,
+    /// The last block of its home at that time.
+    height: Height,
     /// The key that signed its order.
     signer: PublicKey,
 }
@@ -154,6 +160,8 @@ pub struct World {
     now: Time,
     number: u64,
     events: BTreeMap<(Time, u64), Event>,
+    /// Time from a waiting transaction to the next block.
+    block_ms: u64,
     block_due: bool,
     /// Whether the next block is made even if it is empty.
     overdue: bool,
@@ -166,6 +174,8 @@ pub struct World {
     statistics: Statistics,
     trace: Trace,
     receipts: Vec<(Receipt, Report)>,
+    /// Only an [`EndlessWorld`] has this. Its faults and jobs are not in the setting.
+    endless: Option<HomeActivity>,
 }
 
 impl World {
@@ -177,13 +187,23 @@ impl World {
             setting.params.clone(),
             BEGIN,
         );
+        let homes = setting.plans.iter().map(|plan| plan.home).collect();
+        Self::with_homes(setting, polity, &homes, &Config::default())
+    }
+
+    fn with_homes(
+        setting: Setting,
+        polity: Polity,
+        homes: &BTreeSet<usize>,
+        config: &Config,
+    ) -> Self {
         let ledger = Ledger::genesis(&polity.genesis);
-        let homes: BTreeSet<_> = setting.plans.iter().map(|plan| plan.home).collect();
         let nodes = (0..setting.behaviours.len())
             .map(|index| Node {
                 key: polity.nodes[index].clone(),
                 owner: polity.owners[index].clone(),
                 behaviour: setting.behaviours[index].clone(),
+                has_lied: false,
                 up: true,
                 incarnation: 0,
                 ledger: ledger.clone(),
@@ -191,7 +211,7 @@ impl World {
                 duties: Duties::default(),
                 home: homes.contains(&index).then(|| {
                     let key = polity.nodes[index].public();
-                    Home::new(Work::new(Config::default(), key, polity.network()))
+                    Home::new(Work::new(config.clone(), key, polity.network()))
                 }),
                 friends: friends(&setting, &polity, index),
                 leaked: BTreeMap::new(),
@@ -210,6 +230,7 @@ impl World {
             now: BEGIN,
             number: 0,
             events: BTreeMap::new(),
+            block_ms: BLOCK_MS,
             block_due: false,
             overdue: false,
             fresh: false,
@@ -219,6 +240,7 @@ impl World {
             statistics: Statistics::default(),
             trace: Trace::default(),
             receipts: Vec::new(),
+            endless: None,
             polity,
             setting,
         };

@@ -13,6 +13,8 @@ pub(super) struct Node {
     pub(super) key: SecretKey,
     pub(super) owner: SecretKey,
     pub(super) behaviour: NodeBehaviour,
+    /// Whether it was a liar before its behaviour changed.
+    pub(super) has_lied: bool,
     pub(super) up: bool,
     /// The number of crashes. Events of an earlier incarnation are ignored.
     pub(super) incarnation: u32,
@@ -48,7 +50,14 @@ impl Node {
     }
 
     pub(super) fn is_honest(&self) -> bool {
-        self.behaviour.liar.is_none()
+        self.behaviour.liar.is_none() && !self.has_lied
+    }
+
+    /// Changes how the node behaves from now on. It still reveals what it has committed to.
+    pub(super) fn set_liar(&mut self, liar: Option<LiarKind>) {
+        self.worker.keep_behaviour(self.liar());
+        self.has_lied |= self.behaviour.liar.is_some();
+        self.behaviour.liar = liar;
     }
 
     pub(super) fn liar(&self) -> Option<&'static dyn Liar> {

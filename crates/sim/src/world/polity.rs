@@ -16,6 +16,7 @@ pub struct Polity {
     pub owners: Vec<SecretKey>,
     /// Secret keys of their nodes.
     pub nodes: Vec<SecretKey>,
+    network: NetworkId,
 }
 
 impl Polity {
@@ -25,6 +26,16 @@ impl Polity {
     /// # Panics
     /// If the genesis is invalid: more validators than owners, or invalid parameters.
     pub fn found(owners: usize, validators: usize, params: Params, founded: Time) -> Self {
+        Self::found_named("sim", owners, validators, params, founded)
+    }
+
+    pub(super) fn found_named(
+        name: &str,
+        owners: usize,
+        validators: usize,
+        params: Params,
+        founded: Time,
+    ) -> Self {
         let key = |kind: &str, n: usize| {
             let seed = Digest::of("polity sim key", &[kind.as_bytes(), &(n as u64).to_be_bytes()]);
             SecretKey::from_seed(seed.0)
@@ -37,14 +48,14 @@ impl Polity {
             Signed::new(founder, NetworkId::FOUNDING, owner)
         };
         let founders = owners.iter().zip(&nodes).enumerate().map(found).collect();
-        let genesis = Genesis::found("sim".into(), founded, founders, validators, params)
+        let genesis = Genesis::found(name.into(), founded, founders, validators, params)
             .expect("the parameters give a valid genesis");
-        Self { genesis, owners, nodes }
+        Self { network: genesis.network(), genesis, owners, nodes }
     }
 
     /// The id of the network.
     pub fn network(&self) -> NetworkId {
-        self.genesis.network()
+        self.network
     }
 
     /// The index of a node.

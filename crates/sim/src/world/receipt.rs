@@ -118,7 +118,10 @@ impl World {
                 NotAgreed::Undecided | NotAgreed::After(_) => false,
             };
             assert!(
-                excused || self.is_revoked(job, self.chain.tip()) || !self.nodes[home].is_honest(),
+                excused
+                    || self.endless.is_some()
+                    || self.is_revoked(job, self.chain.tip())
+                    || !self.nodes[home].is_honest(),
                 "task {task} is unsettled without a reason: {why:?}"
             );
         }

@@ -16,6 +16,10 @@ impl Trace {
         self.lines.push(format!("{:>7} {text}", now.since_ms(since)));
     }
 
+    pub(super) fn keep_last(&mut self, count: usize) {
+        self.lines.drain(..self.lines.len().saturating_sub(count));
+    }
+
     /// All lines: milliseconds since the start, the node, and the event.
     pub fn lines(&self) -> &[String] {
         &self.lines

@@ -38,6 +38,8 @@ pub(super) struct Worker {
     slots: BTreeMap<ReplicaId, Slot>,
     /// The commitments of closed tasks, to compare them with the ledger later.
     closed: BTreeMap<(JobId, TaskIndex), (Attempt, CommitBatch)>,
+    /// How the worker behaved when it committed to a replica, if its behaviour has changed since.
+    earlier_behaviour: BTreeMap<ReplicaId, Option<&'static dyn Liar>>,
 }
 
 /// A worker with everything that it needs to handle a message.
@@ -150,9 +152,10 @@ impl ActingWorker<'_> {
     }
 
     /// The outcome that the worker claims. Honest workers all have the same.
-    fn outcome(&self, (job, task, _): &ReplicaId) -> Outcome {
+    fn outcome(&self, replica @ (job, task, _): &ReplicaId) -> Outcome {
+        let liar = self.worker.earlier_behaviour.get(replica).copied().unwrap_or(self.liar);
         let right = || truth::outcome(*job, *task, "");
-        let (Some(liar), Some((order, drawn))) = (self.liar, self.worker.orders.get(job)) else {
+        let (Some(liar), Some((order, drawn))) = (liar, self.worker.orders.get(job)) else {
             return right();
         };
         let assigned = AssignedReplica { job: &order.payload, drawn: *drawn, task: *task };
@@ -289,6 +292,26 @@ impl Worker {
             }
             _ => false,
         }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.slots.values().any(|slot| matches!(slot, Slot::Running))
+    }
+
+    /// Keeps this behaviour for the replicas to which the worker has committed.
+    pub(super) fn keep_behaviour(&mut self, liar: Option<&'static dyn Liar>) {
+        for (replica, slot) in &self.slots {
+            if matches!(slot, Slot::Committed(_) | Slot::Revealed(..)) {
+                self.earlier_behaviour.entry(*replica).or_insert(liar);
+            }
+        }
+    }
+
+    pub(super) fn retain_jobs(&mut self, is_kept: impl Fn(&JobId) -> bool) {
+        self.orders.retain(|job, _| is_kept(job));
+        self.slots.retain(|(job, ..), _| is_kept(job));
+        self.closed.retain(|(job, _), _| is_kept(job));
+        self.earlier_behaviour.retain(|(job, ..), _| is_kept(job));
     }
 
     fn close(&mut self, job: &JobId, tasks: &[TaskIndex]) {
