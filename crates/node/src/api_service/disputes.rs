@@ -6,7 +6,7 @@ use identity::PublicKey;
 use ledger::{DisputeRecord, DisputeStatus, Ledger};
 use protocol::{Certificate, OutcomeDigest, dispute_id};
 
-fn task_name(ledger: &Ledger, owner: &PublicKey) -> String {
+fn owner_name(ledger: &Ledger, owner: &PublicKey) -> String {
     ledger.roster().owner(owner).map(|record| record.name.clone()).unwrap_or_default()
 }
 
@@ -40,7 +40,7 @@ pub(super) fn state_of(ledger: &Ledger, record: &DisputeRecord) -> DisputeState 
 fn dispute_info(ledger: &Ledger, record: &DisputeRecord) -> DisputeInfo {
     let claim_info = |node: PublicKey, outcome: Option<OutcomeDigest>| {
         let owner = ledger.roster().node(&node).map_or(node, |record| record.owner);
-        ClaimInfo { node, owner, owner_name: task_name(ledger, &owner), outcome }
+        ClaimInfo { node, owner, owner_name: owner_name(ledger, &owner), outcome }
     };
     DisputeInfo {
         id: dispute_id(&record.job, record.task),
@@ -59,26 +59,35 @@ fn dispute_info(ledger: &Ledger, record: &DisputeRecord) -> DisputeInfo {
     }
 }
 
+pub(crate) fn disputes_of(ledger: &Ledger) -> Vec<DisputeInfo> {
+    let mut records: Vec<_> = ledger.disputes().collect();
+    records.sort_by_key(|record| std::cmp::Reverse((record.opened, record.job, record.task)));
+    records.truncate(path::DISPUTES);
+    records.into_iter().map(|record| dispute_info(ledger, record)).collect()
+}
+
+pub(crate) fn sanctions_of(ledger: &Ledger) -> Vec<SanctionInfo> {
+    let latest = ledger.sanctions().iter().rev().take(path::SANCTIONS);
+    latest.map(|s| SanctionInfo::of(s.clone(), owner_name(ledger, &s.owner))).collect()
+}
+
+pub(crate) fn evidence_of(ledger: &Ledger) -> Vec<EvidenceInfo> {
+    let of = |finding: &protocol::Finding| {
+        EvidenceInfo::of(finding.clone(), owner_name(ledger, &finding.owner))
+    };
+    ledger.findings().iter().rev().filter_map(of).take(path::EVIDENCE).collect()
+}
+
 impl ApiService {
     pub(super) fn list_disputes(&self) -> Vec<DisputeInfo> {
-        let ledger = self.home.chain.ledger();
-        let mut records: Vec<_> = ledger.disputes().collect();
-        records.sort_by_key(|record| std::cmp::Reverse((record.opened, record.job, record.task)));
-        records.truncate(path::DISPUTES);
-        records.into_iter().map(|record| dispute_info(&ledger, record)).collect()
+        disputes_of(&self.home.chain.ledger())
     }
 
     pub(super) fn list_sanctions(&self) -> Vec<SanctionInfo> {
-        let ledger = self.home.chain.ledger();
-        let latest = ledger.sanctions().iter().rev().take(path::SANCTIONS);
-        latest.map(|s| SanctionInfo::of(s.clone(), task_name(&ledger, &s.owner))).collect()
+        sanctions_of(&self.home.chain.ledger())
     }
 
     pub(super) fn list_evidence(&self) -> Vec<EvidenceInfo> {
-        let ledger = self.home.chain.ledger();
-        let of = |finding: &protocol::Finding| {
-            EvidenceInfo::of(finding.clone(), task_name(&ledger, &finding.owner))
-        };
-        ledger.findings().iter().rev().filter_map(of).take(path::EVIDENCE).collect()
+        evidence_of(&self.home.chain.ledger())
     }
 }

@@ -1,12 +1,11 @@
 //! Describes a finished job for the API, from its receipt and from the summary that its home keeps.
 
 use super::{
-    internal,
     jobs::{listed_tasks, task_name},
     live_job,
 };
 use api::{
-    ApiError, DisputeState, JobDetail, JobState, JobSummary, JobTimes, ReplicaDetail, ReplicaState,
+    DisputeState, JobDetail, JobState, JobSummary, JobTimes, ReplicaDetail, ReplicaState,
     SchedulingStatus, TaskDetail, TaskState,
 };
 use identity::PublicKey;
@@ -45,22 +44,18 @@ pub(super) fn drawn_in(receipt: &Receipt) -> Option<Height> {
 }
 
 /// A job and its tasks from `from` on.
-///
-/// # Errors
-/// If the receipt does not verify.
-pub(super) fn detail(
+pub(crate) fn detail(
     ledger: &Ledger,
     kept: &Summary,
-    receipt: &Receipt,
+    (receipt, report): (&Receipt, &Report),
     from: TaskIndex,
-) -> Result<JobDetail, ApiError> {
-    let report = receipt.verify(None).map_err(internal)?;
-    let view = FinishedJobView::new(ledger, kept, receipt, &report);
+) -> JobDetail {
+    let view = FinishedJobView::new(ledger, kept, receipt, report);
     let order = receipt.body.order.clone();
     let tasks = listed_tasks(from, view.tables.len()).filter_map(|task| view.task(task)).collect();
     let mut summary = summary(kept);
     summary.issued = order.payload.issued;
-    Ok(JobDetail {
+    JobDetail {
         summary,
         order,
         ordered: ledger.order_height(&report.job),
@@ -77,7 +72,7 @@ pub(super) fn detail(
         missing: Vec::new(),
         placing: SchedulingStatus::default(),
         tasks,
-    })
+    }
 }
 
 /// The parts that describe a finished job, by task.

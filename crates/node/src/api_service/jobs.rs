@@ -13,7 +13,7 @@ use protocol::{
 use std::{borrow::Cow, collections::BTreeSet};
 use work::Summary;
 
-pub(super) fn unknown(job: &JobId) -> ApiError {
+pub(crate) fn unknown(job: &JobId) -> ApiError {
     ApiError::new(Code::NotFound, format!("this node takes care of no job {job}"))
         .next("see which there are with: polity job list")
 }
@@ -41,14 +41,7 @@ impl ApiService {
 
     pub(super) async fn list_jobs(&self) -> Result<Vec<JobSummary>, ApiError> {
         let now = self.home.clock.now();
-        let list = |work: &work::Work| {
-            let live = work.jobs().map(|(id, record)| live_job::summary(*id, record));
-            let mut all: Vec<_> = live.chain(work.finished().map(finished_job::summary)).collect();
-            all.sort_by_key(|summary| std::cmp::Reverse(summary.recency(now)));
-            all.truncate(path::JOBS);
-            all
-        };
-        self.home.cluster.read(list).await.map_err(unavailable)
+        self.home.cluster.read(|work| summaries(work, now)).await.map_err(unavailable)
     }
 
     pub(super) async fn job_detail(
@@ -73,7 +66,8 @@ impl ApiService {
             FoundJob::Live => Err(unknown(&job)),
             FoundJob::Finished(summary) => {
                 let receipt = self.read_receipt(summary.receipt).await?;
-                finished_job::detail(&ledger, &summary, &receipt, from)
+                let report = receipt.verify(None).map_err(internal)?;
+                Ok(finished_job::detail(&ledger, &summary, (&receipt, &report), from))
             }
         }
     }
@@ -201,6 +195,15 @@ impl ApiService {
         }
         Ok(content.into())
     }
+}
+
+/// The jobs of a home, latest first.
+pub(crate) fn summaries(work: &work::Work, now: protocol::Time) -> Vec<JobSummary> {
+    let live = work.jobs().map(|(id, record)| live_job::summary(*id, record));
+    let mut all: Vec<_> = live.chain(work.finished().map(finished_job::summary)).collect();
+    all.sort_by_key(|summary| std::cmp::Reverse(summary.recency(now)));
+    all.truncate(path::JOBS);
+    all
 }
 
 pub(super) fn listed_tasks(from: TaskIndex, tasks: u32) -> impl Iterator<Item = TaskIndex> + Clone {

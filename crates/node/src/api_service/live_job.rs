@@ -36,7 +36,7 @@ pub(super) fn summary(job: JobId, record: &JobRecord) -> JobSummary {
 
 /// A job and its tasks from `from` on, without task names and without details that are not in the
 /// replicated log.
-pub(super) fn detail(
+pub(crate) fn detail(
     work: &Work,
     (job, ledger): (JobId, &Ledger),
     from: TaskIndex,
