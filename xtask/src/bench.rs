@@ -32,6 +32,7 @@ mod sweep;
 mod table;
 pub(crate) mod trivial;
 mod warm;
+mod web;
 
 use crate::{project::Project, steps::Steps};
 use anyhow::{Context as _, bail};
@@ -42,7 +43,7 @@ use std::path::PathBuf;
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 19] = [
+const BENCHES: [(&str, Bench); 20] = [
     ("warm", warm::run),
     ("sweep", sweep::run),
     ("ledger", ledger::run),
@@ -53,6 +54,7 @@ const BENCHES: [(&str, Bench); 19] = [
     ("streams", streams::run),
     ("fleet", fleet::run),
     ("receipt", receipt::run),
+    ("web", web::run),
     ("idle", idle::run),
     ("storage", storage::run),
     ("catalog", catalog::run),
@@ -64,8 +66,8 @@ const BENCHES: [(&str, Bench); 19] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 7] =
-    ["build", "programs", "pool", "streams", "fleet", "snapshots", "services"];
+const ONLY_IF_NAMED: [&str; 8] =
+    ["web", "build", "programs", "pool", "streams", "fleet", "snapshots", "services"];
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {

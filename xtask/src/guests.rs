@@ -1,6 +1,8 @@
 //! Builds and tests the programs in `examples/guests`.
 
-use crate::{c_compiler::CCompiler, guest_tools, project::Project, setup, stages, steps::Steps};
+use crate::{
+    c_compiler::CCompiler, guest_tools, included::STAGES, project::Project, setup, steps::Steps,
+};
 use anyhow::Context as _;
 use std::{
     fs,
@@ -78,14 +80,14 @@ pub(crate) fn test(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         steps.run(&title, &mut test)?;
     }
     // Without optimisation they build faster, and an overflow is a failure.
-    let source = project.root.join(stages::SOURCES);
+    let source = project.root.join(STAGES.directory);
     let mut test = steps.cargo_in(&source, &build_directory(project), "test --quiet --locked");
     steps.run("tests of the stages", &mut test)
 }
 
 /// The directories of all Rust crates that become WASI programs.
 pub(crate) fn rust_crates(project: &Project) -> anyhow::Result<Vec<PathBuf>> {
-    Ok([rust_sources(project)?, vec![project.root.join(stages::SOURCES)]].concat())
+    Ok([rust_sources(project)?, vec![project.root.join(STAGES.directory)]].concat())
 }
 
 /// The directories of the guests that are Rust crates.

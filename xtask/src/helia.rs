@@ -28,7 +28,7 @@ pub(crate) fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<()>
 }
 
 /// A Node.js that is new enough: from an npm package, or else the machine's own.
-fn node(modules: &Path) -> anyhow::Result<PathBuf> {
+pub(crate) fn node(modules: &Path) -> anyhow::Result<PathBuf> {
     if let Some(found) = BINARIES.iter().map(|path| modules.join(path)).find(|path| path.exists()) {
         return Ok(found);
     }
@@ -37,5 +37,5 @@ fn node(modules: &Path) -> anyhow::Result<PathBuf> {
         let found = env::split_paths(&path).map(|dir| dir.join("node")).find(|node| node.exists());
         return found.context("`node` runs, but is in no directory of $PATH");
     }
-    bail!("Node.js {NODE_MAJOR} or later is needed for Helia, and npm has none for this machine")
+    bail!("Node.js {NODE_MAJOR} or later is needed, and npm has none for this machine")
 }

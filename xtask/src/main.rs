@@ -14,6 +14,7 @@ mod fuzz;
 mod guest_tools;
 mod guests;
 mod helia;
+mod included;
 mod installation;
 mod interpreter_package;
 mod live;
@@ -26,10 +27,10 @@ mod python_package;
 mod setup;
 mod small_interpreters;
 mod soak;
-mod stages;
 mod steps;
 mod test;
 mod test_tools;
+mod web;
 mod wheels;
 
 use anyhow::bail;
@@ -45,6 +46,8 @@ Every project command.
     cargo xtask fix             corrects formatting, and lints that clippy can correct
     cargo xtask guests          builds examples/guests to Wasm and prints their directory
     cargo xtask stages          builds the ready-made stages of flows to the file that polity includes
+    cargo xtask verifier        builds the program inside verify.html to the file that polity includes
+    cargo xtask web             checks the view and verify.html, and tests them in Chromium
     cargo xtask helia           installs the IPFS node that tests connect to
     cargo xtask python          makes the interpreters for scripts; --install puts them beside polity
     cargo xtask demo [ARG]…     builds polity, then runs: polity demo ARG…
@@ -114,7 +117,9 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         "check" => check::run(&project, &mut steps)?,
         "fix" => fix::run(&project, &mut steps)?,
         "guests" => guests::run(&project, &mut steps)?,
-        "stages" => stages::run(&project, &mut steps)?,
+        "stages" => included::STAGES.build(&project, &mut steps)?,
+        "verifier" => included::VERIFIER.build(&project, &mut steps)?,
+        "web" => web::run(&project, &mut steps)?,
         "example" => example::run(&project, &mut steps, rest)?,
         "helia" => helia::run(&project, &mut steps)?,
         "python" => python::run(&project, &mut steps, rest)?,

@@ -7,6 +7,7 @@ use crate::{
     python_package, setup, small_interpreters,
     steps::{Steps, succeeds},
     test_tools,
+    web::WebTools,
 };
 use std::process::Command;
 
@@ -21,6 +22,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     guest_tools::set_up(project, steps, &compiler)?;
     guests::test(project, steps)?;
     helia::set_up(project, steps)?;
+    let web = WebTools::find_or_install(project, steps)?;
 
     // The tests of edge devices run the client with the Python of these tools.
     python_package::install(project, steps)?;
@@ -47,7 +49,8 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
             let mut tests = steps.cargo(command);
             steps.run("tests", tests.envs(environment.clone()))?;
         }
-        python_package::test(project, steps, &environment)
+        python_package::test(project, steps, &environment)?;
+        web.test(project, steps, &environment)
     };
     // Tests of whole nodes often wait for timeouts and disks, and the checks use that time.
     steps.side_by_side(tests, |steps| check::sources(project, steps))?;

@@ -24,6 +24,7 @@ mod job;
 mod job_order;
 mod json_object;
 mod line;
+mod live;
 #[cfg(feature = "schema")]
 mod name_schemas;
 mod named;
@@ -66,6 +67,10 @@ pub use job_order::{
     AddedTasks, JobOrder, JobPaths, LimitsOrder, OrderedJob, TaskOrder, table_of_added,
 };
 pub use line::{FoundingLine, GrantLine, GrantToken, JoinLine, KnownPeer, LineError, RecoveryLine};
+pub use live::{
+    BlockSummary, ChangeEvents, Changes, Faults, ReadingToken, Rights, SimulatedNode,
+    SimulationInfo, Topic,
+};
 pub use node_api::{JobEvents, NodeApi, Reply};
 pub use owner_keys::OwnerKeysInfo;
 pub use program_name::{InterpreterName, ProgramName};

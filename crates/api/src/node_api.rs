@@ -44,6 +44,11 @@ pub trait NodeApi: StorageApi + ClusterApi {
         unsupported()
     }
 
+    /// News of what changes in the node, so that a view knows when to ask again.
+    fn changes(&self) -> Reply<'_, crate::ChangeEvents> {
+        unsupported()
+    }
+
     /// Connects to a slot of a running instance of a service. Without a slot it is `http`, or the first.
     fn connect_service(
         &self,

@@ -45,6 +45,12 @@ pub const CLUSTER_PATH: &str = "/v1/cluster";
 pub const BACKUP_PATH: &str = "/v1/cluster/backup";
 /// Services. `GET …/NAME/connection?slot=SLOT` with `Upgrade:` [`TUNNEL`] connects to one.
 pub const SERVICES_PATH: &str = "/v1/services";
+/// News of changes, as a stream.
+pub const EVENTS_PATH: &str = "/v1/events";
+/// The rights of the caller.
+pub const RIGHTS_PATH: &str = "/v1/rights";
+/// A simulated network.
+pub const SIMULATION_PATH: &str = "/v1/simulation";
 /// Whether the node runs boxes.
 pub const BOXES_PATH: &str = "/v1/boxes";
 /// The protocol to which a connection is upgraded: the bytes of a slot, as they are.

@@ -9,13 +9,14 @@ use api::request::{
         ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, ChangeService, CheckGrants, CheckName,
         CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks,
         GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead,
-        GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt, GetService, GetServiceLog,
-        GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks, Invite, ListCommands,
-        ListDevices, ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes,
-        ListPins, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
-        LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob, ProposeRecovery, ReadStream,
-        RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode, RemovePin, RemoveService,
-        RemoveSigner, ResumeJob, RevokeGrant, RunService, SearchNames, SetName, StartFlow,
+        GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt, GetRights, GetService,
+        GetServiceLog, GetSimulation, GetStatus, GetStoreStats, GetTx, GetValidators, GrantReading,
+        HasBlocks, Invite, ListBlocks, ListCommands, ListDevices, ListDisputes, ListEvidence,
+        ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins, ListProtected, ListRecords,
+        ListRecoveries, ListResults, ListSanctions, ListServices, LocateObject, MergeRecord,
+        OrderCommand, OrderJob, PauseJob, ProposeRecovery, ReadStream, RemoveEdgeDevice,
+        RemoveFlow, RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RepeatJob,
+        ResumeJob, RevokeGrant, RunService, SearchNames, SetFaults, SetName, StartFlow,
         SyncCatalog, TraceLine,
     },
     visit_requests,
@@ -145,6 +146,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     forms.extend(flow_forms());
     forms.extend(fleet_forms());
     forms.extend(catalog_forms());
+    forms.extend(live_forms());
     forms
 }
 
@@ -225,6 +227,23 @@ fn catalog_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             attest.into_any(),
             "POST /v1/ledger/attestations",
             r#"{"type":"job","payload":{},"signature":"0x"}"#,
+        ),
+    ]
+}
+
+fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
+    let faults = api::Faults { lies: true, ..api::Faults::default() };
+    vec![
+        (RepeatJob { job: JobId(cid()) }.into_any(), "POST /v1/jobs/CID/repetitions", "{}"),
+        (ListBlocks { below: Some(Height(7)) }.into_any(), "GET /v1/ledger/blocks?below=7", ""),
+        (ListProtected { after: Some(cid()) }.into_any(), "GET /v1/storage/where?after=CID", ""),
+        (GetRights {}.into_any(), "GET /v1/rights", ""),
+        (GrantReading {}.into_any(), "POST /v1/grants/readers", "{}"),
+        (GetSimulation {}.into_any(), "GET /v1/simulation", ""),
+        (
+            SetFaults { node: PublicKey([3; 32]), faults }.into_any(),
+            "POST /v1/simulation/nodes/KEY",
+            r#"{"faults":{"is_killed":false,"is_cut_off":false,"lies":true}}"#,
         ),
     ]
 }
@@ -422,7 +441,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 78);
+    assert_eq!(decoder.types, 85);
 }
 
 #[test]

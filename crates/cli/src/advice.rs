@@ -7,7 +7,7 @@ use client::{
 use std::path::Path;
 
 /// Verbs that talk to the node of a data directory. The other verbs start a node or need none.
-const ABOUT_NODE: [&str; 27] = [
+const ABOUT_NODE: [&str; 28] = [
     "cluster",
     "doctor",
     "down",
@@ -35,6 +35,7 @@ const ABOUT_NODE: [&str; 27] = [
     "unpin",
     "validator",
     "vouch",
+    "web",
 ];
 const COMMAND: &str = "polity ";
 

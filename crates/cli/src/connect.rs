@@ -17,6 +17,12 @@ pub(crate) fn node(data: &DataDir) -> Result<Client<Tcp>, Failure> {
     Ok(connect::client(data, &api, Some(start_node)))
 }
 
+/// What opens connections to the same node as [`node`].
+pub(crate) fn connector(data: &DataDir) -> Result<Tcp, Failure> {
+    node(data)?;
+    Ok(Tcp::new(data, (data.origin() == DirOrigin::Embedded).then_some(start_node)))
+}
+
 /// Starts the background node again if it ended a moment ago or was killed. If somebody stopped it
 /// on purpose, commands that were waiting for it do not start it again.
 fn start_node(data: &DataDir, connected_before: bool) -> Result<bool, Failure> {

@@ -1,15 +1,20 @@
 //! What the command line needs of the `node` crate: [`Launch`] starts nodes and runs programs.
 
 use crate::background::Background;
+use api::NodeApi;
 use client::{
     data::DataDir,
     job::program::ProgramRecords,
-    node::{Confirm, NodeOptions, NodePlan, RestartedCluster},
+    node::{
+        Confirm, NodeOptions, NodePlan, RestartedCluster, RunningView, SimulationOptions,
+        ViewedNode,
+    },
     verify::RerunOrder,
 };
+use futures::future::LocalBoxFuture;
 use identity::Digest;
 use protocol::Outcome;
-use std::path::Path;
+use std::{net::SocketAddr, path::Path, sync::Arc};
 
 /// How `polity up` runs a node.
 #[derive(Debug)]
@@ -93,6 +98,22 @@ pub trait Launch: Sync {
         file: &Path,
         confirm: Confirm<'_>,
     ) -> anyhow::Result<Option<RestartedCluster>>;
+
+    /// Starts a simulated network, which ends when the result is dropped.
+    ///
+    /// # Errors
+    /// Why there can be no such network.
+    fn simulate(&self, options: SimulationOptions) -> anyhow::Result<Arc<dyn NodeApi>>;
+
+    /// Serves the view of a node at an address.
+    ///
+    /// # Errors
+    /// Why it cannot listen there.
+    fn serve_view(
+        &self,
+        node: ViewedNode,
+        addr: SocketAddr,
+    ) -> LocalBoxFuture<'static, anyhow::Result<Box<dyn RunningView>>>;
 
     /// Runs programs whose outcome is the same on every sound machine, and returns the digest of
     /// the engine's version and configuration.

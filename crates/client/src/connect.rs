@@ -38,6 +38,12 @@ pub struct Tcp {
     connected_before: Arc<AtomicBool>,
 }
 
+impl Tcp {
+    pub fn new(data: &DataDir, start_node: Option<StartNode>) -> Self {
+        Self { data: data.clone(), start_node, connected_before: Arc::default() }
+    }
+}
+
 impl Connect for Tcp {
     fn connect(&self) -> Answer<'static, io::Result<Stream>> {
         let (data, start_node, connected_before) =
@@ -89,7 +95,7 @@ pub fn running(data: &DataDir) -> Result<Client<Tcp>, Failure> {
 /// A client for the node of a directory that listens at `api`. `start_node` is called whenever the
 /// node does not answer.
 pub fn client(data: &DataDir, api: &ApiEndpoint, start_node: Option<StartNode>) -> Client<Tcp> {
-    let tcp = Tcp { data: data.clone(), start_node, connected_before: Arc::default() };
+    let tcp = Tcp::new(data, start_node);
     let client = Client::new(tcp, api.addr.to_string(), api.token.to_string());
     match machine::nonce() {
         // The node logs this id with every request of the program.

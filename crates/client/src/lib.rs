@@ -12,30 +12,26 @@
 pub mod connect;
 pub mod content;
 pub mod data;
-pub mod exit;
-pub mod failure;
 pub mod fleet;
 pub mod flow;
 pub mod founding;
 pub mod job;
+pub mod ledger;
 pub mod local_time;
 pub mod machine;
 pub mod names;
 pub mod node;
 pub mod owner_key;
-mod quantity;
+pub mod page;
+pub mod pins;
 pub mod service;
 pub mod session;
-mod spelling;
-pub mod text;
 pub mod text_file;
-pub mod thread_pool;
 pub mod tls;
-mod typos;
-pub mod verify;
 pub mod whole_file;
 
 pub use data::DataDir;
-pub use exit::Exit;
-pub use failure::Failure;
+pub use offline::{Exit, Failure, exit, failure, text, thread_pool, verify};
 pub use session::Session;
+
+use offline::spelling;

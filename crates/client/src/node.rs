@@ -94,3 +94,25 @@ pub struct RestartedCluster {
 
 /// Asks the user whether to continue from a saved state.
 pub type Confirm<'a> = &'a mut dyn FnMut(&SavedCluster) -> bool;
+
+/// A simulated network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SimulationOptions {
+    pub nodes: u16,
+    pub liars: u16,
+    pub seed: u64,
+}
+
+/// Whose API the view in a browser shows.
+pub enum ViewedNode {
+    Real { data: DataDir, connect: Box<dyn api::client::Connect> },
+    Simulated(SimulationOptions),
+}
+
+/// A server of the view in a browser. It stops when this is dropped.
+pub trait RunningView {
+    fn addr(&self) -> std::net::SocketAddr;
+
+    /// A code that lets one browser in with the rights of the owner.
+    fn new_entry_code(&self) -> std::io::Result<String>;
+}

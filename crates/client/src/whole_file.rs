@@ -1,5 +1,7 @@
 //! Reads and writes whole files: at most so many bytes, completely or not at all.
 
+pub use offline::read::{plain, read_bounded};
+
 use disk::{Disk, RealDisk};
 use std::{
     fs::{self, File, OpenOptions},
@@ -10,17 +12,6 @@ use std::{
 
 /// The mode of a file that all users can read.
 const PUBLIC: u32 = 0o644;
-
-/// Reads a file of at most `limit_bytes`.
-pub fn read_bounded(path: &Path, limit_bytes: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(limit_bytes + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > limit_bytes {
-        let reason = format!("it has more than {limit_bytes} bytes");
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
-    }
-    Ok(bytes)
-}
 
 /// Reads the last `most_bytes` of a file.
 pub fn read_end(path: &Path, most_bytes: u64) -> io::Result<Vec<u8>> {
@@ -64,10 +55,4 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// Writes or replaces a file that all users can read.
 pub fn write_over(path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace(path, bytes, PUBLIC)
-}
-
-/// An I/O error without its number, which means nothing to most people.
-pub fn plain(error: &io::Error) -> String {
-    let text = error.to_string();
-    text.split(" (os error").next().unwrap_or_default().to_string()
 }

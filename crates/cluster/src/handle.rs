@@ -208,6 +208,11 @@ impl<M: Replicated> Cluster<M> {
         LeadershipWatch(self.inner.log_client.role.clone())
     }
 
+    /// The last entry that this node has applied, now and after every change.
+    pub fn watch_applied(&self) -> watch::Receiver<u64> {
+        self.inner.log_client.applied.clone()
+    }
+
     /// Makes another member the leader: `to`, or the one with the most entries.
     ///
     /// # Errors

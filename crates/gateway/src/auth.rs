@@ -1,20 +1,15 @@
 //! Authorizes API requests: checks the bearer token and the `Host` header.
 
-use crate::error_response::ErrorResponse;
 use api::{ApiError, Code, NodeApi, path, request::Caller};
 use axum::{
-    extract::{Request, State},
+    extract::Request,
     http::{HeaderMap, header},
-    middleware::Next,
-    response::{IntoResponse, Response},
 };
 use identity::Digest;
 use std::sync::Arc;
-use tracing::{Instrument, Span};
 
 /// Checks the API token. It holds and compares digests, because comparing digests takes the same
 /// time wherever two tokens differ.
-#[derive(Clone)]
 pub(crate) struct TokenAuth {
     owner_token: Digest,
     /// Checks the tokens of grants.
@@ -29,7 +24,7 @@ impl TokenAuth {
     }
 
     /// The rights of the caller; none for the description of the API, which anybody may read.
-    fn check(&self, request: &Request) -> Result<Option<Caller>, ApiError> {
+    pub(crate) fn check(&self, request: &Request) -> Result<Option<Caller>, ApiError> {
         let headers = request.headers();
         // A web page can send requests to loopback, but the browser sets the `Host` header to the
         // name that the page used (DNS rebinding).
@@ -69,46 +64,15 @@ pub(crate) fn host_is(host: &str, names: &[impl AsRef<str>]) -> bool {
 }
 
 /// The token of the `Authorization` header, whose scheme can have any case (RFC 9110, section 11.1).
-fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = text(headers, header::AUTHORIZATION).split_once(' ')?;
     scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim_start_matches(' '))
 }
 
-fn digest(token: &str) -> Digest {
+pub(crate) fn digest(token: &str) -> Digest {
     Digest::of("polity api token", &[token.as_bytes()])
 }
 
 fn text(headers: &HeaderMap, name: header::HeaderName) -> &str {
     headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
-}
-
-/// The log span of a request: everything that the node logs while it handles the request carries
-/// the id that the client sent. The span has the target of the node's own log, so it is shown
-/// wherever that log is.
-fn request_span(headers: &HeaderMap) -> Span {
-    let id = headers.get(path::REQUEST_ID).and_then(|value| value.to_str().ok());
-    let plain = |id: &&str| {
-        (1..=path::REQUEST_ID_BYTES).contains(&id.len())
-            && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-    };
-    id.filter(plain)
-        .map_or_else(Span::none, |request| tracing::info_span!(target: "node", "api", request))
-}
-
-/// Middleware that passes an authorized request on and answers any other with its error.
-pub(crate) async fn authorize(
-    State(auth): State<TokenAuth>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    match auth.check(&request) {
-        Ok(caller) => {
-            if let Some(caller) = caller {
-                request.extensions_mut().insert(caller);
-            }
-            let span = request_span(request.headers());
-            next.run(request).instrument(span).await
-        }
-        Err(error) => ErrorResponse(error).into_response(),
-    }
 }

@@ -106,6 +106,10 @@ pub(crate) async fn job_events(
     Ok(events_response(state.api.events(job).await?))
 }
 
+pub(crate) async fn changes(State(state): State<ApiState>) -> HandlerResult {
+    Ok(events_response(state.api.changes().await?))
+}
+
 pub(crate) async fn unknown_path() -> ErrorResponse {
     ErrorResponse(
         ApiError::new(Code::NotFound, "this node has no such path")

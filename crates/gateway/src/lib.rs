@@ -3,11 +3,12 @@
 //! [`serve`] offers an [`api::NodeApi`] as a REST API on loopback, under the paths of
 //! [`api::path`] and the DeCube API, and [`serve_tls`] does so beyond loopback.
 //! [`ipfs::serve`] offers the node's content to IPFS tools, on a listener of its
-//! own. Both parse requests, enforce size and time limits and translate; no rule of the protocol
+//! own, and [`web::serve`] the view in a browser. All parse requests, enforce size and time limits and translate; no rule of the protocol
 //! lives here.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod access;
 mod auth;
 mod block_server;
 mod body;
@@ -26,6 +27,7 @@ mod storage;
 mod submit;
 mod tunnel;
 mod upload;
+pub mod web;
 mod write_timeout;
 
 pub use block_server::{BlockServer, BlockSource};

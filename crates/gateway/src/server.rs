@@ -2,7 +2,8 @@
 
 use crate::{
     Config, Error,
-    auth::{TokenAuth, authorize},
+    access::{self, Access, PeerAddr},
+    auth::TokenAuth,
     cluster, decube, files, flow_source,
     handlers::{self, ApiState},
     openapi, storage, tunnel, upload,
@@ -20,6 +21,7 @@ use axum::{
     Router, middleware,
     routing::{MethodRouter, delete, get, post, put},
 };
+use hyper::service::{Service, service_fn};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
@@ -123,12 +125,7 @@ fn api_server(
         tunnels: Arc::new(Semaphore::new(config.connections)),
         chunks: Arc::new(Semaphore::new(MAX_CHUNK_REQUESTS)),
     };
-    let connection_limits = ConnectionLimits {
-        connections: config.connections,
-        head_timeout: Duration::from_millis(config.head_ms),
-        write_timeout: Duration::from_millis(config.unread_ms),
-    };
-    (router(state, auth), connection_limits)
+    (router(state, auth), ConnectionLimits::of(config))
 }
 
 /// Limits that a listener enforces.
@@ -141,6 +138,16 @@ pub(crate) struct ConnectionLimits {
     /// How long a client may read nothing of what is sent to it. A stream that has nothing to send
     /// may be silent for longer.
     pub(crate) write_timeout: Duration,
+}
+
+impl ConnectionLimits {
+    pub(crate) fn of(config: &Config) -> Self {
+        Self {
+            connections: config.connections,
+            head_timeout: Duration::from_millis(config.head_ms),
+            write_timeout: Duration::from_millis(config.unread_ms),
+        }
+    }
 }
 
 /// Listens on `addr` and answers requests with `router`, until `stop` is sent or dropped.
@@ -168,7 +175,7 @@ pub(crate) fn serve_on(
     start((listener, None), router, connection_limits, stop)
 }
 
-fn start(
+pub(crate) fn start(
     listener: (TcpListener, Option<TlsAcceptor>),
     router: Router,
     connection_limits: ConnectionLimits,
@@ -190,7 +197,7 @@ fn router(state: ApiState, token: TokenAuth) -> Router {
         .0
         .method_not_allowed_fallback(handlers::unsupported_method)
         .fallback(handlers::unknown_path)
-        .layer(middleware::from_fn_with_state(token, authorize))
+        .layer(middleware::from_fn_with_state(Access::new(token), access::guard))
         .with_state(state)
 }
 
@@ -207,6 +214,7 @@ fn stream_routes() -> Vec<StreamRoute> {
     vec![
         ("POST", path::JOBS_PATH.into(), post(handlers::submit_job)),
         ("GET", events, get(handlers::job_events)),
+        ("GET", path::EVENTS_PATH.into(), get(handlers::changes)),
         ("POST", path::FILES_PATH.into(), post(upload::file)),
         ("GET", files, get(files::file)),
         ("POST", path::PUT_PATH.into(), post(storage::put)),
@@ -251,8 +259,8 @@ async fn accept(
     loop {
         tokio::select! {
             accepted = listener.accept() => {
-                let stream = match accepted {
-                    Ok((stream, _)) => stream,
+                let (stream, peer) = match accepted {
+                    Ok(accepted) => accepted,
                     Err(error) => {
                         // The process has probably run out of file descriptors. Waiting lets some
                         // connections end.
@@ -264,7 +272,7 @@ async fn accept(
                 let Ok(permit) = permits.clone().try_acquire_owned() else { continue };
                 let (router, tls) = (router.clone(), tls.clone());
                 connections.spawn(async move {
-                    serve_connection((stream, tls), router, connection_limits).await;
+                    serve_connection((stream, tls), PeerAddr(peer), router, connection_limits).await;
                     drop(permit);
                 });
                 open.send_replace(connections.len());
@@ -284,6 +292,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 async fn serve_connection(
     (stream, tls): (TcpStream, Option<TlsAcceptor>),
+    peer: PeerAddr,
     router: Router,
     connection_limits: ConnectionLimits,
 ) {
@@ -298,7 +307,11 @@ async fn serve_connection(
             }
         }
     };
-    let service = TowerToHyperService::new(router);
+    let router = TowerToHyperService::new(router);
+    let service = service_fn(move |mut request| {
+        request.extensions_mut().insert(peer);
+        router.call(request)
+    });
     let connection = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(connection_limits.head_timeout)

@@ -15,7 +15,7 @@ use std::{fs, path::Path, process::Command, time::Duration};
 /// How long one verification may take.
 const LIMIT: Duration = Duration::from_secs(300);
 /// The name that `polity run` gives to the file.
-const RECEIPT: &str = "receipt.polity";
+pub(super) const RECEIPT: &str = "receipt.polity";
 
 /// Measures the receipt of the bench `sweep`, or of a new sweep.
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {

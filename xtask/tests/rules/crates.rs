@@ -22,7 +22,7 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 23] = [
+pub(crate) const CRATES: [(&str, Layer); 24] = [
     ("disk", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
@@ -41,6 +41,7 @@ pub(crate) const CRATES: [(&str, Layer); 23] = [
     ("native", Layer::Adapters),
     ("containers", Layer::Adapters),
     ("gateway", Layer::Interfaces),
+    ("offline", Layer::Interfaces),
     ("client", Layer::Interfaces),
     ("snapshot", Layer::Interfaces),
     ("cli", Layer::Interfaces),

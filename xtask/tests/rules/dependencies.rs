@@ -18,14 +18,18 @@ fn may_depend(from: &str, to: &str) -> bool {
         // The command line adds options and printing to what `client` and `snapshot` do for every program.
         Layer::Interfaces => {
             other == Layer::Values
-                || matches!((from, to), ("cli" | "snapshot", "client") | ("cli", "snapshot"))
+                || matches!(
+                    (from, to),
+                    ("cli" | "snapshot", "client") | ("cli", "snapshot") | ("client", "offline")
+                )
         }
         Layer::Simulation => matches!(other, Layer::Values | Layer::StateMachines),
         // `cluster` replicates a state machine, so it is the only adapter that knows one.
         Layer::Adapters => {
             other == Layer::Values || (other == Layer::StateMachines && from == "cluster")
         }
-        Layer::Node => !matches!(other, Layer::Node | Layer::Simulation | Layer::Xtask),
+        // The program shows a simulated network, too.
+        Layer::Node => !matches!(other, Layer::Node | Layer::Xtask),
         Layer::Xtask => false,
     }
 }

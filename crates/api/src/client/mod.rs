@@ -198,6 +198,16 @@ impl<C: Connect> NodeApi for Client<C> {
         }
         .boxed()
     }
+
+    fn changes(&self) -> Reply<'_, crate::ChangeEvents> {
+        async move {
+            let path = path::EVENTS_PATH.into();
+            let response = self.send("GET", path, path::NDJSON, Body::Empty).await?;
+            let cut = || ApiError::new(Code::Cut, "the node stopped answering");
+            Ok(event_stream(response.body, |_| false, cut))
+        }
+        .boxed()
+    }
 }
 
 impl<C: Connect> RequestHandler for Client<C> {

@@ -8,20 +8,21 @@ use super::{
     DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, checks, decode_answer, rows::requests,
 };
 use crate::{
-    AddedTasks, ApiError, AppendedLines, AttestedRequest, CatalogStatus, ClusterChange,
-    ClusterInfo, CommandChange, CommandInfo, CommandSummary, DisputeInfo, EntryInfo, EvidenceInfo,
-    FinalBlock, FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, JobDetail, JobOrder, JobSummary,
-    JoinLine, KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage, NodeInfo, OrderedJob,
-    OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, RecordPage, RecoveryInfo, SanctionInfo,
-    ServiceChange, ServiceInfo, ServiceOrder, Status, StoreStats, StreamPage, TaskOrder,
-    TaskResult, TrialComparison, ValidatorsInfo,
+    AddedTasks, ApiError, AppendedLines, AttestedRequest, BlockSummary, CatalogStatus,
+    ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary, DisputeInfo, EntryInfo,
+    EvidenceInfo, Faults, FinalBlock, FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, JobDetail,
+    JobOrder, JobSummary, JoinLine, KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage,
+    NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, ReadingToken,
+    RecordPage, RecoveryInfo, Rights, SanctionInfo, ServiceChange, ServiceInfo, ServiceOrder,
+    SimulationInfo, Status, StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison,
+    ValidatorsInfo,
     path::{
         self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, BOXES_PATH, CATALOG_PATH, CLUSTER_PATH,
         COMMANDS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH, FLOWS_PATH, GRANTS_PATH,
         HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH, METRICS_PATH,
-        NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH, SANCTIONS_PATH, SECONDINGS_PATH,
-        SERVICES_PATH, SIGNERS_PATH, STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH,
-        WHERE_PATH,
+        NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH, RIGHTS_PATH, SANCTIONS_PATH,
+        SECONDINGS_PATH, SERVICES_PATH, SIGNERS_PATH, SIMULATION_PATH, STATUS_PATH, STOCK_PATH,
+        TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
 };
@@ -109,6 +110,9 @@ requests! {
 
     /// Cancels a job: every task that is not final ends as cancelled.
     CancelJob { job: JobId } -> () as Json, Submit, "DELETE", JOBS_PATH "/{job}";
+
+    /// Orders the tasks of a job once more, as a new job. They run again even if their results are known.
+    RepeatJob { job: JobId } -> OrderedJob as Json, Submit, "POST", JOBS_PATH "/{job}/repetitions";
 
     /// Pauses a job: its home assigns none of its tasks to further nodes, but running tasks
     /// continue. The job's expiry is not extended.
@@ -539,4 +543,26 @@ requests! {
 
     /// Says whether boxes have limits on this node. [`Code::Refused`] with the reason if it runs none.
     GetBoxes {} -> bool as Json, Read, "GET", BOXES_PATH "";
+
+    /// Lists the final blocks below a height, or the last ones, latest first.
+    ListBlocks { #[serde(default, skip_serializing_if = "Option::is_none")] below: Option<Height> }
+        -> Vec<BlockSummary> as Json, Read, "GET", BLOCKS_PATH "";
+
+    /// Lists the objects that nodes of this owner have spread, as far as this node knows them: sorted,
+    /// only those after `after`, and at most [`path::PINS`].
+    ListProtected { #[serde(default, skip_serializing_if = "Option::is_none")] after: Option<Cid> }
+        -> Vec<Cid> as Json, Read, "GET", WHERE_PATH "";
+
+    /// Tells what the caller may do.
+    GetRights {} -> Rights as Json, Read, "GET", RIGHTS_PATH "";
+
+    /// Makes a token for reading only, which holds for a week or until its grant is revoked.
+    GrantReading {} -> ReadingToken as Json, Manage, "POST", GRANTS_PATH "/readers";
+
+    /// Tells the truth about a simulated network; `null` for a real one.
+    GetSimulation {} -> Option<SimulationInfo> as Json, Read, "GET", SIMULATION_PATH "";
+
+    /// Sets what is wrong with a node of a simulated network. [`Code::NotFound`] in a real one.
+    SetFaults { node: PublicKey, faults: Faults }
+        -> () as Json, Manage, "POST", SIMULATION_PATH "/nodes/{node}";
 }

@@ -34,6 +34,7 @@ mod saved_job;
 mod scheduling_options;
 mod secret;
 mod service;
+mod simulate;
 mod snapshot;
 mod stat;
 mod status;
@@ -44,6 +45,7 @@ mod up;
 mod validator;
 mod verify;
 mod vouch;
+mod web;
 
 use crate::{advice, launch::Launch, out::Out};
 use clap::{Parser, Subcommand, error::ErrorKind};
@@ -75,6 +77,7 @@ Examples:
   polity snapshot create thesis ~/thesis        saves what has changed
   polity job explain                            says why the last job waits
   polity top                                    shows nodes and jobs live
+  polity web                                    the same in a browser, and more
   polity doctor                                 looks for problems here";
 
 /// Runs programs on machines whose owners do not have to trust each other, and gives back a
@@ -172,6 +175,8 @@ enum Command {
     Cluster(cluster::Command),
     /// Watch nodes, jobs and the ledger live
     Top(top::Args),
+    /// Watch the network, run jobs and verify them in a browser
+    Web(web::Args),
     /// Show blocks, disputes, sanctions and evidence of the ledger
     #[command(subcommand)]
     Ledger(ledger::Command),
@@ -376,6 +381,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Validator(command) => block_on(validator::run(command, context)),
         Command::Cluster(command) => cluster::run(command, context),
         Command::Top(args) => block_on(top::run(args, context)),
+        Command::Web(args) => block_on_and_leave(web::run(args, context)),
         Command::Ledger(command) => block_on(ledger::run(command, context)),
         Command::Key(command) => block_on(key::run(command, context)),
         Command::Completions(args) => completions::run(args, context),

@@ -189,6 +189,9 @@ pub(super) async fn order(
             if result_options.detach && !out.json {
                 out.bytes(format!("{job}\n").as_bytes())?;
             }
+            if result_options.with_page && results.has_receipt() {
+                super::verify::write_page(results.dir(), out)?;
+            }
             // Results are only spread if the run succeeded.
             if let (Some(durability), Exit::Success) = (result_options.durability, exit) {
                 let node = Arc::new(connect::node(data)?);

@@ -130,6 +130,9 @@ pub(super) struct ResultOptions {
     /// Keep the first line once if all outputs begin with it, as CSV files do
     #[arg(long, requires = "collect")]
     pub(super) collect_header: bool,
+    /// Write verify.html beside the receipt: a page with which anybody can verify it in a browser
+    #[arg(long, conflicts_with = "detach")]
+    pub(super) with_page: bool,
     /// Submit the job, print its id, and do not wait
     #[arg(long, conflicts_with = "collect")]
     pub(super) detach: bool,

@@ -73,8 +73,8 @@ impl GivenOptions {
             (ARGS.iter().any(|name| line.has(name)), &ARGS as &[_]),
             (names_tasks, &["each", "input", "null"]),
             (line.has("each"), &["null"]),
-            (line.has("detach"), &["collect", "collect-header", "durability"]),
-            (line.has("collect") || line.has("durability"), &["detach"]),
+            (line.has("detach"), &["collect", "collect-header", "durability", "with-page"]),
+            (["collect", "durability", "with-page"].iter().any(|it| line.has(it)), &["detach"]),
         ] {
             if is_replaced {
                 self.remove(names);

@@ -1,15 +1,20 @@
 //! `polity verify`: checks a receipt with its result files, or evidence, without node and network.
 
 use super::Context;
-use crate::{content::bar::Bar, launch::rerun, out::Tone};
+use crate::{
+    content::bar::Bar,
+    launch::rerun,
+    out::{Out, Tone},
+};
 use client::{
     data::DataDir,
     exit::Exit,
     failure::Failure,
-    text,
-    verify::{self, NetworkPins, RerunInputs},
+    job::interpreter,
+    pins, text,
+    verify::{self, RerunInputs},
 };
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 const AFTER: &str = "\
 For a receipt the command checks whether the files have the bytes that were
@@ -71,6 +76,16 @@ pub(super) struct Args {
     /// For --rerun: run only the tasks with these names
     #[arg(long = "task", value_name = "NAME", num_args = 1.., requires = "rerun")]
     tasks: Vec<String>,
+    /// Also write verify.html beside the receipt: a page that does these checks in a browser
+    #[arg(long)]
+    with_page: bool,
+}
+
+/// Writes `verify.html` into a directory, and says so.
+pub(super) fn write_page(dir: &Path, out: Out) -> Result<(), Failure> {
+    let path = client::page::write(dir)?;
+    out.print_message(format!("To verify in a browser, open {}", text::path(&path)));
+    Ok(())
 }
 
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -80,11 +95,15 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         Some(_) => vec![context.data()?],
         None => [DataDir::own(), DataDir::embedded()].into_iter().flatten().collect(),
     };
-    let pins = NetworkPins::load(args.genesis.as_deref(), &data)?;
+    let pins = pins::load(args.genesis.as_deref(), &data)?;
     let mut checked = verify::check_at(&args.file, args.outputs.as_deref(), &pins)?;
     if args.rerun {
-        let rerun_inputs =
-            RerunInputs { program: args.program, inputs: args.inputs, tasks: args.tasks };
+        let rerun_inputs = RerunInputs {
+            program: args.program,
+            inputs: args.inputs,
+            tasks: args.tasks,
+            interpreters: interpreter::all_installed(),
+        };
         let bar = Bar::of_tasks(context.out);
         let on_progress = |done: usize, all: usize| {
             if done == 0 {
@@ -100,6 +119,10 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     let out = context.out;
     out.data(&checked.json(), || checked.text())?;
+    if args.with_page {
+        let beside = args.file.parent().filter(|_| !args.file.is_dir());
+        write_page(beside.unwrap_or(&args.file), out)?;
+    }
     let exit = checked.exit();
     out.print_message(match exit {
         Exit::Success => match checked.unsuccessful_tasks() {

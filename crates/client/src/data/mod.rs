@@ -33,8 +33,9 @@ pub use process::Process;
 pub use secrets::SECRET_BYTES;
 pub use settings::Settings;
 
+pub use offline::read::genesis as named_genesis;
+
 use crate::{
-    failure::Failure,
     machine, text_file,
     whole_file::{create_new, read_bounded, replace},
 };
@@ -451,18 +452,6 @@ pub fn read_genesis(path: &Path) -> Result<Genesis, Error> {
     let bytes = read_bounded(path, limit_bytes).map_err(|error| Error::io(path, error))?;
     Genesis::decode(&bytes)
         .map_err(|error| Error::Malformed { path: path.into(), reason: error.to_string() })
-}
-
-/// Reads a genesis document from a file that the user named.
-pub fn named_genesis(path: &Path) -> Result<Genesis, Failure> {
-    read_genesis(path).map_err(|error| match error {
-        Error::Io { error, .. } => Failure::file(path, &error),
-        _ => Failure::usage(format!(
-            "{} is not a genesis file, or it is damaged",
-            crate::text::path(path)
-        ))
-        .next("give the file that 'polity found' wrote"),
-    })
 }
 
 fn read_small(path: &Path) -> Result<Option<Vec<u8>>, Error> {

@@ -3,12 +3,11 @@
 mod commander;
 mod family;
 pub mod results;
-mod state;
 mod waves;
 
 pub use commander::{CommandDraft, Commander, Selection, Signer, checked_grants};
 pub use family::{Family, Remaining};
-pub use state::{DeviceState, exit_of};
+pub use offline::devices::{DeviceState, access_text, exit_of};
 pub use waves::Share;
 
 use crate::{failure::Failure, machine};
@@ -20,7 +19,7 @@ use api::{
     },
 };
 use identity::PublicKey;
-use protocol::{JobId, fleet::Access};
+use protocol::{JobId, fleet::Labels};
 
 /// How long the node waits for a transaction before it answers. Devices also come and go without one.
 const WAIT_MS: u64 = 500;
@@ -37,7 +36,10 @@ pub async fn next(node: &impl RequestHandler, last: &CommandInfo) -> Result<Comm
 }
 
 /// The user's commands, latest first. With `all` also those of others that concern the node.
-pub async fn list(node: &impl RequestHandler, all: bool) -> Result<Vec<CommandSummary>, Failure> {
+pub async fn list(
+    node: &(impl RequestHandler + ?Sized),
+    all: bool,
+) -> Result<Vec<CommandSummary>, Failure> {
     Ok(unless_unknown(call(node, ListCommands { all }).await)?.unwrap_or_default())
 }
 
@@ -58,7 +60,7 @@ pub async fn count_running_on(
 }
 
 /// The user's commands that devices may still begin, as jobs.
-pub async fn open_jobs(node: &impl RequestHandler) -> Result<Vec<JobSummary>, Failure> {
+pub async fn open_jobs(node: &(impl RequestHandler + ?Sized)) -> Result<Vec<JobSummary>, Failure> {
     let (commands, now) = (list(node, false).await?, machine::now());
     Ok(commands.iter().filter(|it| it.is_open(now)).map(|it| it.as_job(now)).collect())
 }
@@ -71,14 +73,6 @@ fn unless_unknown<T>(answer: Result<T, ApiError>) -> Result<Option<T>, Failure> 
     }
 }
 
-/// What a command may touch on a device, in words.
-pub fn access_text(access: &Access) -> String {
-    let Access { read, write, devices, env } = access;
-    let kinds = [("read", read), ("write", write), ("device", devices), ("variable", env)];
-    let all =
-        kinds.iter().flat_map(|(kind, names)| names.iter().map(move |it| format!("{kind} {it}")));
-    match access.is_empty() {
-        true => "no files, devices or variables of a node".into(),
-        false => all.collect::<Vec<_>>().join(", "),
-    }
+pub fn label_text(labels: &Labels) -> String {
+    labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
 }

@@ -11,6 +11,7 @@ use crate::{
 use api::{NodeApi, path};
 use identity::PublicKey;
 use objects::{Cid, Codec};
+use offline::devices::files_of;
 use protocol::{
     Genesis, JobId,
     fleet::{CommandReceipt, CommandReport, ProvenDevice},
@@ -19,39 +20,11 @@ use protocol::{
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 /// Small files that are fetched together.
 const GROUP_FILES: usize = 64;
-
-/// A file that a device has signed.
-pub struct OutputFile {
-    pub device: PublicKey,
-    /// Below the directory of the results.
-    pub path: PathBuf,
-    pub cid: Cid,
-}
-
-/// All files of a receipt. A device's directory has the end of its key as its name, or the whole key if
-/// two ends differ only in their case.
-pub fn files_of(report: &CommandReport) -> Vec<OutputFile> {
-    let mut users: BTreeMap<String, usize> = BTreeMap::new();
-    for proven in &report.devices {
-        *users.entry(proven.device.short().to_lowercase()).or_default() += 1;
-    }
-    let of_device = |ProvenDevice { device, record, files, .. }: &ProvenDevice| {
-        let is_unique = users[&device.short().to_lowercase()] == 1;
-        let dir = PathBuf::from(if is_unique { device.short() } else { device.to_string() });
-        let streams =
-            record.iter().flat_map(|(_, it)| [("stdout", it.stdout), ("stderr", it.stderr)]);
-        let streams = streams.filter_map(|(name, cid)| Some((dir.join(name), cid?)));
-        let files = files.iter().map(|file| (dir.join("files").join(&file.path), file.cid));
-        let file = |(path, cid)| OutputFile { device: *device, path, cid };
-        streams.chain(files).map(file).collect::<Vec<_>>()
-    };
-    report.devices.iter().flat_map(of_device).collect()
-}
 
 /// Checks that a directory is new or empty, or has the results of `job`.
 pub fn check_directory(dir: &Path, job: Option<JobId>) -> Result<(), Failure> {

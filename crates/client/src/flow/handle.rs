@@ -76,7 +76,7 @@ impl<N: NodeApi> FlowHandle<'_, N> {
 ///
 /// # Errors
 /// Why the node does not answer.
-pub async fn list_if_supported(node: &impl NodeApi) -> Result<Vec<FlowInfo>, ApiError> {
+pub async fn list_if_supported(node: &(impl NodeApi + ?Sized)) -> Result<Vec<FlowInfo>, ApiError> {
     match call(node, ListFlows {}).await {
         Err(error) if matches!(error.code, Code::Unsupported | Code::NotFound) => Ok(Vec::new()),
         answer => answer,

@@ -53,6 +53,11 @@ pub const INTERPRETERS: [Interpreter; 2] = [
     },
 ];
 
+/// The files of all interpreters that are installed.
+pub fn all_installed() -> Vec<PathBuf> {
+    INTERPRETERS.iter().filter_map(Interpreter::installed).collect()
+}
+
 impl Interpreter {
     /// The interpreter of a script.
     pub fn of(script: &Path) -> Option<&'static Self> {

@@ -1,5 +1,7 @@
 //! Tracks the stage of every task from the events of a job. Events may be repeated from the start.
 
+pub use crate::text::reason_text;
+
 use crate::exit::Exit;
 use identity::PublicKey;
 use protocol::{End, Height, JobEvent, NotAgreed, Outcome, OutcomeDigest, TaskIndex};
@@ -262,31 +264,6 @@ fn required_rank(wait: Wait) -> u8 {
         Wait::Outcome => 2,
         Wait::Agreed => 3,
         Wait::Final => 4,
-    }
-}
-
-/// Why a task ended without agreement, as text.
-pub fn reason_text(why: &NotAgreed) -> &'static str {
-    match why {
-        NotAgreed::Dissent => {
-            "not agreed: nodes gave different results, and the validators have not decided"
-        }
-        NotAgreed::Undecided => {
-            "not agreed: nodes gave different results, and the validators could not decide"
-        }
-        NotAgreed::Refuted => {
-            "not agreed: the validators found that every node gave a wrong result"
-        }
-        NotAgreed::Expired => "not agreed: the job ran out of time",
-        NotAgreed::NoCandidates => "not agreed: too few nodes could run it",
-        NotAgreed::Cancelled => "cancelled",
-        NotAgreed::RefusedByLedger => {
-            "not agreed: the ledger refused the result, or the job ran out of time before"
-        }
-        NotAgreed::Poison => {
-            "not agreed: every node that tried the task failed, so no further node was asked"
-        }
-        NotAgreed::After(_) => "not run: a job that it waited for did not succeed",
     }
 }
 

@@ -3,7 +3,6 @@
 
 pub mod argument;
 mod changed_results;
-pub mod content;
 mod csv;
 pub mod deadline;
 mod dir_lock;
@@ -18,8 +17,6 @@ pub mod inputs;
 pub mod interpreter;
 pub mod job_progress;
 pub mod known;
-pub mod layout;
-pub mod manifest;
 pub mod names;
 pub mod order;
 mod param_file;
@@ -38,3 +35,5 @@ mod stall;
 pub mod standing;
 pub mod upload;
 mod written_files;
+
+pub use offline::{content, layout, manifest};

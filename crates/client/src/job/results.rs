@@ -1,12 +1,14 @@
 //! Writes the results of a run into its output directory.
 
+pub use super::layout::job_in;
 pub use super::replacement::Replacement;
+
 use super::{
     changed_results::ChangedResults,
     content::Content,
     dir_lock::DirLock,
     fetch,
-    layout::{self, LOCK, OWN_DIR, RECEIPT, RECEIPTS, ResultFile},
+    layout::{self, LOCK, OWN_DIR, RECEIPT, RECEIPTS, ResultFile, known_receipt},
     manifest::{self, Manifest},
     replacement::{self, EarlierRun},
     written_files,
@@ -145,11 +147,6 @@ pub fn default_dir(program: &str, id: impl ToString) -> PathBuf {
     PathBuf::from(format!("polity-{program}-{}", text::short_id(id)))
 }
 
-/// The job that the results in a directory belong to, if the directory says so.
-pub fn job_in(dir: &Path) -> Option<JobId> {
-    fs::read_to_string(dir.join(OWN_DIR).join("job")).ok()?.trim().parse().ok()
-}
-
 impl ResultsDir {
     /// Opens the directory for a run. It must be empty or have results of the same run.
     pub fn open(dir: PathBuf, manifest: Manifest, limit_bytes: u64) -> Result<Self, Failure> {
@@ -277,6 +274,10 @@ impl ResultsDir {
             fs::write(&path, bytes).map_err(|error| Failure::file(&path, &error))?;
         }
         Ok(())
+    }
+
+    pub fn has_receipt(&self) -> bool {
+        written_files::has_receipt(&self.dir)
     }
 
     pub fn known_receipt(&self, job: &JobId) -> PathBuf {
@@ -470,11 +471,6 @@ impl ResultsDir {
             let _ = fs::remove_dir(self.dir);
         }
     }
-}
-
-/// The path in `dir` for the receipt of an earlier job.
-pub fn known_receipt(dir: &Path, job: &JobId) -> PathBuf {
-    dir.join(OWN_DIR).join(RECEIPTS).join(format!("{job}.polity"))
 }
 
 fn has_run(dir: &Path, run: &Digest) -> bool {

@@ -1,6 +1,6 @@
 //! The file `service.toml`, which `docs/services.md` describes.
 
-use crate::{failure::Failure, quantity, text, text_file};
+use crate::{failure::Failure, text, text_file};
 use protocol::service::{Access, NetworkRule, Resources, Transport};
 use serde::{Deserialize, Deserializer, de::Error};
 use std::{
@@ -98,11 +98,11 @@ impl Limits {
 }
 
 fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
-    quantity::parse_size(&String::deserialize(from)?).map(Some).map_err(D::Error::custom)
+    text::parse_size(&String::deserialize(from)?).map(Some).map_err(D::Error::custom)
 }
 
 fn milliseconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
-    quantity::parse_duration(&String::deserialize(from)?)
+    text::parse_duration(&String::deserialize(from)?)
         .map(text::as_ms)
         .map(Some)
         .map_err(D::Error::custom)

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 /// Adds the routes of the server that have a stream.
 pub(super) fn describe(operations: &mut Operations) {
     jobs(operations);
+    changes(operations);
     files(operations);
     storage(operations);
     flow_source(operations);
@@ -32,6 +33,14 @@ fn jobs(operations: &mut Operations) {
     let mut follow = operation("FollowJob", about, json!({ path::NDJSON: lines(&event) }));
     follow["parameters"] = json!([job]);
     operations.add("GET", &format!("{}/{{job}}/events", path::JOBS_PATH), follow);
+}
+
+fn changes(operations: &mut Operations) {
+    let event = operations.schema::<api::Changes>();
+    let about = "Tells what changes in the node, one JSON object per line, so that a view knows when \
+                 to ask again. The stream ends only with the node.";
+    let follow = operation("FollowChanges", about, json!({ path::NDJSON: lines(&event) }));
+    operations.add("GET", path::EVENTS_PATH, follow);
 }
 
 fn files(operations: &mut Operations) {

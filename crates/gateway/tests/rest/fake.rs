@@ -364,6 +364,13 @@ impl RequestHandler for FakeNode {
             | Any::RemoveService(_)
             | Any::GetServiceLog(_)
             | Any::GetBoxes(_) => crate::services::answer(request),
+            Any::RepeatJob(_)
+            | Any::ListBlocks(_)
+            | Any::GetRights(_)
+            | Any::ListProtected(_)
+            | Any::GrantReading(_)
+            | Any::GetSimulation(_)
+            | Any::SetFaults(_) => crate::live::answer(request),
         }
     }
 }

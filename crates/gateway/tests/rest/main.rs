@@ -9,6 +9,7 @@ mod files;
 mod fleet;
 mod flows;
 mod ledger_samples;
+mod live;
 mod node_samples;
 mod openapi;
 mod orders;

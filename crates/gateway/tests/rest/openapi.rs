@@ -26,7 +26,7 @@ async fn document(server: &TestServer) -> Value {
 
 /// A request for every operation that answers with JSON: method, path and body. `JOB`, `CID`, `KEY`
 /// and `DIGEST` stand for values.
-const REQUESTS: [(&str, &str, &str); 94] = [
+const REQUESTS: [(&str, &str, &str); 101] = [
     ("POST", "/v1/jobs", r#"{"program":"CID"}"#),
     ("GET", "/v1/jobs", ""),
     ("GET", "/v1/jobs/JOB?from=3", ""),
@@ -105,6 +105,13 @@ const REQUESTS: [(&str, &str, &str); 94] = [
     ("POST", "/v1/signers", r#"{"name":"a","public_key":""}"#),
     ("DELETE", "/v1/signers/a", ""),
     ("POST", "/v1/services", r#"{"service":"a","order":{"program":"CID"}}"#),
+    ("POST", "/v1/jobs/JOB/repetitions", "{}"),
+    ("GET", "/v1/ledger/blocks?below=9", ""),
+    ("GET", "/v1/storage/where?after=CID", ""),
+    ("GET", "/v1/rights", ""),
+    ("POST", "/v1/grants/readers", "{}"),
+    ("GET", "/v1/simulation", ""),
+    ("POST", "/v1/simulation/nodes/KEY", r#"{"faults":{"lies":true}}"#),
     ("GET", "/v1/services", ""),
     ("GET", "/v1/services/a", ""),
     ("POST", "/v1/services/a/changes", r#"{"change":{"scale":{"instances":2}}}"#),

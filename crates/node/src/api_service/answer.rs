@@ -12,13 +12,14 @@ use api::{
             CheckName, CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults,
             GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence,
             GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt,
-            GetService, GetServiceLog, GetStatus, GetStoreStats, GetTx, GetValidators, HasBlocks,
-            Invite, ListCommands, ListDevices, ListDisputes, ListEvidence, ListFlowOrders,
-            ListFlows, ListJobs, ListNodes, ListPins, ListRecords, ListRecoveries, ListResults,
-            ListSanctions, ListServices, LocateObject, MergeRecord, OrderCommand, OrderJob,
-            PauseJob, ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName,
-            RemoveNode, RemovePin, RemoveService, RemoveSigner, ResumeJob, RevokeGrant, RunService,
-            SearchNames, SetName, StartFlow, SyncCatalog, TraceLine,
+            GetRights, GetService, GetServiceLog, GetSimulation, GetStatus, GetStoreStats, GetTx,
+            GetValidators, GrantReading, HasBlocks, Invite, ListBlocks, ListCommands, ListDevices,
+            ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins,
+            ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
+            LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob, ProposeRecovery,
+            ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode, RemovePin,
+            RemoveService, RemoveSigner, RepeatJob, ResumeJob, RevokeGrant, RunService,
+            SearchNames, SetFaults, SetName, StartFlow, SyncCatalog, TraceLine,
         },
     },
 };
@@ -44,6 +45,18 @@ impl RequestHandler for ApiService {
             }
             Any::GetServiceLog(request) => GetServiceLog::reply(self.services.log(request)),
             Any::GetBoxes(GetBoxes {}) => GetBoxes::reply(self.services.box_support()),
+            Any::ListBlocks(ListBlocks { below }) => ListBlocks::reply(self.list_blocks(below)),
+            Any::GetRights(GetRights {}) => {
+                GetRights::reply(async move { Ok(api::Rights::of(&caller)) })
+            }
+            Any::GrantReading(GrantReading {}) => {
+                GrantReading::reply(async { self.grant_reading() })
+            }
+            Any::GetSimulation(GetSimulation {}) => GetSimulation::reply(async { Ok(None) }),
+            Any::SetFaults(_) => SetFaults::reply(async {
+                Err(api::ApiError::new(api::Code::NotFound, "this network is not simulated"))
+            }),
+            Any::RepeatJob(RepeatJob { job }) => RepeatJob::reply(self.repeat_job(job)),
             Any::ListJobs(ListJobs {}) => ListJobs::reply(self.list_jobs()),
             Any::OrderJob(OrderJob { order }) => OrderJob::reply(self.order_job(order)),
             Any::AddTasks(request) => AddTasks::reply(self.add_tasks(request)),
@@ -139,6 +152,9 @@ impl RequestHandler for ApiService {
                 RemovePin::reply(self.remove_pin(root, label))
             }
             Any::GetStoreStats(GetStoreStats {}) => GetStoreStats::reply(self.store_statistics()),
+            Any::ListProtected(ListProtected { after }) => {
+                ListProtected::reply(async move { Ok(self.list_protected(after)) })
+            }
             Any::LocateObject(LocateObject { object }) => {
                 LocateObject::reply(self.locate_object(object))
             }

@@ -6,16 +6,17 @@ mod attestations;
 mod cluster;
 mod commands;
 mod devices;
-mod disputes;
+pub(crate) mod disputes;
 mod evidence;
 mod final_tx;
-mod finished_job;
+pub(crate) mod finished_job;
 mod flows;
 mod interpreters;
-mod jobs;
+pub(crate) mod jobs;
 mod keyed_orders;
 mod listed_tables;
-mod live_job;
+pub(crate) mod live_job;
+mod live_view;
 mod maintenance;
 mod names;
 mod object_store;
@@ -182,13 +183,9 @@ impl ApiService {
     }
 
     fn list_nodes(&self) -> Vec<NodeInfo> {
-        let loads = |work: &work::Work| {
-            work.nodes().map(|view| (view.node, view.load)).collect::<BTreeMap<_, _>>()
-        };
-        let (loads, _) = self.home.cluster.read_local(loads);
-        let ledger = self.home.chain.ledger();
-        let roster = ledger.roster();
-        let connected = self.connected_nodes();
+        let (ledger, connected) = (self.home.chain.ledger(), self.connected_nodes());
+        let (nodes, _) =
+            self.home.cluster.read_local(|work| admitted_nodes(&ledger, work, &connected));
         let addresses_of = |node: &PublicKey| {
             if *node == self.me() {
                 return self.network.addresses().iter().map(ToString::to_string).collect();
@@ -202,28 +199,20 @@ impl ApiService {
                 Some((info.profile?, info.rtt_ms))
             })
         };
-        roster
-            .nodes()
-            .map(|(node, record)| (node, record, roster.party_of_node(node).unwrap_or(*node)))
-            .map(|(node, record, party)| (node, record, party, reach::of_peer(&self.network, node)))
-            .map(|(node, record, party, (reach, relay))| NodeInfo {
-                node: *node,
-                owner: record.owner,
-                owner_name: roster.owner(&record.owner).map(|o| o.name.clone()).unwrap_or_default(),
-                party,
-                barred_until: roster.barred_until(&party),
-                lost: disputes::lost_rights(&ledger, &record.owner),
-                validator: ledger.validators().contains(node),
-                connected: connected.contains(node),
+        let with_peer_details = |info: NodeInfo| {
+            let node = &info.node;
+            let (reach, relay) = reach::of_peer(&self.network, node);
+            NodeInfo {
                 addresses: addresses_of(node),
                 reach,
                 relay,
                 about: self.peer_info.of(node).map(|info| info.about),
                 profile: measured(node).map(|(profile, _)| profile),
                 rtt_ms: measured(node).map(|(_, rtt_ms)| rtt_ms),
-                load: loads.get(node).cloned(),
-            })
-            .collect()
+                ..info
+            }
+        };
+        nodes.into_iter().map(with_peer_details).collect()
     }
 
     async fn final_block(&self, height: Height) -> Result<FinalBlock, ApiError> {
@@ -325,6 +314,37 @@ impl ApiService {
     }
 }
 
+/// All admitted nodes, with what the ledger and the queue know about them.
+pub(crate) fn admitted_nodes(
+    ledger: &ledger::Ledger,
+    work: &work::Work,
+    connected: &BTreeSet<PublicKey>,
+) -> Vec<NodeInfo> {
+    let roster = ledger.roster();
+    let mut loads: BTreeMap<_, _> = work.nodes().map(|view| (view.node, view.load)).collect();
+    roster
+        .nodes()
+        .map(|(node, record)| (node, record, roster.party_of_node(node).unwrap_or(*node)))
+        .map(|(node, record, party)| NodeInfo {
+            node: *node,
+            owner: record.owner,
+            owner_name: roster.owner(&record.owner).map(|o| o.name.clone()).unwrap_or_default(),
+            party,
+            barred_until: roster.barred_until(&party),
+            lost: disputes::lost_rights(ledger, &record.owner),
+            validator: ledger.validators().contains(node),
+            connected: connected.contains(node),
+            addresses: Vec::new(),
+            reach: None,
+            relay: None,
+            about: None,
+            profile: None,
+            rtt_ms: None,
+            load: loads.remove(node),
+        })
+        .collect()
+}
+
 fn object_unavailable(error: storage::exchange::FetchError) -> ApiError {
     ApiError::new(Code::ObjectUnavailable, error.to_string())
         .next("try again when more nodes are connected: polity node list")
@@ -355,6 +375,10 @@ impl NodeApi for ApiService {
 
     fn events(&self, job: JobId) -> Reply<'_, JobEvents> {
         self.follow_job(job).boxed()
+    }
+
+    fn changes(&self) -> Reply<'_, api::ChangeEvents> {
+        std::future::ready(Ok(self.follow_changes())).boxed()
     }
 
     fn authenticate(&self, token: &GrantToken) -> Result<Caller, ApiError> {

@@ -97,6 +97,15 @@ impl ApiService {
         Ok(all)
     }
 
+    pub(super) fn list_protected(&self, after: Option<Cid>) -> Vec<Cid> {
+        let Maintenance { shard_manager, members, .. } = &self.maintenance;
+        let owner = members.owner_of(&self.me());
+        let manifests = shard_manager.manifests().into_iter().map(|(_, manifest)| manifest);
+        let own = manifests.filter(|manifest| members.owner_of(&manifest.by) == owner);
+        let roots: std::collections::BTreeSet<_> = own.map(|it| it.payload.root).collect();
+        roots.into_iter().filter(|root| Some(*root) > after).take(api::path::PINS).collect()
+    }
+
     fn locations_info(&self, manifest: Cid, found: erasure::ShardLocations) -> ProtectedObjectInfo {
         let ledger = self.home.chain.ledger();
         let roster = ledger.roster();

@@ -8,7 +8,7 @@ use api::{
 };
 use identity::{Digest, Signed, canonical};
 use objects::{Block, Cid, Codec, FileWalker};
-use protocol::{Job, Scheduling, TaskIndex, TaskTable, limits, port::Blobs};
+use protocol::{Job, JobId, Scheduling, TaskIndex, TaskTable, limits, port::Blobs};
 use std::collections::{BTreeMap, btree_map::Entry};
 
 impl ApiService {
@@ -52,6 +52,32 @@ impl ApiService {
             }
         };
         Ok(describe(&job, verify_reason, repeated))
+    }
+
+    pub(super) async fn repeat_job(&self, job: JobId) -> Result<OrderedJob, ApiError> {
+        let (owner, key) = self.owner_key()?;
+        let no_tasks = TaskIndex(u32::MAX);
+        let earlier = self.job_detail(job, no_tasks).await?.order.payload;
+        if earlier.kind.accepts_tasks() {
+            let message = "a standing order has no tasks of its own that could run again";
+            return Err(ApiError::new(Code::Refused, message).next("order a new one"));
+        }
+        let issued = self.home.clock.now();
+        let job = Job {
+            home: self.me(),
+            engine: self.fingerprint,
+            issued,
+            expires: issued.after_ms(earlier.expires.since_ms(earlier.issued)),
+            nonce: random_nonce()?,
+            terms: Scheduling { deadline: None, ..earlier.terms },
+            owner: (owner != key.public()).then_some(owner),
+            ..earlier
+        };
+        let ordered = describe(&job, format!("{}, as ordered before", job.verification), false);
+        let order = Signed::new(job, self.home.chain.network(), &key);
+        self.admit_and_log(Submission { order, after: Vec::new(), blobs: blobs_of(Vec::new()) })
+            .await?;
+        Ok(ordered)
     }
 
     /// The job that was ordered with the key of this nonce.
@@ -166,7 +192,7 @@ pub(crate) fn table_block(table: &TaskTable) -> Result<Block, ApiError> {
     Err(ApiError::new(Code::TooLarge, message).next("order several jobs"))
 }
 
-fn random_nonce() -> Result<Digest, ApiError> {
+pub(super) fn random_nonce() -> Result<Digest, ApiError> {
     let mut nonce = [0; 32];
     getrandom::fill(&mut nonce).map_err(internal)?;
     Ok(Digest(nonce))

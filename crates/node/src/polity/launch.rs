@@ -2,12 +2,24 @@
 
 use crate::logging;
 use anyhow::Context;
+use api::NodeApi;
 use cli::{Background, Launch, PermanentFailure, Ready, UpOptions};
-use client::{data::DataDir, job::program::ProgramRecords, verify::RerunOrder};
+use client::{
+    data::DataDir,
+    job::program::ProgramRecords,
+    node::{RunningView, SimulationOptions, ViewedNode},
+    verify::RerunOrder,
+};
+use futures::future::LocalBoxFuture;
 use identity::Digest;
 use node::{Confirm, LocalEngines, Node, NodeOptions, NodePlan, RestartedCluster};
 use protocol::Outcome;
-use std::{io::IsTerminal, path::Path, sync::Mutex};
+use std::{
+    io::IsTerminal,
+    net::SocketAddr,
+    path::Path,
+    sync::{Arc, Mutex},
+};
 use tokio::{
     io::AsyncReadExt,
     signal::unix::{SignalKind, signal},
@@ -65,6 +77,18 @@ impl Launch for NodeLauncher {
     fn rerun(&self, order: RerunOrder) -> anyhow::Result<Outcome> {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         runtime.block_on(node::run_task(&self.engines, order))
+    }
+
+    fn simulate(&self, options: SimulationOptions) -> anyhow::Result<Arc<dyn NodeApi>> {
+        node::simulate(options)
+    }
+
+    fn serve_view(
+        &self,
+        viewed: ViewedNode,
+        addr: SocketAddr,
+    ) -> LocalBoxFuture<'static, anyhow::Result<Box<dyn RunningView>>> {
+        Box::pin(node::serve_view(viewed, addr))
     }
 
     fn plan(&self, data: &DataDir) -> anyhow::Result<NodePlan> {

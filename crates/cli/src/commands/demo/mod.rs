@@ -293,6 +293,7 @@ impl Demo<'_> {
             }
             self.print_indented(&format!(
                 "polity verify {dir}/out --genesis {dir}/genesis.polity\n\
+                 polity verify {dir}/out --with-page (and then the same in a browser)\n\
                  polity up --data {dir}/owner-1      (and owner-2, owner-3, … likewise)\n\
                  polity ledger head --data {dir}/owner-1"
             ));
@@ -324,7 +325,7 @@ fn rerun_inputs(plan: &Plan, order: &run_command::Args) -> RerunInputs {
         Content::Bytes(_) => None,
     });
     let program = Some(order.program().to_path_buf());
-    RerunInputs { program, inputs: files.collect(), tasks: Vec::new() }
+    RerunInputs { program, inputs: files.collect(), ..RerunInputs::default() }
 }
 
 /// The engine may need its own runtime, which cannot start on a thread that already has one.
@@ -379,7 +380,7 @@ mod tests {
         let rerun_inputs = RerunInputs {
             program: Some(world.path("program.wasm")),
             inputs: vec![world.path("in")],
-            tasks: Vec::new(),
+            ..RerunInputs::default()
         };
         for (engine, exit) in [(Engine::Right, Exit::Success), (Engine::Wrong, Exit::Unverified)] {
             let launch = FakeLaunch { engine, ..FakeLaunch::default() };

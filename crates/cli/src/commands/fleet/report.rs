@@ -1,5 +1,7 @@
 //! Tables and JSON about commands and their devices.
 
+pub(in crate::commands) use client::fleet::label_text;
+
 use crate::{
     id_lookup::{ItemNames, find_id},
     out,
@@ -12,7 +14,7 @@ use client::{failure::Failure, fleet::DeviceState, machine, text};
 use identity::PublicKey;
 use protocol::{
     End, Kind,
-    fleet::{DeviceEnd, DeviceInfo, DeviceStatus, Follows, Halt, Labels},
+    fleet::{DeviceEnd, DeviceInfo, DeviceStatus, Follows, Halt},
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -62,10 +64,6 @@ impl DeviceNames {
             None => device.short(),
         }
     }
-}
-
-pub(in crate::commands) fn label_text(labels: &Labels) -> String {
-    labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
 }
 
 pub(in crate::commands) fn presence(online: Option<bool>) -> &'static str {

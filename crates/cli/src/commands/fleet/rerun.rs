@@ -97,6 +97,7 @@ pub(super) async fn follow_up(
         output: results.output,
         dry_run,
         detach: results.detach,
+        with_page: results.with_page,
         // The ledger lets no device complete a rerun or a rollback twice.
         fresh: true,
     };

@@ -78,6 +78,7 @@ pub(in crate::commands) fn run(
             dry_run,
             fresh,
             detach: options.result_options.detach,
+            with_page: options.result_options.with_page,
         };
         submit(&commander, request, context).await
     })

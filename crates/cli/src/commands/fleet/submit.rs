@@ -39,6 +39,7 @@ pub(super) struct CommandRequest<'a> {
     pub(super) output: Option<PathBuf>,
     pub(super) dry_run: bool,
     pub(super) detach: bool,
+    pub(super) with_page: bool,
     /// Give the command even if the same one is running.
     pub(super) fresh: bool,
 }
@@ -84,7 +85,8 @@ pub(super) async fn submit(
     request: CommandRequest<'_>,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    let CommandRequest { draft, plans, forbidden, name, output, dry_run, detach, fresh } = request;
+    let CommandRequest { draft, plans, forbidden, name, output, dry_run, detach, with_page, fresh } =
+        request;
     let (command, out) = (draft.command.clone(), context.out);
     let order = commander.sign(draft).await?;
     out.print_message(headline(&command));
@@ -116,7 +118,11 @@ pub(super) async fn submit(
     }
     out.print_message(format!("job {job}"));
     let dir = output.unwrap_or_else(|| default_dir(name, job));
-    follow::follow(&commander.node, &commander.genesis, info, &dir, context).await
+    let exit = follow::follow(&commander.node, &commander.genesis, info, &dir, context).await?;
+    if with_page && exit != Exit::Interrupted {
+        crate::commands::verify::write_page(&dir, out)?;
+    }
+    Ok(exit)
 }
 
 fn headline(command: &Command) -> String {

@@ -9,6 +9,8 @@ mod publish;
 mod run;
 mod transfer;
 
+pub(super) use publish::listen_address;
+
 use super::Context;
 use api::{
     Client, ServiceChange, ServiceInfo,

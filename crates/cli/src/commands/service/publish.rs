@@ -53,7 +53,7 @@ pub(in crate::commands) struct Args {
     #[arg(value_name = "NAME")]
     name: String,
     /// Where your node listens. :PORT is every address of its machine
-    #[arg(long, value_name = "[IP]:PORT", value_parser = address, required_unless_present = "remove")]
+    #[arg(long, value_name = "[IP]:PORT", value_parser = listen_address, required_unless_present = "remove")]
     listen: Option<SocketAddr>,
     /// The slot. Default: http, or the first
     #[arg(long, value_name = "SLOT")]
@@ -66,7 +66,7 @@ pub(in crate::commands) struct Args {
     remove: bool,
 }
 
-fn address(text: &str) -> Result<SocketAddr, &'static str> {
+pub(in crate::commands) fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
     let whole = text
         .strip_prefix(':')
         .map_or(text.replace("localhost:", "127.0.0.1:"), |port| format!("0.0.0.0:{port}"));

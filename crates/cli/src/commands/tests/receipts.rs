@@ -223,7 +223,12 @@ fn a_wrong_program_or_task_for_a_rerun_is_named() {
     world.write("other.wasm", b"\0asm of another program");
     let rerun = |tasks: Vec<String>| {
         let program = Some(world.path("other.wasm"));
-        let rerun_inputs = RerunInputs { program, inputs: vec![world.path("in")], tasks };
+        let rerun_inputs = RerunInputs {
+            program,
+            inputs: vec![world.path("in")],
+            tasks,
+            ..RerunInputs::default()
+        };
         let mut checked = Checked::Receipt(Box::new(world.check_receipt()));
         checked.rerun(&rerun_inputs, &|_| Err("it must not run".into()), &|_, _| {}).unwrap_err()
     };

@@ -50,7 +50,7 @@ fn rerun(world: &World, file: &str, engine: Engine) -> Checked {
     let rerun_inputs = RerunInputs {
         program: Some(world.path("program.wasm")),
         inputs: vec![world.path("in")],
-        tasks: Vec::new(),
+        ..RerunInputs::default()
     };
     let mut checked = check(world, file);
     checked.rerun(&rerun_inputs, &|order| launch::rerun(&launch, order), &|_, _| {}).unwrap();
@@ -327,7 +327,7 @@ fn a_successful_rerun_does_not_hide_changed_files_or_missing_pins() {
     let rerun_inputs = RerunInputs {
         program: Some(world.path("program.wasm")),
         inputs: vec![world.path("in/lie.csv")],
-        tasks: Vec::new(),
+        ..RerunInputs::default()
     };
     unpinned
         .rerun(&rerun_inputs, &|order| launch::rerun(&FakeLaunch::default(), order), &|_, _| {})
@@ -340,7 +340,7 @@ fn missing_files_for_a_rerun_are_listed() {
     let world = world_with_lies();
     let mut checked = check(&world, "out/receipt.polity");
     let inputs = vec![world.path("in/a.csv")];
-    let rerun_inputs = RerunInputs { program: None, inputs, tasks: Vec::new() };
+    let rerun_inputs = RerunInputs { program: None, inputs, ..RerunInputs::default() };
     let failure = checked
         .rerun(&rerun_inputs, &|order| launch::rerun(&FakeLaunch::default(), order), &|_, _| {})
         .unwrap_err();

@@ -69,6 +69,22 @@ fn restarted_cluster() -> RestartedCluster {
 }
 
 impl Launch for FakeLaunch {
+    fn simulate(
+        &self,
+        _: client::node::SimulationOptions,
+    ) -> anyhow::Result<std::sync::Arc<dyn api::NodeApi>> {
+        anyhow::bail!("this launcher simulates nothing")
+    }
+
+    fn serve_view(
+        &self,
+        _: client::node::ViewedNode,
+        _: std::net::SocketAddr,
+    ) -> futures::future::LocalBoxFuture<'static, anyhow::Result<Box<dyn client::node::RunningView>>>
+    {
+        Box::pin(async { anyhow::bail!("this launcher serves nothing") })
+    }
+
     fn check(&self, options: &NodeOptions) -> anyhow::Result<()> {
         self.plan(&options.data).map(drop)
     }

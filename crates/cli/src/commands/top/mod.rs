@@ -7,7 +7,7 @@ mod plain;
 mod tests;
 mod view;
 
-use super::Context;
+use super::{Context, simulate::SimulateOptions};
 use crate::connect;
 use api::{Code, NodeApi};
 use client::{exit::Exit, failure::Failure, flow::list_if_supported};
@@ -17,7 +17,7 @@ use futures::{
     future::{LocalBoxFuture, try_join5},
 };
 use keys::KeyReader;
-use std::{io::IsTerminal, time::Duration};
+use std::{io::IsTerminal, sync::Arc, time::Duration};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use view::{Key, View};
 
@@ -35,7 +35,8 @@ Keys:
 Examples:
   polity top
   polity top --once            once, as plain text, for pipes and logs
-  polity top --once --json";
+  polity top --once --json
+  polity top --simulate        a simulated network with three liars";
 
 /// `polity top`
 #[derive(Debug, clap::Args)]
@@ -44,6 +45,8 @@ pub(super) struct Args {
     /// Print the current state once, as plain text
     #[arg(long)]
     once: bool,
+    #[command(flatten)]
+    simulation: SimulateOptions,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -53,18 +56,25 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Err(Failure::usage("the live view needs a terminal")
             .next("print the state once with: polity top --once"));
     }
-    let node = connect::node(&context.data()?)?;
+    let node: Arc<dyn NodeApi> = match args.simulation.chosen() {
+        Some(options) => context
+            .launch
+            .simulate(options)
+            .map_err(|error| Failure::usage(format!("{error:#}")))?,
+        None => Arc::new(connect::node(&context.data()?)?),
+    };
+    let node = &*node;
     let mut facts = Facts::default();
-    facts.add(query(&node).await?);
+    facts.add(query(node).await?);
     if args.once {
         out.data(&facts.json(), || plain::text(&facts))?;
         return Ok(Exit::Success);
     }
-    run_live(&node, facts).await
+    run_live(node, facts).await
 }
 
 /// Sends all queries of one update at the same time.
-async fn query(node: &impl NodeApi) -> Result<facts::Answer, Failure> {
+async fn query(node: &dyn NodeApi) -> Result<facts::Answer, Failure> {
     let jobs = async {
         match node.jobs().await {
             Ok(jobs) => Ok((jobs, None)),
@@ -86,7 +96,7 @@ async fn query(node: &impl NodeApi) -> Result<facts::Answer, Failure> {
 }
 
 /// Updates the screen until the user quits.
-async fn run_live(node: &impl NodeApi, mut facts: Facts) -> Result<Exit, Failure> {
+async fn run_live(node: &dyn NodeApi, mut facts: Facts) -> Result<Exit, Failure> {
     let mut terminal = ratatui::try_init().map_err(Failure::internal)?;
     let shown = watch(node, &mut facts, &mut terminal).await;
     // The terminal must be restored after errors too.
@@ -95,7 +105,7 @@ async fn run_live(node: &impl NodeApi, mut facts: Facts) -> Result<Exit, Failure
 }
 
 async fn watch(
-    node: &impl NodeApi,
+    node: &dyn NodeApi,
     facts: &mut Facts,
     terminal: &mut ratatui::DefaultTerminal,
 ) -> Result<(), Failure> {

@@ -91,6 +91,13 @@ impl RequestHandler for FakePolity {
             | Any::RemoveService(_)
             | Any::GetServiceLog(_)
             | Any::GetBoxes(_)
+            | Any::RepeatJob(_)
+            | Any::ListBlocks(_)
+            | Any::GetRights(_)
+            | Any::ListProtected(_)
+            | Any::GrantReading(_)
+            | Any::GetSimulation(_)
+            | Any::SetFaults(_)
             | Any::ChangeKey(_) => {
                 let error =
                     api::ApiError::new(api::Code::NotFound, "this polity has no such request");

@@ -1,0 +1,122 @@
+//! What a live view needs: news of changes, the ledger in words, the caller's rights, and the controls
+//! of a simulated network.
+
+use crate::ApiError;
+use identity::{Digest, PublicKey};
+use protocol::{Height, Time, port::Events};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A part of what a node knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Topic {
+    /// Blocks, disputes, sanctions, and the members of the network.
+    Ledger,
+    /// Which nodes are connected.
+    Peers,
+    /// Jobs, flows, services, and the load of nodes.
+    Work,
+}
+
+impl Topic {
+    pub const ALL: [Self; 3] = [Self::Ledger, Self::Peers, Self::Work];
+}
+
+/// What has changed since the last event. The first event has all topics. Events come at most every
+/// [`Self::PAUSE_MS`] and at least every [`Self::SILENCE_MS`], then without a topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Changes {
+    pub changed: BTreeSet<Topic>,
+}
+
+impl Changes {
+    pub const PAUSE_MS: u64 = 500;
+    pub const SILENCE_MS: u64 = 5_000;
+}
+
+/// A stream that ends only with the node.
+pub type ChangeEvents = Events<Result<Changes, ApiError>>;
+
+/// A final block, for people.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BlockSummary {
+    pub height: Height,
+    pub time: Time,
+    pub proposer: Option<PublicKey>,
+    pub transactions: u32,
+    /// What the first transactions say, at most [`Self::SAID`].
+    pub says: Vec<String>,
+}
+
+impl BlockSummary {
+    pub const SAID: usize = 10;
+    /// The most blocks in one list.
+    pub const LISTED: usize = 25;
+}
+
+/// What a caller may do besides reading.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Rights {
+    /// Run, pause and cancel jobs.
+    pub may_submit: bool,
+    /// Change nodes, flows and services, and speak for the owner.
+    pub may_manage: bool,
+}
+
+impl Rights {
+    pub fn of(caller: &crate::request::Caller) -> Self {
+        use crate::request::Scope;
+        let may = |scope| caller.check(scope).is_ok();
+        Self { may_submit: may(Scope::Submit), may_manage: may(Scope::Manage) }
+    }
+}
+
+/// A token with which anybody can read from the API of the owner's nodes.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ReadingToken {
+    pub token: String,
+    /// The grant behind it, which `polity grant revoke` takes.
+    pub grant: Digest,
+    pub until: Time,
+}
+
+impl std::fmt::Debug for ReadingToken {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ReadingToken").field("grant", &self.grant).finish_non_exhaustive()
+    }
+}
+
+/// The truth about a simulated network, which none of its nodes knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SimulationInfo {
+    /// In decimal digits, because JavaScript has no numbers of 64 bits.
+    pub seed: String,
+    pub nodes: Vec<SimulatedNode>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SimulatedNode {
+    pub node: PublicKey,
+    #[serde(flatten)]
+    pub faults: Faults,
+}
+
+/// What is wrong with a simulated node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct Faults {
+    pub is_killed: bool,
+    /// It runs, but has no link to any other node.
+    pub is_cut_off: bool,
+    /// It signs wrong results.
+    pub lies: bool,
+}

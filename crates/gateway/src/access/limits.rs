@@ -1,0 +1,80 @@
+//! Limits for each holder of a grant, so that one of them cannot occupy the node. The owner has none.
+
+use api::{ApiError, Code};
+use identity::PublicKey;
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::Instant,
+};
+
+/// Requests and streams of one holder that are under way.
+const AT_ONCE: usize = 64;
+/// Each request uses up this much of its holder's time: a thousand are possible in a second.
+const COST: Duration = Duration::from_millis(1);
+/// How far a holder may be ahead of that rate.
+const BURST: Duration = Duration::from_secs(20);
+/// Above this number, holders that use nothing are forgotten.
+const REMEMBERED: usize = 1_024;
+
+#[derive(Default)]
+pub(super) struct CallerLimits(Mutex<HashMap<PublicKey, Usage>>);
+
+struct Usage {
+    open: Arc<Semaphore>,
+    /// When its requests so far are paid for.
+    paid: Instant,
+}
+
+impl CallerLimits {
+    /// Counts a request, which is under way until the permit is dropped.
+    pub(super) fn admit(&self, holder: PublicKey) -> Result<OwnedSemaphorePermit, ApiError> {
+        let now = Instant::now();
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.len() >= REMEMBERED && !all.contains_key(&holder) {
+            all.retain(|_, usage| usage.paid > now || usage.open.available_permits() < AT_ONCE);
+        }
+        let unused = || Usage { open: Arc::new(Semaphore::new(AT_ONCE)), paid: now };
+        let usage = all.entry(holder).or_insert_with(unused);
+        if usage.paid >= now + BURST {
+            return Err(ApiError::new(Code::Busy, "you send more than 1,000 requests in a second")
+                .next("wait a moment, and send fewer"));
+        }
+        usage.paid = usage.paid.max(now) + COST;
+        usage.open.clone().try_acquire_owned().map_err(|_| {
+            ApiError::new(Code::Busy, format!("{AT_ONCE} of your requests are under way"))
+                .next("wait until one of them has ended")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ONE: PublicKey = PublicKey([1; 32]);
+    const OTHER: PublicKey = PublicKey([2; 32]);
+
+    #[tokio::test(start_paused = true)]
+    async fn a_holder_with_too_many_open_requests_holds_up_no_other() {
+        let limits = CallerLimits::default();
+        let mut open: Vec<_> = (0..AT_ONCE).map(|_| limits.admit(ONE).unwrap()).collect();
+        assert_eq!(limits.admit(ONE).unwrap_err().code, Code::Busy);
+        assert!(limits.admit(OTHER).is_ok());
+        open.pop();
+        assert!(limits.admit(ONE).is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_a_burst_a_holder_gets_a_thousand_requests_in_a_second() {
+        let limits = CallerLimits::default();
+        let admitted = || (0..30_000).filter(|_| limits.admit(ONE).is_ok()).count();
+        assert_eq!(admitted(), 20_000);
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(admitted(), 1_000);
+    }
+}

@@ -1,0 +1,91 @@
+//! Lets the owner's browsers in: a code that holds once becomes a session token. A browser never sees
+//! the node's own token, and a session ends with the server.
+
+use crate::auth::digest;
+use identity::Digest;
+use std::{
+    collections::VecDeque,
+    io,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::time::Instant;
+
+const CODE_LIFETIME: Duration = Duration::from_secs(3_600);
+/// The most codes, and the most sessions. A further one replaces the oldest.
+const MOST: usize = 64;
+
+/// It holds digests, because comparing them takes the same time wherever two secrets differ.
+#[derive(Debug, Default)]
+pub struct Sessions(Mutex<Secrets>);
+
+#[derive(Debug, Default)]
+struct Secrets {
+    codes: VecDeque<(Digest, Instant)>,
+    tokens: VecDeque<Digest>,
+}
+
+impl Sessions {
+    /// A code that opens one session within an hour.
+    ///
+    /// # Errors
+    /// If the system has no random numbers.
+    pub fn new_code(&self) -> io::Result<String> {
+        let code = new_secret()?;
+        push_bounded(&mut self.secrets().codes, (digest(&code), Instant::now()));
+        Ok(code)
+    }
+
+    /// Uses up a code, and returns the token of a new session. `None` if the code does not hold.
+    pub(super) fn open(&self, code: &str) -> io::Result<Option<String>> {
+        let token = new_secret()?;
+        let mut secrets = self.secrets();
+        secrets.codes.retain(|(_, made)| made.elapsed() < CODE_LIFETIME);
+        let found = secrets.codes.iter().position(|(known, _)| *known == digest(code));
+        Ok(found.map(|at| {
+            secrets.codes.remove(at);
+            push_bounded(&mut secrets.tokens, digest(&token));
+            token
+        }))
+    }
+
+    pub(super) fn has(&self, token: &str) -> bool {
+        self.secrets().tokens.contains(&digest(token))
+    }
+
+    fn secrets(&self) -> MutexGuard<'_, Secrets> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn new_secret() -> io::Result<String> {
+    let mut secret = [0; 32];
+    getrandom::fill(&mut secret).map_err(|error| io::Error::other(error.to_string()))?;
+    Ok(Digest(secret).to_string())
+}
+
+fn push_bounded<T>(list: &mut VecDeque<T>, item: T) {
+    if list.len() == MOST {
+        list.pop_front();
+    }
+    list.push_back(item);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_code_holds_once_and_for_an_hour() {
+        let sessions = Sessions::default();
+        let code = sessions.new_code().unwrap();
+        let late = sessions.new_code().unwrap();
+        assert!(!sessions.has(&code));
+        let token = sessions.open(&code).unwrap().unwrap();
+        assert_eq!(sessions.open(&code).unwrap(), None);
+        assert_eq!(sessions.open(&token).unwrap(), None);
+        tokio::time::advance(CODE_LIFETIME).await;
+        assert_eq!(sessions.open(&late).unwrap(), None);
+        assert!(sessions.has(&token));
+    }
+}

@@ -1,0 +1,54 @@
+//! Answers of the fake node to the requests of a live view.
+
+use api::{
+    BlockSummary, Faults, JobPaths, OrderedJob, ReadingToken, Reply, Rights, SimulatedNode,
+    SimulationInfo,
+    request::{
+        AnyAnswer, AnyRequest as Any, Request,
+        list::{
+            GetRights, GetSimulation, GrantReading, ListBlocks, ListProtected, RepeatJob, SetFaults,
+        },
+    },
+};
+use identity::{Digest, PublicKey};
+use protocol::{Height, Placement, Time, Verification};
+use std::future::ready;
+
+pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
+    let node = PublicKey([3; 32]);
+    match request {
+        Any::RepeatJob(RepeatJob { job }) => RepeatJob::reply(ready(Ok(OrderedJob {
+            job,
+            tasks: 1,
+            verify: Verification { k: 2, n: 3 },
+            verify_reason: "as ordered before".into(),
+            placement: Placement::Fast,
+            expires: Time(1),
+            repeated: false,
+            paths: JobPaths::of(&job),
+        }))),
+        Any::ListBlocks(_) => ListBlocks::reply(ready(Ok(vec![BlockSummary {
+            height: Height(8),
+            time: Time(1),
+            proposer: Some(node),
+            transactions: 1,
+            says: vec!["nodes agree".into()],
+        }]))),
+        Any::ListProtected(ListProtected { after }) => {
+            ListProtected::reply(ready(Ok(after.into_iter().collect())))
+        }
+        Any::GetRights(_) => {
+            GetRights::reply(ready(Ok(Rights { may_submit: true, may_manage: false })))
+        }
+        Any::GrantReading(_) => {
+            let token = ReadingToken { token: "t".into(), grant: Digest([1; 32]), until: Time(2) };
+            GrantReading::reply(ready(Ok(token)))
+        }
+        Any::GetSimulation(_) => {
+            let nodes = vec![SimulatedNode { node, faults: Faults::default() }];
+            GetSimulation::reply(ready(Ok(Some(SimulationInfo { seed: "1".into(), nodes }))))
+        }
+        Any::SetFaults(_) => SetFaults::reply(ready(Ok(()))),
+        _ => unreachable!("the fake passes on only requests of a live view"),
+    }
+}

@@ -1,0 +1,27 @@
+//! What a client does without a node: it verifies receipts, evidence and result files.
+//!
+//! [`verify`] does the checks, [`layout`] and [`manifest`] say where the files of a run are, and
+//! [`content`] computes their CIDs. [`Failure`], [`Exit`] and [`text`] are the errors and words of
+//! every client.
+//!
+//! The crate has no network, no async and no C code, so it also builds for `wasm32-wasip1`. The
+//! example `verifier` is the program inside `verify.html`.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod content;
+pub mod devices;
+pub mod exit;
+pub mod failure;
+pub mod layout;
+pub mod manifest;
+mod quantity;
+pub mod read;
+pub mod spelling;
+pub mod text;
+pub mod thread_pool;
+mod typos;
+pub mod verify;
+
+pub use exit::Exit;
+pub use failure::Failure;

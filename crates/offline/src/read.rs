@@ -1,0 +1,35 @@
+//! Reads a whole file of bounded size, and words the errors of files.
+
+use crate::{failure::Failure, text};
+use protocol::{Genesis, limits::GENESIS_BYTES};
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
+
+/// Reads a file of at most `limit_bytes`.
+pub fn read_bounded(path: &Path, limit_bytes: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(limit_bytes + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limit_bytes {
+        let reason = format!("it has more than {limit_bytes} bytes");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
+    }
+    Ok(bytes)
+}
+
+/// Reads a genesis document from a file that the user named.
+pub fn genesis(path: &Path) -> Result<Genesis, Failure> {
+    let bytes = read_bounded(path, GENESIS_BYTES as u64);
+    Genesis::decode(&bytes.map_err(|error| Failure::file(path, &error))?).map_err(|_| {
+        Failure::usage(format!("{} is not a genesis file, or it is damaged", text::path(path)))
+            .next("give the file that 'polity found' wrote")
+    })
+}
+
+/// An I/O error without its number, which means nothing to most people.
+pub fn plain(error: &io::Error) -> String {
+    let text = error.to_string();
+    text.split(" (os error").next().unwrap_or_default().to_string()
+}

@@ -1,0 +1,166 @@
+//! Finds local files by their content, whatever their names are.
+
+use crate::{content::Content, failure::Failure, read::read_bounded, text};
+use bytes::Bytes;
+use objects::{Cid, Codec};
+use protocol::limits::PROGRAM_BYTES;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::Read,
+    path::{Path, PathBuf},
+};
+
+/// The most files that are indexed.
+const FILES: usize = 100_000;
+/// The deepest directory.
+const DEPTH: usize = 32;
+/// The largest input file.
+const INPUT_BYTES: u64 = 1 << 30;
+
+/// A file that a task needs: its name in the job, and its CID.
+pub(super) type NeededFile = (String, Cid);
+
+/// Local files by the CIDs of their content.
+#[derive(Debug, Default)]
+pub(super) struct FileIndex {
+    files: BTreeMap<Cid, PathBuf>,
+}
+
+impl FileIndex {
+    /// Indexes a program and all files at and below the given paths.
+    pub(super) fn of(program: Option<&Path>, inputs: &[PathBuf]) -> Result<Self, Failure> {
+        let mut paths: Vec<PathBuf> = program.map(Path::to_path_buf).into_iter().collect();
+        for path in inputs {
+            collect(path, 0, &mut paths)?;
+        }
+        let mut files = BTreeMap::new();
+        for path in paths {
+            let named = Content::File(path.clone()).compute_cids();
+            let named = named.map_err(|error| Failure::file(&path, &error))?;
+            files.insert(named.root.cid, path);
+        }
+        Ok(Self { files })
+    }
+
+    /// Adds the installed interpreter with this CID, so that users need not name it. Does nothing if the
+    /// program is another one.
+    pub(super) fn add_interpreter(&mut self, program: &Cid, installed: &[PathBuf]) {
+        if self.files.contains_key(program) {
+            return;
+        }
+        let mut installed = installed.iter().cloned();
+        let has_cid = |path: &PathBuf| {
+            let named = Content::File(path.clone()).compute_cids();
+            named.is_ok_and(|named| named.root.cid == *program)
+        };
+        self.files.extend(installed.find(has_cid).map(|path| (*program, path)));
+    }
+
+    /// The needed files that are not in the index.
+    pub(super) fn missing(&self, needed: impl IntoIterator<Item = NeededFile>) -> Vec<NeededFile> {
+        let is_there = |cid: &Cid| *cid == empty_cid() || self.files.contains_key(cid);
+        let mut named = BTreeSet::new();
+        let is_new = |(_, cid): &NeededFile| !is_there(cid) && named.insert(*cid);
+        needed.into_iter().filter(is_new).collect()
+    }
+
+    /// Reads the input with this CID.
+    pub(super) fn input(&self, cid: &Cid) -> Result<Bytes, Failure> {
+        if *cid == empty_cid() {
+            return Ok(Bytes::new());
+        }
+        let path = self.path(cid)?;
+        let failed = |error: std::io::Error| Failure::file(path, &error);
+        let file = std::fs::File::open(path).map_err(failed)?;
+        let mut bytes = Vec::new();
+        file.take(INPUT_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
+        if bytes.len() as u64 > INPUT_BYTES {
+            return Err(Failure::usage(format!("{}: more than 1 GiB", text::path(path)))
+                .next("run only tasks again that read less: --task NAME"));
+        }
+        check_unchanged(cid, path, bytes.into())
+    }
+
+    /// Reads the program with this CID.
+    pub(super) fn program(&self, cid: &Cid) -> Result<Bytes, Failure> {
+        let path = self.path(cid)?;
+        let read = read_bounded(path, PROGRAM_BYTES as u64);
+        check_unchanged(cid, path, read.map_err(|error| Failure::file(path, &error))?.into())
+    }
+
+    fn path(&self, cid: &Cid) -> Result<&PathBuf, Failure> {
+        self.files.get(cid).ok_or_else(|| {
+            Failure::usage(format!("no given file has the content {cid}"))
+                .next("name the file with --inputs PATH")
+        })
+    }
+}
+
+/// The CID of empty content.
+fn empty_cid() -> Cid {
+    Cid::of(Codec::Raw, b"")
+}
+
+/// Fails if the file has changed since it was indexed.
+fn check_unchanged(cid: &Cid, path: &Path, bytes: Bytes) -> Result<Bytes, Failure> {
+    let changed = || {
+        Failure::usage(format!("{}: the file changed while it was read", text::path(path)))
+            .next("try again when nothing writes to it")
+    };
+    let named =
+        Content::Bytes(bytes.clone()).compute_cids().map_err(|e| Failure::file(path, &e))?;
+    if named.root.cid == *cid { Ok(bytes) } else { Err(changed()) }
+}
+
+/// Adds the files at and below a path. Symbolic links in directories are not followed.
+fn collect(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Failure> {
+    let failed = |error: std::io::Error| Failure::file(path, &error);
+    if !path.is_dir() {
+        files.push(path.into());
+        return Ok(());
+    }
+    if depth == DEPTH {
+        return Err(Failure::usage(format!(
+            "{}: this directory is nested too deeply",
+            text::path(path)
+        ))
+        .next("name the files themselves with --inputs PATH…"));
+    }
+    let mut entries = Vec::new();
+    for entry in std::fs::read_dir(path).map_err(failed)? {
+        let entry = entry.map_err(failed)?;
+        let kind = entry.file_type().map_err(failed)?;
+        if kind.is_dir() || kind.is_file() {
+            entries.push(entry.path());
+        }
+        if files.len() + entries.len() > FILES {
+            let shown = text::path(path);
+            return Err(Failure::usage(format!("{shown}: more than {FILES} files"))
+                .next("name the files themselves with --inputs PATH…"));
+        }
+    }
+    entries.sort();
+    entries.iter().try_for_each(|entry| collect(entry, depth + 1, files))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn files_are_found_by_content_in_any_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir_all(dir.path().join("a/b")).unwrap();
+        fs::write(dir.path().join("a/b/renamed"), "one").unwrap();
+        let index = FileIndex::of(None, &[dir.path().into()]).unwrap();
+        let (one, two) = (Cid::of(Codec::Raw, b"one"), Cid::of(Codec::Raw, b"two"));
+        let needed = [("x.csv".into(), one), ("y.csv".into(), two), ("empty".into(), empty_cid())];
+        assert_eq!(index.missing(needed), [("y.csv".to_string(), two)]);
+        assert_eq!(index.input(&one).unwrap(), "one");
+        assert_eq!(index.input(&empty_cid()).unwrap(), "");
+        fs::write(dir.path().join("a/b/renamed"), "two").unwrap();
+        assert!(index.input(&one).unwrap_err().message.contains("changed"));
+        assert!(FileIndex::of(Some(Path::new("/none/such")), &[]).is_err());
+    }
+}

@@ -1,0 +1,191 @@
+//! Compares result files on disk with the CIDs that executors signed.
+
+use crate::{
+    content::Content,
+    failure::Failure,
+    layout::{self, EVIDENCE, LOCK, OWN_DIR, PAGE, RECEIPT, RECEIPTS, ResultFile, WRITTEN},
+    manifest, text,
+    thread_pool::ThreadPool,
+};
+use objects::Cid;
+use protocol::{Body, port::Parallel};
+use std::{
+    collections::BTreeSet,
+    io,
+    path::{Path, PathBuf},
+};
+
+/// The most directory entries that are searched for unknown files.
+const ENTRIES: usize = 100_000;
+
+/// How a file differs from the signed one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Difference {
+    Changed,
+    Missing,
+    Unreadable(String),
+}
+
+impl std::fmt::Display for Difference {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Changed => f.write_str("changed"),
+            Self::Missing => f.write_str("missing"),
+            Self::Unreadable(reason) => f.write_str(reason),
+        }
+    }
+}
+
+/// The result of comparing files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Files {
+    pub dir: PathBuf,
+    /// The number of signed files.
+    pub signed: usize,
+    /// The files that have the signed content.
+    pub(super) intact: BTreeSet<PathBuf>,
+    /// The files that differ.
+    pub wrong: Vec<(PathBuf, Difference)>,
+    /// Files that may be cut off, because their programs were stopped.
+    pub partial: Vec<PathBuf>,
+    /// Files in the directory that the receipt does not mention.
+    pub unknown: Vec<PathBuf>,
+}
+
+impl Files {
+    /// Compares the files in `outputs`. Without `outputs`, uses the directory of the receipt, where
+    /// `run` writes results, and returns `None` if that contains no file of the job.
+    pub fn check(
+        body: &Body,
+        receipt: &Path,
+        outputs: Option<&Path>,
+    ) -> Result<Option<Self>, Failure> {
+        let placed: Vec<ResultFile> = layout::files_in(body);
+        let dir = match outputs {
+            Some(dir) if dir.is_dir() => dir.to_path_buf(),
+            Some(dir) => {
+                return Err(Failure::usage(format!(
+                    "--outputs {}: this is not a directory",
+                    text::path(dir)
+                ))
+                .next("fetch the results with: polity job get JOB -o DIR"));
+            }
+            None => {
+                let beside = receipt.parent().unwrap_or(Path::new("")).to_path_buf();
+                let exists = |path: &PathBuf| beside.join(path).exists();
+                let any = placed.iter().any(|file| {
+                    exists(&file.path) || file.former_path.as_ref().is_some_and(exists)
+                });
+                if !any && !beside.join(OWN_DIR).exists() {
+                    return Ok(None);
+                }
+                beside
+            }
+        };
+        let compared = Self::compare(&dir, &placed);
+        let unknown = unknown_files(&dir, receipt, &compared.known_paths());
+        Ok(Some(Self { unknown, ..compared }))
+    }
+
+    /// Compares the given files in a directory and ignores all others.
+    pub(super) fn compare(dir: &Path, placed: &[ResultFile]) -> Self {
+        let pool: &dyn Parallel = &ThreadPool::of_this_machine();
+        let found = pool.map(placed, |file| find(dir, file));
+        let (mut intact, mut wrong, mut partial) = (BTreeSet::new(), Vec::new(), Vec::new());
+        for (found, file) in found.into_iter().zip(placed) {
+            match found {
+                Ok(path) => {
+                    partial.extend(file.former_path.as_ref().map(|_| path.clone()));
+                    intact.insert(path);
+                }
+                Err(different) => wrong.push(different),
+            }
+        }
+        let (dir, signed, unknown) = (dir.into(), placed.len(), Vec::new());
+        Self { dir, signed, intact, wrong, partial, unknown }
+    }
+
+    /// Where the signed files are or should be.
+    pub(super) fn known_paths(&self) -> BTreeSet<PathBuf> {
+        let wrong = self.wrong.iter().map(|(path, _)| path);
+        self.intact.iter().chain(wrong).cloned().collect()
+    }
+
+    pub fn is_wrong(&self) -> bool {
+        !self.wrong.is_empty()
+    }
+}
+
+/// The path of a signed file, or the path where another file or none is.
+fn find(dir: &Path, file: &ResultFile) -> Result<PathBuf, (PathBuf, Difference)> {
+    let path = dir.join(&file.path);
+    let former = file.former_path.as_ref().map(|former| dir.join(former));
+    let path = former.filter(|former| !path.exists() && former.exists()).unwrap_or(path);
+    match compare(&path, &file.cid) {
+        None => Ok(path),
+        Some(difference) => Err((path, difference)),
+    }
+}
+
+fn compare(path: &Path, cid: &Cid) -> Option<Difference> {
+    match Content::File(path.into()).compute_cids() {
+        Ok(named) if named.root.cid == *cid => None,
+        Ok(_) => Some(Difference::Changed),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Some(Difference::Missing),
+        Err(error) => Some(Difference::Unreadable(error.to_string())),
+    }
+}
+
+/// Files below `dir` that are neither signed nor written by `run` for itself. Directories that
+/// cannot be read are skipped: this is a hint, and does not affect the result.
+pub(super) fn unknown_files(dir: &Path, receipt: &Path, known: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
+    let own = [
+        dir.join(RECEIPT),
+        dir.join(EVIDENCE),
+        dir.join(PAGE),
+        dir.join(OWN_DIR).join("job"),
+        dir.join(OWN_DIR).join(LOCK),
+        dir.join(OWN_DIR).join(WRITTEN),
+        manifest::path(dir),
+        receipt.to_path_buf(),
+    ];
+    let receipts = dir.join(OWN_DIR).join(RECEIPTS);
+    let (mut found, mut seen) = (Vec::new(), 0);
+    let mut dirs = vec![dir.to_path_buf()];
+    while let Some(at) = dirs.pop() {
+        let readable = if at.as_os_str().is_empty() { Path::new(".") } else { at.as_path() };
+        for entry in std::fs::read_dir(readable).into_iter().flatten().flatten() {
+            seen += 1;
+            if seen > ENTRIES {
+                return found;
+            }
+            // Begins exactly as `dir` does, because the known paths do so too.
+            let path = at.join(entry.file_name());
+            match entry.file_type() {
+                Ok(kind) if kind.is_dir() && path == receipts => {}
+                Ok(kind) if kind.is_dir() => dirs.push(path),
+                Ok(_) if !known.contains(&path) && !own.contains(&path) => found.push(path),
+                _ => {}
+            }
+        }
+    }
+    found.sort();
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn known_files_are_known_however_the_directory_is_written() {
+        for dir in ["src/verify", "./src/verify"].map(Path::new) {
+            let files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+            let mut known: BTreeSet<_> = files.collect();
+            let receipt = dir.join(RECEIPT);
+            assert_eq!(unknown_files(dir, &receipt, &known), [""; 0].map(PathBuf::from));
+            known.remove(&dir.join("mod.rs"));
+            assert_eq!(unknown_files(dir, &receipt, &known), [dir.join("mod.rs")]);
+        }
+    }
+}

@@ -1,0 +1,345 @@
+//! Checks receipts and evidence without node or network.
+
+mod agreed_steps;
+mod breaks;
+mod command;
+mod evidence;
+mod file_index;
+mod files;
+mod owners;
+mod pins;
+mod receipt_report;
+mod receipt_set;
+mod rerun;
+pub mod single_owner;
+mod unsuccessful_tasks;
+
+pub use command::{CommandCheck, ValidCommand};
+pub use evidence::{EvidenceCheck, ValidEvidence, verify_evidence};
+pub use files::{Difference, Files};
+pub use pins::NetworkPins;
+pub use receipt_set::ReceiptSet;
+pub use rerun::{OnProgress, Rerun, RerunInputs, RerunOrder, RunTask};
+
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    layout::{self, RECEIPT},
+    text,
+    thread_pool::ThreadPool,
+};
+use identity::NetworkId;
+use protocol::{
+    Certificate, Evidence, Genesis, HandOver, Receipt, ReceiptError, Report, fleet::CommandReceipt,
+    limits,
+};
+use serde_json::{Value, json};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
+
+/// Columns of the label that begins a line of a report.
+const LABEL: usize = 10;
+
+/// The validators that decided, in the words of a report: the last ones, if they changed.
+fn deciding_validators(genesis: &Genesis, hand_overs: &[HandOver]) -> String {
+    let last = hand_overs.last().map(|hand_over| &hand_over.validators);
+    match last.unwrap_or(&genesis.validators).len() {
+        1 => "the only validator".into(),
+        all => format!("{} or more of {all} validators", Certificate::quorum(all)),
+    }
+}
+
+/// A line of a report. Text that is longer than the screen continues below, with the same indent.
+fn row(label: &str, text: &str) -> String {
+    let lines = text::wrap_words(text, text::COLUMNS - LABEL);
+    format!("{label:<LABEL$}{}", lines.join(&format!("\n{:LABEL$}", "")))
+}
+
+/// An item of the list of what is not proven.
+fn item(text: &str) -> String {
+    format!("  - {}\n", text::wrap_words(text, text::COLUMNS - 4).join("\n    "))
+}
+
+/// The network of a receipt or of evidence, and why the reader can trust it.
+fn network_lines(label: &str, network: NetworkId, pinned_by: Option<&str>) -> Vec<String> {
+    let trust = match pinned_by {
+        Some(by) => vec![format!("which you trust, because {by} names it")],
+        // A browser has neither data directories nor options.
+        None if cfg!(target_family = "wasm") => vec!["which anybody may have founded".into()],
+        None => vec![
+            "which anybody may have founded: no data directory that Polity searched on this \
+             machine knows it."
+                .into(),
+            "To trust it, add --genesis FILE with its genesis file, or --data DIR with the data \
+             directory of the node that ran the job."
+                .into(),
+        ],
+    };
+    let trust = trust.iter().map(|line| row("", line));
+    std::iter::once(row(label, &format!("network {network}"))).chain(trust).collect()
+}
+
+/// The result of checking a receipt.
+#[derive(Debug)]
+pub struct ReceiptCheck {
+    pub path: PathBuf,
+    /// The verified receipt, or why it is invalid.
+    pub result: Result<ValidReceipt, ReceiptError>,
+}
+
+/// A receipt that was verified.
+#[derive(Debug)]
+pub struct ValidReceipt {
+    pub receipt: Receipt,
+    pub report: Report,
+    /// The name of what pins its network, if anything does.
+    pub pinned_by: Option<String>,
+    /// The comparison with the result files, if there are any.
+    pub files: Option<Files>,
+    /// The result of running tasks again, if the user asked for it.
+    pub rerun: Option<Rerun>,
+}
+
+/// The result of checking a file or directory.
+#[derive(Debug)]
+pub enum Checked {
+    Command(Box<CommandCheck>),
+    Evidence(Box<EvidenceCheck>),
+    Receipt(Box<ReceiptCheck>),
+    /// A directory whose results have several receipts.
+    ReceiptSet(Box<ReceiptSet>),
+}
+
+/// Checks what is at `place`: a receipt, an evidence file, or a directory of results with all its
+/// receipts.
+pub fn check_at(
+    place: &Path,
+    outputs: Option<&Path>,
+    pins: &NetworkPins,
+) -> Result<Checked, Failure> {
+    if let Some((dir, manifest)) = receipt_set::manifest_of(place, outputs)? {
+        return Ok(Checked::ReceiptSet(Box::new(receipt_set::check(dir, &manifest, pins)?)));
+    }
+    let path = if place.is_dir() { place.join(RECEIPT) } else { place.into() };
+    match layout::job_in(place).filter(|_| !path.exists()) {
+        Some(job) => {
+            let (job, dir) = (text::short_id(job), text::path(place));
+            Err(Failure::usage(format!("{dir} has no receipt yet"))
+                .next(format!("wait for it with: polity job get {job} -o {dir}")))
+        }
+        None => check_any(&path, outputs, pins),
+    }
+}
+
+/// Checks the receipt or evidence file at `path`.
+pub fn check_any(
+    path: &Path,
+    outputs: Option<&Path>,
+    pins: &NetworkPins,
+) -> Result<Checked, Failure> {
+    let bytes = read(path)?;
+    if CommandReceipt::has_magic(&bytes) {
+        return Ok(Checked::Command(Box::new(command::check(&bytes, path, outputs, pins)?)));
+    }
+    if Evidence::has_magic(&bytes) {
+        let result = evidence::verify_evidence(&bytes, pins);
+        return Ok(Checked::Evidence(Box::new(EvidenceCheck { path: path.into(), result })));
+    }
+    Ok(Checked::Receipt(Box::new(check_bytes(&bytes, path, outputs, pins)?)))
+}
+
+impl Checked {
+    /// Runs the tasks of verified files again on this machine.
+    pub fn rerun(
+        &mut self,
+        inputs: &RerunInputs,
+        run_task: RunTask<'_>,
+        on_progress: OnProgress<'_>,
+    ) -> Result<(), Failure> {
+        match self {
+            Self::Command(_) => {
+                return Err(Failure::usage(
+                    "what a command did on a device cannot be repeated here",
+                )
+                .next("leave out --rerun"));
+            }
+            Self::Evidence(check) => {
+                if let Ok(valid) = &mut check.result {
+                    valid.rerun = Some(rerun::evidence(valid, inputs, run_task, on_progress)?);
+                }
+            }
+            Self::Receipt(check) => {
+                if let Ok(valid) = &mut check.result {
+                    valid.rerun = Some(rerun::receipt(valid, inputs, run_task, on_progress)?);
+                }
+            }
+            Self::ReceiptSet(receipt_set) => receipt_set.rerun(inputs, run_task, on_progress)?,
+        }
+        Ok(())
+    }
+
+    /// The exit code of the command.
+    pub fn exit(&self) -> Exit {
+        match self {
+            Self::Command(check) => check.exit(),
+            Self::Evidence(check) => check.exit(),
+            Self::Receipt(check) => check.exit(),
+            Self::ReceiptSet(receipt_set) => receipt_set.exit(),
+        }
+    }
+
+    /// How many tasks failed or have no result, as text. `None` if all succeeded. This does not
+    /// affect the exit code, because the receipt is genuine all the same.
+    pub fn unsuccessful_tasks(&self) -> Option<String> {
+        match self {
+            Self::Command(check) => check.unsuccessful_devices(),
+            Self::Evidence(_) => None,
+            Self::Receipt(check) => check.result.as_ref().ok()?.unsuccessful_tasks().summary(),
+            Self::ReceiptSet(receipt_set) => receipt_set.unsuccessful_tasks().summary(),
+        }
+    }
+
+    fn valid_receipts(&self) -> Vec<&ValidReceipt> {
+        match self {
+            Self::Command(_) | Self::Evidence(_) => Vec::new(),
+            Self::Receipt(check) => check.result.iter().collect(),
+            Self::ReceiptSet(receipt_set) => receipt_set.valid_receipts().collect(),
+        }
+    }
+
+    /// The number of files that were compared with signed ones. `None` if no results were found.
+    pub fn compared_files(&self) -> Option<usize> {
+        let of_receipts = self.valid_receipts().into_iter().map(|valid| valid.files.as_ref());
+        let of_command = match self {
+            Self::Command(check) => check.result.as_ref().ok().map(|valid| valid.files.as_ref()),
+            _ => None,
+        };
+        let all = of_receipts.chain(of_command).flatten();
+        all.map(|files| files.signed).reduce(usize::saturating_add)
+    }
+
+    /// The result files that have the signed content.
+    pub fn intact_files(&self) -> BTreeSet<PathBuf> {
+        let files = self.valid_receipts().into_iter().filter_map(|valid| valid.files.as_ref());
+        files.flat_map(|files| files.intact.iter().cloned()).collect()
+    }
+
+    /// Whether the program of any task ended with 0.
+    pub fn has_successful_task(&self) -> bool {
+        let mut outcomes =
+            self.valid_receipts().into_iter().flat_map(|valid| &valid.receipt.body.outcomes);
+        outcomes.any(|outcome| outcome.end.is_success())
+    }
+
+    /// The result as JSON.
+    pub fn json(&self) -> Value {
+        match self {
+            Self::Command(check) => check.json(),
+            Self::Evidence(check) => check.json(),
+            Self::Receipt(check) => check.json(),
+            Self::ReceiptSet(receipt_set) => receipt_set.json(),
+        }
+    }
+
+    /// The result as text without colours.
+    pub fn text(&self) -> String {
+        match self {
+            Self::Command(check) => check.text(),
+            Self::Evidence(check) => check.text(),
+            Self::Receipt(check) => check.text(),
+            Self::ReceiptSet(receipt_set) => receipt_set.text(),
+        }
+    }
+}
+
+/// Checks the receipt at `path`, and the files in `outputs` or beside the receipt.
+pub fn check(
+    path: &Path,
+    outputs: Option<&Path>,
+    pins: &NetworkPins,
+) -> Result<ReceiptCheck, Failure> {
+    check_bytes(&read(path)?, path, outputs, pins)
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, Failure> {
+    crate::read::read_bounded(path, limits::RECEIPT_BYTES as u64)
+        .map_err(|error| Failure::file(path, &error))
+}
+
+fn check_bytes(
+    bytes: &[u8],
+    path: &Path,
+    outputs: Option<&Path>,
+    pins: &NetworkPins,
+) -> Result<ReceiptCheck, Failure> {
+    let result = match verify_receipt(bytes, pins) {
+        Ok((receipt, report, pinned_by)) => {
+            let files = Files::check(&receipt.body, path, outputs)?;
+            Ok(ValidReceipt { receipt, report, pinned_by, files, rerun: None })
+        }
+        Err(error) => Err(error),
+    };
+    Ok(ReceiptCheck { path: path.into(), result })
+}
+
+/// Verifies a receipt without looking at any files.
+pub fn verify_receipt(
+    bytes: &[u8],
+    pins: &NetworkPins,
+) -> Result<(Receipt, Report, Option<String>), ReceiptError> {
+    let pool = ThreadPool::of_this_machine();
+    let receipt = Receipt::decode_with(bytes, &pool)?;
+    let (pin, pinned_by) = pins.choose(receipt.body.genesis.network());
+    let report = receipt.verify_with(pin, &pool)?;
+    Ok((receipt, report, pinned_by))
+}
+
+impl ReceiptCheck {
+    /// The exit code of the command.
+    pub fn exit(&self) -> Exit {
+        match &self.result {
+            Err(_) => Exit::Unverified,
+            Ok(valid) if valid.files.as_ref().is_some_and(Files::is_wrong) => Exit::Unverified,
+            Ok(valid) => match valid.rerun.as_ref().map_or(Exit::Success, Rerun::exit) {
+                Exit::Success if valid.pinned_by.is_none() => Exit::Unpinned,
+                exit => exit,
+            },
+        }
+    }
+
+    /// The result as JSON.
+    pub fn json(&self) -> Value {
+        let exit = self.exit().code();
+        match &self.result {
+            Err(error) => json!({
+                "receipt": self.path, "holds": false, "reason": error.to_string(), "exit": exit,
+            }),
+            Ok(valid) => {
+                let mut value = valid.json();
+                value["receipt"] = json!(self.path);
+                value["exit"] = json!(exit);
+                value
+            }
+        }
+    }
+
+    /// The result as text without colours.
+    pub fn text(&self) -> String {
+        match &self.result {
+            Err(error) => failure_text(&self.path, error),
+            Ok(valid) => valid.text(),
+        }
+    }
+}
+
+/// The JSON about a file that does not verify.
+fn failure_json(error: &impl std::fmt::Display) -> serde_json::Value {
+    serde_json::json!({ "holds": false, "reason": error.to_string() })
+}
+
+/// The text about a file that does not verify.
+fn failure_text(path: &Path, error: &impl std::fmt::Display) -> String {
+    text::wrap_sentences(&format!("FAIL: {} ({error})", text::path(path)))
+}

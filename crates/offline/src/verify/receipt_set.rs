@@ -1,0 +1,325 @@
+//! Checks results that have several receipts: those of earlier jobs with known results, and that of
+//! the run's own job.
+
+use super::{
+    Files, NetworkPins, ReceiptCheck, RerunInputs, ValidReceipt, files,
+    rerun::{self, OnProgress, Rerun, RunTask},
+    unsuccessful_tasks::UnsuccessfulTasks,
+};
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    layout::{self, RECEIPT},
+    manifest::{self, KnownTasks, Manifest},
+    text,
+};
+use protocol::{Outcome, Receipt, ReceiptError, TaskIndex};
+use serde_json::{Value, json};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
+
+/// The most items of a printed list.
+const LISTED: usize = 20;
+/// Up to this many receipts are reported in full. Of more, only the first and the faulty ones are,
+/// and the others take one line each.
+const REPORTED_IN_FULL: usize = 3;
+
+/// The result of checking every receipt of a run.
+#[derive(Debug)]
+pub struct ReceiptSet {
+    dir: PathBuf,
+    tasks: usize,
+    pub(super) parts: Vec<ReceiptPart>,
+}
+
+/// One receipt, and the tasks of the run that it covers.
+#[derive(Debug)]
+pub(super) struct ReceiptPart {
+    pub(super) check: ReceiptCheck,
+    covered: Vec<CoveredTask>,
+}
+
+/// A task that a receipt covers.
+#[derive(Debug)]
+struct CoveredTask {
+    /// The task in the job of the receipt.
+    task: TaskIndex,
+    /// The task's name in this run.
+    run_name: String,
+    /// The task's name in the job of the receipt.
+    job_name: String,
+    /// Whether the ledger accepted an outcome.
+    settled: bool,
+}
+
+/// The directory and its manifest, if `place` is a directory, or the receipt in one, whose run has
+/// several receipts.
+pub(super) fn manifest_of(
+    place: &Path,
+    outputs: Option<&Path>,
+) -> Result<Option<(PathBuf, Manifest)>, Failure> {
+    let dir = match place.file_name() {
+        _ if place.is_dir() => place,
+        Some(name) if name == RECEIPT => place.parent().unwrap_or(Path::new("")),
+        _ => return Ok(None),
+    };
+    let dir = outputs.unwrap_or(dir);
+    let manifest = Manifest::read(dir)?.filter(|manifest| !manifest.known.is_empty());
+    Ok(manifest.map(|manifest| (dir.to_path_buf(), manifest)))
+}
+
+/// Checks every receipt in a directory, and each file against the receipt that covers it.
+pub(super) fn check(
+    dir: PathBuf,
+    manifest: &Manifest,
+    pins: &NetworkPins,
+) -> Result<ReceiptSet, Failure> {
+    let main = dir.join(RECEIPT);
+    let mut sources = Vec::new();
+    for known in &manifest.known {
+        let path = layout::known_receipt(&dir, &known.job);
+        sources.push((if path.exists() { path } else { main.clone() }, Some(known)));
+    }
+    let covered: usize = manifest.known.iter().map(|known| known.tasks.len()).sum();
+    if covered < manifest.tasks && main.exists() {
+        sources.push((main, None));
+    }
+    let mut parts: Vec<ReceiptPart> = Vec::new();
+    let mut placed = BTreeSet::new();
+    let mut names = BTreeSet::new();
+    for (path, known) in sources {
+        let (part, paths) = ReceiptPart::check(&path, known, (&dir, manifest, &names), pins)?;
+        placed.extend(paths);
+        names.extend(part.covered.iter().map(|covered| covered.run_name.clone()));
+        parts.push(part);
+    }
+    let unknown = files::unknown_files(&dir, &dir.join(RECEIPT), &placed);
+    let first = parts.iter_mut().find_map(|part| part.check.result.as_mut().ok());
+    if let Some(files) = first.and_then(|result| result.files.as_mut()) {
+        files.unknown = unknown;
+    }
+    Ok(ReceiptSet { dir, tasks: manifest.tasks, parts })
+}
+
+impl ReceiptPart {
+    /// Checks one receipt and its files, apart from tasks that another receipt covers. Also returns
+    /// the paths of these files.
+    fn check(
+        path: &Path,
+        known: Option<&KnownTasks>,
+        (dir, manifest, others): (&Path, &Manifest, &BTreeSet<String>),
+        pins: &NetworkPins,
+    ) -> Result<(Self, BTreeSet<PathBuf>), Failure> {
+        let bytes = super::read(path)?;
+        let check = |result| ReceiptCheck { path: path.into(), result };
+        let result = super::verify_receipt(&bytes, pins).and_then(|result| match known {
+            Some(known) if known.job != result.1.job => {
+                Err(ReceiptError::Damaged("it belongs to another job than the file beside it says"))
+            }
+            _ => Ok(result),
+        });
+        let (receipt, report, pinned_by) = match result {
+            Ok(result) => result,
+            Err(error) => {
+                return Ok((
+                    Self { check: check(Err(error)), covered: Vec::new() },
+                    BTreeSet::new(),
+                ));
+            }
+        };
+        let (mut covered, mut placed) = (Vec::new(), Vec::new());
+        for (task, run_name) in named(&receipt, known) {
+            let Some(spec) = receipt.body.tables().task(task) else { continue };
+            // While a directory waits for its job it still contains the previous receipt.
+            if others.contains(&run_name) {
+                continue;
+            }
+            let outcome = outcome(&receipt, task);
+            covered.push(CoveredTask {
+                task,
+                run_name: run_name.clone(),
+                job_name: spec.name.clone(),
+                settled: outcome.is_some(),
+            });
+            if let Some(outcome) = outcome {
+                placed.extend(layout::files_of(&run_name, manifest.has_one_task(), outcome));
+            }
+        }
+        let files = Files::compare(dir, &placed);
+        let paths = files.known_paths();
+        let result = ValidReceipt { receipt, report, pinned_by, files: Some(files), rerun: None };
+        Ok((Self { check: check(Ok(result)), covered }, paths))
+    }
+
+    /// A valid receipt in one line.
+    fn line(&self) -> String {
+        let files = self.check.result.as_ref().ok().and_then(|result| result.files.as_ref());
+        let files = text::plural(files.map_or(0, |files| files.signed), "file");
+        let tasks = text::plural(self.covered.len(), "task");
+        format!("OK        {}: {tasks}, {files}\n", text::path(&self.check.path))
+    }
+}
+
+/// The tasks of a job that belong to the run: those in `known`, or all.
+fn named(receipt: &Receipt, known: Option<&KnownTasks>) -> Vec<(TaskIndex, String)> {
+    match known {
+        Some(known) => known.tasks.clone(),
+        None => {
+            let tables = receipt.body.tables();
+            let grows = receipt.body.order.payload.kind.accepts_tasks();
+            let name = |task: TaskIndex| match tables.name(task) {
+                // As `layout::files_in` names them.
+                Some(name) if !grows => name.into_owned(),
+                _ => task.to_string(),
+            };
+            tables.tasks().map(|task| (task, name(task))).collect()
+        }
+    }
+}
+
+fn outcome(receipt: &Receipt, task: TaskIndex) -> Option<&Outcome> {
+    let outcomes = &receipt.body.outcomes;
+    let found = outcomes.binary_search_by_key(&task, |outcome| outcome.task).ok()?;
+    Some(&outcomes[found])
+}
+
+impl ReceiptSet {
+    /// Runs tasks again on this machine: those that the user named, or all.
+    pub(super) fn rerun(
+        &mut self,
+        inputs: &RerunInputs,
+        run_task: RunTask<'_>,
+        on_progress: OnProgress<'_>,
+    ) -> Result<(), Failure> {
+        let covered = || self.parts.iter().flat_map(|part| &part.covered);
+        let is_unknown = |name: &&String| !covered().any(|covered| covered.run_name == **name);
+        if let Some(name) = inputs.tasks.iter().find(is_unknown) {
+            let failure = Failure::usage(format!("there is no task named {name}"));
+            let first = covered().next().map_or("", |covered| &covered.run_name);
+            return Err(failure.next(rerun::task_names_hint(first)));
+        }
+        for ReceiptPart { check, covered } in &mut self.parts {
+            let Ok(result) = &mut check.result else { continue };
+            let wanted = |covered: &&CoveredTask| match inputs.tasks.is_empty() {
+                true => covered.settled,
+                false => inputs.tasks.contains(&covered.run_name),
+            };
+            let tasks: Vec<_> =
+                covered.iter().filter(wanted).map(|one| one.job_name.clone()).collect();
+            if !tasks.is_empty() {
+                let inputs = RerunInputs { tasks, ..inputs.clone() };
+                result.rerun = Some(rerun::receipt(result, &inputs, run_task, on_progress)?);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn valid_receipts(&self) -> impl Iterator<Item = &ValidReceipt> {
+        self.parts.iter().filter_map(|part| part.check.result.as_ref().ok())
+    }
+
+    /// The tasks of this run that did not succeed, by their names in this run.
+    pub(super) fn unsuccessful_tasks(&self) -> UnsuccessfulTasks {
+        let mut tasks = UnsuccessfulTasks::of(self.tasks);
+        for part in &self.parts {
+            let Ok(valid) = &part.check.result else { continue };
+            for CoveredTask { task, run_name, .. } in &part.covered {
+                if let Some(outcome) = outcome(&valid.receipt, *task) {
+                    tasks.add_result(|| run_name.clone(), outcome.end);
+                } else if let Some(why) = valid.report.unsettled.get(task) {
+                    tasks.add_without_result(run_name.clone(), why);
+                }
+            }
+        }
+        tasks
+    }
+
+    /// The number of tasks that no receipt covers.
+    fn uncovered(&self) -> usize {
+        let covered: usize = self.parts.iter().map(|part| part.covered.len()).sum();
+        self.tasks.saturating_sub(covered)
+    }
+
+    /// Tasks that have another name in the job of their receipt.
+    fn renamed(&self) -> Vec<(&CoveredTask, &Path)> {
+        let all =
+            self.parts.iter().flat_map(|part| part.covered.iter().zip(std::iter::repeat(part)));
+        let renamed = all.filter(|(covered, _)| covered.run_name != covered.job_name);
+        renamed.map(|(covered, part)| (covered, part.check.path.as_path())).collect()
+    }
+
+    /// The exit code: the worst of all receipts.
+    pub(super) fn exit(&self) -> Exit {
+        let exits = || self.parts.iter().map(|part| part.check.exit());
+        let any = |exit| exits().any(|other| other == exit);
+        if any(Exit::Unverified) || self.uncovered() > 0 {
+            Exit::Unverified
+        } else if any(Exit::NotComparable) {
+            Exit::NotComparable
+        } else if any(Exit::Unpinned) {
+            Exit::Unpinned
+        } else {
+            Exit::Success
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let receipts = text::plural(self.parts.len(), "receipt");
+        let tasks = text::plural(self.tasks, "task");
+        let mut text = format!("run       {tasks}, {receipts}\n");
+        for line in self.unsuccessful_tasks().lines() {
+            text.push_str(&format!("{line}\n"));
+        }
+        let many = self.parts.len() > REPORTED_IN_FULL;
+        // One valid receipt is reported in full, because what it does not prove holds for all.
+        let mut whole = false;
+        for part in &self.parts {
+            if many && whole && part.check.exit() == Exit::Success {
+                text.push_str(&part.line());
+                continue;
+            }
+            whole = true;
+            text.push_str(&format!("\nreceipt   {}\n", text::path(&part.check.path)));
+            text.push_str(&format!("          for {}\n", text::plural(part.covered.len(), "task")));
+            text.push_str(&part.check.text());
+        }
+        let renamed = self.renamed();
+        for (CoveredTask { run_name, job_name, .. }, path) in renamed.iter().take(LISTED) {
+            let path = text::path(path);
+            text.push_str(&format!("--        the receipt {path} calls {run_name} {job_name}\n"));
+        }
+        if self.uncovered() > 0 {
+            let (left, path) = (self.uncovered(), manifest::path(&self.dir));
+            let path = text::path(&path);
+            text.push_str(&text::wrap_sentences(&format!(
+                "FAIL: {left} of {tasks} have no receipt in this directory ({path})"
+            )));
+        }
+        text
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let renamed = |(covered, path): &(&CoveredTask, &Path)| json!({ "here": covered.run_name, "there": covered.job_name, "receipt": path });
+        let unsuccessful = self.unsuccessful_tasks();
+        json!({
+            "dir": self.dir,
+            "tasks": self.tasks,
+            "failed": unsuccessful.failed(),
+            "without_result": unsuccessful.without_result(),
+            "uncovered": self.uncovered(),
+            "renamed": self.renamed().iter().map(renamed).collect::<Vec<_>>(),
+            "receipts": self.parts.iter().map(|part| part.check.json()).collect::<Vec<_>>(),
+            "rerun": self.reruns(),
+            "exit": self.exit().code(),
+        })
+    }
+
+    fn reruns(&self) -> Option<Vec<Value>> {
+        let result = self.parts.iter().filter_map(|part| part.check.result.as_ref().ok());
+        let reruns: Vec<_> =
+            result.filter_map(|result| result.rerun.as_ref()).map(Rerun::json).collect();
+        (!reruns.is_empty()).then_some(reruns)
+    }
+}

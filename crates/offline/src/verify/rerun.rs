@@ -1,0 +1,418 @@
+//! Runs tasks of a receipt or evidence file again on this machine, to compare the outcomes.
+
+use super::{
+    ValidEvidence, ValidReceipt,
+    file_index::{FileIndex, NeededFile},
+    row,
+};
+use crate::{exit::Exit, failure::Failure, text};
+use bytes::Bytes;
+use identity::{Digest, PublicKey};
+use objects::Cid;
+use protocol::{
+    Job, JobId, JobTables, Limits, Outcome, OutcomeDigest, Proof, StatementIds, TaskIndex, TaskSpec,
+};
+use serde_json::{Value, json};
+use std::{borrow::Cow, path::PathBuf};
+
+/// The most items of a printed list.
+const LISTED: usize = 20;
+
+/// The local files that a rerun may need, and the tasks to run.
+#[derive(Clone, Debug, Default)]
+pub struct RerunInputs {
+    pub program: Option<PathBuf>,
+    pub inputs: Vec<PathBuf>,
+    /// Names of the tasks to run. If empty, all of them.
+    pub tasks: Vec<String>,
+    /// The files of the installed interpreters, one of which may be the program.
+    pub interpreters: Vec<PathBuf>,
+}
+
+/// How the outcome on this machine compares with the expected one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    /// The expected outcome: the agreed one, or that of the validators' verdict.
+    Same,
+    Other {
+        /// The parts that differ, if the file has the whole outcome.
+        differs: Vec<&'static str>,
+    },
+    /// The outcome that this node claimed, although the verdict refutes it.
+    Claimed(PublicKey),
+    /// Not comparable: the job requires another engine than this machine has.
+    OtherEngine {
+        /// The engine of the job.
+        theirs: Digest,
+        /// The engine of this machine.
+        ours: Digest,
+    },
+}
+
+/// A task to run again on this machine. All content was checked against its CID.
+#[derive(Clone, Debug)]
+pub struct RerunOrder {
+    pub job: JobId,
+    /// The fingerprint of the engine that the job names.
+    pub engine: Digest,
+    pub limits: Limits,
+    pub program: Bytes,
+    /// The CID of the program.
+    pub program_cid: Cid,
+    /// The task's arguments, without the program's name.
+    pub args: Vec<String>,
+    /// Files that the program finds under `/in`, by name.
+    pub inputs: Vec<(String, Bytes)>,
+    /// The content of stdin. If `None`, stdin is empty.
+    pub stdin: Option<Bytes>,
+    pub env: Vec<(String, String)>,
+    pub seed: Digest,
+    pub task: TaskIndex,
+}
+
+/// Runs a task on this machine without node or network, and returns its outcome under this machine's
+/// engine, or why there is none that can be compared.
+pub type RunTask<'a> = &'a dyn Fn(RerunOrder) -> Result<Outcome, String>;
+
+/// Called before each task with the number of finished tasks and of all tasks.
+pub type OnProgress<'a> = &'a dyn Fn(usize, usize);
+
+/// The result of running one task again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RerunTask {
+    pub task: TaskIndex,
+    pub name: String,
+    pub expected: OutcomeDigest,
+    /// The outcome on this machine.
+    pub here: OutcomeDigest,
+    pub found: Comparison,
+    /// Nodes that claimed another outcome than the expected one. Their claims are false if this
+    /// machine has the expected outcome too.
+    pub others: Vec<PublicKey>,
+}
+
+/// The results of all tasks that ran again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rerun(pub Vec<RerunTask>);
+
+impl Rerun {
+    /// The exit code that follows from the results.
+    pub fn exit(&self) -> Exit {
+        let any = |is: fn(&Comparison) -> bool| self.0.iter().any(|task| is(&task.found));
+        if any(|found| matches!(found, Comparison::Other { .. } | Comparison::Claimed(_))) {
+            Exit::Unverified
+        } else if any(|found| matches!(found, Comparison::OtherEngine { .. })) {
+            Exit::NotComparable
+        } else {
+            Exit::Success
+        }
+    }
+
+    /// The results as text. `names` formats a node.
+    pub fn text(&self, names: impl Fn(&PublicKey) -> String) -> String {
+        let mut lines = Vec::new();
+        for task in self.0.iter().filter(|task| task.found != Comparison::Same).take(LISTED) {
+            lines.extend(task.mismatch_lines(&names));
+        }
+        let (all, same) =
+            (self.0.len(), self.0.iter().filter(|a| a.found == Comparison::Same).count());
+        let word = match self.exit() {
+            Exit::Success => "OK",
+            Exit::NotComparable => "??",
+            _ => "FAIL",
+        };
+        let noun = if all == 1 { "task" } else { "tasks" };
+        lines.push(format!(
+            "{word:<10}rerun: {same} of {all} {noun} gave the same result on this machine"
+        ));
+        let lies = self.0.iter().filter(|task| task.found == Comparison::Same);
+        let lies = lies.flat_map(|task| task.others.iter().map(move |node| (node, &task.name)));
+        for (node, task) in lies.take(LISTED) {
+            let node = names(node);
+            lines.push(row(
+                "",
+                &format!("{task}: this machine got the same result as the validators;"),
+            ));
+            lines.push(row("", &format!("that of {node} was wrong")));
+        }
+        lines.join("\n") + "\n"
+    }
+
+    pub fn json(&self) -> Value {
+        let one = |task: &RerunTask| {
+            let mut value = json!({
+                "task": task.task,
+                "name": task.name,
+                "expected": task.expected,
+                "here": task.here,
+                "same": task.found == Comparison::Same,
+                "lies": if task.found == Comparison::Same { task.others.as_slice() } else { &[] },
+            });
+            match &task.found {
+                Comparison::Same => {}
+                Comparison::Other { differs } => value["differs"] = json!(differs),
+                Comparison::Claimed(node) => value["claimed_by"] = json!(node),
+                Comparison::OtherEngine { theirs, ours } => {
+                    value["engine"] = json!({ "theirs": theirs, "ours": ours });
+                }
+            }
+            value
+        };
+        self.0.iter().map(one).collect()
+    }
+}
+
+impl RerunTask {
+    fn mismatch_lines(&self, names: &impl Fn(&PublicKey) -> String) -> Vec<String> {
+        let Self { name, expected, here, .. } = self;
+        let digests =
+            || [format!("          expected {expected}"), format!("          here     {here}")];
+        match &self.found {
+            Comparison::Same => Vec::new(),
+            Comparison::Other { differs } => {
+                let what = if differs.is_empty() { "" } else { ": it differs in " };
+                let differs = differs.join(", ");
+                let line = format!("{name}: another result on this machine{what}{differs}");
+                let line = row("FAIL", &line);
+                [line].into_iter().chain(digests()).collect()
+            }
+            Comparison::Claimed(node) => {
+                let node = names(node);
+                let line = row("FAIL", &format!("{name}: this machine agrees with {node}:"));
+                let next = "          either the validators or this machine are wrong".into();
+                [line, next].into_iter().chain(digests()).collect()
+            }
+            Comparison::OtherEngine { theirs, ours } => vec![
+                row("??", &format!("{name}: not comparable; this machine has another engine")),
+                format!("          the job's {theirs}"),
+                format!("          here      {ours}"),
+            ],
+        }
+    }
+}
+
+/// What is needed to run tasks of one job again.
+struct RerunContext<'a> {
+    run_task: RunTask<'a>,
+    files: FileIndex,
+    job: &'a Job,
+    tables: JobTables<'a>,
+    /// The ids in the outcomes of the tasks.
+    ids: StatementIds,
+}
+
+impl<'a> RerunContext<'a> {
+    /// Indexes the local files. Fails with a list of missing files.
+    fn prepare(
+        run_task: RunTask<'a>,
+        inputs: &RerunInputs,
+        (job, tables, ids): (&'a Job, JobTables<'a>, Option<StatementIds>),
+        tasks: &[TaskIndex],
+    ) -> Result<Self, Failure> {
+        let ids =
+            ids.ok_or_else(|| Failure::new(Exit::Unverified, "the tables are not the job's"))?;
+        let mut files = FileIndex::of(inputs.program.as_deref(), &inputs.inputs)?;
+        files.add_interpreter(&job.program, &inputs.interpreters);
+        let mut needed: Vec<NeededFile> = vec![("the program".into(), job.program)];
+        for spec in tasks.iter().filter_map(|task| tables.task(*task)) {
+            needed.extend(spec.inputs.iter().map(|input| (input.name.clone(), input.cid)));
+            needed.extend(spec.stdin.map(|cid| (format!("stdin of {}", spec.name), cid)));
+        }
+        let missing = files.missing(needed);
+        if missing.is_empty() {
+            return Ok(Self { run_task, files, job, tables, ids });
+        }
+        if let Some(program) = &inputs.program
+            && missing.iter().any(|(_, cid)| *cid == job.program)
+        {
+            let program = text::path(program);
+            return Err(Failure::usage(format!(
+                "{program} is not the program of this job, or it was changed since"
+            ))
+            .next(format!(
+                "name the file that ran with --program FILE; its CID is {}",
+                job.program
+            )));
+        }
+        let mut message = "to run the tasks again, these files are missing:".to_string();
+        for (name, cid) in missing.iter().take(LISTED) {
+            message.push_str(&format!("\n  {name}  {cid}"));
+        }
+        if missing.len() > LISTED {
+            message.push_str(&format!("\n  … and {} more", missing.len() - LISTED));
+        }
+        Err(Failure::usage(message).next(
+            "name them, or directories that have them, with --program FILE and --inputs PATH…; \
+             they may have other names now",
+        ))
+    }
+
+    fn spec(&self, task: TaskIndex) -> Result<Cow<'a, TaskSpec>, Failure> {
+        self.tables.task(task).ok_or_else(|| no_task(task))
+    }
+
+    /// If the outcome of this machine's engine cannot be compared with the job's: both engines.
+    fn compare(&self, here: &Outcome) -> Option<Comparison> {
+        let (theirs, ours) = (self.job.engine, here.fingerprint);
+        (theirs != ours).then_some(Comparison::OtherEngine { theirs, ours })
+    }
+
+    fn run(&self, task: TaskIndex) -> Result<Outcome, Failure> {
+        let spec = self.spec(task)?;
+        let (table, _) = self.tables.find(task).ok_or_else(|| no_task(task))?;
+        let mut inputs = Vec::new();
+        for input in &spec.inputs {
+            inputs.push((input.name.clone(), self.files.input(&input.cid)?));
+        }
+        let stdin = spec.stdin.map(|cid| self.files.input(&cid)).transpose()?;
+        let order = RerunOrder {
+            job: self.ids.get(task).ok_or_else(|| no_task(task))?,
+            engine: self.job.engine,
+            limits: self.job.limits,
+            program: self.files.program(&self.job.program)?,
+            program_cid: self.job.program,
+            args: table.args_of(&spec),
+            inputs,
+            stdin,
+            env: table.env_of(&spec),
+            seed: table.seed_of(&self.job.seed, &spec),
+            task,
+        };
+        (self.run_task)(order).map_err(|error| {
+            Failure::internal(format!("{}: no result on this machine: {error}", spec.name))
+                .next("try it on a faster machine, or one with more memory")
+        })
+    }
+}
+
+fn no_task(task: TaskIndex) -> Failure {
+    Failure::new(Exit::Unverified, format!("the job has no task {task}"))
+}
+
+/// Runs tasks of a receipt again. If this machine has another engine, only the first task.
+pub(super) fn receipt(
+    valid: &ValidReceipt,
+    inputs: &RerunInputs,
+    run_task: RunTask<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Rerun, Failure> {
+    let body = &valid.receipt.body;
+    let tasks = named(&body.tables(), &inputs.tasks)?;
+    let settled = |task: &TaskIndex| body.all_outcomes().find(|outcome| outcome.task == *task);
+    if let Some(name) = inputs.tasks.iter().zip(&tasks).find(|(_, task)| settled(task).is_none()) {
+        let message = format!(
+            "nodes did not agree on a result of {}, so there is nothing to compare",
+            name.0
+        );
+        return Err(Failure::usage(message).next("name only other tasks with --task"));
+    }
+    let outcomes: Vec<_> = tasks.iter().filter_map(settled).collect();
+    let tasks: Vec<_> = outcomes.iter().map(|outcome| outcome.task).collect();
+    let job = &body.order.payload;
+    let source = (job, body.tables(), body.statement_ids());
+    let context = RerunContext::prepare(run_task, inputs, source, &tasks)?;
+    let mut all = Vec::new();
+    for (done, outcome) in outcomes.iter().enumerate() {
+        on_progress(done, outcomes.len());
+        let task = outcome.task;
+        let others = valid.report.refuted.get(&task).into_iter().flatten();
+        let here = context.run(task)?;
+        let found = context.compare(&here).unwrap_or_else(|| match differences(outcome, &here) {
+            differs if differs.is_empty() => Comparison::Same,
+            differs => Comparison::Other { differs },
+        });
+        // With another engine the remaining tasks could not be compared either.
+        let is_other = matches!(found, Comparison::OtherEngine { .. });
+        all.push(RerunTask {
+            task,
+            name: context.spec(task)?.name.clone(),
+            expected: outcome.digest(),
+            here: here.digest(),
+            found,
+            others: others.map(|(node, _)| *node).collect(),
+        });
+        if is_other {
+            break;
+        }
+    }
+    Ok(Rerun(all))
+}
+
+/// The parts in which two outcomes of the same task and engine differ.
+fn differences(expected: &Outcome, here: &Outcome) -> Vec<&'static str> {
+    let parts = [
+        ("its end", expected.end != here.end),
+        ("fuel", expected.fuel != here.fuel),
+        ("its files", expected.outputs != here.outputs),
+        ("stdout", expected.stdout != here.stdout),
+        ("stderr", expected.stderr != here.stderr),
+    ];
+    parts.into_iter().filter(|(_, differs)| *differs).map(|(part, _)| part).collect()
+}
+
+/// Runs the disputed task of an evidence file again.
+pub(super) fn evidence(
+    valid: &ValidEvidence,
+    inputs: &RerunInputs,
+    run_task: RunTask<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Rerun, Failure> {
+    let (Proof::Verdict(decided), Some((_, task, expected))) =
+        (&valid.evidence.proof, valid.report.verdict)
+    else {
+        return Err(Failure::usage(
+            "there is nothing to run again: the node contradicted itself, whatever the result is",
+        )
+        .next("type the command without --rerun"));
+    };
+    let dispute = decided.disputes.first();
+    let dispute =
+        dispute.ok_or_else(|| Failure::new(Exit::Unverified, "the file has no dispute"))?;
+    let job = &dispute.payload.order.payload;
+    let addition = dispute.payload.addition.as_ref();
+    let tables = JobTables::only(addition, &decided.table);
+    let named = named(&tables, &inputs.tasks)?;
+    if !named.contains(&task) {
+        let name = valid.task_name(task);
+        return Err(Failure::usage(format!("the evidence is only about the task {name}"))
+            .next("type the command without --task"));
+    }
+    let ids = StatementIds::new(job, &job.id(), addition);
+    let context = RerunContext::prepare(run_task, inputs, (job, tables, ids), &[task])?;
+    on_progress(0, 1);
+    let outcome = context.run(task)?;
+    let here = outcome.digest();
+    let accused = &valid.report.accused;
+    let claimant = accused.iter().find(|accused| accused.claimed == Some(here));
+    let found = context.compare(&outcome).unwrap_or_else(|| match claimant {
+        _ if here == expected => Comparison::Same,
+        Some(accused) => Comparison::Claimed(accused.node),
+        // The file contains only digests, so the differing parts are unknown.
+        None => Comparison::Other { differs: Vec::new() },
+    });
+    let others = accused.iter().map(|accused| accused.node).collect();
+    let name = context.spec(task)?.name.clone();
+    Ok(Rerun(vec![RerunTask { task, name, expected, here, found, others }]))
+}
+
+/// What to type instead of a name that no task has.
+pub(super) fn task_names_hint(example: &str) -> String {
+    format!("tasks have the names of their files or parameters, such as {example}")
+}
+
+/// The tasks with these names, in that order. If `names` is empty, all tasks.
+fn named(tables: &JobTables<'_>, names: &[String]) -> Result<Vec<TaskIndex>, Failure> {
+    if names.is_empty() {
+        return Ok(tables.tasks().collect());
+    }
+    let find = |name: &String| {
+        let found = tables.tasks().find(|task| tables.name(*task).as_deref() == Some(name));
+        found.ok_or_else(|| {
+            let first = tables.tasks().next().and_then(|task| tables.name(task));
+            let first = first.unwrap_or_default();
+            Failure::usage(format!("the job has no task named {name}"))
+                .next(task_names_hint(&first))
+        })
+    };
+    names.iter().map(find).collect()
+}

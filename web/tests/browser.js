@@ -1,0 +1,130 @@
+// What tests and benches share: Chromium without network, and the command `polity`.
+
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+import { createInterface } from "node:readline";
+import { pathToFileURL } from "node:url";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+
+/** How long anything may take on a busy machine. */
+const LIMIT_MS = 240_000;
+
+/** A browser, and a directory that is also the home of every `polity`. */
+export async function start() {
+  const dir = mkdtempSync(join(tmpdir(), "polity-"));
+  const executablePath = process.env.PATH.split(delimiter).map((at) => join(at, "chromium")).find(existsSync);
+  const browser = await chromium.launch({ executablePath, args: ["--disable-quic", "--disable-gpu"] });
+
+  const { PATH, POLITY_PYTHON, POLITY_JAVASCRIPT } = process.env;
+  const env = { PATH, POLITY_PYTHON, POLITY_JAVASCRIPT, HOME: dir, TMPDIR: dir };
+  const servers = [];
+
+  const polity = (...args) => {
+    const ended = spawnSync(process.env.POLITY, args, { env, cwd: dir, encoding: "utf8", timeout: LIMIT_MS });
+    if (ended.error) throw ended.error;
+    return ended;
+  };
+
+  /** Starts `polity web`. `link` gives a new link each time. */
+  const serve = async (...args) => {
+    const server = spawn(process.env.POLITY, ["web", ...args], { env, cwd: dir, stdio: ["pipe", "pipe", "inherit"] });
+    servers.push([server, once(server, "exit")]);
+    const lines = createInterface(server.stdout)[Symbol.asyncIterator]();
+    const { origin } = new URL((await lines.next()).value);
+    const link = async () => {
+      server.stdin.write("\n");
+      return (await lines.next()).value;
+    };
+    return { origin, link, pid: server.pid };
+  };
+
+  /** Writes the page as a user gets it, far from the results. */
+  const writePage = (receipt) => {
+    mkdirSync(join(dir, "page"));
+    copyFileSync(receipt, join(dir, "page/receipt.polity"));
+    polity("verify", "page", "--with-page");
+    return join(dir, "page/verify.html");
+  };
+
+  /**
+   * Opens a file without network, or a URL. `complaints` gets errors of the page, and what it requests from
+   * other places.
+   */
+  const open = async (place, { before, ...options } = {}) => {
+    const isFile = place.startsWith("/");
+    const context = await browser.newContext({ offline: isFile, ...options });
+    context.setDefaultTimeout(LIMIT_MS);
+    const page = await context.newPage();
+    const url = isFile ? pathToFileURL(place).href : place;
+    const own = ["blob:", "data:", isFile ? url : `${new URL(url).origin}/`];
+    const complaints = [];
+    page.on("pageerror", (error) => complaints.push(error.message));
+    // The page itself shows a request that failed.
+    const isComplaint = (message) => message.type() === "error" && !message.text().startsWith("Failed to load resource");
+    page.on("console", (message) => isComplaint(message) && complaints.push(message.text()));
+    page.on("request", (request) => own.some((start) => request.url().startsWith(start)) || complaints.push(request.url()));
+    if (before) await page.addInitScript(before);
+    await page.goto(url);
+    return { page, complaints };
+  };
+
+  const stop = async () => {
+    await browser.close();
+    for (const [server, ended] of servers) {
+      server.kill();
+      await ended;
+    }
+    polity("down", "--force");
+    rmSync(dir, { recursive: true });
+  };
+  return { dir, polity, serve, writePage, open, stop };
+}
+
+/** Does something that makes the page verify, and returns the text of the verdict. */
+export async function verdictAfter(page, act) {
+  await page.locator("#result").evaluate((result) => result.removeAttribute("aria-busy"));
+  await act();
+  await page.locator("#result[aria-busy=false]").waitFor({ state: "attached" });
+  return page.getByRole("status").innerText();
+}
+
+/** Drops files and directories as the desktop does. */
+export async function dropFiles(page, ...files) {
+  const session = await page.context().newCDPSession(page);
+  const data = { items: [], files, dragOperationsMask: 1 };
+  for (const type of ["dragEnter", "dragOver", "drop"]) {
+    await session.send("Input.dispatchDragEvent", { type, x: 100, y: 20, data });
+  }
+}
+
+/** Asserts that axe-core finds nothing, and that the page is not wider than its window. */
+async function assertAccessible(page) {
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate(() => window.axe.run({ preload: false }));
+  assert.deepEqual(violations.map(({ id, nodes }) => `${page.url()} ${id}: ${nodes[0].html}`), []);
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is too wide`);
+}
+
+/** Calls `look` in each combination of colours and widths. */
+async function inEveryForm(page, look) {
+  for (const colorScheme of ["dark", "light"]) {
+    for (const width of [360, 1280]) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 800 });
+      await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+      await look(page, `${colorScheme}-${width}`);
+    }
+  }
+}
+
+/** Checks a screen in every form. With POLITY_SCREENSHOTS it also leaves pictures in that directory. */
+export const inspect = (page, name) =>
+  inEveryForm(page, async (_, form) => {
+    if (process.env.POLITY_SCREENSHOTS) await page.screenshot({ path: join(process.env.POLITY_SCREENSHOTS, `${name}-${form}.png`), fullPage: true });
+    await assertAccessible(page);
+  });

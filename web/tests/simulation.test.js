@@ -1,0 +1,49 @@
+// The view of a simulated network.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { inspect, start } from "./browser.js";
+
+let world, page, complaints;
+
+const sees = (text) => page.getByText(text, { exact: typeof text === "string" }).first().waitFor();
+const click = (name) => page.getByRole("button", { name, exact: true }).click();
+
+before(async () => {
+  world = await start();
+  const server = await world.serve("--simulate", "--nodes", "50", "--liars", "3");
+  ({ page, complaints } = await world.open(await server.link()));
+});
+
+after(async () => {
+  await world.stop();
+  assert.deepEqual(complaints, []);
+});
+
+test("a node that is killed or cut off goes offline, and comes back", async () => {
+  await sees("50 of 50");
+  for (const [harm, mend] of [["Kill", "Restart"], ["Cut its links", "Mend its links"]]) {
+    await page.getByRole("link", { name: /^owner 49 \S+: / }).press("Enter");
+    await click(harm);
+    await sees("49 of 50");
+    await click(mend);
+    await sees("50 of 50");
+  }
+});
+
+test("a liar is caught, and the receipt of its job names it", async () => {
+  const caught = page.getByRole("listitem").filter({ hasText: "Caught:" }).last();
+  const liar = await caught.locator("bdi").first().innerText();
+  const jobUrl = await caught.getByRole("link", { name: /^task/ }).getAttribute("href");
+  await page.getByRole("link", { name: new RegExp(`^${liar} \\S+: .*barred`) }).waitFor();
+  await inspect(page, "simulation");
+  await page.getByRole("link", { name: "Disputes" }).click();
+  await sees("signed a wrong result");
+  await inspect(page, "simulated-disputes");
+  await page.goto(new URL(jobUrl, page.url()).href);
+  await sees("Caught lying");
+  await click("Verify in this page");
+  await sees("Verified");
+  assert.ok((await page.locator(".checks").innerText()).includes(liar));
+  await inspect(page, "simulated-job");
+});

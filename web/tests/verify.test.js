@@ -1,0 +1,169 @@
+// verify.html, opened from a disk without network, on the results of `polity demo`.
+
+import assert from "node:assert/strict";
+import { cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { after, before, test } from "node:test";
+import { dropFiles, inspect, start, verdictAfter } from "./browser.js";
+
+let world, file, out, genesis, liar, network;
+
+before(async () => {
+  world = await start();
+  const demo = world.polity("demo", "--keep");
+  const printed = demo.stdout + demo.stderr;
+  assert.equal(demo.status, 0, printed);
+  const kept = join(world.dir, readdirSync(world.dir).find((name) => name.startsWith("polity-demo-")));
+  out = join(kept, "out");
+  genesis = join(kept, "genesis.polity");
+  liar = /(\S+) tells its node/.exec(printed)[1];
+  network = /network (\w{52})/.exec(printed)[1];
+  file = world.writePage(join(out, "receipt.polity"));
+});
+
+after(() => world.stop());
+
+/** The page with the demo's network as the trusted one. It must end without complaints. */
+async function trusting(context, options) {
+  const { page, complaints } = await world.open(file, options);
+  context.after(async () => {
+    await page.context().close();
+    assert.deepEqual(complaints, []);
+  });
+  await page.getByLabel("genesis file").setInputFiles(genesis);
+  return page;
+}
+
+/** A copy of the results, and the path of one result in it. */
+function copyOfResults(name) {
+  const copy = join(world.dir, name);
+  cpSync(out, copy, { recursive: true });
+  const files = readdirSync(copy, { recursive: true, withFileTypes: true }).filter((it) => it.isFile());
+  const paths = files.map((it) => join(it.parentPath, it.name));
+  return [copy, paths.find((path) => !path.includes(".polity"))];
+}
+
+function flipOneBit(path, at) {
+  const bytes = readFileSync(path);
+  bytes[at ?? bytes.length >> 1] ^= 1;
+  writeFileSync(path, bytes);
+}
+
+const drop = (page, ...files) => verdictAfter(page, () => dropFiles(page, ...files));
+const checks = (page, word) => page.getByRole("listitem").filter({ has: page.getByText(word, { exact: true }) });
+const words = (text) => text.split(/\s+/).filter(Boolean).join(" ");
+
+test("it says what the command line says, and names the liar", async (context) => {
+  const page = await trusting(context);
+  const [copy] = copyOfResults("same");
+  assert.match(await drop(page, copy), /^Verified\s+All \d+ files/);
+  assert.ok((await checks(page, "Lied").innerText()).includes(liar));
+  const printed = world.polity("verify", "same", "--genesis", network).stdout;
+  const shown = await page.locator("pre").textContent();
+  assert.equal(words(shown), words(printed.replace("--genesis", "your entry on this page")));
+});
+
+test("it finds a changed file and a missing one", async (context) => {
+  const page = await trusting(context);
+  const [copy, result] = copyOfResults("changed");
+  const choose = () => verdictAfter(page, () => page.getByLabel("Choose a folder").setInputFiles(copy));
+  assert.match(await choose(), /^Verified/);
+  flipOneBit(result);
+  assert.match(await choose(), /^Not verified/);
+  assert.ok(words((await checks(page, "Fails").allInnerTexts()).join(" ")).includes(`${basename(result)} (changed)`));
+  rmSync(result);
+  assert.match(await choose(), /^Not verified/);
+  assert.ok(words((await checks(page, "Fails").allInnerTexts()).join(" ")).includes(`${basename(result)} (missing)`));
+});
+
+test("it reads a large file to its end", async (context) => {
+  const page = await trusting(context);
+  const [copy, result] = copyOfResults("large");
+  truncateSync(result, 20 << 20);
+  assert.match(await drop(page, copy), /^Not verified/);
+  assert.match(await page.locator("pre").textContent(), /\(changed\)/);
+});
+
+test("it refuses a changed receipt, and one of 80 MB", async (context) => {
+  const page = await trusting(context);
+  const [copy] = copyOfResults("forged");
+  flipOneBit(join(copy, "receipt.polity"));
+  assert.match(await drop(page, copy), /^Not verified/);
+  truncateSync(join(copy, "receipt.polity"), 80e6);
+  assert.match(await drop(page, join(copy, "receipt.polity")), /^(Not verified|Nothing was verified)/);
+});
+
+test("it trusts only the network that the user names", async (context) => {
+  const page = await trusting(context);
+  const name = (text) => verdictAfter(page, () => page.getByLabel("Its hash").fill(text));
+  const [copy] = copyOfResults("network");
+  cpSync(genesis, join(copy, "genesis.polity"));
+  assert.match(await drop(page, copy), /^Verified/);
+  assert.match(await name((network[0] === "a" ? "b" : "a") + network.slice(1)), /^Not verified/);
+  assert.match(await name("abc"), /not the hash of a network/);
+  assert.match(await name(""), /^The signatures hold, but\s+Anybody can found/);
+  assert.match(await name(` ${network.toUpperCase()} `), /^Verified/);
+  const wrong = () => page.getByLabel("genesis file").setInputFiles(join(copy, "receipt.polity"));
+  assert.match(await verdictAfter(page, wrong), /is not a genesis file/);
+});
+
+test("a receipt alone verifies no files, and the files can follow", async (context) => {
+  const page = await trusting(context);
+  const [copy] = copyOfResults("apart");
+  const receipt = join(world.dir, "receipt.polity");
+  renameSync(join(copy, "receipt.polity"), receipt);
+  rmSync(join(copy, "evidence.polity"));
+  assert.match(await drop(page, receipt), /No result files were compared/);
+  assert.match(await drop(page, copy), /^Verified/);
+});
+
+test("it verifies evidence", async (context) => {
+  const page = await trusting(context);
+  assert.match(await drop(page, join(out, "evidence.polity")), /The evidence is genuine/);
+  assert.ok((await page.locator(".checks").innerText()).includes(liar));
+});
+
+test("it says what to drop if there is no receipt, or several", async (context) => {
+  const page = await trusting(context);
+  assert.match(await drop(page, genesis), /^No receipt/);
+  assert.match(await drop(page, copyOfResults("one")[0], copyOfResults("two")[0]), /have 2 receipts/);
+});
+
+test("names with markup stay text", async (context) => {
+  const page = await trusting(context);
+  const [copy] = copyOfResults("<b>é & ü");
+  mkdirSync(join(copy, "<i>"));
+  writeFileSync(join(copy, "<i>/<img src=x onerror=alert(1)>"), "");
+  assert.match(await verdictAfter(page, () => page.getByLabel("Choose a folder").setInputFiles(copy)), /^Verified/);
+  assert.ok((await page.locator(".checks").innerText()).includes("<b>é & ü/<i>/<img src=x onerror=alert(1)>"));
+  assert.equal(await page.locator("#result").locator("img, b, i").count(), 0);
+});
+
+test("a browser without WebAssembly is told what to do", async () => {
+  const { page, complaints } = await world.open(file, { before: "delete globalThis.WebAssembly" });
+  assert.match(await page.getByRole("status").innerText(), /cannot verify[^]*polity verify/);
+  assert.deepEqual(complaints, []);
+});
+
+test("the page can reach no server", async () => {
+  const { page } = await world.open(file);
+  const blocked = await page.evaluate(
+    () =>
+      new Promise((resolve) => {
+        document.addEventListener("securitypolicyviolation", (event) => resolve(event.effectiveDirective));
+        fetch("data:,").then(() => resolve("fetched"), () => {});
+      }),
+  );
+  assert.equal(blocked, "connect-src");
+});
+
+test("it is accessible", async (context) => {
+  const page = await trusting(context);
+  const [copy, result] = copyOfResults("out");
+  await drop(page, copy);
+  await page.getByText("The whole report").press("Enter");
+  await inspect(page, "verified");
+  flipOneBit(result);
+  await drop(page, copy);
+  await inspect(page, "not-verified");
+});

@@ -1,0 +1,229 @@
+// The view of a real node, in the order in which a user meets it.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { dropFiles, inspect, start } from "./browser.js";
+
+const MARKUP = "<img src=x onerror=alert(1)>";
+const SCRIPT = `import sys
+rows = open(sys.argv[1]).read().split()
+print("${MARKUP}", len(rows))
+open("/out/sums.csv", "w").write('name,sum\\n"a, <b>""b""</b>",%d\\n' % sum(map(int, rows)))
+open("/out/bars.svg", "w").write('<svg xmlns="http://www.w3.org/2000/svg" width="200" height="40"><script>alert(1)</script><rect width="120" height="40" fill="teal"/></svg>')
+`;
+
+let world, server, page, complaints, jobUrl;
+
+function write(name, text) {
+  writeFileSync(join(world.dir, name), text);
+  return join(world.dir, name);
+}
+
+function ok(...args) {
+  const ended = world.polity(...args);
+  assert.equal(ended.status, 0, ended.stderr);
+  return ended.stdout.trim();
+}
+
+const click = (name, on = page) => on.getByRole("button", { name, exact: true }).click();
+const sees = (text, on = page) => on.getByText(text, { exact: typeof text === "string" }).first().waitFor();
+const visit = (name) => page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
+const curl = (...args) => spawnSync("curl", ["--silent", "--noproxy", "*", "--output", "/dev/null", "--write-out", "%{http_code}", ...args], { encoding: "utf8" }).stdout;
+const jobCount = () => JSON.parse(ok("job", "list", "--json")).length;
+
+before(async () => {
+  world = await start();
+  server = await world.serve();
+  ({ page, complaints } = await world.open(await server.link()));
+  page.on("dialog", (dialog) => (dialog.type() === "confirm" ? dialog.accept() : complaints.push(dialog.message()) && dialog.dismiss()));
+});
+
+after(async () => {
+  await world.stop();
+  assert.deepEqual(complaints, []);
+});
+
+test("a script that is dropped with its files runs to a receipt", async () => {
+  await sees("live");
+  assert.equal(page.url(), `${server.origin}/`);
+  await visit("Run");
+  await sees("Drop a script and its data files here");
+  mkdirSync(join(world.dir, "data"));
+  for (const name of [`${MARKUP}.txt`, "b é.txt", "c.txt", ".DS_Store"]) write(`data/${name}`, `1 2 ${name.length}`);
+  await dropFiles(page, write("sum.py", SCRIPT), join(world.dir, "data"));
+  await sees(/^3 tasks/);
+  await inspect(page, "run");
+  await click("Run");
+  await sees("3 final");
+  await sees("done");
+  jobUrl = page.url();
+});
+
+test("results stand beside their proof, and stay text", async () => {
+  await sees(`Task ${MARKUP}.txt`);
+  await sees(`${MARKUP} 3`);
+  await page.getByRole("cell", { name: 'a, <b>"b"</b>' }).waitFor();
+  await page.waitForFunction(() => document.querySelector("img[alt='bars.svg']")?.naturalWidth === 200);
+  assert.equal(await page.locator("main img, main b").count(), 1);
+  assert.equal(await page.locator("dt:text('Signed by') + dd a").count(), 3);
+  await click("c.txt");
+  await page.getByRole("cell", { name: "8", exact: true }).waitFor();
+  await page.reload();
+  await sees("Task c.txt");
+});
+
+test("the page verifies the job, and refuses one changed byte", async () => {
+  const verdict = async (word) => {
+    await click("Verify in this page");
+    await page.getByRole("heading", { name: word, exact: true }).waitFor();
+  };
+  await verdict("Verified");
+  await sees(/^All 9 files/);
+  await inspect(page, "job");
+  for (const changed of ["**/v1/files/*", "**/receipt"]) {
+    const flipOneBit = async (route) => {
+      const response = await route.fetch();
+      const body = await response.body();
+      body[body.length >> 1] ^= 1;
+      await route.fulfill({ response, body });
+    };
+    await page.reload();
+    await page.getByRole("cell", { name: "8", exact: true }).waitFor();
+    await page.getByRole("img", { name: "bars.svg" }).waitFor();
+    await sees(`${MARKUP} 3`);
+    await page.route(changed, flipOneBit, { times: 1 });
+    await verdict("Not verified");
+  }
+});
+
+test("a job runs again, and a drained node gets none of its tasks", async () => {
+  await page.getByRole("link", { name: /^owner/ }).first().click();
+  await click("Drain");
+  await sees("drained in the web view");
+  await inspect(page, "node");
+  await click("Put it back to work");
+  await sees("The node gets tasks again.");
+  await page.goto(jobUrl);
+  await click("Run again");
+  await page.waitForURL((url) => url.href !== jobUrl);
+  await sees("3 final");
+});
+
+test("a job is paused, resumed and cancelled", async () => {
+  await visit("Run");
+  await sees("Drop a script and its data files here");
+  await page.getByLabel("Choose files").setInputFiles(write("spin.py", "while True: pass"));
+  await click("Run");
+  await click("Pause");
+  await sees("paused");
+  await click("Resume");
+  await click("Cancel");
+  await sees("cancelled");
+});
+
+test("every other screen shows what the node has, as it happens", async () => {
+  await visit("Streams");
+  await sees(/^No flow yet/);
+  write("words.toml", '[source.lines]\nfrom = "http"\n');
+  ok("stream", "run", "words.toml", "--detach");
+  await page.getByRole("link", { name: "words" }).waitFor();
+  await inspect(page, "streams");
+  await page.getByRole("link", { name: "words" }).click();
+  await click("Pause");
+  await sees("paused");
+  await inspect(page, "flow");
+
+  await visit("Services");
+  write("hello.py", "print('hello')");
+  ok("service", "run", "hello.py", "--name", "hello");
+  await sees("1 of 1 running");
+  await inspect(page, "services");
+  await page.getByRole("link", { name: "hello" }).click();
+  await sees("Instances");
+  await inspect(page, "service");
+
+  ok("put", "sum.py");
+  for (const [name, text] of [["Content", "only on this node"], ["Ledger", /^Nodes agree on/], ["Metrics", /^Tasks running/], ["Jobs", "cancelled"], ["Disputes", "No nodes have disagreed."], ["Network", "What happens"]]) {
+    await visit(name);
+    await sees(text);
+    await inspect(page, name.toLowerCase());
+  }
+  await page.goto(`${server.origin}/jobs/nonsense`);
+  await page.getByRole("alert").getByText(/./).waitFor();
+});
+
+test("a link holds once, and nobody comes in without a token", async () => {
+  const link = await server.link();
+  await sees("live", (await world.open(link)).page);
+  await sees(/^This link was used already/, (await world.open(link)).page);
+  const { page: stranger } = await world.open(jobUrl);
+  await stranger.getByLabel("Or enter a token").fill(link.split("=")[1]);
+  await click("Sign in", stranger);
+  await sees(/^The token is missing or wrong/, stranger);
+  await inspect(stranger, "sign-in");
+});
+
+test("a link for reading shows its job and changes nothing, until it is revoked", async () => {
+  await page.goto(jobUrl);
+  await click("Link for reading");
+  const link = await page.getByLabel("Link for reading").inputValue();
+  const { page: reader } = await world.open(link, { before: "delete globalThis.WebAssembly" });
+  await sees("read only", reader);
+  await sees("3 final", reader);
+  assert.equal(reader.url(), jobUrl);
+  assert.equal(await reader.getByRole("button", { name: "Run again" }).count(), 0);
+  await click("Verify in this page", reader);
+  await sees("This browser cannot verify", reader);
+  const token = decodeURIComponent(link.split("#token=")[1]);
+  const repetitions = `${jobUrl.replace("/jobs", "/v1/jobs")}/repetitions`;
+  assert.equal((await fetch(repetitions, { method: "POST", body: "{}", headers: { authorization: `Bearer ${token}` } })).status, 401);
+
+  ok(...(await page.getByText("polity grant revoke").innerText()).split(" ").slice(1));
+  await sees(/^The token does not hold/, reader);
+  const logFile = readdirSync(world.dir, { recursive: true }).find((path) => path.endsWith("node.log"));
+  const audit = readFileSync(join(world.dir, logFile), "utf8").split("\n").filter((line) => line.includes("audit: "));
+  assert.ok(audit.some((line) => /privileged caller=owner method=POST path="\/v1\/grants\/readers" status=200/.test(line)), audit.join("\n"));
+  assert.ok(audit.some((line) => /refused caller=\S{40,} method=POST path=".*repetitions" status=401/.test(line)), audit.join("\n"));
+  assert.ok(!audit.join().includes(token));
+});
+
+test("a page of another site can do nothing", async (context) => {
+  const site = createServer((_, response) => response.setHeader("content-type", "text/html").end(`<iframe src="${server.origin}/"></iframe>`));
+  await once(site.listen(0, "127.0.0.1"), "listening");
+  context.after(() => site.close().closeAllConnections());
+  const before = jobCount();
+  const other = await page.context().newPage();
+  await other.goto(`http://127.0.0.1:${site.address().port}/`);
+  const tried = await other.evaluate(async (origin) => {
+    const order = { method: "POST", body: '{"program":"python"}', credentials: "include" };
+    const requests = [fetch(`${origin}/v1/jobs`, { ...order, mode: "no-cors" }), fetch(`${origin}/v1/status`), fetch(`${origin}/v1/status`, { headers: { authorization: "Bearer a" } })];
+    return (await Promise.allSettled(requests)).map(({ status }) => status);
+  }, server.origin);
+  assert.deepEqual(tried, ["rejected", "rejected", "rejected"]);
+  assert.equal(jobCount(), before);
+  assert.notEqual(await other.frames()[1].evaluate(() => location.origin), server.origin);
+  await other.close();
+  assert.equal(curl("--header", "Host: rebound.example", server.origin), "403");
+});
+
+test("beyond loopback the view has the owner's certificate", async () => {
+  const { origin } = await world.serve("--listen", ":0");
+  const url = `https://localhost:${new URL(origin).port}`;
+  const authority = write("authority.pem", ok("key", "authority"));
+  assert.deepEqual([url, `${url}/v1/status`].map((it) => curl("--cacert", authority, it)), ["200", "401"]);
+});
+
+test("the view goes on when its node returns", async () => {
+  await page.goto(`${server.origin}/jobs`);
+  await sees("live");
+  ok("down", "--force");
+  await sees(/The page keeps trying/);
+  const job = ok("run", "hello.py", "--detach");
+  await sees(`job ${job.slice(-8)}`);
+  await sees("live");
+});

@@ -1,0 +1,104 @@
+// The files that the user drops or picks, and which of them is the receipt.
+
+/** @typedef {Map<string, Blob>} Chosen files by path */
+
+const RECEIPT = "receipt.polity";
+const MANIFEST = ".polity/run";
+
+/** @param {FileList} list */
+export function pickedFiles(list) {
+  return new Map([...list].map((file) => [file.webkitRelativePath || file.name, file]));
+}
+
+/**
+ * All files at and below what was dropped. The items are gone once the event is over, so the function
+ * asks for all of them before it waits.
+ * @param {DataTransfer} transfer
+ * @returns {Promise<Chosen>}
+ */
+export async function droppedFiles(transfer) {
+  const items = [...transfer.items].filter((item) => item.kind === "file");
+  const roots = items.map((item) => ({
+    handle: item.getAsFileSystemHandle?.(),
+    entry: item.webkitGetAsEntry(),
+    file: item.getAsFile(),
+  }));
+  /** @type {Chosen} */
+  const chosen = new Map();
+  for (const { handle, entry, file } of roots) {
+    if (!entry?.isDirectory) {
+      if (file) chosen.set(file.name, file);
+      continue;
+    }
+    try {
+      await addEntry(chosen, entry.name, entry);
+    } catch (error) {
+      // Chromium lists no entries for a page from a disk. Its handles are only the second choice, because
+      // they leave out names that it takes for dangerous.
+      const opened = location.protocol === "file:" && (await handle);
+      if (!opened) throw error;
+      await addHandle(chosen, opened.name, opened);
+    }
+  }
+  return chosen;
+}
+
+/** @type {(chosen: Chosen, path: string, handle: FileSystemHandle) => Promise<void>} */
+async function addHandle(chosen, path, handle) {
+  if (handle instanceof FileSystemFileHandle) {
+    chosen.set(path, await handle.getFile());
+    return;
+  }
+  const below = [];
+  for await (const child of /** @type {FileSystemDirectoryHandle} */ (handle).values()) below.push(child);
+  await Promise.all(below.map((child) => addHandle(chosen, `${path}/${child.name}`, child)));
+}
+
+/** @type {(chosen: Chosen, path: string, entry: FileSystemEntry) => Promise<void>} */
+async function addEntry(chosen, path, entry) {
+  if (entry.isFile) {
+    const file = /** @type {FileSystemFileEntry} */ (entry);
+    chosen.set(path, await new Promise((resolve, reject) => file.file(resolve, reject)));
+    return;
+  }
+  const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
+  /** @type {() => Promise<FileSystemEntry[]>} */
+  const next = () => new Promise((resolve, reject) => reader.readEntries(resolve, reject));
+  for (let some = await next(); some.length > 0; some = await next()) {
+    await Promise.all(some.map((child) => addEntry(chosen, `${path}/${child.name}`, child)));
+  }
+}
+
+/**
+ * The wanted paths that lie least deep.
+ * @param {Chosen} chosen
+ * @param {(path: string) => boolean} isWanted
+ */
+function topmost(chosen, isWanted) {
+  const depth = (/** @type {string} */ path) => path.split("/").length;
+  const paths = [...chosen.keys()].filter(isWanted);
+  const least = paths.reduce((least, path) => Math.min(least, depth(path)), Infinity);
+  return paths.filter((path) => depth(path) === least);
+}
+
+/**
+ * What can be verified among the files: receipts, else directories with receipts of earlier jobs, else
+ * other files of Polity, such as evidence.
+ * @param {Chosen} chosen
+ * @returns {{ place: string, outputs: string }[]}
+ */
+export function verifiable(chosen) {
+  const named = (/** @type {string} */ name) => topmost(chosen, (path) => `/${path}`.endsWith(`/${name}`));
+  const directories = named(MANIFEST).map((path) => path.slice(0, -MANIFEST.length).slice(0, -1) || ".");
+  const receipts = named(RECEIPT);
+  if (receipts.length > 0) {
+    // The receipt may have come apart from its results.
+    const outputs = receipts.length === 1 && directories.length === 1 ? directories[0] : "";
+    return receipts.map((place) => ({ place, outputs }));
+  }
+  const isOther = (/** @type {string} */ path) => path.endsWith(".polity") && !path.endsWith("genesis.polity");
+  const hasEarlier = [...chosen.keys()].some((path) => `/${path}`.includes("/.polity/receipts/"));
+  if (hasEarlier && directories.length > 0) return directories.map((place) => ({ place, outputs: "" }));
+  const outputs = directories.length === 1 ? directories[0] : "";
+  return topmost(chosen, isOther).map((place) => ({ place, outputs }));
+}

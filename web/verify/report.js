@@ -1,0 +1,86 @@
+// Shows the answer of the verifier. Everything from a receipt goes into the page as text.
+
+/** @typedef {"good" | "open" | "bad"} Tone */
+
+/** The exit codes of `polity verify` that are no failure. */
+const EXIT = { verified: 0, unknownNetwork: 1 };
+/** Columns of the label that begins a line of a report. */
+const LABEL_COLUMNS = 10;
+/** @type {Record<string, [string, Tone]>} */
+const LABELS = {
+  OK: ["Holds", "good"],
+  FAIL: ["Fails", "bad"],
+  "??": ["Open", "open"],
+  "--": ["Note", "open"],
+  REFUTED: ["Lied", "bad"],
+  VERDICT: ["Verdict", "open"],
+};
+
+/**
+ * @param {string} tag
+ * @param {string} className
+ * @param {...(Node | string)} children
+ */
+function element(tag, className, ...children) {
+  const made = document.createElement(tag);
+  if (className) made.className = className;
+  made.append(...children);
+  return made;
+}
+
+/** @type {(tone: Tone, title: string, ...sentences: string[]) => HTMLElement} */
+export function banner(tone, title, ...sentences) {
+  const lines = sentences.map((sentence) => element("p", "", sentence));
+  return element("div", `banner ${tone}`, element("h2", "", title), ...lines);
+}
+
+/** @param {import("./types").Report} report */
+export function verdict({ exit, isEvidence, comparedFiles, unsuccessful }) {
+  if (exit !== EXIT.verified && exit !== EXIT.unknownNetwork) {
+    return banner("bad", "Not verified", "A check failed. Do not rely on these files.");
+  }
+  const open = [];
+  if (exit === EXIT.unknownNetwork) {
+    open.push("Anybody can found a network and write receipts for it. Name the network that you trust, above.");
+  }
+  if (!isEvidence && comparedFiles === null) {
+    open.push("No result files were compared. Drop the whole folder that has the receipt.");
+  }
+  if (unsuccessful) open.push(`Not everything succeeded: ${unsuccessful}.`);
+  if (open.length > 0) return banner("open", "The signatures hold, but", ...open);
+  if (isEvidence) return banner("good", "Verified", "The evidence is genuine, and comes from the trusted network.");
+  const files = comparedFiles === 1 ? "The file is the one" : `All ${comparedFiles?.toLocaleString("en")} files are the ones`;
+  return banner("good", "Verified", `${files} that the nodes signed, and the trusted network accepted the results.`);
+}
+
+/**
+ * The checks and the limits of a report, and then the report as the command line prints it.
+ * @param {string} text
+ */
+export function details(text) {
+  /** @type {{ label: string, lines: string[] }[]} */
+  const rows = [];
+  /** @type {Set<string>} */
+  const notProven = new Set();
+  for (const line of text.split("\n")) {
+    const label = line.slice(0, LABEL_COLUMNS).trim();
+    if (line.startsWith("  - ")) notProven.add(line.slice(4));
+    else if (line.startsWith("FAIL: ")) rows.push({ label: "FAIL", lines: [line.slice(6)] });
+    else if (label) rows.push({ label, lines: [line.slice(LABEL_COLUMNS)] });
+    else if (line) rows.at(-1)?.lines.push(line.trim());
+  }
+  const checks = rows
+    .filter(({ label }) => /^[^a-z]+$/.test(label))
+    .map(({ label, lines }) => {
+      const [word, tone] = LABELS[label] ?? [label, "open"];
+      const said = element("div", "", ...lines.map((line) => element("p", "", line)));
+      return element("li", "", element("span", `tag ${tone}`, word), said);
+    });
+  const limits = [...notProven].map((line) => element("li", "", line));
+  return [
+    element("h2", "", "What was checked"),
+    element("ul", "checks", ...checks),
+    ...(limits.length > 0 ? [element("h2", "", "What is not proven"), element("ul", "", ...limits)] : []),
+    element("details", "", element("summary", "", "The whole report: job, program and inputs"), element("pre", "", text)),
+  ];
+}

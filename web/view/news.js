@@ -1,0 +1,57 @@
+// Tells in sentences what has happened between two looks at the network.
+
+import { jobLink, nodeLink, nodeLinks } from "./parts.js";
+import { state } from "./state.js";
+import { plural } from "./words.js";
+
+/** @typedef {{ tone: string, says: import("./types").Child }} News */
+
+/** @type {(job: import("./types").JobSummary) => [string, News]} */
+function ofJob({ job, state, tasks, settled, cancelled }) {
+  if (state === "running") {
+    return [`${job} runs`, { tone: "busy", says: ["Nodes are drawn by lot for ", jobLink(job), `, which has ${plural(tasks, "task")}.`] }];
+  }
+  const says = ["The receipt of ", jobLink(job), ` is ready: ${cancelled ? "it was cancelled, and " : ""}anybody can verify its ${plural(settled, "result")}.`];
+  return [`${job} ended`, { tone: "good", says }];
+}
+
+/** @type {(dispute: import("./types").Dispute) => [string, News]} */
+function ofDispute({ id, job, task, claims, state }) {
+  if (state.status === "decided" && state.refuted.length > 0) {
+    const says = ["Caught: the validators found that ", nodeLinks(state.refuted), " signed a wrong result for ", jobLink(job, task), "."];
+    return [`${id} decided`, { tone: "bad", says }];
+  }
+  if (state.status === "decided" || state.status === "undecided") {
+    return [`${id} closed`, { tone: "open", says: ["The validators refuted nobody in ", jobLink(job, task), "."] }];
+  }
+  const says = [nodeLinks(claims.map((claim) => claim.node)), " disagree on ", jobLink(job, task), ". The validators run it again."];
+  return [`${id} open`, { tone: "open", says }];
+}
+
+const KEPT = 30;
+/** @type {Set<string>} */
+let told = new Set();
+/** @type {Map<string, boolean>} */
+const wasConnected = new Map();
+/** Latest first. What had happened before the first look has no time. @type {(News & { time?: number })[]} */
+export let news = [];
+
+/**
+ * @param {import("./types").JobSummary[]} jobs latest first
+ * @param {import("./types").Dispute[]} disputes
+ */
+export function noteNews(jobs, disputes) {
+  const isFirstLook = wasConnected.size === 0;
+  const byAge = disputes.toSorted((a, b) => a.opened - b.opened).slice(-KEPT);
+  const current = new Map([...jobs.slice(0, KEPT).toReversed().map(ofJob), ...byAge.map(ofDispute)]);
+  const fresh = [...current].filter(([key]) => !told.has(key)).map(([, item]) => item);
+  told = new Set(current.keys());
+  for (const { node, connected } of state.nodes.values()) {
+    if (wasConnected.get(node) === !connected) {
+      fresh.push({ tone: connected ? "good" : "open", says: [nodeLink(node), connected ? " is online." : " is out of reach. Other nodes take its tasks."] });
+    }
+    wasConnected.set(node, connected);
+  }
+  const time = isFirstLook ? undefined : state.status.clock;
+  news = [...fresh.map((item) => ({ ...item, time })).reverse(), ...news].slice(0, KEPT);
+}

@@ -1,0 +1,125 @@
+// The progress of every task of a job, from its events, and a picture of it.
+
+import { isSuccess } from "./words.js";
+
+/** @typedef {keyof typeof STAGES} Stage */
+/**
+ * @typedef {object} Task
+ * @property {Stage} stage
+ * @property {string[]} nodes those that ran it
+ * @property {string[]} [signers] those that agree
+ * @property {string[]} [refuted]
+ * @property {import("./types").Outcome} [outcome]
+ * @property {number} [height]
+ * @property {unknown} [why] why it has no result
+ */
+
+/** The words for each stage, and its colour. */
+export const STAGES = {
+  waiting: ["waiting", "plain"],
+  running: ["running", "busy"],
+  disputed: ["disputed", "open"],
+  agreed: ["agreed", "half"],
+  final: ["final", "good"],
+  failed: ["failed", "bad"],
+};
+
+export class Progress {
+  /** @type {Task[]} */
+  tasks = [];
+  isFinished = false;
+
+  /** A node repeats all events when the page connects again, so each may come twice. @param {import("./types").JobEvent} event */
+  take(event) {
+    switch (event.event) {
+      case "admitted":
+        this.tasks = [];
+        return this.#grow(event.tasks);
+      case "added":
+        return this.#grow(event.first + event.tasks);
+      case "started":
+        return this.#change(event.task, (task) => ({
+          stage: task.stage === "waiting" ? "running" : task.stage,
+          nodes: [...new Set([...task.nodes, event.node])],
+        }));
+      case "disputed":
+        return this.#change(event.task, (task) => (task.height ? {} : { stage: "disputed" }));
+      case "ruled":
+        return this.#change(event.task, () => ({ refuted: event.refuted }));
+      case "agreed": {
+        const { outcome, executors } = event;
+        return this.#change(outcome.task, () => ({ stage: isSuccess(outcome.end) ? "agreed" : "failed", outcome, signers: executors }));
+      }
+      case "unsettled":
+        return this.#change(event.task, () => ({ stage: "failed", why: event.why }));
+      case "unsettled_range":
+        for (let index = event.from; index < event.from + event.count; index++) this.#change(index, () => ({ stage: "failed", why: event.why }));
+        return;
+      case "final":
+        for (const index of event.tasks) this.#change(index, (task) => ({ stage: task.stage === "failed" ? "failed" : "final", height: event.height }));
+        return;
+      case "finished":
+        this.isFinished = true;
+    }
+  }
+
+  #grow(/** @type {number} */ count) {
+    while (this.tasks.length < count) this.tasks.push({ stage: "waiting", nodes: [] });
+  }
+
+  /** @type {(index: number, change: (task: Task) => Partial<Task>) => void} */
+  #change(index, change) {
+    const task = this.tasks[index];
+    if (task) Object.assign(task, change(task));
+  }
+
+  counts() {
+    const counts = { waiting: 0, running: 0, disputed: 0, agreed: 0, final: 0, failed: 0 };
+    for (const { stage } of this.tasks) counts[stage]++;
+    return counts;
+  }
+}
+
+/** The most squares. In a larger job a square stands for several tasks, and shows the worst of them. */
+const SQUARES = 20_000;
+/** @type {Stage[]} */
+const WORST_FIRST = ["failed", "disputed", "running", "waiting", "agreed", "final"];
+
+/**
+ * Draws a square for each task.
+ * @param {HTMLCanvasElement} canvas
+ * @param {Task[]} tasks
+ * @param {number} chosen
+ * @returns {(x: number, y: number) => number} the task at a point of the canvas
+ */
+export function drawTasks(canvas, tasks, chosen) {
+  const width = canvas.clientWidth;
+  const perSquare = Math.ceil(tasks.length / SQUARES) || 1;
+  const squares = Math.ceil(tasks.length / perSquare);
+  const side = Math.max(3, Math.min(28, Math.floor(Math.sqrt((width * 220) / Math.max(squares, 1)))));
+  const columns = Math.max(1, Math.floor(width / side));
+  canvas.width = width * devicePixelRatio;
+  canvas.height = Math.ceil(squares / columns) * side * devicePixelRatio;
+  const style = getComputedStyle(canvas);
+  const colours = WORST_FIRST.map((stage) => style.getPropertyValue(`--fill-${STAGES[stage][1]}`));
+  const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"));
+  pen.scale(devicePixelRatio, devicePixelRatio);
+  const inner = side - (side > 12 ? 3 : 1);
+  const corner = (/** @type {number} */ square) => /** @type {const} */ ([(square % columns) * side, Math.floor(square / columns) * side]);
+  const worst = new Uint8Array(squares).fill(WORST_FIRST.length);
+  tasks.forEach((task, index) => {
+    const square = Math.floor(index / perSquare);
+    worst[square] = Math.min(worst[square], WORST_FIRST.indexOf(task.stage));
+  });
+  colours.forEach((colour, rank) => {
+    pen.fillStyle = colour;
+    worst.forEach((its, square) => its === rank && pen.fillRect(...corner(square), inner, inner));
+  });
+  if (tasks[chosen]) {
+    const [x, y] = corner(Math.floor(chosen / perSquare));
+    pen.strokeStyle = style.color;
+    pen.lineWidth = 2;
+    pen.strokeRect(x + 1, y + 1, inner - 2, inner - 2);
+  }
+  return (x, y) => (Math.floor(y / side) * columns + Math.min(columns - 1, Math.floor(x / side))) * perSquare;
+}

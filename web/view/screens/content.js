@@ -1,0 +1,85 @@
+// Stored content: where it is, and what the loss of a node would take with it.
+
+import { fewAtATime, get, hasCode } from "../api.js";
+import { h } from "../dom.js";
+import { button, heading, nodeLinks, nothing, table, tag, tile } from "../parts.js";
+import { redraw, sentence } from "../state.js";
+import { number, plural, short, size } from "../words.js";
+
+/** @typedef {{ cid: string, name?: string, isPinned: boolean, found?: import("../types").Placement[], error?: string }} Item */
+
+/** Each object is located by asking its holders, so only this many are. */
+const LISTED = 100;
+
+/** How many nodes may be lost: -1 if a part is lost already, undefined while that is not known. @param {Item} item */
+function spare({ isPinned, found }) {
+  if (!found) return undefined;
+  return Math.max(isPinned ? 0 : -1, ...found.map((it) => it.tolerance?.nodes ?? -1));
+}
+
+/** @param {Item} item */
+function row(item) {
+  const holders = (item.found ?? []).flatMap((it) => it.holders);
+  const here = holders.filter((it) => !it.unreachable && it.present >= it.shards).map((it) => it.node);
+  const away = holders.length - here.length;
+  const lost = spare(item);
+  const safety =
+    lost === undefined ? (item.error ?? "asking…") : lost < 0 ? tag("cannot be read now", "bad") : lost === 0 ? tag("lost with one node", "open") : tag(`survives ${plural(lost, "lost node")}`, "good");
+  const where = holders.length > 0 ? [nodeLinks([...new Set(here)]), away > 0 && ` (${number(away)} more incomplete or out of reach)`] : item.found && (item.isPinned ? "only on this node" : "nowhere");
+  return [[item.name && h("bdi", null, item.name, " "), h("code", { title: item.cid }, short(item.cid))], safety, where];
+}
+
+/** @type {(place: import("../types").Place) => import("../types").Screen} */
+export function contentScreen({ query, signal }) {
+  const from = Math.max(0, Number(query.get("from")) || 0);
+  /** @type {Item[]} */
+  let items = [];
+  let count = 0;
+  let store = { bytes: 0, free_bytes: 0, damaged: 0 };
+
+  /** @param {Item[]} own */
+  const locate = (own) =>
+    fewAtATime(own, async (item) => {
+      if (signal.aborted || own !== items) return;
+      try {
+        item.found = await get(`/v1/storage/where/${item.cid}`);
+      } catch (error) {
+        if (hasCode(error, "not_found")) item.found = [];
+        else item.error = sentence(error);
+      }
+      redraw();
+    });
+
+  async function load() {
+    /** @type {[{ root: string, name?: string }[], string[], typeof store]} */
+    const [pins, spread, stats] = await Promise.all([get("/v1/storage/pins?label=user"), get("/v1/storage/where"), get("/v1/storage")]);
+    /** @type {Map<string, Item>} */
+    const all = new Map(pins.map(({ root, name }) => [root, { cid: root, name, isPinned: true }]));
+    spread.forEach((cid) => all.has(cid) || all.set(cid, { cid, isPinned: false }));
+    store = stats;
+    count = all.size;
+    items = [...all.values()].slice(from, from + LISTED);
+    void locate(items);
+  }
+
+  function render() {
+    const atRisk = items.filter((item) => (spare(item) ?? 1) <= 0).length;
+    const worstFirst = items.toSorted((a, b) => (spare(a) ?? 999) - (spare(b) ?? 999));
+    return [
+      heading("Content", "What you have pinned on this node or spread over others, with the most endangered first.", button("Check again", async () => {})),
+      h(
+        "div.tiles",
+        null,
+        tile(size(store.bytes), "stored on this node"),
+        tile(size(store.free_bytes), "free"),
+        tile(`${number(atRisk)} of ${number(items.length)}`, "would be lost with one node", atRisk > 0 ? "open" : "plain"),
+        tile(number(store.damaged), "damaged blocks", store.damaged > 0 ? "bad" : "plain"),
+      ),
+      items.length > 0 ? h("div.card", null, table(["Content", "Safety", "Where it is"], worstFirst.map(row))) : nothing("Nothing is pinned.", "polity put FILE"),
+      atRisk > 0 && h("p", null, "To spread content over other nodes, type: ", h("code", null, "polity storage protect CID 4+2")),
+      count > from + LISTED && h("a", { href: `/content?from=${from + LISTED}` }, "More content"),
+    ];
+  }
+
+  return { title: "Content", topics: ["peers"], load, render };
+}

@@ -1,0 +1,62 @@
+// What all screens know about the network, and how they ask for a new picture.
+
+import { ApiError, get } from "./api.js";
+import { capital, short } from "./words.js";
+
+/** Samples of the status that are kept: an hour's, at one each second. */
+const SAMPLES = 3600;
+
+export const state = {
+  status: /** @type {import("./types").Status} */ ({}),
+  /** @type {Map<string, import("./types").NodeInfo>} */
+  nodes: new Map(),
+  rights: { may_submit: false, may_manage: false },
+  /** @type {import("./types").Simulation | null} */
+  simulation: null,
+  /** @type {import("./types").Status[]} */
+  history: [],
+};
+
+export async function loadRights() {
+  [state.rights, state.simulation] = await Promise.all([get("/v1/rights"), get("/v1/simulation")]);
+}
+
+export async function loadNetwork() {
+  /** @type {[import("./types").Status, import("./types").NodeInfo[], import("./types").Simulation | null]} */
+  const [status, nodes, simulation] = await Promise.all([get("/v1/status"), get("/v1/nodes"), state.simulation && get("/v1/simulation")]);
+  const byOwner = new Intl.Collator("en", { numeric: true }).compare;
+  nodes.sort((a, b) => byOwner(a.owner_name, b.owner_name) || byOwner(a.owner, b.owner) || byOwner(a.node, b.node));
+  Object.assign(state, { status, simulation, nodes: new Map(nodes.map((node) => [node.node, node])) });
+  if (Math.abs(status.clock - (state.history.at(-1)?.clock ?? 0)) >= 950) {
+    state.history = [...state.history.slice(1 - SAMPLES), status];
+  }
+}
+
+/** The name of a node's owner. Owners choose their names, so `nodeLink` shows the key beside it. */
+export const ownerOf = (/** @type {string} */ node) => state.nodes.get(node)?.owner_name || short(node);
+
+/** Tells the page what to do: `redraw`, `reload` what the screen shows, `go` to an address, show a `notice`. */
+export const page = new EventTarget();
+
+export const redraw = () => void page.dispatchEvent(new Event("redraw"));
+
+export const go = (/** @type {string} */ address) => void page.dispatchEvent(new CustomEvent("go", { detail: address }));
+
+/** @param {unknown} error */
+export function sentence(error) {
+  const next = error instanceof ApiError && error.next ? ` ${capital(error.next)}.` : "";
+  return `${capital(error instanceof Error ? error.message : String(error))}.${next}`;
+}
+
+/**
+ * Does what the user asked for, and shows what came of it.
+ * @param {() => Promise<string | void>} action gives a sentence about its success
+ */
+export async function act(action) {
+  const detail = await action().then(
+    (text) => ({ tone: "good", text }),
+    (error) => ({ tone: "bad", text: sentence(error) }),
+  );
+  page.dispatchEvent(new CustomEvent("notice", { detail }));
+  page.dispatchEvent(new Event("reload"));
+}

@@ -1,0 +1,171 @@
+// The parts of the node's answers that the view reads. GET /v1/openapi.json describes all of them.
+
+/** `status` comes with every event, so at least every five seconds. */
+export type Topic = "ledger" | "peers" | "work" | "status";
+export type End = string | { exit: number } | { trap: string };
+
+export interface Status {
+  node: string;
+  owner: string;
+  network: string;
+  network_name: string;
+  height: number;
+  clock: number;
+  peers: number;
+  validators: number;
+  head_time: number;
+  heartbeat_ms: number;
+  totals: { jobs: number; queued: number[]; running: number; agreed: number };
+}
+
+export interface NodeInfo {
+  node: string;
+  owner: string;
+  owner_name: string;
+  barred_until: number | null;
+  validator: boolean;
+  connected: boolean;
+  addresses: string[];
+  rtt_ms?: number;
+  about?: { version: string };
+  profile?: { labels: Record<string, string>; arch: string; cores: number; memory_bytes: number };
+  load?: { used: number; slots: number; history: number; cordon?: string | null };
+}
+
+export interface JobSummary {
+  job: string;
+  issued: number;
+  state: "running" | "finished";
+  tasks: number;
+  agreed: number;
+  settled: number;
+  unsettled: number;
+  failed: number;
+  running: number;
+  cancelled: boolean;
+  paused: boolean;
+  open?: boolean;
+}
+
+export interface JobDetail {
+  summary: JobSummary;
+  order: { payload: { program: string; kind?: string; verification: { k: number; n: number } } };
+  drawn: number | null;
+  troubles?: { reason: string }[];
+  tasks: { task: number; name: string; state: string; why?: unknown }[];
+}
+
+export interface Outcome {
+  task: number;
+  end: End;
+  outputs: { path: string; cid: string; size_bytes: number }[];
+  stdout: string;
+  stderr: string;
+}
+
+export type JobEvent =
+  | { event: "admitted"; tasks: number }
+  | { event: "added"; first: number; tasks: number }
+  | { event: "started" | "outcome"; task: number; node: string }
+  | { event: "disputed"; task: number }
+  | { event: "ruled"; task: number; refuted: string[] }
+  | { event: "agreed"; outcome: Outcome; executors: string[] }
+  | { event: "unsettled"; task: number; why: unknown }
+  | { event: "unsettled_range"; from: number; count: number; why: unknown }
+  | { event: "final"; tasks: number[]; height: number }
+  | { event: "finished" };
+
+export interface Claim {
+  node: string;
+  owner_name: string;
+  outcome: string | null;
+}
+
+export interface Dispute {
+  id: string;
+  job: string;
+  task: number;
+  opened: number;
+  claims: Claim[];
+  rulings: Claim[];
+  state:
+    | { status: "filed" | "undecided" }
+    | { status: "open"; rulings: number; quorum: number }
+    | { status: "decided"; outcome: string; refuted: string[] };
+}
+
+export interface Sanction {
+  sanction: { right: string; until: number; released: number | null; finding: { node: string; time: number; cause: object } };
+  owner_name: string;
+  evidence: string | null;
+}
+
+export interface Faults {
+  is_killed: boolean;
+  is_cut_off: boolean;
+  lies: boolean;
+}
+
+export interface Simulation {
+  seed: string;
+  nodes: (Faults & { node: string })[];
+}
+
+export interface Flow {
+  name: string;
+  state: string;
+  streams: { name: string; lines: number; lines_per_second: number; backlog_bytes: number }[];
+  stages: { name: string; steps: number; lag_lines: number; lag_ms: number; late_lines: number; dead_lines: number }[];
+  sinks: { name: string; lines: number; lag_lines: number; lag_ms: number }[];
+  notices: { level: string; message: string; next?: string }[];
+}
+
+export interface Service {
+  name: string;
+  program: string;
+  wanted: number;
+  instances: { path: string; phase: string; reason?: string; node?: string; starts: number; is_update?: boolean }[];
+  listeners: { address: string; slot: string; tls: boolean }[];
+  notices?: string[];
+  failed_update?: string;
+}
+
+export interface Placement {
+  bytes: number;
+  durability: string;
+  holders: { node: string; shards: number; present: number; unreachable?: string | null }[];
+  tolerance?: { nodes: number };
+}
+
+export interface Block {
+  height: number;
+  time: number;
+  proposer: string | null;
+  transactions: number;
+  says: string[];
+}
+
+/** An element that `patch` makes or updates. */
+export interface Virtual {
+  tag: string;
+  props: Record<string, unknown>;
+  children: (Virtual | Node | string)[];
+}
+export type Child = Virtual | Node | string | number | false | null | undefined | Child[];
+
+/** What is shown at one address. */
+export interface Screen {
+  title: string;
+  /** After which changes `load` is called again. */
+  topics?: Topic[];
+  load?(): Promise<void>;
+  render(): Child;
+}
+
+export interface Place {
+  /** The second part of the path. */
+  id: string;
+  query: URLSearchParams;
+  /** Fires when the user leaves the screen. */
+  signal: AbortSignal;
+}

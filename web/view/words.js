@@ -1,0 +1,56 @@
+// Numbers, times and states in words.
+
+const NUMBERS = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+const TIMES = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
+const DATES = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
+
+export const number = (/** @type {number} */ value) => NUMBERS.format(value);
+
+/** @type {(count: number, noun: string) => string} */
+export const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
+
+/** The end of a key or an id, as the command line shows it. */
+export const short = (/** @type {string} */ id) => id.slice(-8);
+
+export const timeOfDay = (/** @type {number} */ ms) => TIMES.format(ms);
+
+export const date = (/** @type {number} */ ms) => DATES.format(ms);
+
+export const capital = (/** @type {string} */ text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** @param {number} bytes */
+export function size(bytes) {
+  const step = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
+  return `${number(bytes / 1024 ** step)} ${["B", "KiB", "MiB", "GiB", "TiB"][step]}`;
+}
+
+/** @param {number} ms */
+export function duration(ms) {
+  /** @type {[number, string][]} */
+  const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"], [1000, "s"]];
+  const [unitMs, unit] = units.find(([unitMs]) => ms >= unitMs) ?? [1, "ms"];
+  return `${Math.round(Math.max(ms, 0) / unitMs)} ${unit}`;
+}
+
+/** The name of a variant in the node's answers, such as `out_of_fuel`, as words. */
+export const variant = (/** @type {unknown} */ value) =>
+  (typeof value === "string" ? value : Object.keys(value ?? {})[0] ?? "").replaceAll("_", " ");
+
+/** @param {import("./types").End} end */
+export const isSuccess = (end) => typeof end === "object" && "exit" in end && end.exit === 0;
+
+/** @param {import("./types").End} end */
+export function ending(end) {
+  if (typeof end === "string") return `was stopped: ${variant(end)}`;
+  return "exit" in end ? `ended with exit code ${end.exit}` : `crashed: ${variant(end.trap)}`;
+}
+
+/**
+ * @param {import("./types").JobSummary} job
+ * @returns {[string, string]} a word and its tone
+ */
+export function jobState(job) {
+  if (job.state === "running") return job.paused ? ["paused", "open"] : [job.open ? "open" : "running", "busy"];
+  if (job.cancelled) return ["cancelled", "open"];
+  return job.failed + job.unsettled > 0 ? [`${number(job.failed + job.unsettled)} failed`, "bad"] : ["done", "good"];
+}

@@ -1,0 +1,155 @@
+//! The commands `stages` and `verifier`: they build the WebAssembly programs that `polity` includes.
+//! The results are committed, so that a build of `polity` needs no second compiler run.
+
+use crate::{guests, project::Project, setup, steps::Steps};
+use anyhow::{Context as _, ensure};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+const TARGET: &str = "wasm32-wasip1";
+
+/// A program that `polity` includes. Paths begin at the root of the checkout.
+pub(crate) struct Included {
+    command: &'static str,
+    /// Where cargo runs, and from where `sources` and `not_sources` count.
+    pub(crate) directory: &'static str,
+    cargo_args: &'static str,
+    rustc_flag: &'static str,
+    /// Below the directory of the target.
+    built: &'static str,
+    /// A name that ends with `.gz` gets the program compressed.
+    committed: &'static str,
+    /// Files and directories whose change makes the program out of date.
+    sources: &'static [&'static str],
+    not_sources: &'static [&'static str],
+}
+
+/// The ready-made stages of flows.
+pub(crate) const STAGES: Included = Included {
+    command: "stages",
+    directory: "stages",
+    cargo_args: "--release",
+    // With vector instructions the search for the ends of lines is several times as fast.
+    rustc_flag: "-Ctarget-feature=+simd128",
+    built: "release/stages.wasm",
+    committed: "crates/client/src/flow/stages.wasm",
+    sources: &["src", "Cargo.toml", "Cargo.lock"],
+    not_sources: &[],
+};
+
+/// The program inside `verify.html`.
+pub(crate) const VERIFIER: Included = Included {
+    command: "verifier",
+    directory: "crates",
+    cargo_args: "--profile browser --package offline --example verifier",
+    rustc_flag: "-Ctarget-feature=+bulk-memory",
+    built: "browser/examples/verifier.wasm",
+    committed: "web/verify/verifier.wasm.gz",
+    sources: &["identity/src", "objects/src", "protocol/src", "offline"],
+    // No receipt has anything of these.
+    not_sources: &[
+        "protocol/src/catalog",
+        "protocol/src/durability",
+        "protocol/src/flow",
+        "protocol/src/port",
+        "protocol/src/service",
+    ],
+};
+
+impl Included {
+    pub(crate) fn build(&self, project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+        setup::targets(project, steps)?;
+        let target = guests::build_directory(project);
+        let directory = project.root.join(self.directory);
+        let mut fetch = steps.cargo("fetch --quiet --locked");
+        steps.run("libraries", fetch.current_dir(&directory))?;
+        let home = PathBuf::from(env::var_os("HOME").context("HOME is not set")?);
+        let cargo_home = env::var_os("CARGO_HOME").map_or(home.join(".cargo"), PathBuf::from);
+        // Messages of panics name source files. Of the prefixes that match, the last one counts.
+        let prefixes = [vec![home], entries(&cargo_home.join("registry/src"))?].concat();
+        let flags = prefixes.iter().map(|path| format!("--remap-path-prefix={}=", path.display()));
+        let flags: Vec<_> = flags.chain([self.rustc_flag.into()]).collect();
+        let line = format!("build --quiet --locked {} --target {TARGET}", self.cargo_args);
+        let mut build = steps.cargo_in(&directory, &target, &line);
+        steps.run(self.command, build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")))?;
+
+        let mut program = read(&target.join(TARGET).join(self.built))?;
+        for path in [&cargo_home, &project.root] {
+            let shown = format!("{}/", path.display());
+            ensure!(
+                !String::from_utf8_lossy(&program).contains(&shown),
+                "the program contains {shown}"
+            );
+        }
+        program.extend(self.digest_section(&project.root)?);
+        let plain = project.root.join(self.committed.trim_end_matches(".gz"));
+        fs::write(&plain, program).context(self.committed)?;
+        if self.committed.ends_with(".gz") {
+            let mut compress = Command::new("gzip");
+            steps
+                .run("compression", compress.args(["--best", "--no-name", "--force"]).arg(plain))?;
+        }
+        Ok(())
+    }
+
+    /// A custom section of WebAssembly with a digest of the program's sources. The digest only has to
+    /// notice a forgotten build, so FNV-1a is enough.
+    fn digest_section(&self, root: &Path) -> anyhow::Result<Vec<u8>> {
+        let directory = root.join(self.directory);
+        let mut paths: Vec<_> = self.sources.iter().map(|name| directory.join(name)).collect();
+        let mut bytes = self.rustc_flag.as_bytes().to_vec();
+        while let Some(path) = paths.pop() {
+            let below = path.strip_prefix(&directory)?;
+            if self.not_sources.iter().any(|name| below == Path::new(name)) {
+                continue;
+            }
+            let ending = path.extension().and_then(|ending| ending.to_str());
+            if path.is_dir() {
+                paths.extend(entries(&path)?);
+            } else if matches!(ending, Some("rs" | "toml" | "lock")) {
+                bytes.extend(below.as_os_str().as_encoded_bytes());
+                bytes.extend(read(&path)?);
+            }
+        }
+        let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+        let content = format!("\x07sources{:016x}", bytes.iter().fold(0xcbf2_9ce4_8422_2325, mix));
+        Ok([&[0, u8::try_from(content.len())?], content.as_bytes()].concat())
+    }
+}
+
+fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let listed = fs::read_dir(directory).with_context(|| directory.display().to_string())?;
+    let mut paths = listed.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
+}
+
+fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
+    fs::read(path).with_context(|| path.display().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Included, STAGES, VERIFIER};
+    use std::{path::PathBuf, process::Command};
+
+    #[test]
+    fn the_included_programs_are_built_from_the_present_sources() {
+        let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
+        let root = here.join("..");
+        for included @ Included { committed, command, .. } in [STAGES, VERIFIER] {
+            let section = included.digest_section(&root).expect("the sources can be read");
+            // With --force, gzip copies a file that is not compressed.
+            let mut read = Command::new("gzip");
+            read.args(["--decompress", "--stdout", "--force"]).arg(root.join(committed));
+            let program = read.output().expect("gzip runs").stdout;
+            assert!(
+                program.ends_with(&section),
+                "{committed} is out of date; type: cargo xtask {command}"
+            );
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The command `web`: checks the files of `web/`, and tests the pages in Chromium.
+
+use crate::{
+    helia, npm,
+    project::Project,
+    setup::{apt, is_root},
+    small_interpreters,
+    steps::{Steps, succeeds},
+};
+use anyhow::ensure;
+use std::{path::PathBuf, process::Command};
+
+/// What the tools need beside them.
+const SOURCES: [&str; 5] = ["verify", "view", "tests", "eslint.config.js", "tsconfig.json"];
+
+/// Node.js and the packages of `web/package.json`, with a copy of the sources beside them.
+pub(crate) struct WebTools {
+    node: PathBuf,
+    directory: PathBuf,
+}
+
+impl WebTools {
+    pub(crate) fn find_or_install(project: &Project, steps: &mut Steps) -> anyhow::Result<Self> {
+        let has_browser = || succeeds(Command::new("chromium").arg("--version"));
+        if !has_browser() && is_root() && succeeds(Command::new("apt-get").arg("--version")) {
+            let mut update = apt(steps, "update");
+            steps.run("Debian's list of packages", &mut update)?;
+            let mut install = apt(steps, "install --no-install-recommends chromium");
+            steps.run("Chromium", &mut install)?;
+        }
+        ensure!(has_browser(), "`chromium` is missing. Debian: apt-get install chromium");
+        let source = project.root.join("web");
+        let directory = project.target.join("web-tools");
+        let modules = npm::find_or_install(steps, "tools for the page", (&source, &directory))?;
+        let mut remove = steps.command("rm");
+        steps.run("no older copy", remove.arg("-rf").args(SOURCES).current_dir(&directory))?;
+        let mut copy = steps.command("cp");
+        copy.arg("-r").args(SOURCES).arg(&directory).current_dir(source);
+        steps.run("a copy of web/", &mut copy)?;
+        Ok(Self { node: helia::node(&modules)?, directory })
+    }
+
+    pub(crate) fn node(&self, args: &str) -> Command {
+        let mut command = Command::new(&self.node);
+        command.args(args.split(' ')).current_dir(&self.directory);
+        command
+    }
+
+    /// Runs linter, type checker and tests, with the debug build of `polity`.
+    pub(crate) fn test(
+        &self,
+        project: &Project,
+        steps: &mut Steps,
+        environment: &[(&str, PathBuf)],
+    ) -> anyhow::Result<()> {
+        steps.run("lints of JavaScript", &mut self.node("node_modules/eslint/bin/eslint.js"))?;
+        steps.run("types of JavaScript", &mut self.node("node_modules/typescript/bin/tsc"))?;
+        let mut tests =
+            self.node("--test --test-concurrency=1 --test-reporter=spec tests/*.test.js");
+        tests.envs(environment.iter().cloned());
+        steps.run("tests of the pages", tests.env("POLITY", project.target.join("debug/polity")))
+    }
+}
+
+pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    let tools = WebTools::find_or_install(project, steps)?;
+    // The same selection as in `cargo xtask test` gives the libraries the same features.
+    let mut build = steps.cargo("test --locked --workspace --test processes --no-run");
+    steps.run("polity", &mut build)?;
+    let interpreters = small_interpreters::set_up(project, steps)?;
+    tools.test(project, steps, &interpreters)
+}
