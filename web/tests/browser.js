@@ -17,22 +17,36 @@ const LIMIT_MS = 240_000;
 /** A browser, and a directory that is also the home of every `polity`. */
 export async function start() {
   const dir = mkdtempSync(join(tmpdir(), "polity-"));
-  const executablePath = process.env.PATH.split(delimiter).map((at) => join(at, "chromium")).find(existsSync);
-  const browser = await chromium.launch({ executablePath, args: ["--disable-quic", "--disable-gpu"] });
+  const executablePath = process.env.PATH.split(delimiter)
+    .map((at) => join(at, "chromium"))
+    .find(existsSync);
+  const browser = await chromium.launch({
+    executablePath,
+    args: ["--disable-quic", "--disable-gpu"],
+  });
 
   const { PATH, POLITY_PYTHON, POLITY_JAVASCRIPT } = process.env;
   const env = { PATH, POLITY_PYTHON, POLITY_JAVASCRIPT, HOME: dir, TMPDIR: dir };
   const servers = [];
 
   const polity = (...args) => {
-    const ended = spawnSync(process.env.POLITY, args, { env, cwd: dir, encoding: "utf8", timeout: LIMIT_MS });
+    const ended = spawnSync(process.env.POLITY, args, {
+      env,
+      cwd: dir,
+      encoding: "utf8",
+      timeout: LIMIT_MS,
+    });
     if (ended.error) throw ended.error;
     return ended;
   };
 
   /** Starts `polity web`. `link` gives a new link each time. */
   const serve = async (...args) => {
-    const server = spawn(process.env.POLITY, ["web", ...args], { env, cwd: dir, stdio: ["pipe", "pipe", "inherit"] });
+    const server = spawn(process.env.POLITY, ["web", ...args], {
+      env,
+      cwd: dir,
+      stdio: ["pipe", "pipe", "inherit"],
+    });
     servers.push([server, once(server, "exit")]);
     const lines = createInterface(server.stdout)[Symbol.asyncIterator]();
     const { origin } = new URL((await lines.next()).value);
@@ -65,9 +79,14 @@ export async function start() {
     const complaints = [];
     page.on("pageerror", (error) => complaints.push(error.message));
     // The page itself shows a request that failed.
-    const isComplaint = (message) => message.type() === "error" && !message.text().startsWith("Failed to load resource");
+    const isComplaint = (message) =>
+      message.type() === "error" && !message.text().startsWith("Failed to load resource");
     page.on("console", (message) => isComplaint(message) && complaints.push(message.text()));
-    page.on("request", (request) => own.some((start) => request.url().startsWith(start)) || complaints.push(request.url()));
+    page.on(
+      "request",
+      (request) =>
+        own.some((start) => request.url().startsWith(start)) || complaints.push(request.url()),
+    );
     if (before) await page.addInitScript(before);
     await page.goto(url);
     return { page, complaints };
@@ -106,8 +125,14 @@ export async function dropFiles(page, ...files) {
 async function assertAccessible(page) {
   await page.evaluate(axe.source);
   const { violations } = await page.evaluate(() => window.axe.run({ preload: false }));
-  assert.deepEqual(violations.map(({ id, nodes }) => `${page.url()} ${id}: ${nodes[0].html}`), []);
-  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is too wide`);
+  assert.deepEqual(
+    violations.map(({ id, nodes }) => `${page.url()} ${id}: ${nodes[0].html}`),
+    [],
+  );
+  assert.ok(
+    await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
+    `${page.url()} is too wide`,
+  );
 }
 
 /** Calls `look` in each combination of colours and widths. */
@@ -116,7 +141,9 @@ async function inEveryForm(page, look) {
     for (const width of [360, 1280]) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height: 800 });
-      await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+      await page.evaluate(
+        () => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))),
+      );
       await look(page, `${colorScheme}-${width}`);
     }
   }
@@ -125,6 +152,10 @@ async function inEveryForm(page, look) {
 /** Checks a screen in every form. With POLITY_SCREENSHOTS it also leaves pictures in that directory. */
 export const inspect = (page, name) =>
   inEveryForm(page, async (_, form) => {
-    if (process.env.POLITY_SCREENSHOTS) await page.screenshot({ path: join(process.env.POLITY_SCREENSHOTS, `${name}-${form}.png`), fullPage: true });
+    if (process.env.POLITY_SCREENSHOTS)
+      await page.screenshot({
+        path: join(process.env.POLITY_SCREENSHOTS, `${name}-${form}.png`),
+        fullPage: true,
+      });
     await assertAccessible(page);
   });

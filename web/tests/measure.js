@@ -13,7 +13,10 @@ try {
     await page.locator("#genesis").setInputFiles(genesis);
     await page.evaluate(() => {
       document.addEventListener("change", () => (window.began = performance.now()), true);
-      new MutationObserver(() => (window.ended = performance.now())).observe(document.getElementById("verdict"), { childList: true });
+      new MutationObserver(() => (window.ended = performance.now())).observe(
+        document.getElementById("verdict"),
+        { childList: true },
+      );
     });
     const verdict = await verdictAfter(page, () => page.locator("#folder").setInputFiles(dir));
     if (!/^(Verified|The signatures hold)/.test(verdict)) throw new Error(verdict);

@@ -6,7 +6,11 @@ import { inspect, start } from "./browser.js";
 
 let world, page, complaints;
 
-const sees = (text) => page.getByText(text, { exact: typeof text === "string" }).first().waitFor();
+const sees = (text) =>
+  page
+    .getByText(text, { exact: typeof text === "string" })
+    .first()
+    .waitFor();
 const click = (name) => page.getByRole("button", { name, exact: true }).click();
 
 before(async () => {
@@ -22,13 +26,41 @@ after(async () => {
 
 test("a node that is killed or cut off goes offline, and comes back", async () => {
   await sees("50 of 50");
-  for (const [harm, mend] of [["Kill", "Restart"], ["Cut its links", "Mend its links"]]) {
+  for (const [harm, mend] of [
+    ["Kill", "Restart"],
+    ["Cut its links", "Mend its links"],
+  ]) {
     await page.getByRole("link", { name: /^owner 49 \S+: / }).press("Enter");
     await click(harm);
     await sees("49 of 50");
     await click(mend);
     await sees("50 of 50");
   }
+});
+
+test("a node that is told to lie is marked, and 'polity top' shows the same network", async () => {
+  await click("Let it lie");
+  await page.locator(".network .secret").first().waitFor();
+  await click("Make it honest");
+  await page.getByRole("button", { name: "Let it lie" }).waitFor();
+  const top = JSON.parse(
+    world.polity("top", "--simulate", "--nodes", "12", "--once", "--json").stdout,
+  );
+  assert.equal(top.nodes.length, 12);
+});
+
+test("the page says when too few validators are left", async () => {
+  const changeThree = async (label) => {
+    for (const owner of [1, 2, 3]) {
+      await page.getByRole("link", { name: new RegExp(`^owner ${owner} \\S+: `) }).press("Enter");
+      await page.locator(".controls").getByText(`owner ${owner}`, { exact: true }).waitFor();
+      await click(label);
+    }
+  };
+  await changeThree("Kill");
+  await sees(/^A new block needs 5 of 7 validators, and this node reaches 4/);
+  await changeThree("Restart");
+  await sees("50 of 50");
 });
 
 test("a liar is caught, and the receipt of its job names it", async () => {

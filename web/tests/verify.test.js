@@ -1,7 +1,16 @@
 // verify.html, opened from a disk without network, on the results of `polity demo`.
 
 import assert from "node:assert/strict";
-import { cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, join } from "node:path";
 import { after, before, test } from "node:test";
 import { dropFiles, inspect, start, verdictAfter } from "./browser.js";
@@ -13,7 +22,10 @@ before(async () => {
   const demo = world.polity("demo", "--keep");
   const printed = demo.stdout + demo.stderr;
   assert.equal(demo.status, 0, printed);
-  const kept = join(world.dir, readdirSync(world.dir).find((name) => name.startsWith("polity-demo-")));
+  const kept = join(
+    world.dir,
+    readdirSync(world.dir).find((name) => name.startsWith("polity-demo-")),
+  );
   out = join(kept, "out");
   genesis = join(kept, "genesis.polity");
   liar = /(\S+) tells its node/.exec(printed)[1];
@@ -38,7 +50,9 @@ async function trusting(context, options) {
 function copyOfResults(name) {
   const copy = join(world.dir, name);
   cpSync(out, copy, { recursive: true });
-  const files = readdirSync(copy, { recursive: true, withFileTypes: true }).filter((it) => it.isFile());
+  const files = readdirSync(copy, { recursive: true, withFileTypes: true }).filter((it) =>
+    it.isFile(),
+  );
   const paths = files.map((it) => join(it.parentPath, it.name));
   return [copy, paths.find((path) => !path.includes(".polity"))];
 }
@@ -50,7 +64,8 @@ function flipOneBit(path, at) {
 }
 
 const drop = (page, ...files) => verdictAfter(page, () => dropFiles(page, ...files));
-const checks = (page, word) => page.getByRole("listitem").filter({ has: page.getByText(word, { exact: true }) });
+const checks = (page, word) =>
+  page.getByRole("listitem").filter({ has: page.getByText(word, { exact: true }) });
 const words = (text) => text.split(/\s+/).filter(Boolean).join(" ");
 
 test("it says what the command line says, and names the liar", async (context) => {
@@ -66,22 +81,62 @@ test("it says what the command line says, and names the liar", async (context) =
 test("it finds a changed file and a missing one", async (context) => {
   const page = await trusting(context);
   const [copy, result] = copyOfResults("changed");
-  const choose = () => verdictAfter(page, () => page.getByLabel("Choose a folder").setInputFiles(copy));
+  const choose = () =>
+    verdictAfter(page, () => page.getByLabel("Choose a folder").setInputFiles(copy));
   assert.match(await choose(), /^Verified/);
   flipOneBit(result);
   assert.match(await choose(), /^Not verified/);
-  assert.ok(words((await checks(page, "Fails").allInnerTexts()).join(" ")).includes(`${basename(result)} (changed)`));
+  assert.ok(
+    words((await checks(page, "Fails").allInnerTexts()).join(" ")).includes(
+      `${basename(result)} (changed)`,
+    ),
+  );
   rmSync(result);
   assert.match(await choose(), /^Not verified/);
-  assert.ok(words((await checks(page, "Fails").allInnerTexts()).join(" ")).includes(`${basename(result)} (missing)`));
+  assert.ok(
+    words((await checks(page, "Fails").allInnerTexts()).join(" ")).includes(
+      `${basename(result)} (missing)`,
+    ),
+  );
 });
 
-test("it reads a large file to its end", async (context) => {
+test("the page of a run verifies a large result to its last byte", async (context) => {
+  writeFileSync(
+    join(world.dir, "large.py"),
+    'open("/out/large", "wb").write(bytes(range(251)) * 80_000)',
+  );
+  const run = () =>
+    world.polity("run", "large.py", "--verify", "single", "-o", "large", "--with-page");
+  assert.equal(run().status, 0);
+  const { page } = await world.open(join(world.dir, "large/verify.html"));
+  context.after(() => page.context().close());
+  await page
+    .getByLabel("Its hash")
+    .fill(JSON.parse(world.polity("status", "--json").stdout).network);
+  assert.match(await drop(page, join(world.dir, "large")), /^Verified/);
+  writeFileSync(join(world.dir, "large.py"), "\n", { flag: "a" });
+  assert.equal(
+    run().status,
+    0,
+    "the page is no file of the user, so new results can replace these",
+  );
+  flipOneBit(join(world.dir, "large/large"), 251 * 80_000 - 1);
+  assert.match(await drop(page, join(world.dir, "large")), /^Not verified/);
+});
+
+test("genuine results that hide among other files verify only themselves", async (context) => {
   const page = await trusting(context);
-  const [copy, result] = copyOfResults("large");
-  truncateSync(result, 20 << 20);
+  const [copy, result] = copyOfResults("hiding");
+  assert.match(await drop(page, copy), /^Verified/);
+  flipOneBit(result);
+  assert.match(await drop(page, result), /^No receipt/);
+  rmSync(join(copy, ".polity/run"));
+  cpSync(out, join(copy, ".old"), { recursive: true });
   assert.match(await drop(page, copy), /^Not verified/);
-  assert.match(await page.locator("pre").textContent(), /\(changed\)/);
+  rmSync(join(copy, "receipt.polity"));
+  assert.match(await drop(page, copy), /^The signatures hold, but\s+They say nothing about hiding/);
+  rmSync(join(copy, ".old"), { recursive: true });
+  assert.match(await drop(page, copy), /^The signatures hold, but\s+They say nothing about hiding/);
 });
 
 test("it refuses a changed receipt, and one of 80 MB", async (context) => {
@@ -90,7 +145,7 @@ test("it refuses a changed receipt, and one of 80 MB", async (context) => {
   flipOneBit(join(copy, "receipt.polity"));
   assert.match(await drop(page, copy), /^Not verified/);
   truncateSync(join(copy, "receipt.polity"), 80e6);
-  assert.match(await drop(page, join(copy, "receipt.polity")), /^(Not verified|Nothing was verified)/);
+  assert.match(await drop(page, join(copy, "receipt.polity")), /^Not verified/);
 });
 
 test("it trusts only the network that the user names", async (context) => {
@@ -126,7 +181,10 @@ test("it verifies evidence", async (context) => {
 test("it says what to drop if there is no receipt, or several", async (context) => {
   const page = await trusting(context);
   assert.match(await drop(page, genesis), /^No receipt/);
-  assert.match(await drop(page, copyOfResults("one")[0], copyOfResults("two")[0]), /have 2 receipts/);
+  assert.match(
+    await drop(page, copyOfResults("one")[0], copyOfResults("two")[0]),
+    /have 2 receipts/,
+  );
 });
 
 test("names with markup stay text", async (context) => {
@@ -134,8 +192,15 @@ test("names with markup stay text", async (context) => {
   const [copy] = copyOfResults("<b>é & ü");
   mkdirSync(join(copy, "<i>"));
   writeFileSync(join(copy, "<i>/<img src=x onerror=alert(1)>"), "");
-  assert.match(await verdictAfter(page, () => page.getByLabel("Choose a folder").setInputFiles(copy)), /^Verified/);
-  assert.ok((await page.locator(".checks").innerText()).includes("<b>é & ü/<i>/<img src=x onerror=alert(1)>"));
+  assert.match(
+    await verdictAfter(page, () => page.getByLabel("Choose a folder").setInputFiles(copy)),
+    /^The signatures hold, but\s+They say nothing about <b>/,
+  );
+  assert.ok(
+    (await page.locator(".checks").innerText()).includes(
+      "<b>é & ü/<i>/<img src=x onerror=alert(1)>",
+    ),
+  );
   assert.equal(await page.locator("#result").locator("img, b, i").count(), 0);
 });
 
@@ -150,8 +215,13 @@ test("the page can reach no server", async () => {
   const blocked = await page.evaluate(
     () =>
       new Promise((resolve) => {
-        document.addEventListener("securitypolicyviolation", (event) => resolve(event.effectiveDirective));
-        fetch("data:,").then(() => resolve("fetched"), () => {});
+        document.addEventListener("securitypolicyviolation", (event) =>
+          resolve(event.effectiveDirective),
+        );
+        fetch("data:,").then(
+          () => resolve("fetched"),
+          () => {},
+        );
       }),
   );
   assert.equal(blocked, "connect-src");

@@ -31,16 +31,30 @@ function ok(...args) {
 }
 
 const click = (name, on = page) => on.getByRole("button", { name, exact: true }).click();
-const sees = (text, on = page) => on.getByText(text, { exact: typeof text === "string" }).first().waitFor();
-const visit = (name) => page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
-const curl = (...args) => spawnSync("curl", ["--silent", "--noproxy", "*", "--output", "/dev/null", "--write-out", "%{http_code}", ...args], { encoding: "utf8" }).stdout;
+const sees = (text, on = page) =>
+  on
+    .getByText(text, { exact: typeof text === "string" })
+    .first()
+    .waitFor();
+const visit = (name) =>
+  page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
+const curl = (...args) =>
+  spawnSync(
+    "curl",
+    ["--silent", "--noproxy", "*", "--output", "/dev/null", "--write-out", "%{http_code}", ...args],
+    { encoding: "utf8" },
+  ).stdout;
 const jobCount = () => JSON.parse(ok("job", "list", "--json")).length;
 
 before(async () => {
   world = await start();
   server = await world.serve();
   ({ page, complaints } = await world.open(await server.link()));
-  page.on("dialog", (dialog) => (dialog.type() === "confirm" ? dialog.accept() : complaints.push(dialog.message()) && dialog.dismiss()));
+  page.on("dialog", (dialog) =>
+    dialog.type() === "confirm"
+      ? dialog.accept()
+      : complaints.push(dialog.message()) && dialog.dismiss(),
+  );
 });
 
 after(async () => {
@@ -54,7 +68,8 @@ test("a script that is dropped with its files runs to a receipt", async () => {
   await visit("Run");
   await sees("Drop a script and its data files here");
   mkdirSync(join(world.dir, "data"));
-  for (const name of [`${MARKUP}.txt`, "b é.txt", "c.txt", ".DS_Store"]) write(`data/${name}`, `1 2 ${name.length}`);
+  for (const name of [`${MARKUP}.txt`, "b é.txt", "c.txt", ".DS_Store"])
+    write(`data/${name}`, `1 2 ${name.length}`);
   await dropFiles(page, write("sum.py", SCRIPT), join(world.dir, "data"));
   await sees(/^3 tasks/);
   await inspect(page, "run");
@@ -65,16 +80,18 @@ test("a script that is dropped with its files runs to a receipt", async () => {
 });
 
 test("results stand beside their proof, and stay text", async () => {
-  await sees(`Task ${MARKUP}.txt`);
+  await sees(`Task 0: ${MARKUP}.txt`);
   await sees(`${MARKUP} 3`);
   await page.getByRole("cell", { name: 'a, <b>"b"</b>' }).waitFor();
-  await page.waitForFunction(() => document.querySelector("img[alt='bars.svg']")?.naturalWidth === 200);
+  await page.waitForFunction(
+    () => document.querySelector("img[alt='bars.svg']")?.naturalWidth === 200,
+  );
   assert.equal(await page.locator("main img, main b").count(), 1);
   assert.equal(await page.locator("dt:text('Signed by') + dd a").count(), 3);
   await click("c.txt");
   await page.getByRole("cell", { name: "8", exact: true }).waitFor();
   await page.reload();
-  await sees("Task c.txt");
+  await sees("Task 2: c.txt");
 });
 
 test("the page verifies the job, and refuses one changed byte", async () => {
@@ -101,17 +118,28 @@ test("the page verifies the job, and refuses one changed byte", async () => {
   }
 });
 
-test("a job runs again, and a drained node gets none of its tasks", async () => {
-  await page.getByRole("link", { name: /^owner/ }).first().click();
+test("a job that runs again waits for a drained node, and says so", async () => {
+  await page
+    .getByRole("link", { name: /^owner/ })
+    .first()
+    .click();
   await click("Drain");
   await sees("drained in the web view");
   await inspect(page, "node");
+  const nodeUrl = page.url();
+  await page.goto(`${server.origin}/jobs/${new URL(jobUrl).pathname.slice(-8)}`);
+  await click("Run again");
+  await sees(/^Each task needs 3 nodes, but only 2/);
+  const repeatedUrl = page.url();
+  await page.goto(nodeUrl);
   await click("Put it back to work");
   await sees("The node gets tasks again.");
-  await page.goto(jobUrl);
-  await click("Run again");
-  await page.waitForURL((url) => url.href !== jobUrl);
+  await page.goto(repeatedUrl);
   await sees("3 final");
+  const first = `${jobUrl.replace("/jobs", "/v1/jobs")}/receipt`;
+  await page.route("**/receipt", (route) => route.continue({ url: first }), { times: 1 });
+  await click("Verify in this page");
+  await sees("The node sent the receipt of another job.");
 });
 
 test("a job is paused, resumed and cancelled", async () => {
@@ -134,6 +162,8 @@ test("every other screen shows what the node has, as it happens", async () => {
   await page.getByRole("link", { name: "words" }).waitFor();
   await inspect(page, "streams");
   await page.getByRole("link", { name: "words" }).click();
+  ok("stream", "send", "words", write("lines.txt", "a\nb\nc\n"));
+  await page.getByRole("row", { name: /^lines 3 / }).waitFor();
   await click("Pause");
   await sees("paused");
   await inspect(page, "flow");
@@ -148,7 +178,14 @@ test("every other screen shows what the node has, as it happens", async () => {
   await inspect(page, "service");
 
   ok("put", "sum.py");
-  for (const [name, text] of [["Content", "only on this node"], ["Ledger", /^Nodes agree on/], ["Metrics", /^Tasks running/], ["Jobs", "cancelled"], ["Disputes", "No nodes have disagreed."], ["Network", "What happens"]]) {
+  for (const [name, text] of [
+    ["Content", "only on this node"],
+    ["Ledger", /^Nodes agree on/],
+    ["Metrics", /^Tasks running/],
+    ["Jobs", "cancelled"],
+    ["Disputes", "No nodes have disagreed."],
+    ["Network", "What happens"],
+  ]) {
     await visit(name);
     await sees(text);
     await inspect(page, name.toLowerCase());
@@ -181,19 +218,46 @@ test("a link for reading shows its job and changes nothing, until it is revoked"
   await sees("This browser cannot verify", reader);
   const token = decodeURIComponent(link.split("#token=")[1]);
   const repetitions = `${jobUrl.replace("/jobs", "/v1/jobs")}/repetitions`;
-  assert.equal((await fetch(repetitions, { method: "POST", body: "{}", headers: { authorization: `Bearer ${token}` } })).status, 401);
+  assert.equal(
+    (
+      await fetch(repetitions, {
+        method: "POST",
+        body: "{}",
+        headers: { authorization: `Bearer ${token}` },
+      })
+    ).status,
+    401,
+  );
 
   ok(...(await page.getByText("polity grant revoke").innerText()).split(" ").slice(1));
   await sees(/^The token does not hold/, reader);
-  const logFile = readdirSync(world.dir, { recursive: true }).find((path) => path.endsWith("node.log"));
-  const audit = readFileSync(join(world.dir, logFile), "utf8").split("\n").filter((line) => line.includes("audit: "));
-  assert.ok(audit.some((line) => /privileged caller=owner method=POST path="\/v1\/grants\/readers" status=200/.test(line)), audit.join("\n"));
-  assert.ok(audit.some((line) => /refused caller=\S{40,} method=POST path=".*repetitions" status=401/.test(line)), audit.join("\n"));
+  const logFile = readdirSync(world.dir, { recursive: true }).find((path) =>
+    path.endsWith("node.log"),
+  );
+  const audit = readFileSync(join(world.dir, logFile), "utf8")
+    .split("\n")
+    .filter((line) => line.includes("audit: "));
+  assert.ok(
+    audit.some((line) =>
+      /privileged caller=owner method=POST path="\/v1\/grants\/readers" status=200/.test(line),
+    ),
+    audit.join("\n"),
+  );
+  assert.ok(
+    audit.some((line) =>
+      /refused caller=\S{40,} method=POST path=".*repetitions" status=401/.test(line),
+    ),
+    audit.join("\n"),
+  );
   assert.ok(!audit.join().includes(token));
 });
 
 test("a page of another site can do nothing", async (context) => {
-  const site = createServer((_, response) => response.setHeader("content-type", "text/html").end(`<iframe src="${server.origin}/"></iframe>`));
+  const site = createServer((_, response) =>
+    response
+      .setHeader("content-type", "text/html")
+      .end(`<iframe src="${server.origin}/"></iframe>`),
+  );
   await once(site.listen(0, "127.0.0.1"), "listening");
   context.after(() => site.close().closeAllConnections());
   const before = jobCount();
@@ -201,7 +265,11 @@ test("a page of another site can do nothing", async (context) => {
   await other.goto(`http://127.0.0.1:${site.address().port}/`);
   const tried = await other.evaluate(async (origin) => {
     const order = { method: "POST", body: '{"program":"python"}', credentials: "include" };
-    const requests = [fetch(`${origin}/v1/jobs`, { ...order, mode: "no-cors" }), fetch(`${origin}/v1/status`), fetch(`${origin}/v1/status`, { headers: { authorization: "Bearer a" } })];
+    const requests = [
+      fetch(`${origin}/v1/jobs`, { ...order, mode: "no-cors" }),
+      fetch(`${origin}/v1/status`),
+      fetch(`${origin}/v1/status`, { headers: { authorization: "Bearer a" } }),
+    ];
     return (await Promise.allSettled(requests)).map(({ status }) => status);
   }, server.origin);
   assert.deepEqual(tried, ["rejected", "rejected", "rejected"]);
@@ -215,7 +283,10 @@ test("beyond loopback the view has the owner's certificate", async () => {
   const { origin } = await world.serve("--listen", ":0");
   const url = `https://localhost:${new URL(origin).port}`;
   const authority = write("authority.pem", ok("key", "authority"));
-  assert.deepEqual([url, `${url}/v1/status`].map((it) => curl("--cacert", authority, it)), ["200", "401"]);
+  assert.deepEqual(
+    [url, `${url}/v1/status`].map((it) => curl("--cacert", authority, it)),
+    ["200", "401"],
+  );
 });
 
 test("the view goes on when its node returns", async () => {

@@ -4,6 +4,9 @@
 
 const RECEIPT = "receipt.polity";
 const MANIFEST = ".polity/run";
+const OF_DESKTOPS = /(^|\/)(\.DS_Store|Thumbs\.db|desktop\.ini)$/;
+
+const isGenesis = (/** @type {string} */ path) => `/${path}`.endsWith("/genesis.polity");
 
 /** @param {FileList} list */
 export function pickedFiles(list) {
@@ -50,7 +53,8 @@ async function addHandle(chosen, path, handle) {
     return;
   }
   const below = [];
-  for await (const child of /** @type {FileSystemDirectoryHandle} */ (handle).values()) below.push(child);
+  for await (const child of /** @type {FileSystemDirectoryHandle} */ (handle).values())
+    below.push(child);
   await Promise.all(below.map((child) => addHandle(chosen, `${path}/${child.name}`, child)));
 }
 
@@ -88,17 +92,36 @@ function topmost(chosen, isWanted) {
  * @returns {{ place: string, outputs: string }[]}
  */
 export function verifiable(chosen) {
-  const named = (/** @type {string} */ name) => topmost(chosen, (path) => `/${path}`.endsWith(`/${name}`));
-  const directories = named(MANIFEST).map((path) => path.slice(0, -MANIFEST.length).slice(0, -1) || ".");
+  const named = (/** @type {string} */ name) =>
+    topmost(chosen, (path) => `/${path}`.endsWith(`/${name}`));
+  const directories = named(MANIFEST).map(
+    (path) => path.slice(0, -MANIFEST.length).slice(0, -1) || ".",
+  );
+  // A file that was chosen by itself belongs to the one folder that was chosen beside it.
+  const withOutputs = (/** @type {string} */ place) => {
+    const isApart = directories.length === 1 && !`${place}${directories[0]}`.includes("/");
+    return { place, outputs: isApart ? directories[0] : "" };
+  };
   const receipts = named(RECEIPT);
-  if (receipts.length > 0) {
-    // The receipt may have come apart from its results.
-    const outputs = receipts.length === 1 && directories.length === 1 ? directories[0] : "";
-    return receipts.map((place) => ({ place, outputs }));
-  }
-  const isOther = (/** @type {string} */ path) => path.endsWith(".polity") && !path.endsWith("genesis.polity");
+  if (receipts.length > 0) return receipts.map(withOutputs);
   const hasEarlier = [...chosen.keys()].some((path) => `/${path}`.includes("/.polity/receipts/"));
-  if (hasEarlier && directories.length > 0) return directories.map((place) => ({ place, outputs: "" }));
-  const outputs = directories.length === 1 ? directories[0] : "";
-  return topmost(chosen, isOther).map((place) => ({ place, outputs }));
+  if (hasEarlier && directories.length > 0)
+    return directories.map((place) => ({ place, outputs: "" }));
+  return topmost(chosen, (path) => path.endsWith(".polity") && !isGenesis(path)).map(withOutputs);
+}
+
+/**
+ * The chosen files of which a report proves nothing. Those that a desktop adds to folders do not count.
+ * @param {Chosen} chosen
+ * @param {string} place what was verified
+ * @param {import("./types").Report} report
+ */
+export function unproven(chosen, place, { comparedDirectory, uncoveredFiles }) {
+  const isCompared = (/** @type {string} */ path) =>
+    comparedDirectory !== null &&
+    (["", "."].includes(comparedDirectory) || path.startsWith(`${comparedDirectory}/`));
+  const outside = [...chosen.keys()].filter((path) => path !== place && !isCompared(path));
+  return [...outside, ...uncoveredFiles].filter(
+    (path) => !isGenesis(path) && !OF_DESKTOPS.test(path),
+  );
 }

@@ -1,14 +1,19 @@
 // The page: it takes files and a network from the user, and verifies again after every change.
 
-import { droppedFiles, pickedFiles, verifiable } from "./chosen.js";
+import { droppedFiles, pickedFiles, unproven, verifiable } from "./chosen.js";
 import { banner, details, verdict } from "./report.js";
+import { ask, canVerify, checkArgs, compileVerifier } from "./verifier.js";
 
 /** The path of the genesis file among the chosen files, which errors name. */
 const GENESIS = "genesis file of the network that you named";
 const NETWORK_HASH = /^[a-z2-7]{52}$/;
 
-const byId = (/** @type {string} */ id) => /** @type {HTMLInputElement} */ (document.getElementById(id));
+const byId = (/** @type {string} */ id) =>
+  /** @type {HTMLInputElement} */ (document.getElementById(id));
 
+const workerUrl = URL.createObjectURL(
+  new Blob([byId("worker").textContent], { type: "text/javascript" }),
+);
 /** @type {import("./chosen.js").Chosen} */
 let chosen = new Map();
 /** @type {File | undefined} */
@@ -18,30 +23,10 @@ let worker;
 /** Counts the verifications, so that only the last one shows its result. */
 let latest = 0;
 
-async function compileVerifier() {
-  const packed = Uint8Array.from(atob(byId("verifier").textContent ?? ""), (letter) => letter.charCodeAt(0));
-  const unpacked = new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip"));
-  return WebAssembly.compile(await new Response(unpacked).arrayBuffer());
-}
-
 /** @type {(headline: HTMLElement, below?: HTMLElement[]) => void} */
 function show(headline, below = []) {
   byId("verdict").replaceChildren(headline);
   byId("details").replaceChildren(...below);
-}
-
-/** @type {(order: import("./types").Order) => Promise<import("./types").Answer>} */
-function ask(order) {
-  const source = URL.createObjectURL(new Blob([byId("worker").textContent ?? ""], { type: "text/javascript" }));
-  const asked = (worker = new Worker(source));
-  asked.postMessage(order);
-  return new Promise((resolve, reject) => {
-    asked.onmessage = ({ data }) => resolve(data);
-    asked.onerror = ({ message }) => reject(new Error(message || "the browser started no worker"));
-  }).finally(() => {
-    asked.terminate();
-    URL.revokeObjectURL(source);
-  });
 }
 
 /**
@@ -51,26 +36,68 @@ function ask(order) {
 async function verifyChosen(program) {
   const found = verifiable(chosen);
   if (found.length === 0) {
-    return [banner("open", "No receipt among these files", "Drop receipt.polity too, or the folder that has it.")];
+    return [
+      banner(
+        "warning",
+        "No receipt among these files",
+        "Drop receipt.polity too, or the folder that has it.",
+      ),
+    ];
   }
   if (found.length > 1) {
     const some = found.slice(0, 3).map(({ place }) => place);
-    return [banner("open", `These files have ${found.length} receipts`, `Drop one folder at a time: ${some.join(", ")}`)];
+    return [
+      banner(
+        "warning",
+        `These files have ${found.length} receipts`,
+        `Drop one folder at a time: ${some.join(", ")}`,
+      ),
+    ];
   }
   const hash = byId("network").value.trim().toLowerCase();
   if (hash && !NETWORK_HASH.test(hash)) {
-    return [banner("open", "This is not the hash of a network", "It has 52 letters and digits. 'polity status' shows it.")];
+    return [
+      banner(
+        "warning",
+        "This is not the hash of a network",
+        "It has 52 letters and digits. Ask a member of the network for it.",
+      ),
+    ];
   }
-  const files = [...chosen, ...(genesis ? [/** @type {[string, Blob]} */ ([GENESIS, genesis])] : [])];
-  const args = [found[0].place, found[0].outputs, genesis ? GENESIS : hash, "your entry on this page"];
-  const answer = await ask({ program: await program, files, args });
-  if ("error" in answer) return [banner("bad", "Nothing was verified", answer.error)];
-  const headline = verdict(answer);
-  if (answer.text.includes("(missing)")) {
-    const hint = 'If a missing file is on your disk, use "Choose a folder": browsers leave out some names when a folder is dropped.';
+  const files = [
+    ...chosen,
+    ...(genesis ? [/** @type {[string, Blob]} */ ([GENESIS, genesis])] : []),
+  ];
+  const args = checkArgs({
+    ...found[0],
+    network: genesis ? GENESIS : hash,
+    namedBy: "your entry on this page",
+  });
+  const request = { program: await program, files, args };
+  worker = new Worker(workerUrl);
+  /** @type {import("./types").Report} */
+  const answer = await ask(worker, request);
+  const headline = verdict(answer, unproven(chosen, found[0].place, answer));
+  if (answer.hasMissingFiles) {
+    const hint =
+      'If a missing file is on your disk, use "Choose a folder": browsers leave out some names when a folder is dropped.';
     headline.append(Object.assign(document.createElement("p"), { textContent: hint }));
   }
-  return [headline, details(answer.text)];
+  return [headline, details(answer)];
+}
+
+/**
+ * Whether new files are the missing half of those that are chosen: results for a receipt that came alone, or
+ * the receipt for results without one.
+ * @param {import("./chosen.js").Chosen} files
+ */
+function completes(files) {
+  const isReceiptAlone = (/** @type {typeof files} */ some) =>
+    some.size === 1 && verifiable(some).length === 1;
+  const lacksReceipt = (/** @type {typeof files} */ some) =>
+    ![...some.keys()].some((path) => path.endsWith("receipt.polity"));
+  if (isReceiptAlone(chosen)) return !isReceiptAlone(files) && lacksReceipt(files);
+  return isReceiptAlone(files) && verifiable(chosen).length === 0;
 }
 
 /**
@@ -82,19 +109,21 @@ async function update(program, added) {
   if (!added && chosen.size === 0) return;
   const own = ++latest;
   worker?.terminate();
-  show(banner("open", "Verifying…"));
+  show(banner("warning", "Verifying…"));
   byId("result").ariaBusy = "true";
   /** @type {[HTMLElement, HTMLElement[]?]} */
   let shown;
   try {
     const files = await added;
     if (own !== latest) return;
-    // A new receipt begins anew; other files join those that are there.
-    if (files) chosen = verifiable(files).length > 0 && verifiable(chosen).length > 0 ? files : new Map([...chosen, ...files]);
-    byId("count").textContent = `${chosen.size.toLocaleString("en")} ${chosen.size === 1 ? "file" : "files"} chosen`;
+    if (files) chosen = completes(files) ? new Map([...chosen, ...files]) : files;
+    byId("count").textContent =
+      `${chosen.size.toLocaleString("en")} ${chosen.size === 1 ? "file" : "files"} chosen`;
     shown = await verifyChosen(program);
   } catch (error) {
-    shown = [banner("bad", "Nothing was verified", String(error), "Choose the files again.")];
+    shown = [
+      banner("bad", "Nothing was verified", error instanceof Error ? error.message : String(error)),
+    ];
   }
   if (own !== latest) return;
   show(...shown);
@@ -134,10 +163,20 @@ function listen(program) {
   });
 }
 
-if (typeof WebAssembly === "undefined" || typeof DecompressionStream === "undefined") {
+if (!canVerify()) {
   const what = "This browser has no WebAssembly, or is too old.";
-  show(banner("bad", "This browser cannot verify", what, "Use another one, or type: polity verify FOLDER"));
+  show(
+    banner(
+      "bad",
+      "This browser cannot verify",
+      what,
+      "Use another one, or type: polity verify FOLDER",
+    ),
+  );
   byId("choices").disabled = true;
 } else {
-  listen(compileVerifier());
+  const packed = Uint8Array.from(atob(byId("verifier").textContent), (letter) =>
+    letter.charCodeAt(0),
+  );
+  listen(compileVerifier(new Blob([packed])));
 }

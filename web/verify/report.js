@@ -1,19 +1,21 @@
 // Shows the answer of the verifier. Everything from a receipt goes into the page as text.
 
-/** @typedef {"good" | "open" | "bad"} Tone */
+/** @typedef {"good" | "warning" | "bad"} Tone */
 
 /** The exit codes of `polity verify` that are no failure. */
 const EXIT = { verified: 0, unknownNetwork: 1 };
+/** The most files that the verdict names. */
+const NAMED = 3;
 /** Columns of the label that begins a line of a report. */
 const LABEL_COLUMNS = 10;
 /** @type {Record<string, [string, Tone]>} */
 const LABELS = {
   OK: ["Holds", "good"],
   FAIL: ["Fails", "bad"],
-  "??": ["Open", "open"],
-  "--": ["Note", "open"],
+  "??": ["Open", "warning"],
+  "--": ["Note", "warning"],
   REFUTED: ["Lied", "bad"],
-  VERDICT: ["Verdict", "open"],
+  VERDICT: ["Verdict", "warning"],
 };
 
 /**
@@ -34,30 +36,51 @@ export function banner(tone, title, ...sentences) {
   return element("div", `banner ${tone}`, element("h2", "", title), ...lines);
 }
 
-/** @param {import("./types").Report} report */
-export function verdict({ exit, isEvidence, comparedFiles, unsuccessful }) {
+/**
+ * @param {import("./types").Report} report
+ * @param {string[]} unproven chosen files that nobody has signed, or that were not compared
+ */
+export function verdict({ exit, isEvidence, comparedFiles, unsuccessful }, unproven = []) {
   if (exit !== EXIT.verified && exit !== EXIT.unknownNetwork) {
     return banner("bad", "Not verified", "A check failed. Do not rely on these files.");
   }
-  const open = [];
+  const doubts = [];
   if (exit === EXIT.unknownNetwork) {
-    open.push("Anybody can found a network and write receipts for it. Name the network that you trust, above.");
+    doubts.push(
+      "Anybody can found a network and write receipts for it. Name the network that you trust, above.",
+    );
   }
   if (!isEvidence && comparedFiles === null) {
-    open.push("No result files were compared. Drop the whole folder that has the receipt.");
+    doubts.push("No result files were compared. Drop the whole folder that has the receipt.");
   }
-  if (unsuccessful) open.push(`Not everything succeeded: ${unsuccessful}.`);
-  if (open.length > 0) return banner("open", "The signatures hold, but", ...open);
-  if (isEvidence) return banner("good", "Verified", "The evidence is genuine, and comes from the trusted network.");
-  const files = comparedFiles === 1 ? "The file is the one" : `All ${comparedFiles?.toLocaleString("en")} files are the ones`;
-  return banner("good", "Verified", `${files} that the nodes signed, and the trusted network accepted the results.`);
+  if (unproven.length > 0) {
+    const more = unproven.length > NAMED ? ` and ${unproven.length - NAMED} more` : "";
+    doubts.push(`They say nothing about ${unproven.slice(0, NAMED).join(", ")}${more}.`);
+  }
+  if (unsuccessful) doubts.push(`Not everything succeeded: ${unsuccessful}.`);
+  if (doubts.length > 0) return banner("warning", "The signatures hold, but", ...doubts);
+  if (isEvidence)
+    return banner(
+      "good",
+      "Verified",
+      "The evidence is genuine, and comes from the trusted network.",
+    );
+  const files =
+    comparedFiles === 1
+      ? "The file is the one"
+      : `All ${comparedFiles?.toLocaleString("en")} files are the ones`;
+  return banner(
+    "good",
+    "Verified",
+    `${files} that the nodes signed, and the trusted network accepted the results.`,
+  );
 }
 
 /**
  * The checks and the limits of a report, and then the report as the command line prints it.
- * @param {string} text
+ * @param {import("./types").Report} report
  */
-export function details(text) {
+export function details({ text, isEvidence }) {
   /** @type {{ label: string, lines: string[] }[]} */
   const rows = [];
   /** @type {Set<string>} */
@@ -72,7 +95,9 @@ export function details(text) {
   const checks = rows
     .filter(({ label }) => /^[^a-z]+$/.test(label))
     .map(({ label, lines }) => {
-      const [word, tone] = LABELS[label] ?? [label, "open"];
+      const [word, tone] = LABELS[label] ?? [label, "warning"];
+      if (label === "REFUTED" && !isEvidence)
+        lines.push("These results were discarded. They are not among the signed files.");
       const said = element("div", "", ...lines.map((line) => element("p", "", line)));
       return element("li", "", element("span", `tag ${tone}`, word), said);
     });
@@ -80,7 +105,14 @@ export function details(text) {
   return [
     element("h2", "", "What was checked"),
     element("ul", "checks", ...checks),
-    ...(limits.length > 0 ? [element("h2", "", "What is not proven"), element("ul", "", ...limits)] : []),
-    element("details", "", element("summary", "", "The whole report: job, program and inputs"), element("pre", "", text)),
+    ...(limits.length > 0
+      ? [element("h2", "", "What is not proven"), element("ul", "", ...limits)]
+      : []),
+    element(
+      "details",
+      "",
+      element("summary", "", "The whole report: job, program and inputs"),
+      element("pre", "", text),
+    ),
   ];
 }

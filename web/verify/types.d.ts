@@ -1,17 +1,25 @@
 /** What the page asks of its worker. */
-export interface Order {
+export interface VerifierRequest {
   program: WebAssembly.Module;
   files: [path: string, content: Blob][];
   args: string[];
 }
 
-/** What the verifier prints: see `crates/offline/examples/verifier.rs`. */
-export type Answer = Report | { error: string };
+/** What the verifier prints for a receipt alone. `job` is null if it does not verify. */
+export interface Listing {
+  job: string | null;
+  files: [path: string, cid: string][];
+}
 
+/** What it prints for a check: see `crates/offline/examples/verifier.rs`. */
 export interface Report {
   exit: number;
   isEvidence: boolean;
   comparedFiles: number | null;
+  comparedDirectory: string | null;
+  /** Files in that directory that no receipt covers. */
+  uncoveredFiles: string[];
+  hasMissingFiles: boolean;
   unsuccessful: string | null;
   text: string;
 }

@@ -37,18 +37,31 @@ export async function enter() {
  * @param {RequestInit} [init]
  */
 export async function send(path, init = {}, secret = token()) {
-  if (!/^[!-~]+$/.test(secret ?? "")) throw new ApiError({ code: "unauthorized", message: "the token is missing or wrong" });
+  if (!/^[!-~]+$/.test(secret ?? ""))
+    throw new ApiError({ code: "unauthorized", message: "the token is missing or wrong" });
   let answer;
   try {
-    answer = await fetch(path, { ...init, headers: { ...init.headers, authorization: `Bearer ${secret}` } });
+    answer = await fetch(path, {
+      ...init,
+      headers: { ...init.headers, authorization: `Bearer ${secret}` },
+    });
   } catch (error) {
     if (init.signal?.aborted) throw error;
-    const next = "see whether 'polity web' runs; if its certificate has changed, load the page again";
-    throw new ApiError({ code: "unreachable", message: "the server of this view does not answer", next });
+    const next =
+      "see whether 'polity web' runs; if its certificate has changed, load the page again";
+    throw new ApiError({
+      code: "unreachable",
+      message: "the server of this view does not answer",
+      next,
+    });
   }
   if (answer.ok) return answer;
   const isJson = answer.headers.get("content-type")?.includes("json");
-  throw new ApiError(isJson ? await answer.json() : { code: "unknown", message: `the server answers with status ${answer.status}` });
+  throw new ApiError(
+    isJson
+      ? await answer.json()
+      : { code: "unknown", message: `the server answers with status ${answer.status}` },
+  );
 }
 
 /** @type {(path: string) => Promise<any>} */
@@ -56,42 +69,15 @@ export const get = async (path) => (await send(path)).json();
 
 /** @type {(method: string, path: string, body?: unknown) => Promise<any>} */
 export async function call(method, path, body) {
-  const json = body === undefined ? {} : { body: JSON.stringify(body), headers: { "content-type": "application/json" } };
+  const json =
+    body === undefined
+      ? {}
+      : { body: JSON.stringify(body), headers: { "content-type": "application/json" } };
   return (await send(path, { method, ...json })).json();
 }
 
 /** @type {(path: string, signal?: AbortSignal) => Promise<Blob>} */
 export const bytes = async (path, signal) => (await send(path, { signal })).blob();
-
-/** How long reading a stream may keep the page from drawing, in milliseconds. */
-const SLICE_MS = 8;
-
-/**
- * Gives each line of a stream to `take`, until the stream ends.
- * @param {string} path
- * @param {AbortSignal} signal
- * @param {(event: any) => void} take
- */
-export async function follow(path, signal, take) {
-  const reader = (await send(path, { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  let rested = performance.now();
-  for (let read = await reader?.read(); read && !read.done; read = await reader?.read()) {
-    const lines = (rest + read.value).split("\n");
-    rest = lines.pop() ?? "";
-    for (const line of lines) {
-      const event = JSON.parse(line);
-      if (event.error) throw new ApiError(event.error);
-      take(event);
-      if (performance.now() - rested > SLICE_MS) {
-        await pause(0);
-        rested = performance.now();
-      }
-    }
-  }
-}
-
-export const pause = (/** @type {number} */ ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /**
  * Maps items with a few requests at a time. A browser has six connections to a server.

@@ -1,8 +1,10 @@
-// The frame of the view: signing in, addresses, and updates when the node reports a change.
+// Opens the screen of the present address, and loads it again when the node reports a change.
 
-import { call, enter, follow, hasCode, pause, token, useToken } from "./api.js";
+import { enter, hasCode, token } from "./api.js";
+import { heading, message } from "./components.js";
 import { h, patch } from "./dom.js";
-import { button, heading } from "./parts.js";
+import { capital } from "./format.js";
+import { header, sharedLink, signIn } from "./frame.js";
 import { contentScreen } from "./screens/content.js";
 import { disputesScreen } from "./screens/disputes.js";
 import { jobScreen } from "./screens/job.js";
@@ -14,232 +16,191 @@ import { nodeScreen } from "./screens/node.js";
 import { runScreen } from "./screens/run.js";
 import { serviceScreen, servicesScreen } from "./screens/services.js";
 import { flowScreen, flowsScreen } from "./screens/streams.js";
-import { go, loadNetwork, loadRights, page, redraw, sentence, state } from "./state.js";
-import { date, short } from "./words.js";
+import { errorText, go, ledgerTrouble, loadNetwork, redraw, state, viewEvents } from "./state.js";
+import { keepFollowing } from "./streaming.js";
 
 /** @typedef {import("./types").Screen} Screen */
-/** @typedef {(place: import("./types").Place) => Screen} Open */
+/** @typedef {(route: import("./types").Route) => Screen} OpenScreen */
 
-/** By the first part of the path: the name in the menu, the screen, and that for a second part. @type {Map<string, [string, Open?, Open?]>} */
-const SECTIONS = new Map([
-  ["", ["Network", networkScreen]],
-  ["jobs", ["Jobs", jobsScreen, jobScreen]],
-  ["run", ["Run", runScreen]],
-  ["disputes", ["Disputes", disputesScreen]],
-  ["streams", ["Streams", flowsScreen, flowScreen]],
-  ["services", ["Services", servicesScreen, serviceScreen]],
-  ["content", ["Content", contentScreen]],
-  ["ledger", ["Ledger", ledgerScreen]],
-  ["metrics", ["Metrics", metricsScreen]],
-  ["nodes", ["", networkScreen, nodeScreen]],
+/**
+ * The screens by the first segment of the path. `detail` is for a path with a second one.
+ * @type {Map<string, { list: OpenScreen, detail?: OpenScreen }>}
+ */
+const SCREENS = new Map([
+  ["", { list: networkScreen }],
+  ["nodes", { list: networkScreen, detail: nodeScreen }],
+  ["jobs", { list: jobsScreen, detail: jobScreen }],
+  ["run", { list: runScreen }],
+  ["disputes", { list: disputesScreen }],
+  ["streams", { list: flowsScreen, detail: flowScreen }],
+  ["services", { list: servicesScreen, detail: serviceScreen }],
+  ["content", { list: contentScreen }],
+  ["ledger", { list: ledgerScreen }],
+  ["metrics", { list: metricsScreen }],
 ]);
-const NOT_SIMULATED = ["run", "streams", "services", "content"];
-const RECONNECT_MS = 1000;
-/** A node sends an event every five seconds. */
+/** A node sends an event at least every five seconds. */
 const SILENCE_MS = 20_000;
 
-const part = (/** @type {string} */ selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
+const element = (/** @type {string} */ selector) =>
+  /** @type {HTMLElement} */ (document.querySelector(selector));
 
-/** The screen at the present address, until the user leaves it. */
-let visit = { screen: /** @type {Screen} */ ({ title: "" }), left: new AbortController(), isLoaded: false, error: "" };
-/** Why the page shows no current state; empty while it does. */
-let trouble = "Connecting…";
-/** Why the node lets the user not in. @type {string | undefined} */
-let refusal;
-/** @type {{ link: string, until: number, grant: string } | undefined} */
-let shared;
+/** @type {OpenScreen} */
+const unknownScreen = () => ({
+  title: "Not found",
+  render: () => heading("Nothing is at this address", h("a", { href: "/" }, "Go to the network")),
+});
 
-/** @type {Open} */
-const unknownScreen = () => ({ title: "Not found", render: () => heading("Nothing is at this address", h("a", { href: "/" }, "Go to the network")) });
-
-function openScreen() {
+/** The screen of the present address. `left` fires when the user leaves it. */
+function newVisit() {
   const [section = "", id = "", ...rest] = location.pathname.slice(1).split("/");
-  const [, ofAll, ofOne] = SECTIONS.get(section) ?? [];
-  const open = (rest.length === 0 && /^[\w.~-]*$/.test(id) && (id ? ofOne : ofAll)) || unknownScreen;
-  visit.left.abort();
+  const screens = rest.length === 0 && /^[\w.~-]*$/.test(id) ? SCREENS.get(section) : undefined;
+  const open = (id ? screens?.detail : screens?.list) ?? unknownScreen;
   const left = new AbortController();
   const screen = open({ id, query: new URLSearchParams(location.search), signal: left.signal });
-  visit = { screen, left, isLoaded: false, error: "" };
-  shared = undefined;
   document.title = `${screen.title} · Polity`;
+  return { screen, left, isLoaded: false, error: "" };
+}
+
+let visit = newVisit();
+const signedOut = new AbortController();
+
+/** The node's advice is for programs, so the form shows only its reason. @param {unknown} error */
+function signOut(error, hadSecret = Boolean(token())) {
+  state.connection = {
+    is: "signed out",
+    why: hadSecret && error instanceof Error ? `${capital(error.message)}.` : "",
+  };
+  signedOut.abort();
+  visit.left.abort();
   redraw();
 }
 
 let isLoading = false;
-/** What has changed while a load was under way; `screen` asks for a load of the screen whatever its topics. */
+/** The topics that have changed since the last load began. `screen` asks for a load whatever the screen's topics. */
 const due = new Set();
 
 /** Loads what these changes have made old, with one round of requests at a time. @param {string[]} changed */
 async function load(changed) {
-  changed.concat("status").forEach((topic) => due.add(topic));
+  for (const topic of [...changed, "status"]) due.add(topic);
   if (isLoading) return;
   isLoading = true;
-  while (due.size > 0 && refusal === undefined) {
+  while (due.size > 0 && !signedOut.signal.aborted) {
     const own = visit;
-    const isOld = due.has("screen") || own.error !== "" || !own.isLoaded || own.screen.topics?.some((topic) => due.has(topic));
+    const hasChanged = ["screen", ...(own.screen.topics ?? [])].some((topic) => due.has(topic));
     due.clear();
     try {
       await loadNetwork();
-      if (isOld) await own.screen.load?.();
+      if (hasChanged || own.error || !own.isLoaded) await own.screen.load?.();
       Object.assign(own, { isLoaded: true, error: "" });
     } catch (error) {
-      if (hasCode(error, "unauthorized")) refusal = sentence(error);
-      else own.error = sentence(error);
+      if (hasCode(error, "unauthorized")) signOut(error);
+      else own.error = errorText(error);
     }
     redraw();
   }
   isLoading = false;
 }
 
-/** Follows the node's changes until it refuses the token. A hidden tab leaves its connection to the others. */
-async function listen() {
-  while (refusal === undefined) {
-    const ended = new AbortController();
-    const end = () => ended.abort();
-    document.addEventListener("visibilitychange", end, { signal: ended.signal });
-    let watchdog = setTimeout(end, SILENCE_MS);
-    try {
-      if (document.hidden && state.status.node) await new Promise((resolve) => ended.signal.addEventListener("abort", resolve));
-      await loadRights();
-      await follow("/v1/events", ended.signal, ({ changed }) => {
-        clearTimeout(watchdog);
-        watchdog = setTimeout(end, SILENCE_MS);
-        trouble = "";
-        void load(changed);
-      });
-    } catch (error) {
-      if (hasCode(error, "unauthorized")) refusal = token() ? sentence(error) : "";
-      else if (!ended.signal.aborted) trouble = error instanceof TypeError ? "The connection to the node broke." : sentence(error);
-    }
-    clearTimeout(watchdog);
-    const wasEnded = ended.signal.aborted;
-    end();
-    trouble ||= "Connecting…";
-    redraw();
-    if (!wasEnded) await pause(RECONNECT_MS);
-  }
-}
-
-async function share() {
-  const { token, grant, until } = await call("POST", "/v1/grants/readers", {});
-  shared = { link: `${location.href.split("#")[0]}#token=${encodeURIComponent(token)}`, until, grant };
-}
-
-function header() {
-  const section = location.pathname.split("/")[1];
-  const isOffered = (/** @type {string} */ path) => !(state.simulation && NOT_SIMULATED.includes(path)) && (path !== "run" || state.rights.may_submit);
-  const links = [...SECTIONS].filter(([path, [name]]) => name && isOffered(path));
-  const isIn = refusal === undefined && state.status.node;
-  return [
-    h(
-      "div.bar",
-      null,
-      h("a.brand", { href: "/" }, "Polity"),
-      isIn && [
-        h("bdi.quiet", null, state.status.network_name),
-        h(`span.tag.${trouble ? "open" : "good"}`, null, trouble ? "not live" : "live"),
-        state.rights.may_manage ? !state.simulation && button("Link for reading", share) : h("span.tag.plain", null, "read only"),
-      ],
-    ),
-    isIn &&
-      h(
-        "nav",
-        { "aria-label": "Sections" },
-        links.map(([path, [name]]) => h("a", { href: `/${path}`, "aria-current": path === section && "page" }, name)),
-        h("a", { href: "/verify.html", target: "_blank" }, "Verify files"),
-      ),
-  ];
-}
-
-function signIn() {
-  const onsubmit = (/** @type {SubmitEvent} */ event) => {
-    event.preventDefault();
-    useToken(/** @type {HTMLInputElement} */ (part("#token")).value.trim());
-    location.reload();
+function followChanges() {
+  const take = (/** @type {{ changed: string[] }} */ { changed }) => {
+    state.connection = { is: "live", why: "" };
+    void load(changed);
   };
-  return [
-    heading("Sign in"),
-    refusal && h("div.banner.bad", { role: "alert" }, h("p", null, refusal)),
-    h("p", null, "If this is your node, press Enter where ", h("code", null, "polity web"), " runs, and open the link that it prints."),
-    h(
-      "form.card",
-      { onsubmit },
-      h("label", null, "Or enter a token of ", h("code", null, "polity grant token"), h("input", { id: "token", type: "password", required: true, autocomplete: "off" })),
-      h("button.primary", null, "Sign in"),
-    ),
-  ];
-}
-
-function sharedLink() {
-  if (!shared) return null;
-  const select = (/** @type {FocusEvent} */ event) => /** @type {HTMLInputElement} */ (event.target).select();
-  return h(
-    "div.banner.good",
-    null,
-    h("label", null, "Link for reading", h("input", { type: "text", readonly: true, value: shared.link, onfocus: select })),
-    h("p", null, `Whoever has it can read all jobs, results and content of your nodes until ${date(shared.until)}. To end that earlier, type: `, h("code", null, `polity grant revoke ${short(shared.grant)}`)),
-    location.protocol === "http:" && h("p", null, "It works only on this machine. For others, start the view with: ", h("code", null, "polity web --listen :8443")),
-  );
+  const onError = (/** @type {unknown} */ error) => {
+    if (hasCode(error, "unauthorized")) return signOut(error);
+    const then = hasCode(error, "not_found") ? "" : " The page keeps trying.";
+    state.connection = { is: "broken", why: errorText(error) + then };
+    redraw();
+  };
+  return keepFollowing("/v1/events", {
+    signal: signedOut.signal,
+    take,
+    onError,
+    silenceMs: SILENCE_MS,
+  });
 }
 
 function content() {
-  if (refusal !== undefined) return signIn();
-  const problem = trouble === "Connecting…" ? visit.error : trouble ? `${trouble} The page keeps trying.` : visit.error;
+  if (state.connection.is === "signed out") return signIn(state.connection.why);
+  const problem = state.connection.why || visit.error;
+  const shown = visit.isLoaded
+    ? visit.screen.render()
+    : heading(visit.screen.title, !problem && "Loading…");
   return [
-    h("div", { role: "alert" }, problem && h("div.banner.bad", null, h("p", null, problem))),
+    h("div", { role: "alert" }, message("bad", problem) ?? message("warning", ledgerTrouble())),
     h("div", null, sharedLink()),
-    h("div", { key: visit }, visit.isLoaded ? visit.screen.render() : heading(visit.screen.title, !problem && "Loading…")),
+    h("div", { key: visit }, shown),
   ];
 }
 
+function arrive() {
+  visit.left.abort();
+  visit = newVisit();
+  patch(element("#notice"));
+  element("main").focus({ preventScroll: true });
+  redraw();
+  void load(["screen"]);
+}
+
 let isDrawDue = false;
-page.addEventListener("redraw", () => {
+viewEvents.addEventListener("redraw", () => {
   if (isDrawDue) return;
   isDrawDue = true;
   requestAnimationFrame(() => {
     isDrawDue = false;
-    patch(part("header"), header());
-    patch(part("main"), content());
-    page.dispatchEvent(new Event("drawn"));
+    patch(element("header"), header());
+    patch(element("main"), content());
+    viewEvents.dispatchEvent(new Event("drawn"));
   });
 });
-page.addEventListener("reload", () => void load(["screen"]));
-page.addEventListener("notice", (event) => {
+viewEvents.addEventListener("reload", () => void load(["screen"]));
+viewEvents.addEventListener("notice", (event) => {
   const { tone, text } = /** @type {CustomEvent} */ (event).detail;
-  const close = h("button", { type: "button", onclick: () => patch(part("#notice")) }, "Close");
-  patch(part("#notice"), text && h(`div.banner.${tone}`, null, h("p", null, text), close));
+  const close = h("button", { type: "button", onclick: () => patch(element("#notice")) }, "Close");
+  patch(element("#notice"), message(tone, text, close));
 });
-
-function arrive() {
-  openScreen();
-  patch(part("#notice"));
-  part("main").focus({ preventScroll: true });
-  void load(["screen"]);
-}
-page.addEventListener("go", (event) => {
+viewEvents.addEventListener("go", (event) => {
   history.pushState(null, "", /** @type {CustomEvent} */ (event).detail);
   scrollTo(0, 0);
   arrive();
 });
-addEventListener("popstate", () => (/^#(enter|token)=/.test(location.hash) ? location.reload() : arrive()));
+// A link with a secret that is pasted into this tab changes only the fragment.
+addEventListener("popstate", () =>
+  /^#(enter|token)=/.test(location.hash) ? location.reload() : arrive(),
+);
 addEventListener("resize", redraw);
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", redraw);
 document.addEventListener("click", (event) => {
-  const link = event.target instanceof Element && event.target.closest("a[href^='/']:not([target])");
-  if (!link || event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+  const link =
+    event.target instanceof Element && event.target.closest("a[href^='/']:not([target])");
+  if (
+    !link ||
+    event.defaultPrevented ||
+    event.ctrlKey ||
+    event.metaKey ||
+    event.shiftKey ||
+    event.altKey
+  )
+    return;
   event.preventDefault();
   go(link.getAttribute("href") ?? "/");
 });
-part(".skip").addEventListener("click", (event) => {
+// A browser would leave the view for a file that is dropped on it.
+for (const type of ["dragover", "drop"]) {
+  document.addEventListener(type, (event) => {
+    if (/** @type {DragEvent} */ (event).dataTransfer?.types.includes("Files"))
+      event.preventDefault();
+  });
+}
+element(".skip").addEventListener("click", (event) => {
   event.preventDefault();
-  part("main").focus();
+  element("main").focus();
 });
 
 try {
   await enter();
 } catch (error) {
-  // A browser that is in already needs no new link.
-  if (!token()) refusal = sentence(error);
+  // A browser that is signed in already needs no new link.
+  if (!token()) signOut(error, true);
 }
-openScreen();
-void listen();
+void followChanges();

@@ -44,18 +44,21 @@ export function patch(parent, ...children) {
 /** @type {(child: Virtual | Node | string, present: ChildNode | undefined, parent: Element) => Node} */
 function nodeFor(child, present, parent) {
   if (child instanceof Node) return child;
-  if (typeof child === "string") return present instanceof Text && present.data === child ? present : new Text(child);
+  if (typeof child === "string")
+    return present instanceof Text && present.data === child ? present : new Text(child);
   const before = present && described.get(present);
   const stays = before?.tag === child.tag && before.props.key === child.props.key;
   const isSvg = child.tag === "svg" || parent.namespaceURI === SVG;
-  const made = () => (isSvg ? document.createElementNS(SVG, child.tag) : document.createElement(child.tag));
+  const made = () =>
+    isSvg ? document.createElementNS(SVG, child.tag) : document.createElement(child.tag);
   const element = stays ? /** @type {Element} */ (present) : made();
   const old = stays ? before.props : {};
   for (const name of Object.keys({ ...old, ...child.props })) {
     const value = child.props[name];
     if (value === old[name] || name === "key") continue;
     if (name.startsWith("on")) Object.assign(element, { [name]: value });
-    else if (value === null || value === undefined || value === false) element.removeAttribute(name);
+    else if (value === null || value === undefined || value === false)
+      element.removeAttribute(name);
     else element.setAttribute(name, value === true ? "" : String(value));
   }
   described.set(element, child);

@@ -1,36 +1,66 @@
 // Tells in sentences what has happened between two looks at the network.
 
-import { jobLink, nodeLink, nodeLinks } from "./parts.js";
+import { jobLink, nodeLink, nodeLinks } from "./components.js";
 import { state } from "./state.js";
-import { plural } from "./words.js";
+import { plural } from "./format.js";
 
-/** @typedef {{ tone: string, says: import("./types").Child }} News */
+/** @typedef {{ tone: string, text: import("./types").Child }} News */
 
 /** @type {(job: import("./types").JobSummary) => [string, News]} */
 function ofJob({ job, state, tasks, settled, cancelled }) {
   if (state === "running") {
-    return [`${job} runs`, { tone: "busy", says: ["Nodes are drawn by lot for ", jobLink(job), `, which has ${plural(tasks, "task")}.`] }];
+    return [
+      `${job} runs`,
+      {
+        tone: "busy",
+        text: [
+          "Nodes are drawn by lot for ",
+          jobLink(job),
+          `, which has ${plural(tasks, "task")}.`,
+        ],
+      },
+    ];
   }
-  const says = ["The receipt of ", jobLink(job), ` is ready: ${cancelled ? "it was cancelled, and " : ""}anybody can verify its ${plural(settled, "result")}.`];
-  return [`${job} ended`, { tone: "good", says }];
+  if (cancelled)
+    return [`${job} ended`, { tone: "warning", text: ["Somebody cancelled ", jobLink(job), "."] }];
+  const text = [
+    "The receipt of ",
+    jobLink(job),
+    ` is ready: anybody can verify its ${plural(settled, "result")}.`,
+  ];
+  return [`${job} ended`, { tone: "good", text }];
 }
 
 /** @type {(dispute: import("./types").Dispute) => [string, News]} */
 function ofDispute({ id, job, task, claims, state }) {
   if (state.status === "decided" && state.refuted.length > 0) {
-    const says = ["Caught: the validators found that ", nodeLinks(state.refuted), " signed a wrong result for ", jobLink(job, task), "."];
-    return [`${id} decided`, { tone: "bad", says }];
+    const text = [
+      "Caught: the validators found that ",
+      nodeLinks(state.refuted),
+      " signed a wrong result for ",
+      jobLink(job, task),
+      ".",
+    ];
+    return [`${id} decided`, { tone: "bad", text }];
   }
   if (state.status === "decided" || state.status === "undecided") {
-    return [`${id} closed`, { tone: "open", says: ["The validators refuted nobody in ", jobLink(job, task), "."] }];
+    return [
+      `${id} closed`,
+      { tone: "warning", text: ["The validators refuted nobody in ", jobLink(job, task), "."] },
+    ];
   }
-  const says = [nodeLinks(claims.map((claim) => claim.node)), " disagree on ", jobLink(job, task), ". The validators run it again."];
-  return [`${id} open`, { tone: "open", says }];
+  const text = [
+    nodeLinks(claims.map((claim) => claim.node)),
+    " disagree on ",
+    jobLink(job, task),
+    ". The validators run it again.",
+  ];
+  return [`${id} open`, { tone: "warning", text }];
 }
 
 const KEPT = 30;
 /** @type {Set<string>} */
-let told = new Set();
+let seenKeys = new Set();
 /** @type {Map<string, boolean>} */
 const wasConnected = new Map();
 /** Latest first. What had happened before the first look has no time. @type {(News & { time?: number })[]} */
@@ -43,12 +73,21 @@ export let news = [];
 export function noteNews(jobs, disputes) {
   const isFirstLook = wasConnected.size === 0;
   const byAge = disputes.toSorted((a, b) => a.opened - b.opened).slice(-KEPT);
-  const current = new Map([...jobs.slice(0, KEPT).toReversed().map(ofJob), ...byAge.map(ofDispute)]);
-  const fresh = [...current].filter(([key]) => !told.has(key)).map(([, item]) => item);
-  told = new Set(current.keys());
+  const current = new Map([
+    ...jobs.slice(0, KEPT).toReversed().map(ofJob),
+    ...byAge.map(ofDispute),
+  ]);
+  const fresh = [...current].filter(([key]) => !seenKeys.has(key)).map(([, item]) => item);
+  seenKeys = new Set(current.keys());
   for (const { node, connected } of state.nodes.values()) {
     if (wasConnected.get(node) === !connected) {
-      fresh.push({ tone: connected ? "good" : "open", says: [nodeLink(node), connected ? " is online." : " is out of reach. Other nodes take its tasks."] });
+      fresh.push({
+        tone: connected ? "good" : "warning",
+        text: [
+          nodeLink(node),
+          connected ? " is online." : " is out of reach. Other nodes take its tasks.",
+        ],
+      });
     }
     wasConnected.set(node, connected);
   }

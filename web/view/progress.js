@@ -1,8 +1,10 @@
 // The progress of every task of a job, from its events, and a picture of it.
 
-import { isSuccess } from "./words.js";
+import { isSuccess } from "./format.js";
+import { errorText, redraw } from "./state.js";
+import { keepFollowing } from "./streaming.js";
 
-/** @typedef {keyof typeof STAGES} Stage */
+/** @typedef {keyof typeof TONES} Stage */
 /**
  * @typedef {object} Task
  * @property {Stage} stage
@@ -14,23 +16,55 @@ import { isSuccess } from "./words.js";
  * @property {unknown} [why] why it has no result
  */
 
-/** The words for each stage, and its colour. */
-export const STAGES = {
-  waiting: ["waiting", "plain"],
-  running: ["running", "busy"],
-  disputed: ["disputed", "open"],
-  agreed: ["agreed", "half"],
-  final: ["final", "good"],
-  failed: ["failed", "bad"],
+/** The colour of each stage. */
+export const TONES = {
+  waiting: "plain",
+  running: "busy",
+  disputed: "warning",
+  agreed: "partial",
+  final: "good",
+  failed: "bad",
+  cancelled: "plain",
 };
+const REDRAW_MS = 250;
+
+/** @type {(why: unknown) => Partial<Task>} */
+const givenUp = (why) => ({ stage: why === "cancelled" ? "cancelled" : "failed", why });
 
 export class Progress {
   /** @type {Task[]} */
   tasks = [];
-  isFinished = false;
+  /** Why the progress is old; empty while it is current. */
+  trouble = "";
+
+  /**
+   * Follows the events of a job to its end.
+   * @param {string} job
+   * @param {AbortSignal} signal
+   */
+  follow(job, signal) {
+    const finished = new AbortController();
+    let timer = 0;
+    const take = (/** @type {import("./types").JobEvent} */ event) => {
+      this.trouble = "";
+      this.#take(event);
+      if (event.event === "finished") finished.abort();
+      timer ||= setTimeout(() => {
+        timer = 0;
+        redraw();
+      }, REDRAW_MS);
+    };
+    const onError = (/** @type {unknown} */ error) => {
+      this.trouble = `The progress of the tasks is old. ${errorText(error)}`;
+      redraw();
+    };
+    signal.addEventListener("abort", () => finished.abort());
+    if (signal.aborted) finished.abort();
+    return keepFollowing(`/v1/jobs/${job}/events`, { signal: finished.signal, take, onError });
+  }
 
   /** A node repeats all events when the page connects again, so each may come twice. @param {import("./types").JobEvent} event */
-  take(event) {
+  #take(event) {
     switch (event.event) {
       case "admitted":
         this.tasks = [];
@@ -48,18 +82,24 @@ export class Progress {
         return this.#change(event.task, () => ({ refuted: event.refuted }));
       case "agreed": {
         const { outcome, executors } = event;
-        return this.#change(outcome.task, () => ({ stage: isSuccess(outcome.end) ? "agreed" : "failed", outcome, signers: executors }));
+        return this.#change(outcome.task, () => ({
+          stage: isSuccess(outcome.end) ? "agreed" : "failed",
+          outcome,
+          signers: executors,
+        }));
       }
       case "unsettled":
-        return this.#change(event.task, () => ({ stage: "failed", why: event.why }));
+        return this.#change(event.task, () => givenUp(event.why));
       case "unsettled_range":
-        for (let index = event.from; index < event.from + event.count; index++) this.#change(index, () => ({ stage: "failed", why: event.why }));
+        for (let index = event.from; index < event.from + event.count; index++)
+          this.#change(index, () => givenUp(event.why));
         return;
       case "final":
-        for (const index of event.tasks) this.#change(index, (task) => ({ stage: task.stage === "failed" ? "failed" : "final", height: event.height }));
-        return;
-      case "finished":
-        this.isFinished = true;
+        for (const index of event.tasks)
+          this.#change(index, (task) => ({
+            stage: task.stage === "failed" ? "failed" : "final",
+            height: event.height,
+          }));
     }
   }
 
@@ -73,17 +113,28 @@ export class Progress {
     if (task) Object.assign(task, change(task));
   }
 
+  /** The stages that tasks are in, with their number. */
   counts() {
-    const counts = { waiting: 0, running: 0, disputed: 0, agreed: 0, final: 0, failed: 0 };
+    const counts = {
+      waiting: 0,
+      running: 0,
+      disputed: 0,
+      agreed: 0,
+      final: 0,
+      failed: 0,
+      cancelled: 0,
+    };
     for (const { stage } of this.tasks) counts[stage]++;
-    return counts;
+    return /** @type {[Stage, number][]} */ (Object.entries(counts)).filter(
+      ([, count]) => count > 0,
+    );
   }
 }
 
 /** The most squares. In a larger job a square stands for several tasks, and shows the worst of them. */
 const SQUARES = 20_000;
 /** @type {Stage[]} */
-const WORST_FIRST = ["failed", "disputed", "running", "waiting", "agreed", "final"];
+const WORST_FIRST = ["failed", "disputed", "running", "waiting", "cancelled", "agreed", "final"];
 
 /**
  * Draws a square for each task.
@@ -96,16 +147,20 @@ export function drawTasks(canvas, tasks, chosen) {
   const width = canvas.clientWidth;
   const perSquare = Math.ceil(tasks.length / SQUARES) || 1;
   const squares = Math.ceil(tasks.length / perSquare);
-  const side = Math.max(3, Math.min(28, Math.floor(Math.sqrt((width * 220) / Math.max(squares, 1)))));
+  const side = Math.max(
+    3,
+    Math.min(28, Math.floor(Math.sqrt((width * 220) / Math.max(squares, 1)))),
+  );
   const columns = Math.max(1, Math.floor(width / side));
   canvas.width = width * devicePixelRatio;
   canvas.height = Math.ceil(squares / columns) * side * devicePixelRatio;
   const style = getComputedStyle(canvas);
-  const colours = WORST_FIRST.map((stage) => style.getPropertyValue(`--fill-${STAGES[stage][1]}`));
+  const colours = WORST_FIRST.map((stage) => style.getPropertyValue(`--fill-${TONES[stage]}`));
   const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"));
   pen.scale(devicePixelRatio, devicePixelRatio);
   const inner = side - (side > 12 ? 3 : 1);
-  const corner = (/** @type {number} */ square) => /** @type {const} */ ([(square % columns) * side, Math.floor(square / columns) * side]);
+  const corner = (/** @type {number} */ square) =>
+    /** @type {const} */ ([(square % columns) * side, Math.floor(square / columns) * side]);
   const worst = new Uint8Array(squares).fill(WORST_FIRST.length);
   tasks.forEach((task, index) => {
     const square = Math.floor(index / perSquare);
@@ -115,11 +170,18 @@ export function drawTasks(canvas, tasks, chosen) {
     pen.fillStyle = colour;
     worst.forEach((its, square) => its === rank && pen.fillRect(...corner(square), inner, inner));
   });
+  pen.fillStyle = style.getPropertyValue("--fill-warning");
+  tasks.forEach((task, index) => {
+    if (!task.refuted?.length) return;
+    const [x, y] = corner(Math.floor(index / perSquare));
+    pen.fillRect(x + inner / 4, y + inner / 4, inner / 2, inner / 2);
+  });
   if (tasks[chosen]) {
     const [x, y] = corner(Math.floor(chosen / perSquare));
     pen.strokeStyle = style.color;
     pen.lineWidth = 2;
     pen.strokeRect(x + 1, y + 1, inner - 2, inner - 2);
   }
-  return (x, y) => (Math.floor(y / side) * columns + Math.min(columns - 1, Math.floor(x / side))) * perSquare;
+  return (x, y) =>
+    (Math.floor(y / side) * columns + Math.min(columns - 1, Math.floor(x / side))) * perSquare;
 }

@@ -2,22 +2,32 @@
 
 import { send } from "./api.js";
 import { h } from "./dom.js";
-import { number, size } from "./words.js";
+import { extension, number, size } from "./format.js";
 
 const TEXT_BYTES = 64 << 10;
 const PICTURE_BYTES = 32 << 20;
 const ROWS = 100;
 const COLUMNS = 50;
 /** @type {Record<string, string>} */
-const PICTURES = { png: "image/png", jpg: "image/jpeg", jpeg: "image/jpeg", gif: "image/gif", webp: "image/webp", svg: "image/svg+xml" };
+const PICTURES = {
+  png: "image/png",
+  jpg: "image/jpeg",
+  jpeg: "image/jpeg",
+  gif: "image/gif",
+  webp: "image/webp",
+  svg: "image/svg+xml",
+};
 
 /**
  * The first rows of a table, as RFC 4180 has them.
  * @param {string} text
  * @param {string} separator
  */
-export function parseTable(text, separator) {
-  const field = new RegExp(`(?:"((?:[^"]|"")*)"|([^${separator}\\r\\n]*))(${separator}|\\r\\n|\\n|\\r|$)`, "y");
+function parseTable(text, separator) {
+  const field = new RegExp(
+    `(?:"((?:[^"]|"")*)"|([^${separator}\\r\\n]*))(${separator}|\\r\\n|\\n|\\r|$)`,
+    "y",
+  );
   /** @type {string[][]} */
   const rows = [];
   /** @type {string[]} */
@@ -32,42 +42,78 @@ export function parseTable(text, separator) {
   return rows;
 }
 
-/** Text in UTF-8, or in UTF-16 with its mark. A character that is cut off at the end is left out. */
+/** Text in UTF-8, in UTF-16 with its mark, or else as Windows writes it. A character that is cut off at the end is left out. */
 function decode(/** @type {Uint8Array} */ bytes) {
-  const encoding = { "255,254": "utf-16le", "254,255": "utf-16be" }[bytes.subarray(0, 2).join()] ?? "utf-8";
-  return new TextDecoder(encoding).decode(bytes, { stream: true });
+  const encoding =
+    { "255,254": "utf-16le", "254,255": "utf-16be" }[bytes.subarray(0, 2).join()] ?? "utf-8";
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes, { stream: true });
+  } catch {
+    return new TextDecoder("windows-1252").decode(bytes);
+  }
 }
 
 /** @type {(name: string, text: string, ending: string) => import("./types").Child} */
 function tableOf(name, text, ending) {
   const firstLine = text.slice(0, text.search(/[\r\n]|$/));
-  const separator = ending === "tsv" ? "\t" : firstLine.split(";").length > firstLine.split(",").length ? ";" : ",";
+  const separator =
+    ending === "tsv" ? "\t" : firstLine.split(";").length > firstLine.split(",").length ? ";" : ",";
   const [headings = [], ...rows] = parseTable(text, separator);
-  const cells = (/** @type {string} */ tag, /** @type {string[]} */ row) => h("tr", null, row.slice(0, COLUMNS).map((cell) => h(cell ? tag : "td", null, cell)));
-  const table = h("table.data", null, h("thead", null, cells("th", headings)), h("tbody", null, rows.map((row) => cells("td", row))));
+  const cells = (/** @type {string} */ tag, /** @type {string[]} */ row) =>
+    h(
+      "tr",
+      null,
+      row.slice(0, COLUMNS).map((cell) => h(cell ? tag : "td", null, cell)),
+    );
+  const table = h(
+    "table.data",
+    null,
+    h("thead", null, cells("th", headings)),
+    h(
+      "tbody",
+      null,
+      rows.map((row) => cells("td", row)),
+    ),
+  );
   const isCut = rows.length >= ROWS || headings.length > COLUMNS;
-  return [h("div.scrolls", { tabindex: 0, role: "group", "aria-label": name }, table), isCut && h("p.quiet", null, `At most ${number(ROWS)} rows and ${COLUMNS} columns are shown.`)];
+  return [
+    h("div.scrolls", { tabindex: 0, role: "group", "aria-label": name }, table),
+    isCut && h("p.quiet", null, `At most ${number(ROWS)} rows and ${COLUMNS} columns are shown.`),
+  ];
 }
 
 /**
- * @param {{ path: string, cid: string, size_bytes?: number }} file
+ * @param {import("./types").ResultFile} file
  * @param {AbortSignal} signal fires when the result is no longer shown
  * @returns {Promise<import("./types").Child>}
  */
 export async function preview({ path, cid, size_bytes }, signal) {
   if (size_bytes === 0) return h("p.quiet", null, "The file is empty.");
-  const ending = path.slice(path.lastIndexOf(".") + 1).toLowerCase();
+  const ending = extension(path);
   if (Object.hasOwn(PICTURES, ending) && (size_bytes ?? 0) <= PICTURE_BYTES) {
-    const picture = new Blob([await (await send(`/v1/files/${cid}`, { signal })).blob()], { type: PICTURES[ending] });
+    const picture = new Blob([await (await send(`/v1/files/${cid}`, { signal })).blob()], {
+      type: PICTURES[ending],
+    });
     // An SVG file can have scripts. A URL with its data has no origin, even if the user opens it in a tab.
     const reader = new FileReader();
-    await new Promise((resolve, reject) => Object.assign(reader, { onload: resolve, onerror: reject }).readAsDataURL(picture));
+    await new Promise((resolve, reject) =>
+      Object.assign(reader, { onload: resolve, onerror: reject }).readAsDataURL(picture),
+    );
     return h("img", { src: reader.result, alt: path });
   }
-  const answer = await send(`/v1/files/${cid}`, { signal, headers: { range: `bytes=0-${TEXT_BYTES}` } });
+  const answer = await send(`/v1/files/${cid}`, {
+    signal,
+    headers: { range: `bytes=0-${TEXT_BYTES}` },
+  });
   const bytes = new Uint8Array(await answer.arrayBuffer());
   const text = decode(bytes.subarray(0, TEXT_BYTES));
-  if (text.includes("\0")) return h("p.quiet", null, "The file is no text. Download it to open it.");
-  const shown = ["csv", "tsv"].includes(ending) ? tableOf(path, text, ending) : h("pre.scrolls", { tabindex: 0, role: "group", "aria-label": path }, text);
-  return [shown, bytes.length > TEXT_BYTES && h("p.quiet", null, `This is from its first ${size(TEXT_BYTES)}.`)];
+  if (text.includes("\0"))
+    return h("p.quiet", null, "The file is no text. Download it to open it.");
+  const shown = ["csv", "tsv"].includes(ending)
+    ? tableOf(path, text, ending)
+    : h("pre.scrolls", { tabindex: 0, role: "group", "aria-label": path }, text);
+  return [
+    shown,
+    bytes.length > TEXT_BYTES && h("p.quiet", null, `This is from its first ${size(TEXT_BYTES)}.`),
+  ];
 }

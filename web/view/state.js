@@ -1,12 +1,14 @@
 // What all screens know about the network, and how they ask for a new picture.
 
 import { ApiError, get } from "./api.js";
-import { capital, short } from "./words.js";
+import { capital, short } from "./format.js";
 
 /** Samples of the status that are kept: an hour's, at one each second. */
 const SAMPLES = 3600;
 
 export const state = {
+  /** @type {{ is: "connecting" | "live" | "broken" | "signed out", why: string }} */
+  connection: { is: "connecting", why: "" },
   status: /** @type {import("./types").Status} */ ({}),
   /** @type {Map<string, import("./types").NodeInfo>} */
   nodes: new Map(),
@@ -17,33 +19,56 @@ export const state = {
   history: [],
 };
 
-export async function loadRights() {
-  [state.rights, state.simulation] = await Promise.all([get("/v1/rights"), get("/v1/simulation")]);
-}
-
 export async function loadNetwork() {
+  if (!state.status.node)
+    [state.rights, state.simulation] = await Promise.all([
+      get("/v1/rights"),
+      get("/v1/simulation"),
+    ]);
   /** @type {[import("./types").Status, import("./types").NodeInfo[], import("./types").Simulation | null]} */
-  const [status, nodes, simulation] = await Promise.all([get("/v1/status"), get("/v1/nodes"), state.simulation && get("/v1/simulation")]);
+  const [status, nodes, simulation] = await Promise.all([
+    get("/v1/status"),
+    get("/v1/nodes"),
+    state.simulation && get("/v1/simulation"),
+  ]);
   const byOwner = new Intl.Collator("en", { numeric: true }).compare;
-  nodes.sort((a, b) => byOwner(a.owner_name, b.owner_name) || byOwner(a.owner, b.owner) || byOwner(a.node, b.node));
-  Object.assign(state, { status, simulation, nodes: new Map(nodes.map((node) => [node.node, node])) });
+  nodes.sort(
+    (a, b) =>
+      byOwner(a.owner_name, b.owner_name) || byOwner(a.owner, b.owner) || byOwner(a.node, b.node),
+  );
+  Object.assign(state, {
+    status,
+    simulation,
+    nodes: new Map(nodes.map((node) => [node.node, node])),
+  });
   if (Math.abs(status.clock - (state.history.at(-1)?.clock ?? 0)) >= 950) {
     state.history = [...state.history.slice(1 - SAMPLES), status];
   }
 }
 
+/** Why the ledger gets no new blocks; empty if enough validators are in reach. */
+export function ledgerTrouble() {
+  const validators = [...state.nodes.values()].filter((node) => node.validator);
+  const needed = validators.length - Math.floor((validators.length - 1) / 3);
+  const reached = validators.filter((node) => node.connected).length;
+  if (reached >= needed || validators.length === 0) return "";
+  return `A new block needs ${needed} of ${validators.length} validators, and this node reaches ${reached}. No result becomes final until more return.`;
+}
+
 /** The name of a node's owner. Owners choose their names, so `nodeLink` shows the key beside it. */
-export const ownerOf = (/** @type {string} */ node) => state.nodes.get(node)?.owner_name || short(node);
+export const ownerOf = (/** @type {string} */ node) =>
+  state.nodes.get(node)?.owner_name || short(node);
 
 /** Tells the page what to do: `redraw`, `reload` what the screen shows, `go` to an address, show a `notice`. */
-export const page = new EventTarget();
+export const viewEvents = new EventTarget();
 
-export const redraw = () => void page.dispatchEvent(new Event("redraw"));
+export const redraw = () => void viewEvents.dispatchEvent(new Event("redraw"));
 
-export const go = (/** @type {string} */ address) => void page.dispatchEvent(new CustomEvent("go", { detail: address }));
+export const go = (/** @type {string} */ address) =>
+  void viewEvents.dispatchEvent(new CustomEvent("go", { detail: address }));
 
 /** @param {unknown} error */
-export function sentence(error) {
+export function errorText(error) {
   const next = error instanceof ApiError && error.next ? ` ${capital(error.next)}.` : "";
   return `${capital(error instanceof Error ? error.message : String(error))}.${next}`;
 }
@@ -55,8 +80,8 @@ export function sentence(error) {
 export async function act(action) {
   const detail = await action().then(
     (text) => ({ tone: "good", text }),
-    (error) => ({ tone: "bad", text: sentence(error) }),
+    (error) => ({ tone: "bad", text: errorText(error) }),
   );
-  page.dispatchEvent(new CustomEvent("notice", { detail }));
-  page.dispatchEvent(new Event("reload"));
+  viewEvents.dispatchEvent(new CustomEvent("notice", { detail }));
+  viewEvents.dispatchEvent(new Event("reload"));
 }

@@ -55,10 +55,16 @@ export interface JobDetail {
   tasks: { task: number; name: string; state: string; why?: unknown }[];
 }
 
+export interface ResultFile {
+  path: string;
+  cid: string;
+  size_bytes?: number;
+}
+
 export interface Outcome {
   task: number;
   end: End;
-  outputs: { path: string; cid: string; size_bytes: number }[];
+  outputs: ResultFile[];
   stdout: string;
   stderr: string;
 }
@@ -95,7 +101,12 @@ export interface Dispute {
 }
 
 export interface Sanction {
-  sanction: { right: string; until: number; released: number | null; finding: { node: string; time: number; cause: object } };
+  sanction: {
+    right: string;
+    until: number;
+    released: number | null;
+    finding: { node: string; time: number; cause: object };
+  };
   owner_name: string;
   evidence: string | null;
 }
@@ -115,7 +126,14 @@ export interface Flow {
   name: string;
   state: string;
   streams: { name: string; lines: number; lines_per_second: number; backlog_bytes: number }[];
-  stages: { name: string; steps: number; lag_lines: number; lag_ms: number; late_lines: number; dead_lines: number }[];
+  stages: {
+    name: string;
+    steps: number;
+    lag_lines: number;
+    lag_ms: number;
+    late_lines: number;
+    dead_lines: number;
+  }[];
   sinks: { name: string; lines: number; lag_lines: number; lag_ms: number }[];
   notices: { level: string; message: string; next?: string }[];
 }
@@ -124,7 +142,14 @@ export interface Service {
   name: string;
   program: string;
   wanted: number;
-  instances: { path: string; phase: string; reason?: string; node?: string; starts: number; is_update?: boolean }[];
+  instances: {
+    path: string;
+    phase: string;
+    reason?: string;
+    node?: string;
+    starts: number;
+    is_update?: boolean;
+  }[];
   listeners: { address: string; slot: string; tls: boolean }[];
   notices?: string[];
   failed_update?: string;
@@ -142,7 +167,7 @@ export interface Block {
   time: number;
   proposer: string | null;
   transactions: number;
-  says: string[];
+  descriptions: string[];
 }
 
 /** An element that `patch` makes or updates. */
@@ -162,7 +187,7 @@ export interface Screen {
   render(): Child;
 }
 
-export interface Place {
+export interface Route {
   /** The second part of the path. */
   id: string;
   query: URLSearchParams;

@@ -14,7 +14,7 @@ const TARGET: &str = "wasm32-wasip1";
 /// A program that `polity` includes. Paths begin at the root of the checkout.
 pub(crate) struct Included {
     command: &'static str,
-    /// Where cargo runs, and from where `sources` and `not_sources` count.
+    /// The directory where cargo runs; `sources` are relative to it.
     pub(crate) directory: &'static str,
     cargo_args: &'static str,
     rustc_flag: &'static str,
@@ -24,7 +24,8 @@ pub(crate) struct Included {
     committed: &'static str,
     /// Files and directories whose change makes the program out of date.
     sources: &'static [&'static str],
-    not_sources: &'static [&'static str],
+    /// Packages of the workspace's lock file whose update does so, too.
+    libraries: &'static [&'static str],
 }
 
 /// The ready-made stages of flows.
@@ -37,7 +38,7 @@ pub(crate) const STAGES: Included = Included {
     built: "release/stages.wasm",
     committed: "crates/client/src/flow/stages.wasm",
     sources: &["src", "Cargo.toml", "Cargo.lock"],
-    not_sources: &[],
+    libraries: &[],
 };
 
 /// The program inside `verify.html`.
@@ -49,14 +50,7 @@ pub(crate) const VERIFIER: Included = Included {
     built: "browser/examples/verifier.wasm",
     committed: "web/verify/verifier.wasm.gz",
     sources: &["identity/src", "objects/src", "protocol/src", "offline"],
-    // No receipt has anything of these.
-    not_sources: &[
-        "protocol/src/catalog",
-        "protocol/src/durability",
-        "protocol/src/flow",
-        "protocol/src/port",
-        "protocol/src/service",
-    ],
+    libraries: &["curve25519-dalek", "ed25519-zebra", "serde_ipld_dagcbor", "sha2"],
 };
 
 impl Included {
@@ -101,11 +95,14 @@ impl Included {
         let directory = root.join(self.directory);
         let mut paths: Vec<_> = self.sources.iter().map(|name| directory.join(name)).collect();
         let mut bytes = self.rustc_flag.as_bytes().to_vec();
+        let lock = String::from_utf8(read(&root.join("Cargo.lock"))?)?;
+        for library in self.libraries {
+            let name = format!("name = \"{library}\"\n");
+            let versions = lock.split(&name).skip(1).filter_map(|rest| rest.lines().next());
+            bytes.extend(versions.flat_map(str::bytes));
+        }
         while let Some(path) = paths.pop() {
             let below = path.strip_prefix(&directory)?;
-            if self.not_sources.iter().any(|name| below == Path::new(name)) {
-                continue;
-            }
             let ending = path.extension().and_then(|ending| ending.to_str());
             if path.is_dir() {
                 paths.extend(entries(&path)?);

@@ -10,8 +10,9 @@ use crate::{
 use anyhow::ensure;
 use std::{path::PathBuf, process::Command};
 
-/// What the tools need beside them.
-const SOURCES: [&str; 5] = ["verify", "view", "tests", "eslint.config.js", "tsconfig.json"];
+/// The files of `web/` that are copied next to `node_modules`.
+const SOURCES: [&str; 6] =
+    [".prettierignore", "verify", "view", "tests", "eslint.config.js", "tsconfig.json"];
 
 /// Node.js and the packages of `web/package.json`, with a copy of the sources beside them.
 pub(crate) struct WebTools {
@@ -53,6 +54,9 @@ impl WebTools {
         steps: &mut Steps,
         environment: &[(&str, PathBuf)],
     ) -> anyhow::Result<()> {
+        let format =
+            "node_modules/prettier/bin/prettier.cjs --check --log-level warn verify view tests";
+        steps.run("formatting of JavaScript", &mut self.node(format))?;
         steps.run("lints of JavaScript", &mut self.node("node_modules/eslint/bin/eslint.js"))?;
         steps.run("types of JavaScript", &mut self.node("node_modules/typescript/bin/tsc"))?;
         let mut tests =

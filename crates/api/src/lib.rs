@@ -68,7 +68,7 @@ pub use job_order::{
 };
 pub use line::{FoundingLine, GrantLine, GrantToken, JoinLine, KnownPeer, LineError, RecoveryLine};
 pub use live::{
-    BlockSummary, ChangeEvents, Changes, Faults, ReadingToken, Rights, SimulatedNode,
+    BlockSummary, ChangeEvents, Changes, Faults, ReadOnlyToken, Rights, SimulatedNode,
     SimulationInfo, Topic,
 };
 pub use node_api::{JobEvents, NodeApi, Reply};

@@ -48,14 +48,14 @@ pub struct BlockSummary {
     pub time: Time,
     pub proposer: Option<PublicKey>,
     pub transactions: u32,
-    /// What the first transactions say, at most [`Self::SAID`].
-    pub says: Vec<String>,
+    /// What the first transactions say, at most [`Self::MAX_DESCRIPTIONS`].
+    pub descriptions: Vec<String>,
 }
 
 impl BlockSummary {
-    pub const SAID: usize = 10;
+    pub const MAX_DESCRIPTIONS: usize = 10;
     /// The most blocks in one list.
-    pub const LISTED: usize = 25;
+    pub const MAX_PER_PAGE: usize = 25;
 }
 
 /// What a caller may do besides reading.
@@ -79,16 +79,16 @@ impl Rights {
 /// A token with which anybody can read from the API of the owner's nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct ReadingToken {
+pub struct ReadOnlyToken {
     pub token: String,
     /// The grant behind it, which `polity grant revoke` takes.
     pub grant: Digest,
     pub until: Time,
 }
 
-impl std::fmt::Debug for ReadingToken {
+impl std::fmt::Debug for ReadOnlyToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ReadingToken").field("grant", &self.grant).finish_non_exhaustive()
+        f.debug_struct("ReadOnlyToken").field("grant", &self.grant).finish_non_exhaustive()
     }
 }
 

@@ -13,7 +13,7 @@ pub fn summary(Block { header, txs }: &Block) -> BlockSummary {
         time: header.time,
         proposer: header.proposer,
         transactions: u32::try_from(txs.len()).unwrap_or(u32::MAX),
-        says: txs.iter().take(BlockSummary::SAID).map(describe_tx).collect(),
+        descriptions: txs.iter().take(BlockSummary::MAX_DESCRIPTIONS).map(describe_tx).collect(),
     }
 }
 

@@ -1,13 +1,13 @@
 //! `verify.html`: one file that verifies a receipt in a browser. Its parts are in `web/verify`.
 
-use crate::{failure::Failure, job::layout::PAGE, text, whole_file};
+use crate::{
+    failure::Failure,
+    job::layout::{PAGE, is_page},
+    text, whole_file,
+};
 use data_encoding::BASE64;
 use sha2::{Digest, Sha256};
-use std::{
-    fs::File,
-    io::Read,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 macro_rules! part {
     ($name:literal) => {
@@ -19,19 +19,19 @@ static VERIFIER: &[u8] = include_bytes!("../../../web/verify/verifier.wasm.gz");
 /// The parts that the view of `polity web` uses too, by their paths below `web/`.
 pub static SHARED_PARTS: &[(&str, &[u8])] = &[
     ("verify/chosen.js", part!("chosen.js").as_bytes()),
-    ("verify/files.js", part!("files.js").as_bytes()),
+    ("verify/wasi.js", part!("wasi.js").as_bytes()),
     ("verify/report.js", part!("report.js").as_bytes()),
     ("verify/theme.css", part!("theme.css").as_bytes()),
+    ("verify/verifier.js", part!("verifier.js").as_bytes()),
     ("verify/verifier.wasm.gz", VERIFIER),
     ("verify/worker.js", part!("worker.js").as_bytes()),
 ];
-/// The beginning of the page in every version.
-const BEGINNING: &[u8] = b"<!doctype html>\n<html lang=\"en\" data-page=\"polity-verify\">";
 
 /// The page. It is the same for all receipts.
 pub fn html() -> String {
-    let script = joined(&[part!("chosen.js"), part!("report.js"), part!("page.js")]);
-    let worker = joined(&[part!("files.js"), part!("worker.js")]);
+    let script =
+        joined(&[part!("chosen.js"), part!("report.js"), part!("verifier.js"), part!("page.js")]);
+    let worker = joined(&[part!("wasi.js"), part!("worker.js")]);
     let style = concat!(part!("theme.css"), part!("page.css"));
     // The page may run its own script and the verifier, and reach nothing.
     let policy = format!(
@@ -49,7 +49,7 @@ pub fn html() -> String {
         .replace("{{verifier}}", &BASE64.encode(VERIFIER))
 }
 
-/// Makes one script of modules that import only from those before them.
+/// Makes one script of modules that import only from those before them, each in one line.
 fn joined(modules: &[&str]) -> String {
     let lines = modules.iter().flat_map(|module| module.lines());
     let lines = lines.filter(|line| !line.starts_with("import "));
@@ -58,13 +58,6 @@ fn joined(modules: &[&str]) -> String {
 
 fn source_hash(source: &str) -> String {
     format!("sha256-{}", BASE64.encode(&Sha256::digest(source)))
-}
-
-/// Whether a file is the page, of this version or another.
-pub(crate) fn is_page(path: &Path) -> bool {
-    let mut beginning = [0; BEGINNING.len()];
-    let read = File::open(path).and_then(|mut file| file.read_exact(&mut beginning));
-    read.is_ok() && beginning == BEGINNING
 }
 
 /// Writes the page into a directory, and returns its path. It replaces an earlier page, but no other file.
@@ -91,7 +84,8 @@ mod tests {
     fn the_page_replaces_an_earlier_page_and_no_other_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = write(dir.path()).unwrap();
-        fs::write(&path, [BEGINNING, b"of an earlier version"].concat()).unwrap();
+        fs::write(&path, [crate::job::layout::PAGE_BEGINNING, b"of an earlier version"].concat())
+            .unwrap();
         write(dir.path()).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), html());
 

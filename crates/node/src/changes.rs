@@ -10,7 +10,7 @@ use tokio::{
 };
 
 /// The most changes that one event gathers. Further ones wait for the next.
-const GATHERED: usize = 4_096;
+const MAX_CHANGES_PER_EVENT: usize = 4_096;
 
 /// A topic for every change of a value.
 pub(crate) fn of_watch<T: Send + Sync + 'static>(
@@ -34,7 +34,7 @@ pub(crate) fn paced(sources: Vec<Events<Topic>>) -> ChangeEvents {
             Err(_) => None,
         };
         let waiting = std::iter::from_fn(|| changes.next().now_or_never().flatten());
-        let changed = first.into_iter().chain(waiting.take(GATHERED)).collect();
+        let changed = first.into_iter().chain(waiting.take(MAX_CHANGES_PER_EVENT)).collect();
         Some((Changes { changed }, changes))
     };
     let later = stream::unfold(stream::select_all(sources).fuse().boxed(), next);

@@ -191,7 +191,7 @@ impl Node {
                 home: home.clone(),
                 catalog: catalog.clone(),
                 peer_info: peer_info.clone(),
-                own_profiles: own_profiles.clone(),
+                memory_bytes: crate::measure::memory_bytes(),
                 executor,
                 boxes,
                 fetch,

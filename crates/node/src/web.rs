@@ -1,7 +1,7 @@
 //! Starts the server of `polity web`, for a real node or a simulated network.
 
 use crate::{Config, certificates, clock::SystemClock, simulate};
-use anyhow::Context;
+use anyhow::anyhow;
 use api::client::Connect;
 use client::{
     data::DataDir,
@@ -19,17 +19,20 @@ use tokio::{net::TcpStream, sync::oneshot};
 use tokio_util::compat::TokioAsyncReadCompatExt;
 use zeroize::Zeroizing;
 
-/// A server, and what keeps it running.
-type Server = (ServerHandle, oneshot::Sender<()>);
+/// A server that stops when this is dropped.
+struct RunningServer {
+    handle: ServerHandle,
+    _stop: oneshot::Sender<()>,
+}
 
 struct ViewServer {
-    server: Server,
+    server: RunningServer,
     sessions: Arc<Sessions>,
 }
 
 impl RunningView for ViewServer {
     fn addr(&self) -> SocketAddr {
-        self.server.0.addr()
+        self.server.handle.addr()
     }
 
     fn new_entry_code(&self) -> io::Result<String> {
@@ -64,7 +67,15 @@ pub async fn serve_view(
         verify_parts: client::page::SHARED_PARTS,
     };
     let (stop, stopped) = oneshot::channel();
-    let server = (gateway::web::serve((addr, tls), view, stopped).await?, stop);
+    let handle =
+        gateway::web::serve((addr, tls), view, stopped).await.map_err(|error| match error {
+            gateway::Error::Listen { source, .. } => anyhow!(
+                "the view cannot listen at {addr}: {}; name another port with --listen",
+                client::whole_file::plain(&source)
+            ),
+            other => other.into(),
+        })?;
+    let server = RunningServer { handle, _stop: stop };
     Ok(Box::new(ViewServer { server, sessions }))
 }
 
@@ -84,20 +95,16 @@ fn tls_of(data: &DataDir, addr: SocketAddr) -> anyhow::Result<ServerConfig> {
 
 /// A simulated network behind the same server as a real node.
 async fn simulated_node(options: SimulationOptions) -> anyhow::Result<Upstream> {
-    let mut secret = [0; 32];
-    getrandom::fill(&mut secret).context("no randomness")?;
-    let token = Zeroizing::new(identity::Digest(secret).to_string());
+    let token = Zeroizing::new(gateway::web::new_secret()?);
     let (stop, stopped) = oneshot::channel();
     let server = gateway::serve(gateway::Config::default(), simulate(options)?, &token, stopped);
-    let connect = Box::new(OwnServer((server.await?, stop)));
+    let connect = Box::new(RunningServer { handle: server.await?, _stop: stop });
     Ok(Upstream { connect, owner_token: Box::new(move || Ok(token.clone())) })
 }
 
-struct OwnServer(Server);
-
-impl Connect for OwnServer {
+impl Connect for RunningServer {
     fn connect(&self) -> Answer<'static, io::Result<Stream>> {
-        let addr = self.0.0.addr();
+        let addr = self.handle.addr();
         async move {
             let stream = TcpStream::connect(addr).await?;
             stream.set_nodelay(true)?;

@@ -16,6 +16,7 @@ use objects::{Cid, Codec};
 use protocol::{Body, End, JobId, Outcome, TaskTable};
 use std::{
     fs,
+    io::Read,
     path::{Path, PathBuf},
 };
 
@@ -25,6 +26,9 @@ pub const RECEIPT: &str = "receipt.polity";
 pub const EVIDENCE: &str = "evidence.polity";
 /// The file name of the page that verifies the directory in a browser, if the user asked for it.
 pub const PAGE: &str = "verify.html";
+/// The beginning of the page in every version.
+pub const PAGE_BEGINNING: &[u8] =
+    b"<!doctype html>\n<html lang=\"en\" data-page=\"polity-verify\">";
 /// The directory for everything that is neither a result nor the receipt.
 pub const OWN_DIR: &str = ".polity";
 
@@ -57,6 +61,13 @@ pub fn job_in(dir: &Path) -> Option<JobId> {
 /// The path in `dir` for the receipt of an earlier job.
 pub fn known_receipt(dir: &Path, job: &JobId) -> PathBuf {
     dir.join(OWN_DIR).join(RECEIPTS).join(format!("{job}.polity"))
+}
+
+/// Whether a file is the page, of this version or another.
+pub fn is_page(path: &Path) -> bool {
+    let mut beginning = [0; PAGE_BEGINNING.len()];
+    let read = fs::File::open(path).and_then(|mut file| file.read_exact(&mut beginning));
+    read.is_ok() && beginning == PAGE_BEGINNING
 }
 
 /// Whether a name at the top of the output directory is reserved.

@@ -1,7 +1,7 @@
 //! What a client does without a node: it verifies receipts, evidence and result files.
 //!
 //! [`verify`] does the checks, [`layout`] and [`manifest`] say where the files of a run are, and
-//! [`content`] computes their CIDs. [`Failure`], [`Exit`] and [`text`] are the errors and words of
+//! [`content`] computes their CIDs. [`Failure`], [`Exit`] and [`text`] are the errors and text formats of
 //! every client.
 //!
 //! The crate has no network, no async and no C code, so it also builds for `wasm32-wasip1`. The

@@ -2,9 +2,9 @@
 
 import { fewAtATime, get, hasCode } from "../api.js";
 import { h } from "../dom.js";
-import { button, heading, nodeLinks, nothing, table, tag, tile } from "../parts.js";
-import { redraw, sentence } from "../state.js";
-import { number, plural, short, size } from "../words.js";
+import { button, heading, nodeLinks, emptyState, table, tag, tile } from "../components.js";
+import { redraw, errorText } from "../state.js";
+import { number, plural, size } from "../format.js";
 
 /** @typedef {{ cid: string, name?: string, isPinned: boolean, found?: import("../types").Placement[], error?: string }} Item */
 
@@ -12,24 +12,44 @@ import { number, plural, short, size } from "../words.js";
 const LISTED = 100;
 
 /** How many nodes may be lost: -1 if a part is lost already, undefined while that is not known. @param {Item} item */
-function spare({ isPinned, found }) {
+function toleratedLosses({ isPinned, found }) {
   if (!found) return undefined;
   return Math.max(isPinned ? 0 : -1, ...found.map((it) => it.tolerance?.nodes ?? -1));
 }
 
 /** @param {Item} item */
-function row(item) {
-  const holders = (item.found ?? []).flatMap((it) => it.holders);
-  const here = holders.filter((it) => !it.unreachable && it.present >= it.shards).map((it) => it.node);
-  const away = holders.length - here.length;
-  const lost = spare(item);
-  const safety =
-    lost === undefined ? (item.error ?? "asking…") : lost < 0 ? tag("cannot be read now", "bad") : lost === 0 ? tag("lost with one node", "open") : tag(`survives ${plural(lost, "lost node")}`, "good");
-  const where = holders.length > 0 ? [nodeLinks([...new Set(here)]), away > 0 && ` (${number(away)} more incomplete or out of reach)`] : item.found && (item.isPinned ? "only on this node" : "nowhere");
-  return [[item.name && h("bdi", null, item.name, " "), h("code", { title: item.cid }, short(item.cid))], safety, where];
+function safety(item) {
+  const losses = toleratedLosses(item);
+  if (losses === undefined) return item.error ?? "asking…";
+  if (losses < 0) return tag("cannot be read now", "bad");
+  return losses === 0
+    ? tag("lost with one node", "warning")
+    : tag(`survives ${plural(losses, "lost node")}`, "good");
 }
 
-/** @type {(place: import("../types").Place) => import("../types").Screen} */
+/** @param {Item} item */
+function holdersOf({ found, isPinned }) {
+  if (!found) return null;
+  const holders = found.flatMap((it) => it.holders);
+  if (holders.length === 0) return isPinned ? "only on this node" : "nowhere";
+  const whole = holders
+    .filter((it) => !it.unreachable && it.present >= it.shards)
+    .map((it) => it.node);
+  const away = holders.length - whole.length;
+  return [
+    nodeLinks([...new Set(whole)]),
+    away > 0 && ` (${number(away)} more incomplete or out of reach)`,
+  ];
+}
+
+/** @param {Item} item */
+const row = (item) => [
+  [item.name && h("div", null, h("bdi", null, item.name)), h("code.whole", null, item.cid)],
+  safety(item),
+  holdersOf(item),
+];
+
+/** @type {(route: import("../types").Route) => import("../types").Screen} */
 export function contentScreen({ query, signal }) {
   const from = Math.max(0, Number(query.get("from")) || 0);
   /** @type {Item[]} */
@@ -45,14 +65,18 @@ export function contentScreen({ query, signal }) {
         item.found = await get(`/v1/storage/where/${item.cid}`);
       } catch (error) {
         if (hasCode(error, "not_found")) item.found = [];
-        else item.error = sentence(error);
+        else item.error = errorText(error);
       }
       redraw();
     });
 
   async function load() {
     /** @type {[{ root: string, name?: string }[], string[], typeof store]} */
-    const [pins, spread, stats] = await Promise.all([get("/v1/storage/pins?label=user"), get("/v1/storage/where"), get("/v1/storage")]);
+    const [pins, spread, stats] = await Promise.all([
+      get("/v1/storage/pins?label=user"),
+      get("/v1/storage/where"),
+      get("/v1/storage"),
+    ]);
     /** @type {Map<string, Item>} */
     const all = new Map(pins.map(({ root, name }) => [root, { cid: root, name, isPinned: true }]));
     spread.forEach((cid) => all.has(cid) || all.set(cid, { cid, isPinned: false }));
@@ -63,20 +87,40 @@ export function contentScreen({ query, signal }) {
   }
 
   function render() {
-    const atRisk = items.filter((item) => (spare(item) ?? 1) <= 0).length;
-    const worstFirst = items.toSorted((a, b) => (spare(a) ?? 999) - (spare(b) ?? 999));
+    const atRisk = items.filter((item) => (toleratedLosses(item) ?? 1) <= 0).length;
+    const worstFirst = items.toSorted(
+      (a, b) => (toleratedLosses(a) ?? 999) - (toleratedLosses(b) ?? 999),
+    );
+    // Every button loads the screen again after its action.
+    const checkAgain = button("Check again", async () => {});
     return [
-      heading("Content", "What you have pinned on this node or spread over others, with the most endangered first.", button("Check again", async () => {})),
+      heading(
+        "Content",
+        "What you have pinned on this node or spread over others, with the most endangered first.",
+        checkAgain,
+      ),
       h(
         "div.tiles",
         null,
         tile(size(store.bytes), "stored on this node"),
         tile(size(store.free_bytes), "free"),
-        tile(`${number(atRisk)} of ${number(items.length)}`, "would be lost with one node", atRisk > 0 ? "open" : "plain"),
+        tile(
+          `${number(atRisk)} of ${number(items.length)}`,
+          "would be lost with one node",
+          atRisk > 0 ? "warning" : "plain",
+        ),
         tile(number(store.damaged), "damaged blocks", store.damaged > 0 ? "bad" : "plain"),
       ),
-      items.length > 0 ? h("div.card", null, table(["Content", "Safety", "Where it is"], worstFirst.map(row))) : nothing("Nothing is pinned.", "polity put FILE"),
-      atRisk > 0 && h("p", null, "To spread content over other nodes, type: ", h("code", null, "polity storage protect CID 4+2")),
+      items.length > 0
+        ? h("div.card", null, table(["Content", "Safety", "Where it is"], worstFirst.map(row)))
+        : emptyState("Nothing is pinned.", "polity put FILE"),
+      atRisk > 0 &&
+        h(
+          "p",
+          null,
+          "To spread content over other nodes, type: ",
+          h("code", null, "polity storage protect CID 4+2"),
+        ),
       count > from + LISTED && h("a", { href: `/content?from=${from + LISTED}` }, "More content"),
     ];
   }

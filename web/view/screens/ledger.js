@@ -2,19 +2,25 @@
 
 import { get } from "../api.js";
 import { h } from "../dom.js";
-import { heading, nodeLink, nothing, table } from "../parts.js";
+import { heading, nodeLink, emptyState, table } from "../components.js";
 import { state } from "../state.js";
-import { capital, date, number, plural } from "../words.js";
+import { capital, date, number, plural } from "../format.js";
 
 /** @param {import("../types").Block} block */
-const row = ({ height, time, proposer, transactions, says }) => [
+const row = ({ height, time, proposer, transactions, descriptions }) => [
   number(height),
   date(time),
   proposer ? nodeLink(proposer) : "–",
-  transactions === 0 ? h("span.quiet", null, "nothing") : [says.map((text) => h("div", null, capital(text))), transactions > says.length && `and ${number(transactions - says.length)} more`],
+  transactions === 0
+    ? h("span.quiet", null, "nothing")
+    : [
+        descriptions.map((text) => h("div", null, capital(text))),
+        transactions > descriptions.length &&
+          `and ${number(transactions - descriptions.length)} more`,
+      ],
 ];
 
-/** @type {(place: import("../types").Place) => import("../types").Screen} */
+/** @type {(route: import("../types").Route) => import("../types").Screen} */
 export function ledgerScreen({ query }) {
   const below = Math.trunc(Number(query.get("below")));
   /** @type {import("../types").Block[]} */
@@ -23,12 +29,22 @@ export function ledgerScreen({ query }) {
   function render() {
     const last = blocks.at(-1)?.height ?? 0;
     return [
-      heading("Ledger", `The record that all nodes share, kept by ${plural(state.status.validators, "validator")}. No block changes once it is here.`),
-      blocks.length > 0 ? h("div.card", null, table(["Block", "Time", "Proposed by", "It records"], blocks.map(row))) : nothing("This node keeps no such blocks."),
+      heading(
+        "Ledger",
+        `The record that all nodes share, kept by ${plural(state.status.validators, "validator")}. No block changes once it is here.`,
+      ),
+      blocks.length > 0
+        ? h(
+            "div.card",
+            null,
+            table(["Block", "Time", "Proposed by", "It records"], blocks.map(row)),
+          )
+        : emptyState("This node keeps no such blocks."),
       last > 1 && h("a", { href: `/ledger?below=${last}` }, "Earlier blocks"),
     ];
   }
 
-  const load = async () => void (blocks = await get(`/v1/ledger/blocks${below > 0 ? `?below=${below}` : ""}`));
+  const load = async () =>
+    void (blocks = await get(`/v1/ledger/blocks${below > 0 ? `?below=${below}` : ""}`));
   return { title: "Ledger", topics: below > 0 ? [] : ["ledger"], load, render };
 }

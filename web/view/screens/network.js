@@ -3,9 +3,21 @@
 import { get } from "../api.js";
 import { h } from "../dom.js";
 import { news, noteNews } from "../news.js";
-import { activity, card, faultButtons, faultsOf, heading, jobTable, nodeLink, nothing, table, tag, tile } from "../parts.js";
+import {
+  activity,
+  card,
+  faultButtons,
+  faultsOf,
+  heading,
+  jobTable,
+  nodeLink,
+  emptyState,
+  table,
+  tag,
+  tile,
+} from "../components.js";
 import { redraw, state } from "../state.js";
-import { duration, number, plural, short, timeOfDay } from "../words.js";
+import { duration, number, plural, short, timeOfDay } from "../format.js";
 
 /** @typedef {import("../types").NodeInfo} NodeInfo */
 
@@ -15,20 +27,42 @@ const DRAWN = 4 * RING;
 /** Up to this number, nodes have names in the picture. */
 const NAMED = 16;
 
+const radiusFor = (/** @type {number} */ count) => (count <= NAMED ? 190 : 250);
+
+/** @type {(turns: number, radius: number) => number[]} */
+function pointAt(turns, radius) {
+  const angle = 2 * Math.PI * (turns - 0.25);
+  return [Math.round(radius * Math.cos(angle)), Math.round(radius * Math.sin(angle))];
+}
+
 /** Where the nodes stand around the centre. Those of one owner are side by side. @param {number} count */
 function positions(count) {
   const rings = Math.ceil(count / RING);
-  return Array.from({ length: count }, (_, index) => {
-    const angle = (2 * Math.PI * index) / count - Math.PI / 2;
-    const radius = (count <= NAMED ? 190 : 250) - 34 * (index % rings);
-    return [Math.round(radius * Math.cos(angle)), Math.round(radius * Math.sin(angle))];
-  });
+  return Array.from({ length: count }, (_, index) =>
+    pointAt(index / count, radiusFor(count) - 34 * (index % rings)),
+  );
+}
+
+/** An arc behind the nodes of each owner that has several. @param {NodeInfo[]} nodes in the order of the picture */
+function ownerArcs(nodes) {
+  const radius = radiusFor(nodes.length);
+  const point = (/** @type {number} */ index) => pointAt(index / nodes.length, radius).join(" ");
+  const line = (/** @type {NodeInfo} */ node, /** @type {number} */ index) =>
+    node.owner === nodes[index - 1]?.owner
+      ? `A${radius} ${radius} 0 0 1 ${point(index)}`
+      : `M${point(index)}`;
+  return h("path.owner", { d: nodes.map(line).join("") });
 }
 
 /** A square for a validator, a circle for any other node. @type {(isValidator: boolean, tone: string, size: number) => import("../types").Child} */
 const shape = (isValidator, tone, size) => [
-  isValidator ? h(`rect.shape.${tone}`, { x: -size, y: -size, width: 2 * size, height: 2 * size, rx: 3 }) : h(`circle.shape.${tone}`, { r: size }),
-  tone === "bad" && h("path.cross", { d: `M${-size / 2} ${-size / 2}l${size} ${size}m0 ${-size}l${-size} ${size}` }),
+  isValidator
+    ? h(`rect.shape.${tone}`, { x: -size, y: -size, width: 2 * size, height: 2 * size, rx: 3 })
+    : h(`circle.shape.${tone}`, { r: size }),
+  tone === "bad" &&
+    h("path.cross", {
+      d: `M${-size / 2} ${-size / 2}l${size} ${size}m0 ${-size}l${-size} ${size}`,
+    }),
 ];
 
 /** @type {(disputed: Set<string>, chosen: string, choose: (node: string) => void) => import("../types").Child} */
@@ -41,8 +75,8 @@ function picture(disputed, chosen, choose) {
   const doing = (node) => {
     const [word, tone] = activity(node);
     if (tone === "bad" || tone === "away") return [word, tone];
-    if (disputed.has(node.node)) return ["in a dispute", "open"];
-    return isJudging && node.validator ? ["judging", "half"] : [word, tone];
+    if (disputed.has(node.node)) return ["in a dispute", "warning"];
+    return isJudging && node.validator ? ["judging", "partial"] : [word, tone];
   };
   /** @type {(node: NodeInfo, at: number[], size: number, name: string) => import("../types").Child} */
   const drawn = (node, [x, y], size, name) => {
@@ -52,41 +86,72 @@ function picture(disputed, chosen, choose) {
       event.preventDefault();
       choose(node.node);
     };
-    return h(
+    // With a keyboard, the table below leads to the nodes.
+    const link = h(
       "a",
-      { href: `/nodes/${node.node}`, "aria-label": label, onclick, transform: `translate(${x} ${y})` },
+      { href: `/nodes/${node.node}`, "aria-label": label, tabindex: -1, onclick },
       h("title", null, label),
-      node.node === chosen && h("circle.chosen", { r: size + 9 }),
       shape(node.validator, doing(node)[1], size),
       faultsOf(node.node)?.lies && activity(node)[1] !== "bad" && h("circle.secret", { r: 4 }),
-      name && h("text", { y: size + 22 }, name.length > 16 ? `${name.slice(0, 15)}…` : name),
+    );
+    const caption =
+      name && h("text", { y: size + 22 }, name.length > 16 ? `${name.slice(0, 15)}…` : name);
+    return h(
+      "g",
+      { transform: `translate(${x} ${y})` },
+      link,
+      caption,
+      node.node === chosen && h("circle.chosen", { r: size + 9 }),
     );
   };
   const isNamed = others.length <= NAMED;
   return h(
     "svg.network",
     { viewBox: "-272 -272 544 544", role: "group", "aria-label": "The nodes of the network" },
-    h("g", null, others.map((node, index) => h(`line.${doing(node)[1]}`, { x1: 0, y1: 0, x2: at[index][0], y2: at[index][1] }))),
-    others.map((node, index) => drawn(node, at[index], isNamed ? 18 : 11, isNamed ? node.owner_name : "")),
+    ownerArcs(others),
+    h(
+      "g",
+      null,
+      others.map((node, index) =>
+        h(`line.${doing(node)[1]}`, { x1: 0, y1: 0, x2: at[index][0], y2: at[index][1] }),
+      ),
+    ),
+    others.map((node, index) =>
+      drawn(node, at[index], isNamed ? 18 : 11, isNamed ? node.owner_name : ""),
+    ),
     own && drawn(own, [0, 0], 24, "this node"),
   );
 }
 
 function legend() {
   /** @type {(words: string, drawn: import("../types").Child) => import("../types").Child} */
-  const entry = (words, drawn) => h("li", null, h("svg.key", { viewBox: "-12 -12 24 24", "aria-hidden": "true" }, drawn), words);
+  const entry = (words, drawn) =>
+    h("li", null, h("svg.key", { viewBox: "-12 -12 24 24", "aria-hidden": "true" }, drawn), words);
   return h(
     "ul.legend",
     null,
     entry("works", shape(false, "busy", 9)),
     entry("waits", shape(false, "plain", 9)),
-    entry("in a dispute", shape(false, "open", 9)),
+    entry("in a dispute", shape(false, "warning", 9)),
     entry("caught and barred", shape(false, "bad", 9)),
     entry("offline", shape(false, "away", 9)),
-    entry("validator: votes on the ledger", shape(true, "plain", 9)),
-    entry("judges a dispute", shape(true, "half", 9)),
-    state.simulation && entry("lies, and nobody knows yet", [shape(false, "plain", 9), h("circle.secret", { r: 4 })]),
+    entry("validator: votes", shape(true, "plain", 9)),
+    entry("judges a dispute", shape(true, "partial", 9)),
+    !state.simulation && entry("nodes of one owner", h("path.owner", { d: "M-3 0h6" })),
+    state.simulation &&
+      entry("lies (only you see this)", [shape(false, "plain", 9), h("circle.secret", { r: 4 })]),
   );
+}
+
+/** @param {NodeInfo[]} nodes */
+function introduction(nodes) {
+  if (state.simulation) {
+    return "Machines of strangers run each other's tasks. Each task goes to two of them, drawn by lot. If they disagree, validators run it again, and the liar is barred for a while.";
+  }
+  const owners = new Set(nodes.map((node) => node.owner)).size;
+  if (owners > 1)
+    return `${plural(nodes.length, "node")} of ${plural(owners, "owner")}, as this node sees them.`;
+  return "All nodes are yours; one machine can run several. When they agree, that shows that a result repeats, but not that it is honest.";
 }
 
 /** @returns {import("../types").Screen} */
@@ -110,41 +175,84 @@ export function networkScreen() {
     const { status, simulation } = state;
     const nodes = [...state.nodes.values()];
     const open = disputes.filter((it) => it.state.status === "open" || it.state.status === "filed");
-    const caught = new Set(disputes.flatMap((it) => (it.state.status === "decided" ? it.state.refuted : []))).size;
+    const caught = new Set(
+      disputes.flatMap((it) => (it.state.status === "decided" ? it.state.refuted : [])),
+    ).size;
     const age = status.clock - status.head_time;
-    const lead = simulation
-      ? "Machines of strangers run each other's tasks. Each task goes to two of them, drawn by lot. If they disagree, validators run it again, and the liar is barred."
-      : `${plural(nodes.length, "node")} of ${plural(new Set(nodes.map((node) => node.owner)).size, "owner")}, as this node sees them.`;
-    const row = (/** @type {NodeInfo} */ node) => [nodeLink(node.node), tag(...activity(node)), node.validator ? "yes" : "no", node.load ? `${node.load.used} of ${node.load.slots}` : "–"];
+    const row = (/** @type {NodeInfo} */ node) => [
+      nodeLink(node.node),
+      tag(...activity(node)),
+      node.validator ? "yes" : "no",
+      node.load ? `${node.load.used} of ${node.load.slots}` : "–",
+    ];
     return [
-      heading(simulation ? "A simulated network" : "Network", lead),
+      heading(simulation ? "A simulated network" : "Network", introduction(nodes)),
       h(
         "div.tiles",
         null,
         tile(`${nodes.filter((node) => node.connected).length} of ${nodes.length}`, "nodes online"),
         tile(number(status.totals.running), "tasks running"),
-        tile(number(caught), caught === 1 ? "node caught lying" : "nodes caught lying", caught > 0 ? "bad" : "plain"),
-        tile(number(status.height), `blocks in the ledger, the last ${age < 1000 ? "just now" : `${duration(age)} ago`}`),
+        tile(
+          number(caught),
+          caught === 1 ? "node caught lying" : "nodes caught lying",
+          caught > 0 ? "bad" : "plain",
+        ),
+        tile(number(status.height), `blocks, the last ${duration(Math.max(age, 1000))} ago`),
       ),
       h(
         "div.columns",
         null,
         card(
           "Nodes",
-          simulation && h("div.actions.controls", null, chosen ? [nodeLink(chosen), faultButtons(chosen)] : h("span.quiet", null, "Choose a node to kill it, cut its links, or let it lie.")),
-          picture(new Set(open.flatMap((it) => it.claims.map((claim) => claim.node))), chosen, choose),
+          simulation &&
+            h(
+              "div.actions.controls",
+              null,
+              chosen
+                ? [nodeLink(chosen), faultButtons(chosen)]
+                : h("span.quiet", null, "Choose a node to kill it, cut its links, or let it lie."),
+            ),
           legend(),
-          h("details", { ontoggle }, h("summary", null, "All nodes as a table"), showsAll && table(["Node", "State", "Validator", "Busy slots"], nodes.map(row))),
+          picture(
+            new Set(open.flatMap((it) => it.claims.map((claim) => claim.node))),
+            chosen,
+            choose,
+          ),
+          h(
+            "details",
+            { ontoggle },
+            h("summary", null, "All nodes as a table"),
+            showsAll && table(["Node", "State", "Validator", "Busy slots"], nodes.map(row)),
+          ),
         ),
         h(
           "div",
           null,
-          card("Latest jobs", jobs.length > 0 ? jobTable(jobs.slice(0, 3)) : nothing("No job yet.", "polity run script.py")),
+          card(
+            "Latest jobs",
+            jobs.length > 0
+              ? jobTable(jobs.slice(0, 3))
+              : emptyState("No job yet.", "polity run script.py"),
+          ),
           card(
             "What happens",
             news.length > 0
-              ? h("ol.news", null, news.slice(0, 7).map(({ tone, says, time }) => h(`li.${tone}`, null, h("small", null, time ? timeOfDay(time) : "earlier"), " ", says)))
-              : nothing("Jobs, disputes and lost nodes appear here."),
+              ? h(
+                  "ol.news",
+                  null,
+                  news
+                    .slice(0, 7)
+                    .map(({ tone, text, time }) =>
+                      h(
+                        `li.${tone}`,
+                        null,
+                        h("small", null, time ? timeOfDay(time) : "earlier"),
+                        " ",
+                        text,
+                      ),
+                    ),
+                )
+              : emptyState("Jobs, disputes and lost nodes appear here."),
           ),
         ),
       ),

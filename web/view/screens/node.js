@@ -2,22 +2,27 @@
 
 import { call, get } from "../api.js";
 import { h } from "../dom.js";
-import { activity, button, card, facts, faultButtons, heading, tag } from "../parts.js";
+import { activity, button, card, facts, faultButtons, heading, tag } from "../components.js";
 import { state } from "../state.js";
-import { date, duration, plural, short, size } from "../words.js";
+import { date, duration, plural, short, size } from "../format.js";
 import { disputeCard } from "./disputes.js";
 
 /** @param {import("../types").NodeInfo} node */
 function drainButton({ node, owner, load }) {
   if (!state.rights.may_manage || (owner !== state.status.owner && !state.simulation)) return null;
   /** @type {(label: string, change: object, done: string) => import("../types").Child} */
-  const change = (label, change, done) => button(label, () => call("POST", "/v1/cluster", change).then(() => done));
+  const change = (label, change, done) =>
+    button(label, () => call("POST", "/v1/cluster", change).then(() => done));
   return load?.cordon
     ? change("Put it back to work", { uncordon: { node } }, "The node gets tasks again.")
-    : change("Drain", { drain: { node, reason: "drained in the web view" } }, "The node gets no new tasks. Those that it runs go on.");
+    : change(
+        "Drain",
+        { drain: { node, reason: "drained in the web view" } },
+        "The node gets no new tasks. Those that it runs go on.",
+      );
 }
 
-/** @type {(place: import("../types").Place) => import("../types").Screen} */
+/** @type {(route: import("../types").Route) => import("../types").Screen} */
 export function nodeScreen({ id }) {
   /** @type {import("../types").Dispute[]} */
   let disputes = [];
@@ -26,25 +31,53 @@ export function nodeScreen({ id }) {
     const node = state.nodes.get(id);
     if (!node) return heading("No such node", "The network has no node with this key.");
     const { load, profile } = node;
-    const own = disputes.filter((it) => it.claims.some((claim) => claim.node === id)).sort((a, b) => b.opened - a.opened);
-    const role = node.validator ? "It runs tasks, votes on the ledger and judges disputes." : "It runs tasks and follows the ledger.";
+    const own = disputes
+      .filter((it) => it.claims.some((claim) => claim.node === id))
+      .sort((a, b) => b.opened - a.opened);
+    const role = node.validator
+      ? "It runs tasks, votes on the ledger and judges disputes."
+      : "It runs tasks and follows the ledger.";
     return [
-      heading(`Node ${short(id)}`, `${id === state.status.node ? "This view shows what it knows. " : ""}${role}`, faultButtons(id), drainButton(node)),
+      heading(
+        `Node ${short(id)}`,
+        `${id === state.status.node ? "This view shows what it knows. " : ""}${role}`,
+        faultButtons(id),
+        drainButton(node),
+      ),
       card(
         "About it",
         facts([
           ["State", tag(...activity(node))],
-          ["Barred until", node.barred_until && node.barred_until > state.status.clock ? date(node.barred_until) : null],
+          [
+            "Barred until",
+            node.barred_until && node.barred_until > state.status.clock
+              ? date(node.barred_until)
+              : null,
+          ],
           ["Gets no tasks", load?.cordon],
           ["Owner", [h("bdi", null, node.owner_name), " ", h("code", null, node.owner)]],
           ["Key", h("code", null, id)],
           ["Busy slots", load && `${load.used} of ${load.slots}`],
           ["Tasks completed", load && `${Math.round(load.history / 10)}%`],
-          ["Machine", profile?.cores ? `${plural(profile.cores, "core")}, ${size(profile.memory_bytes)}, ${profile.arch}` : null],
-          ["Labels", Object.entries(profile?.labels ?? {}).map((pair) => pair.join("=")).join(", ")],
+          [
+            "Machine",
+            profile?.cores
+              ? `${plural(profile.cores, "core")}, ${size(profile.memory_bytes)}, ${profile.arch}`
+              : null,
+          ],
+          [
+            "Labels",
+            Object.entries(profile?.labels ?? {})
+              .map((pair) => pair.join("="))
+              .join(", "),
+          ],
           ["Round trip", node.rtt_ms ? duration(node.rtt_ms) : null],
           ["Version", node.about?.version],
-          ["Addresses", node.addresses.length > 0 && node.addresses.map((address) => h("div", null, h("code", null, address)))],
+          [
+            "Addresses",
+            node.addresses.length > 0 &&
+              node.addresses.map((address) => h("div", null, h("code", null, address))),
+          ],
         ]),
       ),
       own.slice(0, 10).map(disputeCard),

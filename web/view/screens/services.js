@@ -2,42 +2,64 @@
 
 import { get } from "../api.js";
 import { h } from "../dom.js";
-import { card, facts, heading, nodeLink, nothing, table, tag } from "../parts.js";
-import { capital } from "../words.js";
+import { card, facts, heading, message, nodeLink, emptyState, table, tag } from "../components.js";
+import { capital } from "../format.js";
 
 /** @typedef {import("../types").Service} Service */
 
 /** @param {Service} service */
 function health({ wanted, instances }) {
   // The path of a child has a slash.
-  const running = instances.filter((it) => it.phase === "running" && !it.path.includes("/") && !it.is_update).length;
-  return wanted === 0 ? tag("stopped", "plain") : tag(`${running} of ${wanted} running`, running >= wanted ? "good" : running > 0 ? "open" : "bad");
+  const running = instances.filter(
+    (it) => it.phase === "running" && !it.path.includes("/") && !it.is_update,
+  ).length;
+  return wanted === 0
+    ? tag("stopped", "plain")
+    : tag(
+        `${running} of ${wanted} running`,
+        running >= wanted ? "good" : running > 0 ? "warning" : "bad",
+      );
 }
 
-const addresses = (/** @type {Service} */ { listeners }) => listeners.map(({ address, tls }) => `${address}${tls ? " with TLS" : ""}`).join(", ");
+const addresses = (/** @type {Service} */ { listeners }) =>
+  listeners.map(({ address, tls }) => `${address}${tls ? " with TLS" : ""}`).join(", ");
 
 /** @returns {import("../types").Screen} */
 export function servicesScreen() {
   /** @type {Service[]} */
   let services = [];
-  const row = (/** @type {Service} */ service) => [h("a", { href: `/services/${service.name}` }, service.name), health(service), addresses(service) || "–"];
+  const row = (/** @type {Service} */ service) => [
+    h("a", { href: `/services/${service.name}` }, service.name),
+    health(service),
+    addresses(service) || "–",
+  ];
   return {
     title: "Services",
     topics: ["work"],
     load: async () => void (services = await get("/v1/services")),
     render: () => [
       heading("Services", "Programs that stay up and answer calls."),
-      services.length > 0 ? h("div.card", null, table(["Service", "State", "Published at"], services.map(row))) : nothing("No service yet.", "polity service run ./app"),
+      services.length > 0
+        ? h("div.card", null, table(["Service", "State", "Published at"], services.map(row)))
+        : emptyState("No service yet.", "polity service run ./app"),
     ],
   };
 }
 
-/** @type {(place: import("../types").Place) => import("../types").Screen} */
+/** @type {(route: import("../types").Route) => import("../types").Screen} */
 export function serviceScreen({ id }) {
   let service = /** @type {Service} */ ({});
-  const row = (/** @type {Service["instances"][0]} */ { path, phase, reason, node, starts, is_update }) => [
+  const row = (
+    /** @type {Service["instances"][0]} */ { path, phase, reason, node, starts, is_update },
+  ) => [
     `${path}${is_update ? " (update)" : ""}`,
-    [tag(phase, { running: "good", failing: "bad", refused: "bad", unreachable: "bad" }[phase] ?? "open"), reason && ` ${reason}`],
+    [
+      tag(
+        phase,
+        { running: "good", failing: "bad", refused: "bad", unreachable: "bad" }[phase] ?? "warning",
+      ),
+      reason && ` ${reason}`,
+    ],
     node ? nodeLink(node) : "–",
     starts,
   ];
@@ -47,9 +69,25 @@ export function serviceScreen({ id }) {
     load: async () => void (service = await get(`/v1/services/${id}`)),
     render: () => [
       heading(`Service ${id}`, health(service)),
-      h("div", null, (service.notices ?? []).map((text) => h("div.banner.open", null, h("p", null, capital(text))))),
-      card("Instances", service.instances.length > 0 ? table(["Instance", "State", "Node", "Starts"], service.instances.map(row)) : nothing("None runs.", `polity service scale ${id} 1`)),
-      card("About it", facts([["Program", h("code", null, service.program)], ["Published at", addresses(service)], ["The last update failed", service.failed_update]])),
+      h(
+        "div",
+        null,
+        (service.notices ?? []).map((text) => message("warning", capital(text))),
+      ),
+      card(
+        "Instances",
+        service.instances.length > 0
+          ? table(["Instance", "State", "Node", "Starts"], service.instances.map(row))
+          : emptyState("None runs.", `polity service scale ${id} 1`),
+      ),
+      card(
+        "About it",
+        facts([
+          ["Program", h("code", null, service.program)],
+          ["Published at", addresses(service)],
+          ["The last update failed", service.failed_update],
+        ]),
+      ),
     ],
   };
 }

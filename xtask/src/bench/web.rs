@@ -78,7 +78,7 @@ fn measure_view(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>>
             .goal("of a core", Goal::AtMost(5.0))
             .goal("longest work in the page", Goal::AtMost(50.0))
             .compared_with(&Figure::new("the node unwatched").with("used", share(unwatched), Unit::Percent))
-            .note("`polity web` and what the node uses more than in a sweep before and one after; processor time of the page"),
+            .note("`polity web` plus the node's extra, against the mean of two unwatched sweeps; processor time of the page's longest task"),
     ])
 }
 

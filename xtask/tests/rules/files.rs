@@ -65,7 +65,9 @@ fn only_listed_files_use_unsafe() {
     let mut violations = Vec::new();
     let mut unused: Vec<&str> = UNSAFE_FILES.iter().map(|(path, _)| *path).collect();
     for file in files(&DIRECTORIES) {
-        let uses = file.code().find(|(_, code)| mentions(code, "unsafe")).map(|(number, _)| number);
+        // A content security policy has the word in the name of its permission for WebAssembly.
+        let has_keyword = |code: &str| mentions(&code.replace("wasm-unsafe-eval", ""), "unsafe");
+        let uses = file.code().find(|(_, code)| has_keyword(code)).map(|(number, _)| number);
         // The rules themselves contain the word.
         let Some(number) = uses.filter(|_| !file.path.starts_with("xtask/tests/rules/")) else {
             continue;

@@ -12,7 +12,7 @@ use crate::{
     ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary, DisputeInfo, EntryInfo,
     EvidenceInfo, Faults, FinalBlock, FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, JobDetail,
     JobOrder, JobSummary, JoinLine, KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage,
-    NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, ReadingToken,
+    NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, ReadOnlyToken,
     RecordPage, RecoveryInfo, Rights, SanctionInfo, ServiceChange, ServiceInfo, ServiceOrder,
     SimulationInfo, Status, StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison,
     ValidatorsInfo,
@@ -557,7 +557,7 @@ requests! {
     GetRights {} -> Rights as Json, Read, "GET", RIGHTS_PATH "";
 
     /// Makes a token for reading only, which holds for a week or until its grant is revoked.
-    GrantReading {} -> ReadingToken as Json, Manage, "POST", GRANTS_PATH "/readers";
+    GrantReading {} -> ReadOnlyToken as Json, Manage, "POST", GRANTS_PATH "/readers";
 
     /// Tells the truth about a simulated network; `null` for a real one.
     GetSimulation {} -> Option<SimulationInfo> as Json, Read, "GET", SIMULATION_PATH "";

@@ -381,7 +381,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Validator(command) => block_on(validator::run(command, context)),
         Command::Cluster(command) => cluster::run(command, context),
         Command::Top(args) => block_on(top::run(args, context)),
-        Command::Web(args) => block_on_and_leave(web::run(args, context)),
+        Command::Web(args) => block_on(web::run(args, context)),
         Command::Ledger(command) => block_on(ledger::run(command, context)),
         Command::Key(command) => block_on(key::run(command, context)),
         Command::Completions(args) => completions::run(args, context),

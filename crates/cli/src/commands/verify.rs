@@ -119,11 +119,15 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     let out = context.out;
     out.data(&checked.json(), || checked.text())?;
+    let exit = checked.exit();
     if args.with_page {
         let beside = args.file.parent().filter(|_| !args.file.is_dir());
-        write_page(beside.unwrap_or(&args.file), out)?;
+        match write_page(beside.unwrap_or(&args.file), out) {
+            // A failed check is the more important news.
+            Err(failure) if exit == Exit::Unverified => out.fail(&failure),
+            written => written?,
+        }
     }
-    let exit = checked.exit();
     out.print_message(match exit {
         Exit::Success => match checked.unsuccessful_tasks() {
             None => out.paint(Tone::Good, "OK"),

@@ -2,32 +2,42 @@
 
 use super::{Context, service::listen_address, simulate::SimulateOptions};
 use crate::connect;
+use api::NodeApi;
 use client::{
+    data::DataDir,
     exit::Exit,
     failure::Failure,
     node::{RunningView, ViewedNode},
     whole_file,
 };
+use futures::StreamExt;
+use rustix::event::{PollFd, PollFlags, poll};
 use serde_json::json;
 use std::{
-    env, fs,
+    convert::Infallible,
+    env, fs, future,
     io::{self, IsTerminal, Write},
     net::SocketAddr,
+    pin::pin,
     process::{Command, Stdio},
+    thread,
+    time::Duration,
 };
 use tempfile::NamedTempFile;
 use tokio::{
-    io::{AsyncBufReadExt, BufReader},
     signal::unix::{SignalKind, signal},
+    sync::mpsc,
 };
+
+const RETRY: Duration = Duration::from_secs(1);
 
 const AFTER: &str = "\
 The command prints a link that lets one browser in with all your rights, and
 opens it. Enter prints another link. Ctrl-C ends the view, but not your node.
 
 Others come in with a token of 'polity grant token', or with a link for reading
-that the view makes for you. Beyond loopback the view uses TLS; a browser trusts
-it after it has imported the output of: polity key authority
+that the view makes for you. Beyond loopback the view uses TLS; docs/web.md says
+how a browser comes to trust it.
 
 Examples:
   polity web
@@ -53,14 +63,20 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let addr = args.listen.unwrap_or(SocketAddr::from(([127, 0, 0, 1], 0)));
     let node = match args.simulation.chosen() {
         Some(_) if !addr.ip().is_loopback() => {
-            return Err(Failure::usage("a simulated network has no owner who could vouch for TLS")
-                .next("listen on loopback: --listen 127.0.0.1:8080"));
+            return Err(Failure::usage(
+                "--simulate listens only on loopback, because it has no certificate",
+            )
+            .next("listen on loopback: --listen 127.0.0.1:8080"));
         }
         Some(options) => ViewedNode::Simulated(options),
         None => {
             let data = context.data()?;
             ViewedNode::Real { connect: Box::new(connect::connector(&data)?), data }
         }
+    };
+    let real_node = match &node {
+        ViewedNode::Real { data, .. } => Some(data.clone()),
+        ViewedNode::Simulated(_) => None,
     };
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::internal)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(Failure::internal)?;
@@ -71,28 +87,62 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         out.secret_data(&json!({ "link": link }), &link)
     };
     print_link()?;
-    out.print_message("This link holds once. Enter prints another one, and Ctrl-C ends the view.");
-    let is_watched = !args.no_open && !out.json && io::stdout().is_terminal() && has_desktop();
-    let _opened = match is_watched.then(|| new_link(&*view)).transpose()?.map(|it| open(&it)) {
+    out.print_message("This link works once. Enter prints another one, and Ctrl-C ends the view.");
+    let opens_browser = !args.no_open && !out.json && io::stdout().is_terminal() && has_desktop();
+    let _opened = match opens_browser.then(|| new_link(&*view)).transpose()?.map(|it| open(&it)) {
         Some(Err(error)) => {
             out.print_message(format!("No browser opened: {}", whole_file::plain(&error)));
             None
         }
         opened => opened,
     };
-    let mut lines = BufReader::new(tokio::io::stdin()).lines();
-    let mut reads = reads_freely();
+    let mut enters = read_enters();
+    let mut holding = pin!(hold(real_node));
     loop {
         tokio::select! {
-            line = lines.next_line(), if reads => match line {
-                Ok(Some(_)) => print_link()?,
-                // A service has no input, and goes on without it.
-                Ok(None) | Err(_) => reads = false,
-            },
+            Some(()) = enters.recv() => print_link()?,
+            never = &mut holding => match never {},
             _ = interrupt.recv() => return Ok(Exit::Success),
             _ = terminate.recv() => return Ok(Exit::Success),
         }
     }
+}
+
+/// Keeps a stream of the node open, because the node in the background ends when nobody uses it.
+async fn hold(data: Option<DataDir>) -> Infallible {
+    let Some(data) = data else { return future::pending().await };
+    loop {
+        // The page tells the user when the node is away.
+        if let Ok(node) = client::connect::running(&data)
+            && let Ok(changes) = node.changes().await
+        {
+            changes.count().await;
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
+/// Reports each line of stdin, until it ends.
+fn read_enters() -> mpsc::Receiver<()> {
+    let (sender, receiver) = mpsc::channel(1);
+    thread::spawn(move || {
+        let stdin = io::stdin();
+        let mut typed = [0; 256];
+        loop {
+            // A read would stop a job in the background of a shell, and waiting does not.
+            let waited = poll(&mut [PollFd::new(&stdin, PollFlags::IN)], None);
+            if waited.is_err() || !is_in_foreground() {
+                thread::sleep(RETRY);
+                continue;
+            }
+            let Ok(count @ 1..) = rustix::io::read(&stdin, &mut typed) else { return };
+            let mut lines = typed[..count].iter().filter(|byte| **byte == b'\n');
+            if lines.any(|_| sender.blocking_send(()).is_err()) {
+                return;
+            }
+        }
+    });
+    receiver
 }
 
 /// The code is in the fragment, which a browser sends to no server.
@@ -109,8 +159,8 @@ fn new_link(view: &dyn RunningView) -> Result<String, Failure> {
     Ok(format!("{origin}/#enter={}", view.new_entry_code().map_err(Failure::internal)?))
 }
 
-/// Whether reading stdin cannot stop the process, as it does with a job in the background of a shell.
-fn reads_freely() -> bool {
+/// Whether stdin is no terminal, or this process is in its foreground.
+fn is_in_foreground() -> bool {
     let foreground = rustix::termios::tcgetpgrp(io::stdin());
     foreground.is_err() || foreground == Ok(rustix::process::getpgrp())
 }
@@ -129,6 +179,6 @@ fn open(link: &str) -> io::Result<NamedTempFile> {
     // A browser that this starts must outlive Ctrl-C.
     std::os::unix::process::CommandExt::process_group(&mut browser, 0);
     let mut started = browser.spawn()?;
-    std::thread::spawn(move || started.wait());
+    thread::spawn(move || started.wait());
     Ok(file)
 }

@@ -111,7 +111,7 @@ impl DirContent {
                 found.is_ok_and(|found| cids.contains(&found.root.cid))
             };
             is_about_results(below)
-                || (below == Path::new(layout::PAGE) && crate::page::is_page(&path))
+                || (below == Path::new(layout::PAGE) && layout::is_page(&path))
                 || intact.contains(&path)
                 || recorded.get(below).is_some_and(has_content)
         };

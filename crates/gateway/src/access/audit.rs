@@ -4,7 +4,7 @@
 use super::PeerAddr;
 use api::{
     path,
-    request::{Caller, Request, RequestVisitor, Scope, visit_requests},
+    request::{Caller, Request, RequestVisitor, Scope, list::RevokeGrant, visit_requests},
 };
 use axum::{
     extract::{self, MatchedPath},
@@ -19,14 +19,16 @@ use std::{
 use tokio::time::Instant;
 
 /// Anybody can cause refusals, so only this many are logged in each [`WINDOW`].
-const REFUSALS: u64 = 100;
+const MAX_REFUSAL_LINES: u64 = 100;
 const WINDOW: Duration = Duration::from_secs(60);
 /// Characters of a text from the client.
-const SHOWN: usize = 200;
+const MAX_FIELD_CHARS: usize = 200;
 
 pub(super) struct AuditLog {
     /// Method and path of the requests that change something and need the right to manage.
     managing: BTreeSet<(&'static str, String)>,
+    /// Those that only read, whatever their method.
+    reading: BTreeSet<(&'static str, String)>,
     /// When the window began, and its refusals.
     refusals: Mutex<(Instant, u64)>,
 }
@@ -36,13 +38,17 @@ impl RequestVisitor for AuditLog {
         if R::SCOPE == Scope::Manage && R::METHOD != "GET" {
             self.managing.insert((R::METHOD, R::PATH.concat()));
         }
+        if R::SCOPE == Scope::Read && R::NAME != RevokeGrant::NAME {
+            self.reading.insert((R::METHOD, R::PATH.concat()));
+        }
     }
 }
 
 impl AuditLog {
     pub(super) fn new() -> Self {
         let managing = [("GET", path::BACKUP_PATH.into())].into();
-        let mut log = Self { managing, refusals: Mutex::new((Instant::now(), 0)) };
+        let mut log =
+            Self { managing, reading: BTreeSet::new(), refusals: Mutex::new((Instant::now(), 0)) };
         visit_requests(&mut log);
         log
     }
@@ -52,22 +58,22 @@ impl AuditLog {
         let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
         let (began, count) = &mut *refusals;
         if began.elapsed() >= WINDOW {
-            if *count > REFUSALS {
-                let refused = *count - REFUSALS;
-                tracing::info!(target: "node", refused, "audit: further requests had no line");
+            if *count > MAX_REFUSAL_LINES {
+                let refused = *count - MAX_REFUSAL_LINES;
+                tracing::info!(target: "node", refused, "audit: refusals that were not logged");
             }
             (*began, *count) = (Instant::now(), 0);
         }
         *count += 1;
-        if *count == REFUSALS + 1 {
+        if *count == MAX_REFUSAL_LINES + 1 {
             tracing::info!(target: "node", "audit: the refusals of this minute are only counted");
         }
-        *count <= REFUSALS
+        *count <= MAX_REFUSAL_LINES
     }
 }
 
 /// A request. It is logged when it is dropped, so also if its client leaves before the answer.
-pub(super) struct Entry<'a> {
+pub(super) struct AuditedRequest<'a> {
     log: &'a AuditLog,
     caller: Option<Caller>,
     method: Method,
@@ -79,7 +85,7 @@ pub(super) struct Entry<'a> {
     pub(super) status: Option<StatusCode>,
 }
 
-impl<'a> Entry<'a> {
+impl<'a> AuditedRequest<'a> {
     pub(super) fn of(
         log: &'a AuditLog,
         request: &extract::Request,
@@ -87,10 +93,15 @@ impl<'a> Entry<'a> {
     ) -> Self {
         let method = request.method().clone();
         let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
-        let manages = log.managing.iter().any(|(its_method, its_route)| {
-            Some(its_route.as_str()) == route && *its_method == method.as_str()
-        });
-        let guest_acts = caller.is_some_and(|it| it.holder().is_some()) && !method.is_safe();
+        let is_among = |requests: &BTreeSet<(&str, String)>| {
+            let is_this = |(its_method, its_route): &(&str, String)| {
+                Some(its_route.as_str()) == route && *its_method == method.as_str()
+            };
+            requests.iter().any(is_this)
+        };
+        let manages = is_among(&log.managing);
+        let is_holder = caller.is_some_and(|it| it.holder().is_some());
+        let guest_acts = is_holder && !method.is_safe() && !is_among(&log.reading);
         let forwarded = request.headers().get(header::FORWARDED).and_then(|it| it.to_str().ok());
         Self {
             log,
@@ -105,11 +116,15 @@ impl<'a> Entry<'a> {
     }
 }
 
-impl Drop for Entry<'_> {
+impl Drop for AuditedRequest<'_> {
     fn drop(&mut self) {
         let refusals =
             [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN, StatusCode::TOO_MANY_REQUESTS];
-        let is_refused = self.status.is_some_and(|status| refusals.contains(&status));
+        let is_holder = self.caller.as_ref().is_some_and(|it| it.holder().is_some());
+        let is_refused = self.status.is_some_and(|status| {
+            refusals.contains(&status)
+                || (is_holder && self.is_privileged && status.is_client_error())
+        });
         let is_logged =
             if is_refused { self.log.has_room_for_refusal() } else { self.is_privileged };
         if !is_logged {
@@ -123,11 +138,11 @@ impl Drop for Entry<'_> {
         tracing::info!(
             target: "node",
             %caller,
-            method = %printable(self.method.as_str(), SHOWN),
-            path = ?printable(&self.path, SHOWN),
+            method = %printable(self.method.as_str(), MAX_FIELD_CHARS),
+            path = ?printable(&self.path, MAX_FIELD_CHARS),
             status = self.status.map(|status| status.as_u16()),
             from = self.peer.map(|peer| tracing::field::display(peer.0)),
-            forwarded = self.forwarded.as_ref().map(|it| tracing::field::debug(printable(it, SHOWN))),
+            forwarded = self.forwarded.as_ref().map(|it| tracing::field::debug(printable(it, MAX_FIELD_CHARS))),
             "audit: {}",
             if is_refused { "refused" } else { "privileged" },
         );

@@ -1,4 +1,5 @@
 //! Limits for each holder of a grant, so that one of them cannot occupy the node. The owner has none.
+//! The rate follows the generic cell rate algorithm (GCRA).
 
 use api::{ApiError, Code};
 use identity::PublicKey;
@@ -12,22 +13,22 @@ use tokio::{
     time::Instant,
 };
 
-/// Requests and streams of one holder that are under way.
-const AT_ONCE: usize = 64;
+/// Requests and streams of one holder that are under way: half of the files that a server sends at once.
+const MAX_OPEN_REQUESTS: usize = 32;
 /// Each request uses up this much of its holder's time: a thousand are possible in a second.
 const COST: Duration = Duration::from_millis(1);
 /// How far a holder may be ahead of that rate.
 const BURST: Duration = Duration::from_secs(20);
 /// Above this number, holders that use nothing are forgotten.
-const REMEMBERED: usize = 1_024;
+const MAX_IDLE_HOLDERS: usize = 1_024;
 
 #[derive(Default)]
 pub(super) struct CallerLimits(Mutex<HashMap<PublicKey, Usage>>);
 
 struct Usage {
     open: Arc<Semaphore>,
-    /// When its requests so far are paid for.
-    paid: Instant,
+    /// The theoretical arrival time: when its requests so far would have come at the allowed rate.
+    due: Instant,
 }
 
 impl CallerLimits {
@@ -35,18 +36,20 @@ impl CallerLimits {
     pub(super) fn admit(&self, holder: PublicKey) -> Result<OwnedSemaphorePermit, ApiError> {
         let now = Instant::now();
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.len() >= REMEMBERED && !all.contains_key(&holder) {
-            all.retain(|_, usage| usage.paid > now || usage.open.available_permits() < AT_ONCE);
+        if all.len() >= MAX_IDLE_HOLDERS && !all.contains_key(&holder) {
+            all.retain(|_, usage| {
+                usage.due > now || usage.open.available_permits() < MAX_OPEN_REQUESTS
+            });
         }
-        let unused = || Usage { open: Arc::new(Semaphore::new(AT_ONCE)), paid: now };
+        let unused = || Usage { open: Arc::new(Semaphore::new(MAX_OPEN_REQUESTS)), due: now };
         let usage = all.entry(holder).or_insert_with(unused);
-        if usage.paid >= now + BURST {
+        if usage.due >= now + BURST {
             return Err(ApiError::new(Code::Busy, "you send more than 1,000 requests in a second")
                 .next("wait a moment, and send fewer"));
         }
-        usage.paid = usage.paid.max(now) + COST;
+        usage.due = usage.due.max(now) + COST;
         usage.open.clone().try_acquire_owned().map_err(|_| {
-            ApiError::new(Code::Busy, format!("{AT_ONCE} of your requests are under way"))
+            ApiError::new(Code::Busy, format!("{MAX_OPEN_REQUESTS} of your requests are under way"))
                 .next("wait until one of them has ended")
         })
     }
@@ -62,7 +65,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_holder_with_too_many_open_requests_holds_up_no_other() {
         let limits = CallerLimits::default();
-        let mut open: Vec<_> = (0..AT_ONCE).map(|_| limits.admit(ONE).unwrap()).collect();
+        let mut open: Vec<_> = (0..MAX_OPEN_REQUESTS).map(|_| limits.admit(ONE).unwrap()).collect();
         assert_eq!(limits.admit(ONE).unwrap_err().code, Code::Busy);
         assert!(limits.admit(OTHER).is_ok());
         open.pop();

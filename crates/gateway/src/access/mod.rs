@@ -6,7 +6,7 @@ mod limits;
 
 use crate::{auth::TokenAuth, error_response::ErrorResponse};
 use api::{path, request::Caller};
-use audit::{AuditLog, Entry};
+use audit::{AuditLog, AuditedRequest};
 use axum::{
     body::Body,
     extract::{Request, State},
@@ -43,7 +43,7 @@ pub(crate) async fn guard(
 ) -> Response {
     let checked = access.auth.check(&request);
     let caller = checked.as_ref().ok().and_then(Option::as_ref);
-    let mut entry = Entry::of(&access.audit, &request, caller);
+    let mut audited = AuditedRequest::of(&access.audit, &request, caller);
     let holder = caller.and_then(Caller::holder);
     let admitted = checked.and_then(|caller| {
         Ok((caller, holder.map(|holder| access.limits.admit(holder)).transpose()?))
@@ -62,7 +62,7 @@ pub(crate) async fn guard(
             }
         }
     };
-    entry.status = Some(response.status());
+    audited.status = Some(response.status());
     response
 }
 

@@ -13,10 +13,12 @@ pub(super) const PAGE: &str = include_str!("../../../../web/view/index.html");
 pub(super) const FILES: &[(&str, &[u8])] = files![
     "view/api.js",
     "view/app.js",
+    "view/components.js",
     "view/dom.js",
+    "view/format.js",
+    "view/frame.js",
     "view/icon.svg",
     "view/news.js",
-    "view/parts.js",
     "view/progress.js",
     "view/result.js",
     "view/screens/content.js",
@@ -31,9 +33,10 @@ pub(super) const FILES: &[(&str, &[u8])] = files![
     "view/screens/services.js",
     "view/screens/streams.js",
     "view/state.js",
+    "view/streaming.js",
+    "view/task_panel.js",
     "view/verification.js",
     "view/view.css",
-    "view/words.js",
 ];
 
 pub(super) fn media_type(path: &str) -> &'static str {
@@ -42,5 +45,25 @@ pub(super) fn media_type(path: &str) -> &'static str {
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",
         _ => "application/octet-stream",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{collections::BTreeSet, fs, path::PathBuf};
+
+    #[test]
+    fn every_file_of_the_view_is_served_and_all_stay_small() {
+        let web = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../web");
+        let list = |dir: &'static str| {
+            let names = fs::read_dir(web.join(dir)).unwrap().map(|it| it.unwrap().file_name());
+            names.map(move |name| format!("{dir}/{}", name.to_str().unwrap()))
+        };
+        let others = ["view/index.html", "view/screens", "view/types.d.ts"];
+        let served = FILES.iter().map(|(path, _)| *path).chain(others).map(String::from);
+        let present: BTreeSet<_> = list("view").chain(list("view/screens")).collect();
+        assert_eq!(served.collect::<BTreeSet<_>>(), present);
+        assert!(FILES.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() < 250_000);
     }
 }

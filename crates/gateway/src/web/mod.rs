@@ -7,7 +7,7 @@ mod files;
 mod proxy;
 mod sessions;
 
-pub use sessions::Sessions;
+pub use sessions::{Sessions, new_secret};
 
 use crate::{
     Config, Error, ServerHandle,
@@ -85,7 +85,11 @@ pub async fn serve(
 
 /// Refuses other names for loopback (DNS rebinding), and adds the headers that every answer has.
 async fn guard(State(has_tls): State<bool>, request: Request, next: Next) -> Response {
-    if !has_tls && !host_is_one_of(request.headers(), &LOOPBACK_HOSTS) {
+    let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
+    let is_loopback = host
+        .and_then(|host| host.parse().ok())
+        .is_some_and(|addr: SocketAddr| addr.ip().is_loopback());
+    if !has_tls && !is_loopback && !host_is_one_of(request.headers(), &LOOPBACK_HOSTS) {
         let error = ApiError::new(Code::WrongHost, "this view answers to loopback names only");
         return ErrorResponse(error.next("ask for 127.0.0.1")).into_response();
     }

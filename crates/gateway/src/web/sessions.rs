@@ -13,9 +13,9 @@ use tokio::time::Instant;
 
 const CODE_LIFETIME: Duration = Duration::from_secs(3_600);
 /// The most codes, and the most sessions. A further one replaces the oldest.
-const MOST: usize = 64;
+const MAX_SECRETS: usize = 64;
 
-/// It holds digests, because comparing them takes the same time wherever two secrets differ.
+/// The entry codes and session tokens, as digests, so that the time of a comparison reveals nothing.
 #[derive(Debug, Default)]
 pub struct Sessions(Mutex<Secrets>);
 
@@ -58,14 +58,18 @@ impl Sessions {
     }
 }
 
-fn new_secret() -> io::Result<String> {
+/// 256 random bits as text.
+///
+/// # Errors
+/// If the system has no random numbers.
+pub fn new_secret() -> io::Result<String> {
     let mut secret = [0; 32];
     getrandom::fill(&mut secret).map_err(|error| io::Error::other(error.to_string()))?;
     Ok(Digest(secret).to_string())
 }
 
 fn push_bounded<T>(list: &mut VecDeque<T>, item: T) {
-    if list.len() == MOST {
+    if list.len() == MAX_SECRETS {
         list.pop_front();
     }
     list.push_back(item);

@@ -376,6 +376,11 @@ impl RequestHandler for FakeNode {
 }
 
 impl NodeApi for FakeNode {
+    fn changes(&self) -> Reply<'_, api::ChangeEvents> {
+        let changes = api::Changes { changed: api::Topic::ALL.into() };
+        async { Ok(futures::stream::iter([Ok(changes)]).boxed()) }.boxed()
+    }
+
     fn authenticate(&self, token: &api::GrantToken) -> Result<Caller, ApiError> {
         Ok(Caller::of_grant(token.0.by, token.0.payload.chain.last().payload.clone()))
     }

@@ -1,7 +1,7 @@
 //! Answers of the fake node to the requests of a live view.
 
 use api::{
-    BlockSummary, Faults, JobPaths, OrderedJob, ReadingToken, Reply, Rights, SimulatedNode,
+    BlockSummary, Faults, JobPaths, OrderedJob, ReadOnlyToken, Reply, Rights, SimulatedNode,
     SimulationInfo,
     request::{
         AnyAnswer, AnyRequest as Any, Request,
@@ -32,7 +32,7 @@ pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
             time: Time(1),
             proposer: Some(node),
             transactions: 1,
-            says: vec!["nodes agree".into()],
+            descriptions: vec!["nodes agree".into()],
         }]))),
         Any::ListProtected(ListProtected { after }) => {
             ListProtected::reply(ready(Ok(after.into_iter().collect())))
@@ -41,7 +41,7 @@ pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
             GetRights::reply(ready(Ok(Rights { may_submit: true, may_manage: false })))
         }
         Any::GrantReading(_) => {
-            let token = ReadingToken { token: "t".into(), grant: Digest([1; 32]), until: Time(2) };
+            let token = ReadOnlyToken { token: "t".into(), grant: Digest([1; 32]), until: Time(2) };
             GrantReading::reply(ready(Ok(token)))
         }
         Any::GetSimulation(_) => {

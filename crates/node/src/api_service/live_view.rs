@@ -2,7 +2,7 @@
 
 use super::{ApiService, internal, order_job::random_nonce};
 use crate::changes::{of_watch, paced};
-use api::{ApiError, BlockSummary, ChangeEvents, GrantToken, ReadingToken, Topic};
+use api::{ApiError, BlockSummary, ChangeEvents, GrantToken, ReadOnlyToken, Topic};
 use futures::StreamExt;
 use identity::{SecretKey, Signed};
 use protocol::{
@@ -29,7 +29,7 @@ impl ApiService {
         let after_head = chain.head().borrow().0 + 1;
         let end = below.map_or(after_head, |below| below.0.min(after_head));
         let mut blocks = Vec::new();
-        for height in (chain.first_block().0..end).rev().take(BlockSummary::LISTED) {
+        for height in (chain.first_block().0..end).rev().take(BlockSummary::MAX_PER_PAGE) {
             let found = chain.block(Height(height)).await.map_err(internal)?;
             blocks.extend(found.map(|(block, _)| client::ledger::summary(&block)));
         }
@@ -37,7 +37,7 @@ impl ApiService {
     }
 
     /// Grants reading to a new key, which signs one token and is forgotten.
-    pub(super) fn grant_reading(&self) -> Result<ReadingToken, ApiError> {
+    pub(super) fn grant_reading(&self) -> Result<ReadOnlyToken, ApiError> {
         let (_, owner_key) = self.owner_key()?;
         let holder = SecretKey::from_seed(random_nonce()?.0);
         let network = self.home.chain.network();
@@ -55,6 +55,6 @@ impl ApiService {
         self.data.keep_grant(&chain).map_err(internal)?;
         let grant = chain.id();
         let proof = Signed::new(HolderProof { chain, issued }, network, &holder);
-        Ok(ReadingToken { token: GrantToken(proof).to_string(), grant, until })
+        Ok(ReadOnlyToken { token: GrantToken(proof).to_string(), grant, until })
     }
 }

@@ -3,6 +3,8 @@
 
 mod machine;
 
+pub(crate) use machine::memory_bytes;
+
 use crate::chain::Chain;
 use anyhow::Context;
 use execution::Engine;

@@ -22,8 +22,8 @@ pub(crate) use fetching::{fetch_all, open_boxes};
 pub(crate) use info::no_slot;
 
 use crate::{
-    catalog::CatalogService, flows::refused, home::Home, measure::OwnProfiles,
-    peer_info_cache::PeerInfoCache, startup::StartupContext, task_set::TaskSet, worker::Executor,
+    catalog::CatalogService, flows::refused, home::Home, peer_info_cache::PeerInfoCache,
+    startup::StartupContext, task_set::TaskSet, worker::Executor,
 };
 use api::{ApiError, Code, NodeApi};
 use client::data::DataDir;
@@ -41,7 +41,8 @@ pub(crate) struct Parts {
     pub(crate) home: Home,
     pub(crate) catalog: CatalogService,
     pub(crate) peer_info: PeerInfoCache,
-    pub(crate) own_profiles: OwnProfiles,
+    /// What this node may use of the machine's memory.
+    pub(crate) memory_bytes: u64,
     pub(crate) executor: Arc<Executor>,
     pub(crate) boxes: Boxes,
     pub(crate) fetch: Fetch,

@@ -205,7 +205,7 @@ impl SimulatedHome {
     pub(super) fn blocks(&self, below: Option<Height>) -> Vec<BlockSummary> {
         let blocks = self.world.blocks();
         let blocks = blocks.filter(|block| below.is_none_or(|below| block.header.height < below));
-        blocks.take(BlockSummary::LISTED).map(client::ledger::summary).collect()
+        blocks.take(BlockSummary::MAX_PER_PAGE).map(client::ledger::summary).collect()
     }
 
     pub(super) fn simulation(&self) -> SimulationInfo {

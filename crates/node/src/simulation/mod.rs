@@ -109,7 +109,7 @@ fn stopped() -> ApiError {
 }
 
 fn unsupported() -> ApiError {
-    let message = "a simulated network has no such thing: it only runs its own jobs, without files";
+    let message = "a simulated network does not support this request: it only runs its own jobs";
     ApiError::new(Code::Unsupported, message)
 }
 

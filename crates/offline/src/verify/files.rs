@@ -142,13 +142,13 @@ pub(super) fn unknown_files(dir: &Path, receipt: &Path, known: &BTreeSet<PathBuf
     let own = [
         dir.join(RECEIPT),
         dir.join(EVIDENCE),
-        dir.join(PAGE),
         dir.join(OWN_DIR).join("job"),
         dir.join(OWN_DIR).join(LOCK),
         dir.join(OWN_DIR).join(WRITTEN),
         manifest::path(dir),
         receipt.to_path_buf(),
     ];
+    let page = dir.join(PAGE);
     let receipts = dir.join(OWN_DIR).join(RECEIPTS);
     let (mut found, mut seen) = (Vec::new(), 0);
     let mut dirs = vec![dir.to_path_buf()];
@@ -164,6 +164,7 @@ pub(super) fn unknown_files(dir: &Path, receipt: &Path, known: &BTreeSet<PathBuf
             match entry.file_type() {
                 Ok(kind) if kind.is_dir() && path == receipts => {}
                 Ok(kind) if kind.is_dir() => dirs.push(path),
+                Ok(_) if path == page && layout::is_page(&path) => {}
                 Ok(_) if !known.contains(&path) && !own.contains(&path) => found.push(path),
                 _ => {}
             }

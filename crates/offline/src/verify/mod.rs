@@ -209,15 +209,14 @@ impl Checked {
         }
     }
 
-    /// The number of files that were compared with signed ones. `None` if no results were found.
-    pub fn compared_files(&self) -> Option<usize> {
+    /// The comparisons of files with signed ones. There are none if no results were found.
+    pub fn compared_files(&self) -> Vec<&Files> {
         let of_receipts = self.valid_receipts().into_iter().map(|valid| valid.files.as_ref());
         let of_command = match self {
             Self::Command(check) => check.result.as_ref().ok().map(|valid| valid.files.as_ref()),
             _ => None,
         };
-        let all = of_receipts.chain(of_command).flatten();
-        all.map(|files| files.signed).reduce(usize::saturating_add)
+        of_receipts.chain(of_command).flatten().collect()
     }
 
     /// The result files that have the signed content.

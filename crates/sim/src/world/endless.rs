@@ -49,7 +49,7 @@ impl fmt::Display for Refused {
 
 impl std::error::Error for Refused {}
 
-/// What the home has done.
+/// The inputs and events of the home. Only an endless world records them.
 #[derive(Default)]
 pub(super) struct HomeActivity {
     pub(super) inputs: u64,
@@ -112,7 +112,7 @@ impl EndlessWorld {
         while self.next_maintenance <= end {
             self.run_until(self.next_maintenance);
             self.next_maintenance = self.next_maintenance.after_ms(MAINTENANCE_MS);
-            self.world.forget_the_past(HOME);
+            self.world.prune_history(HOME);
             self.order_next_job();
             self.choose_next_liar();
         }

@@ -8,7 +8,7 @@ const KEPT_BLOCKS: u64 = 100;
 
 impl World {
     /// Forgets the jobs that this home has forgotten, old blocks, and most of the trace.
-    pub(super) fn forget_the_past(&mut self, home: usize) {
+    pub(super) fn prune_history(&mut self, home: usize) {
         self.trace.keep_last(LINES_ON_PANIC);
         // Only the checks at the end of a run read these records.
         self.lie_records = LieRecords::default();

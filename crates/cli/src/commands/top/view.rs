@@ -71,6 +71,8 @@ impl Sort {
             Self::Load => nodes.sort_by_key(|node| (!node.connected, Reverse(used(node)))),
             Self::Speed => nodes.sort_by_key(|node| (!node.connected, Reverse(speed(node)))),
         }
+        // A barred node has no load, and would drop off the screen.
+        nodes.sort_by_key(|node| node.barred_until.is_none());
     }
 }
 

@@ -142,7 +142,7 @@ impl Services {
     }
 
     fn reserve_memory(&self, hosted: &Hosted, memory_bytes: u64) -> anyhow::Result<()> {
-        let all = self.memory_bytes()?;
+        let all = self.parts.memory_bytes;
         let table = crate::services::lock(&self.host.table);
         let reserved =
             table.instances.values().filter(|it| it.is_assigned()).map(|it| it.reserved_bytes());

@@ -150,14 +150,8 @@ impl Services {
         self.owner_of(&self.me()) == Some(owner)
     }
 
-    fn memory_bytes(&self) -> anyhow::Result<u64> {
-        let profile = self.parts.own_profiles.profile(&self.me());
-        Ok(profile.context("the node has not measured itself yet")?.payload.memory_bytes)
-    }
-
     async fn answer_poll(&self, owner: PublicKey, poll: Poll) -> anyhow::Result<Report> {
-        // Before any assignment is taken, which would be refused without it.
-        let memory_bytes = self.memory_bytes()?;
+        let memory_bytes = self.parts.memory_bytes;
         let id = (owner, poll.cluster);
         let is_own = self.is_own(owner);
         let wait = Duration::from_millis(poll.wait_ms.min(LONGEST_WAIT_MS));

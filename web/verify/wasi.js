@@ -39,7 +39,8 @@ export async function directoryOf(chosen) {
     }
     const file = { blob, start: 0, bytes: new Uint8Array() };
     directory.set(names[names.length - 1], file);
-    if (blob.size <= AHEAD.fileBytes && (aheadBytes += blob.size) <= AHEAD.allBytes) small.push(file);
+    if (blob.size <= AHEAD.fileBytes && (aheadBytes += blob.size) <= AHEAD.allBytes)
+      small.push(file);
   }
   const readAhead = async (/** @type {ChosenFile} */ file) => {
     file.bytes = new Uint8Array(await file.blob.arrayBuffer());
@@ -118,7 +119,11 @@ export function systemCalls(root, args, memory, print) {
   /** @type {Record<string, (...values: number[]) => number>} */
   const calls = {
     args_sizes_get: (count, size) =>
-      put(count, args.length) || put(size, encodedArgs.reduce((sum, arg) => sum + arg.length, 0)),
+      put(count, args.length) ||
+      put(
+        size,
+        encodedArgs.reduce((sum, arg) => sum + arg.length, 0),
+      ),
     args_get(pointers, at) {
       encodedArgs.forEach((arg, index) => {
         put(pointers + 4 * index, at);
@@ -148,8 +153,10 @@ export function systemCalls(root, args, memory, print) {
       bytes(at, 24).fill(0).fill(typeOf(node), 0, 1).fill(0xff, 8);
       return ERRNO.ok;
     },
-    fd_filestat_get: (descriptor, at) => describe(open.get(descriptor)?.node ?? ERRNO.badDescriptor, at),
-    path_filestat_get: (descriptor, _flags, path, length, at) => describe(find(descriptor, path, length), at),
+    fd_filestat_get: (descriptor, at) =>
+      describe(open.get(descriptor)?.node ?? ERRNO.badDescriptor, at),
+    path_filestat_get: (descriptor, _flags, path, length, at) =>
+      describe(find(descriptor, path, length), at),
     path_open(descriptor, _lookup, path, length, flags, _rights, _inherited, _modes, at) {
       const node = find(descriptor, path, length);
       if (typeof node === "number") return node;
@@ -203,7 +210,10 @@ export function systemCalls(root, args, memory, print) {
     fd_write(descriptor, list, count, at) {
       const written = buffers(list, count);
       written.forEach((it) => print(descriptor === STDOUT ? "stdout" : "stderr", it.slice()));
-      return put(at, written.reduce((sum, it) => sum + it.length, 0));
+      return put(
+        at,
+        written.reduce((sum, it) => sum + it.length, 0),
+      );
     },
   };
   return calls;

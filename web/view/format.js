@@ -16,6 +16,9 @@ export const timeOfDay = (/** @type {number} */ ms) => TIMES.format(ms);
 
 export const date = (/** @type {number} */ ms) => DATES.format(ms);
 
+export const extension = (/** @type {string} */ path) =>
+  path.slice(path.lastIndexOf(".") + 1).toLowerCase();
+
 export const capital = (/** @type {string} */ text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** @param {number} bytes */
@@ -27,14 +30,19 @@ export function size(bytes) {
 /** @param {number} ms */
 export function duration(ms) {
   /** @type {[number, string][]} */
-  const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"], [1000, "s"]];
+  const units = [
+    [86_400_000, "d"],
+    [3_600_000, "h"],
+    [60_000, "min"],
+    [1000, "s"],
+  ];
   const [unitMs, unit] = units.find(([unitMs]) => ms >= unitMs) ?? [1, "ms"];
   return `${Math.round(Math.max(ms, 0) / unitMs)} ${unit}`;
 }
 
 /** The name of a variant in the node's answers, such as `out_of_fuel`, as words. */
 export const variant = (/** @type {unknown} */ value) =>
-  (typeof value === "string" ? value : Object.keys(value ?? {})[0] ?? "").replaceAll("_", " ");
+  (typeof value === "string" ? value : (Object.keys(value ?? {})[0] ?? "")).replaceAll("_", " ");
 
 /** @param {import("./types").End} end */
 export const isSuccess = (end) => typeof end === "object" && "exit" in end && end.exit === 0;
@@ -50,7 +58,10 @@ export function ending(end) {
  * @returns {[string, string]} a word and its tone
  */
 export function jobState(job) {
-  if (job.state === "running") return job.paused ? ["paused", "open"] : [job.open ? "open" : "running", "busy"];
-  if (job.cancelled) return ["cancelled", "open"];
-  return job.failed + job.unsettled > 0 ? [`${number(job.failed + job.unsettled)} failed`, "bad"] : ["done", "good"];
+  if (job.state === "running")
+    return job.paused ? ["paused", "warning"] : [job.open ? "open" : "running", "busy"];
+  if (job.cancelled) return ["cancelled", "warning"];
+  return job.failed + job.unsettled > 0
+    ? [`${number(job.failed + job.unsettled)} failed`, "bad"]
+    : ["done", "good"];
 }

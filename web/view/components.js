@@ -3,13 +3,18 @@
 import { bytes, call } from "./api.js";
 import { h } from "./dom.js";
 import { act, ownerOf, state } from "./state.js";
-import { date, jobState, number, short } from "./words.js";
+import { date, jobState, number, short } from "./format.js";
 
 /** @typedef {import("./types").Child} Child */
 
 /** @type {(title: string, lead?: Child, ...actions: Child[]) => Child} */
 export const heading = (title, lead, ...actions) =>
-  h("div.heading", null, h("div", null, h("h1", null, title), lead && h("p.quiet", null, lead)), h("div.actions", null, actions));
+  h(
+    "div.heading",
+    null,
+    h("div", null, h("h1", null, title), lead && h("p.quiet", null, lead)),
+    h("div.actions", null, actions),
+  );
 
 /** @type {(title: string, ...content: Child[]) => Child} */
 export const card = (title, ...content) => h("section.card", null, h("h2", null, title), content);
@@ -18,13 +23,20 @@ export const card = (title, ...content) => h("section.card", null, h("h2", null,
 export const tag = (word, tone) => h(`span.tag.${tone}`, null, word);
 
 /** @type {(value: string, label: string, tone?: string) => Child} */
-export const tile = (value, label, tone = "plain") => h(`div.tile.${tone}`, null, h("strong", null, value), " ", h("span", null, label));
+export const tile = (value, label, tone = "plain") =>
+  h(`div.tile.${tone}`, null, h("strong", null, value), " ", h("span", null, label));
 
 /** @type {(label: string, action: () => Promise<string | void>) => Child} */
-export const button = (label, action) => h("button", { type: "button", onclick: () => act(action) }, label);
+export const button = (label, action) =>
+  h("button", { type: "button", onclick: () => act(action) }, label);
 
-/** What a screen says while it has nothing, and the command that changes that. */
-export const nothing = (/** @type {string} */ text, command = "") => h("p.nothing", null, text, command && [" ", h("code", null, command)]);
+/** A sentence that stands out; nothing for an empty one. @type {(tone: string, text: string, ...more: Child[]) => Child} */
+export const message = (tone, text, ...more) =>
+  text ? h(`div.banner.${tone}`, null, h("p", null, text), more) : null;
+
+/** What a screen says while it has emptyState, and the command that changes that. */
+export const emptyState = (/** @type {string} */ text, command = "") =>
+  h("p.empty", null, text, command && [" ", h("code", null, command)]);
 
 /**
  * On a narrow screen each row becomes a block, in which the cells have their headings beside them.
@@ -35,14 +47,44 @@ export const table = (headings, rows) =>
   h(
     "table.list",
     null,
-    h("thead", null, h("tr", null, headings.map((text) => h("th", { scope: "col" }, text)))),
-    h("tbody", null, rows.map((cells) => h("tr", null, cells.map((cell, at) => h("td", { "data-heading": headings[at] }, h("div", null, cell)))))),
+    h(
+      "thead",
+      null,
+      h(
+        "tr",
+        null,
+        headings.map((text) => h("th", { scope: "col" }, text)),
+      ),
+    ),
+    h(
+      "tbody",
+      null,
+      rows.map((cells) =>
+        h(
+          "tr",
+          null,
+          cells.map((cell, at) => h("td", { "data-heading": headings[at] }, h("div", null, cell))),
+        ),
+      ),
+    ),
   );
 
 /** @param {[string, Child][]} pairs those without a value are left out */
-export const facts = (pairs) => h("dl", null, pairs.map(([name, value]) => (value ? [h("dt", null, name), h("dd", null, value)] : null)));
+export const facts = (pairs) =>
+  h(
+    "dl",
+    null,
+    pairs.map(([name, value]) => (value ? [h("dt", null, name), h("dd", null, value)] : null)),
+  );
 
-export const nodeLink = (/** @type {string} */ node) => h("a.node", { href: `/nodes/${node}` }, h("bdi", null, ownerOf(node)), " ", h("small", null, short(node)));
+export const nodeLink = (/** @type {string} */ node) =>
+  h(
+    "a.node",
+    { href: `/nodes/${node}` },
+    h("bdi", null, ownerOf(node)),
+    " ",
+    h("small", null, short(node)),
+  );
 
 /** @type {(nodes: string[]) => Child} */
 export const nodeLinks = (nodes) => nodes.map((node, at) => [at > 0 && ", ", nodeLink(node)]);
@@ -60,7 +102,16 @@ export const jobTable = (jobs, withTimes = false) =>
     jobs.map((job) => [
       jobLink(job.job),
       tag(...jobState(job)),
-      h("span.meter", null, h("progress", { max: Math.max(job.tasks, 1), value: job.agreed, "aria-label": "Tasks agreed" }), `${number(job.agreed)} of ${number(job.tasks)}`),
+      h(
+        "span.meter",
+        null,
+        h(`progress.${job.failed > 0 ? "bad" : "good"}`, {
+          max: Math.max(job.tasks, 1),
+          value: job.agreed,
+          "aria-label": "Tasks agreed",
+        }),
+        `${number(job.agreed)} of ${number(job.tasks)}`,
+      ),
       ...(withTimes ? [date(job.issued)] : []),
     ]),
   );
@@ -74,10 +125,11 @@ export function activity(node) {
   if (node.barred_until && node.barred_until > state.status.clock) return ["barred", "bad"];
   if (!node.connected) return ["offline", "away"];
   if (node.load?.used) return ["working", "busy"];
-  return node.load?.cordon ? ["drained", "open"] : ["waiting", "plain"];
+  return node.load?.cordon ? ["drained", "warning"] : ["waiting", "plain"];
 }
 
-export const faultsOf = (/** @type {string} */ node) => state.simulation?.nodes.find((it) => it.node === node);
+export const faultsOf = (/** @type {string} */ node) =>
+  state.simulation?.nodes.find((it) => it.node === node);
 
 /** Buttons that harm a simulated node, or undo that. */
 export function faultButtons(/** @type {string} */ node) {
@@ -86,7 +138,11 @@ export function faultButtons(/** @type {string} */ node) {
   const { is_killed, is_cut_off, lies } = faults;
   /** @type {(label: string, change: Partial<import("./types").Faults>) => Child} */
   const change = (label, change) =>
-    button(label, () => call("POST", `/v1/simulation/nodes/${node}`, { faults: { is_killed, is_cut_off, lies, ...change } }));
+    button(label, () =>
+      call("POST", `/v1/simulation/nodes/${node}`, {
+        faults: { is_killed, is_cut_off, lies, ...change },
+      }),
+    );
   return [
     change(is_killed ? "Restart" : "Kill", { is_killed: !is_killed }),
     change(is_cut_off ? "Mend its links" : "Cut its links", { is_cut_off: !is_cut_off }),
@@ -97,7 +153,9 @@ export function faultButtons(/** @type {string} */ node) {
 /** @type {(label: string, path: string, name: string) => Child} */
 export const downloadButton = (label, path, name) =>
   button(label, async () => {
-    const href = URL.createObjectURL(new Blob([await bytes(path)], { type: "application/octet-stream" }));
+    const href = URL.createObjectURL(
+      new Blob([await bytes(path)], { type: "application/octet-stream" }),
+    );
     Object.assign(document.createElement("a"), { href, download: name }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
   });

@@ -1,0 +1,176 @@
+// The tasks of a job as a table, and the results of the chosen one beside their proof.
+
+import { get } from "./api.js";
+import { card, downloadButton, facts, nodeLinks, table, tag } from "./components.js";
+import { h } from "./dom.js";
+import { ending, number, size, variant } from "./format.js";
+import { TONES } from "./progress.js";
+import { preview } from "./result.js";
+import { act, errorText, redraw, state } from "./state.js";
+
+/** @typedef {import("./types").Child} Child */
+/** @typedef {import("./progress.js").Task} Task */
+
+const EMPTY_FILE = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku";
+const ROWS = 10;
+/** The files of a task that are shown without being asked for. */
+const OPENED = 3;
+
+const hasTrouble = (/** @type {Task} */ task) =>
+  task.stage === "failed" || task.stage === "disputed" || Boolean(task.refuted?.length);
+
+/** @param {Task} task */
+const proof = ({ stage, nodes, signers, refuted, outcome, height, why }) =>
+  facts([
+    ["State", tag(stage, TONES[stage])],
+    ["No result", why ? variant(why) : null],
+    ["Program", outcome && ending(outcome.end)],
+    signers ? ["Signed by", nodeLinks(signers)] : ["Run by", nodes.length > 0 && nodeLinks(nodes)],
+    ["Caught lying", refuted?.length ? nodeLinks(refuted) : null],
+    [
+      "In the ledger",
+      height ? h("a", { href: `/ledger?below=${height + 1}` }, `block ${number(height)}`) : null,
+    ],
+  ]);
+
+export class TaskPanel {
+  /** @type {Map<number, string>} */
+  #names = new Map();
+  /** The opened files of the chosen task. @type {Map<string, Child>} */
+  #previews = new Map();
+
+  /**
+   * @param {import("./types").Route} route of the job
+   * @param {import("./progress.js").Progress} progress
+   */
+  constructor(route, progress) {
+    this.route = route;
+    this.progress = progress;
+    this.chosen = Math.min(2 ** 31, Math.max(0, Math.trunc(Number(route.query.get("task"))) || 0));
+  }
+
+  get #firstRow() {
+    return this.chosen - (this.chosen % ROWS);
+  }
+
+  /** Asks for the names in the table, unless they are known. @param {number} count tasks of the job */
+  async loadNames(count) {
+    if (this.chosen >= count) this.chosen = 0;
+    const first = this.#firstRow;
+    const last = Math.min(first + ROWS, count) - 1;
+    if (last < first || (this.#names.has(first) && this.#names.has(last))) return;
+    /** @type {import("./types").JobDetail} */
+    const { tasks } = await get(`/v1/jobs/${this.route.id}?from=${first}`);
+    for (const { task, name } of tasks) this.#names.set(task, name);
+  }
+
+  /** @param {number} task */
+  choose(task) {
+    if (task === this.chosen || !this.progress.tasks[task]) return;
+    this.chosen = task;
+    this.#previews.clear();
+    history.replaceState(null, "", `?task=${task}`);
+    redraw();
+    void act(() => this.loadNames(this.progress.tasks.length));
+  }
+
+  /** @type {(file: import("./types").ResultFile, index: number) => Child} */
+  #file(file, index) {
+    const key = `${this.chosen} ${file.path} ${file.cid}`;
+    const ontoggle = async () => {
+      if (this.#previews.has(key)) return;
+      this.#previews.set(key, h("p.quiet", null, "Loading…"));
+      const shown = await preview(file, this.route.signal).catch((error) =>
+        h("p.quiet", null, errorText(error)),
+      );
+      if (this.#previews.has(key)) this.#previews.set(key, shown);
+      redraw();
+    };
+    return h(
+      "details.file",
+      { key, open: index < OPENED, ontoggle },
+      h(
+        "summary",
+        null,
+        h("bdi", null, file.path),
+        file.size_bytes !== undefined && h("small", null, ` ${size(file.size_bytes)}`),
+      ),
+      h("div", null, this.#previews.get(key)),
+      downloadButton("Download", `/v1/files/${file.cid}`, this.#downloadName(file.path)),
+    );
+  }
+
+  /** The files of different tasks often have equal names. @param {string} path */
+  #downloadName(path) {
+    const task = this.#names.get(this.chosen) ?? String(this.chosen);
+    const isDistinct = this.progress.tasks.length === 1 || path === task;
+    return (isDistinct ? path : `${task}/${path}`).replaceAll("/", "-");
+  }
+
+  /** @param {Task} task */
+  #results({ outcome, why }) {
+    if (state.simulation) return h("p.quiet", null, "Simulated tasks leave no files.");
+    if (!outcome)
+      return h(
+        "p.quiet",
+        null,
+        why ? "It has none." : "The results appear when the nodes agree on them.",
+      );
+    const streams = [
+      { path: "stdout", cid: outcome.stdout },
+      { path: "stderr", cid: outcome.stderr },
+    ];
+    const files = [...streams.filter(({ cid }) => cid !== EMPTY_FILE), ...outcome.outputs];
+    if (files.length === 0) return h("p.quiet", null, "The task printed and wrote nothing.");
+    return files.map((file, index) => this.#file(file, index));
+  }
+
+  #table() {
+    const { tasks } = this.progress;
+    const first = this.#firstRow;
+    /** @type {(task: Task, offset: number) => Child[]} */
+    const row = ({ stage }, offset) => {
+      const index = first + offset;
+      const props = {
+        type: "button",
+        "aria-pressed": String(index === this.chosen),
+        onclick: () => this.choose(index),
+      };
+      return [
+        h("button.link", props, h("bdi", null, this.#names.get(index) ?? index)),
+        tag(stage, TONES[stage]),
+      ];
+    };
+    /** @type {(label: string, to: number) => Child} */
+    const jump = (label, to) =>
+      h(
+        "button",
+        { type: "button", "aria-disabled": !tasks[to] && "true", onclick: () => this.choose(to) },
+        label,
+      );
+    const later = tasks.findIndex((task, index) => index > this.chosen && hasTrouble(task));
+    const troubled = later >= 0 ? later : tasks.findIndex(hasTrouble);
+    return [
+      table(["Task", "State"], tasks.slice(first, first + ROWS).map(row)),
+      h(
+        "div.actions",
+        null,
+        tasks.length > ROWS && [jump("Previous", first - ROWS), jump("Next", first + ROWS)],
+        troubled >= 0 && jump("Next with trouble", troubled),
+      ),
+    ];
+  }
+
+  render() {
+    const task = this.progress.tasks[this.chosen];
+    if (!task) return null;
+    const name = this.#names.get(this.chosen) ?? "";
+    const title = `Task ${this.chosen}${name && name !== "task" ? `: ${name}` : ""}`;
+    return h(
+      "div.columns.narrow-first",
+      null,
+      h("div.card", null, this.#table()),
+      card(title, proof(task), h("h3", null, "Results"), this.#results(task)),
+    );
+  }
+}
