@@ -166,10 +166,16 @@ export function drawTasks(canvas, tasks, chosen) {
     const square = Math.floor(index / perSquare);
     worst[square] = Math.min(worst[square], WORST_FIRST.indexOf(task.stage));
   });
-  colours.forEach((colour, rank) => {
-    pen.fillStyle = colour;
-    worst.forEach((its, square) => its === rank && pen.fillRect(...corner(square), inner, inner));
-  });
+  // Thousands of rectangles take too long, so equal neighbours become one, and the gaps are cut afterwards.
+  let first = 0;
+  for (let next = 1; next <= squares; next++) {
+    if (next < squares && next % columns > 0 && worst[next] === worst[first]) continue;
+    pen.fillStyle = colours[worst[first]];
+    pen.fillRect(...corner(first), (next - first) * side, inner);
+    first = next;
+  }
+  for (let column = 0; column < columns; column++)
+    pen.clearRect(column * side + inner, 0, side - inner, canvas.height);
   pen.fillStyle = style.getPropertyValue("--fill-warning");
   tasks.forEach((task, index) => {
     if (!task.refuted?.length) return;

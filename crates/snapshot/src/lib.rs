@@ -1,9 +1,9 @@
 //! Saves directories and streams as snapshots in a node's store, compares them, and restores them.
 //!
 //! A snapshot is an entry `NAME@TIME` of the catalog. Its files are cut into pieces by their content,
-//! pieces are compressed into chunks, and segments list the chunks (see `format`). [`create`] stores
-//! only the pieces that the snapshot before it lacks. [`Snapshot`] reads one, for [`restore`], [`diff`]
-//! and [`verify`]. [`retention`] says which ones to keep, and [`schedule`] when to take the next.
+//! pieces are compressed into chunks, and segments list the chunks (see `format`). [`create()`] stores
+//! only the pieces that the snapshot before it lacks. [`Snapshot`] reads one, for [`restore()`], [`diff()`]
+//! and [`verify()`]. [`retention`] says which ones to keep, and [`schedule`] when to take the next.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

@@ -41,9 +41,14 @@ struct Watched {
 }
 
 fn measure_view(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>> {
-    let nodes = env.full_or_quick(50, 5);
     let tasks = env.full_or_quick(10_000, 1_000);
-    let network = LocalNetwork::start(env, nodes as usize, 4)?;
+    // Fifty processes alone would keep two cores busy.
+    let network = LocalNetwork::start_alone(env, 2, "executors = 25\n")?;
+    let nodes = 50;
+    process::until("all nodes", LIMIT, || {
+        let listed = network.home().query(env, &["node", "list"])?;
+        Ok((listed.as_array().map(Vec::len) == Some(nodes)).then_some(()))
+    })?;
     // The seconds that a sweep takes, and the processor seconds of its home.
     let sweep = || {
         let used =
@@ -66,7 +71,7 @@ fn measure_view(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>>
     ensure!(browser.wait()?.success(), "watch.js failed");
     let unwatched = (unwatched_before + sweep()?.1) / 2.0;
     let share = |used: f64| 100.0 * used / seconds;
-    let title = format!("the view of {nodes} nodes");
+    let title = format!("the view of {nodes} nodes in two processes");
     Ok(vec![
         Figure::new(format!("{title}, on loopback"))
             .with("first paint", page.first_paint_ms, Unit::Ms)
@@ -83,6 +88,8 @@ fn measure_view(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>>
 }
 
 fn measure_verifier(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>> {
+    // The receipt is that of five owners, as in the bench `receipt`.
+    env.sweep_result.take();
     sweep::ensure_receipt(env)?;
     let result = env.sweep_result.borrow();
     let SweepResult { out, genesis, tasks } = result.as_ref().context("there was no sweep")?;

@@ -7,6 +7,8 @@ use super::{AnswerSchema, RequestSchemas};
 use super::{
     DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, checks, decode_answer, rows::requests,
 };
+#[cfg(doc)]
+use crate::Code;
 use crate::{
     AddedTasks, ApiError, AppendedLines, AttestedRequest, BlockSummary, CatalogStatus,
     ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary, DisputeInfo, EntryInfo,

@@ -1,6 +1,6 @@
 //! The services of a home.
 //!
-//! The leader looks at its hosts, and [`advance`] says what follows for a service. The result enters the
+//! The leader looks at its hosts, and [`advance()`] says what follows for a service. The result enters the
 //! cluster's log as a whole record, and counts only if nothing else has changed the record meanwhile.
 
 mod advance;
