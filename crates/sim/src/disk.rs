@@ -312,7 +312,7 @@ impl Inode {
     fn sync(&mut self) {
         for change in self.changes.drain(..) {
             match change {
-                Change::Length(bytes) => self.durable.resize(bytes, 0),
+                Change::Length(bytes) => resize(&mut self.durable, bytes),
                 Change::Write(at, bytes) => write(&mut self.durable, &bytes, at),
             }
         }
@@ -326,7 +326,9 @@ impl Inode {
         let mut is_kept = || random.below(10) < odds;
         for change in self.changes.drain(..) {
             match change {
-                Change::Length(bytes) if with_lengths || is_kept() => self.durable.resize(bytes, 0),
+                Change::Length(bytes) if with_lengths || is_kept() => {
+                    resize(&mut self.durable, bytes)
+                }
                 Change::Length(_) => {}
                 Change::Write(at, bytes) => {
                     for (n, sector) in bytes.chunks(SECTOR_BYTES).enumerate() {
@@ -347,9 +349,15 @@ impl Inode {
 
 fn write(content: &mut Vec<u8>, bytes: &[u8], at: usize) {
     if content.len() < at + bytes.len() {
-        content.resize(at + bytes.len(), 0);
+        resize(content, at + bytes.len());
     }
     content[at..at + bytes.len()].copy_from_slice(bytes);
+}
+
+/// As `Vec::resize` with zeros, which writes one byte at a time in a build without optimisation.
+fn resize(content: &mut Vec<u8>, length: usize) {
+    content.truncate(length);
+    content.extend_from_slice(&vec![0; length - content.len()]);
 }
 
 impl Mounted {
@@ -512,7 +520,7 @@ impl DiskFile for SimFile {
                 state.use_space()?;
             }
             let file = &mut state.files[inode];
-            file.current.resize(bytes, 0);
+            resize(&mut file.current, bytes);
             file.changes.push(Change::Length(bytes));
             Ok(())
         })
