@@ -8,13 +8,15 @@ use std::fmt::Write;
 pub(crate) const SIZES: [usize; 6] = [0, 1 << 10, 1 << 20, (1 << 20) + 1, 20 << 20, 64 << 20];
 
 const CHUNK: usize = 1 << 20;
+/// The bytes of a chunk repeat after this many.
+const PERIOD: usize = 1 << 16;
 
 /// The bytes of a file, in parts.
 pub(crate) fn parts_of(size: usize, seed: usize) -> impl Iterator<Item = Bytes> {
-    let base: Vec<u8> = (0..CHUNK).map(|at| (at ^ (at >> 8)) as u8).collect();
     (0..size).step_by(CHUNK).map(move |at| {
-        let mark = ((at / CHUNK * 37) ^ seed) as u8;
-        base[..CHUNK.min(size - at)].iter().map(|byte| byte ^ mark).collect()
+        let mark = (at / CHUNK * 37) ^ seed;
+        let period: Vec<u8> = (0..PERIOD).map(|n| (n ^ (n >> 8) ^ mark) as u8).collect();
+        Bytes::from(period.repeat(CHUNK / PERIOD)).slice(..CHUNK.min(size - at))
     })
 }
 
@@ -31,8 +33,7 @@ pub(crate) fn file_of(size: usize, seed: usize) -> (FileRoot, Vec<Block>) {
 
 /// The digest of a file's bytes.
 pub(crate) fn digest_of(size: usize, seed: usize) -> String {
-    let all: Vec<u8> = parts_of(size, seed).flatten().collect();
-    hex(&all)
+    hex(&parts_of(size, seed).collect::<Vec<_>>().concat())
 }
 
 /// The sha2-256 of some bytes, as text.

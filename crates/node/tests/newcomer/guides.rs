@@ -16,7 +16,8 @@ fn the_readme_commands_work() {
 
 #[test]
 fn the_quickstart_works() {
-    Newcomer::new().follow("docs/quickstart.md");
+    // This user's node compiles the interpreter itself. The other tests find it compiled ahead.
+    Newcomer::with_own_program().follow("docs/quickstart.md");
 }
 
 #[test]

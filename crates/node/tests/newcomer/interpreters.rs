@@ -1,15 +1,11 @@
 //! Installing an interpreter as somebody who has only the program `polity`.
 
-use super::new_user::{Newcomer, POLITY};
+use super::new_user::Newcomer;
 use std::{env, fs, path::Path, process::Output};
 
 /// Runs `polity install` of a copy in the user's home, beside which the interpreter belongs.
 fn install(user: &Newcomer, interpreter: &str, path: &Path) -> Output {
     let program = user.at("bin/polity");
-    if !program.exists() {
-        fs::create_dir(user.at("bin")).unwrap();
-        fs::copy(POLITY, &program).unwrap();
-    }
     let mut command = user.command(program.to_str().unwrap());
     command.args(["install", interpreter]).env("PATH", path);
     command.output().unwrap()
@@ -17,7 +13,7 @@ fn install(user: &Newcomer, interpreter: &str, path: &Path) -> Output {
 
 #[test]
 fn an_interpreter_comes_with_the_users_own_pip() {
-    let user = Newcomer::new();
+    let user = Newcomer::with_own_program();
     let empty = user.at("work");
     let failed = install(&user, "javascript", &empty);
     let text = String::from_utf8(failed.stderr).unwrap();

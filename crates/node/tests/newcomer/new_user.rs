@@ -24,6 +24,14 @@ impl Newcomer {
         Self { home }
     }
 
+    /// A user whose `polity` is a copy in `bin`, with no interpreter installed beside it.
+    pub(crate) fn with_own_program() -> Self {
+        let user = Self::new();
+        fs::create_dir(user.at("bin")).unwrap();
+        fs::copy(POLITY, user.at("bin/polity")).unwrap();
+        user
+    }
+
     pub(crate) fn at(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
@@ -63,7 +71,7 @@ impl Newcomer {
              export -p > $VARIABLES"
         );
         shell.arg("-ec").arg(script);
-        shell.env("PATH", path()).env("VARIABLES", self.at("variables"));
+        shell.env("PATH", path(self.at("bin"))).env("VARIABLES", self.at("variables"));
         let output = shell.output().unwrap();
         let result = String::from_utf8(output.stdout).unwrap();
         assert!(output.status.success(), "{page}: {command}: {}\n{result}", output.status);
@@ -95,9 +103,9 @@ pub(crate) fn tools() -> PathBuf {
     tools
 }
 
-/// The search path: the compilers, the tested binary, then that of the test.
-fn path() -> OsString {
-    let own = [tools().join("bin"), Path::new(POLITY).parent().unwrap().into()];
+/// The search path: the user's programs, the compilers, the tested binary, then that of the test.
+fn path(of_user: PathBuf) -> OsString {
+    let own = [of_user, tools().join("bin"), Path::new(POLITY).parent().unwrap().into()];
     let others = env::var_os("PATH").unwrap();
     env::join_paths(own.into_iter().chain(env::split_paths(&others))).unwrap()
 }

@@ -7,7 +7,7 @@ use crate::{
 };
 use api::request::list::ListSanctions;
 use identity::SecretKey;
-use protocol::Params;
+use protocol::{Params, RULES};
 use std::{collections::BTreeSet, fs};
 
 const SUM: &str = "run = 'aggregate', in = 'in', with = { compute = ['sum(n)'] }";
@@ -46,7 +46,8 @@ fn a_source_that_goes_back_takes_back_states_and_files_but_not_what_waited_for_d
 fn the_early_result_of_a_liar_reaches_the_sink_and_is_corrected_and_the_liar_is_refuted() {
     let dir = tempfile::tempdir().unwrap();
     // The liar is back soon after a sanction, in case none of its lies has reached a sink before.
-    let params = Params { demonstration: true, sanctions_ms: vec![1_000], ..fast_blocks() };
+    let params =
+        Params { demonstration: true, sanctions_ms: vec![1_000], rules: RULES, ..fast_blocks() };
     let homes = found(dir.path(), 4, 3, params);
     // With these weights every replica is drawn by lot, so the liar gets its share.
     let drawn = "[work]\nweights = { speed = 0, load = 0, history = 0, latency = 0, locality = 0, price = 0 }";
@@ -65,7 +66,6 @@ fn the_early_result_of_a_liar_reaches_the_sink_and_is_corrected_and_the_liar_is_
     nodes[0].polity(&["stream", "run", "test.toml", "--detach"]).ok();
     let flow = FlowClient::of(&nodes[0].data);
     let read = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap_or_default();
-    // A validator listens for a minute before it votes for the rules that have standing orders.
     flow.until("a standing order", |flow| flow.open_orders == 2);
 
     let mut sent = 0;

@@ -26,7 +26,10 @@ use std::{
 pub(crate) const POLITY: &str = env!("CARGO_BIN_EXE_polity");
 /// How long a test waits for anything before it fails: a guard, not a measure.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The shortest and the longest pause between two probes.
+const PAUSES: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(300)];
+/// Lines of each node's log that a failed test shows.
+const LOG_LINES: usize = 40;
 
 /// What a command printed, and how it ended.
 #[derive(Debug)]
@@ -64,13 +67,15 @@ pub(crate) fn polity(dir: &Path, args: &[&str]) -> CommandOutput {
 /// Waits until `probe` returns a value.
 #[track_caller]
 pub(crate) fn until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + MAX_WAIT;
+    let start = Instant::now();
     loop {
         if let Some(found) = probe() {
             return found;
         }
-        assert!(Instant::now() < end, "waited too long for {what}");
-        thread::sleep(POLL_INTERVAL);
+        let waited = start.elapsed();
+        assert!(waited < MAX_WAIT, "waited too long for {what}");
+        // Most probes start a process, which takes processor time from the nodes.
+        thread::sleep((waited / 8).clamp(PAUSES[0], PAUSES[1]));
     }
 }
 
@@ -218,6 +223,12 @@ impl Drop for Node {
         // The process may have ended already.
         let _ended = self.child.kill();
         let _ended = self.child.wait();
+        if thread::panicking() {
+            let log = self.log();
+            let lines: Vec<_> = log.lines().collect();
+            let last = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");
+            eprintln!("the log of {} ends with:\n{last}", self.data.display());
+        }
     }
 }
 
