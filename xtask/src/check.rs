@@ -32,9 +32,14 @@ pub(crate) fn sources(project: &Project, steps: &mut Steps) -> anyhow::Result<()
     let mut pure = steps.cargo("check --locked --target wasm32-unknown-unknown");
     pure.args(PURE.iter().flat_map(|name| ["--package", name]));
     steps.run("value crates and state machines for wasm32-unknown-unknown", &mut pure)?;
-    let mut lint = steps.cargo("clippy --locked --workspace --all-targets -- -D warnings");
+    let mut lint = steps.cargo("clippy --locked --workspace --all-targets -- -Dwarnings");
     steps.run("lints", &mut lint)?;
-    let mut links = steps.cargo("doc --locked --workspace --no-deps --document-private-items");
+    // With the examples, libraries have the features that the lints have checked them with.
+    let mut links = steps.cargo("doc --locked --workspace --lib --bins --examples --no-deps");
+    links.arg("--document-private-items");
+    // `cargo clippy` sets the same variables, so the crates of the workspace are not checked again.
+    links.env("RUSTC_WORKSPACE_WRAPPER", setup::sysroot(steps)?.join("bin/clippy-driver"));
+    links.env("CLIPPY_ARGS", "-Dwarnings__CLIPPY_HACKERY__");
     // The documentation is for people who read the sources, so links to private items are allowed.
     links.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
     steps.run("links in the documentation", &mut links)

@@ -1,6 +1,6 @@
 //! The command `demo`: builds `polity`, then runs `polity demo`.
 
-use crate::{project::Project, steps::Steps};
+use crate::{debug_build, project::Project, steps::Steps};
 use anyhow::Context as _;
 use std::{convert::Infallible, os::unix::process::CommandExt as _, process::Command};
 
@@ -11,9 +11,7 @@ pub(crate) fn run(
     steps: &mut Steps,
     args: &[String],
 ) -> anyhow::Result<Infallible> {
-    let mut build = steps.cargo("build --locked --package polity --bin polity");
-    steps.run("polity", &mut build)?;
-    let polity = project.target.join("debug/polity");
+    let polity = debug_build::polity(project, steps)?;
     eprintln!("\n==> polity demo {}", args.join(" "));
     let error = Command::new(&polity).arg("demo").args(args).exec();
     Err(error).with_context(|| format!("{} cannot be run", polity.display()))

@@ -2,6 +2,7 @@
 
 use crate::{
     background_node::BackgroundNode,
+    debug_build,
     project::{Project, cargo},
     python_package, small_interpreters,
     steps::Steps,
@@ -13,11 +14,7 @@ const NAMES: [&str; 2] = ["blocks", "flights"];
 
 pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyhow::Result<()> {
     let (name, polity) = match args {
-        [name] if NAMES.contains(&name.as_str()) => {
-            let mut build = steps.cargo("build --locked --package polity --bin polity");
-            steps.run("polity", &mut build)?;
-            (name, project.target.join("debug/polity"))
-        }
+        [name] if NAMES.contains(&name.as_str()) => (name, debug_build::polity(project, steps)?),
         [name, option, file] if NAMES.contains(&name.as_str()) && option == "--polity" => {
             (name, fs::canonicalize(file).with_context(|| file.clone())?)
         }

@@ -5,6 +5,7 @@ mod background_node;
 mod bench;
 mod c_compiler;
 mod check;
+mod debug_build;
 mod demo;
 mod durable;
 mod example;

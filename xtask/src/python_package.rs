@@ -1,6 +1,7 @@
 //! The Python package in `python/`: its checks and tests, and the wheel that carries the program.
 
 use crate::{
+    debug_build,
     installation::install_once,
     project::Project,
     setup::{apt, is_root},
@@ -71,13 +72,12 @@ pub(crate) fn test(
 
 /// Runs the tests that need the large interpreter, which the program must find by itself.
 pub(crate) fn test_scientific(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
-    let mut build = steps.cargo("build --locked --package polity --bin polity");
-    steps.run("polity", &mut build)?;
+    let polity = debug_build::polity(project, steps)?;
     let tools = install(project, steps)?;
     let mut tests = steps.command(tools.join("pytest"));
     tests.args(["-p", "no:cacheprovider", "-m", "scientific"]);
     tests.current_dir(project.root.join("python")).env("PYTHONDONTWRITEBYTECODE", "1");
-    tests.env("POLITY", project.target.join("debug/polity"));
+    tests.env("POLITY", polity);
     steps.run("tests with numpy and pandas", &mut tests)
 }
 

@@ -49,7 +49,8 @@ pub(crate) fn is_root() -> bool {
     Command::new("id").arg("-u").output().is_ok_and(|output| output.stdout.trim_ascii() == b"0")
 }
 
-fn sysroot(steps: &Steps) -> anyhow::Result<PathBuf> {
+/// The directory of the Rust toolchain.
+pub(crate) fn sysroot(steps: &Steps) -> anyhow::Result<PathBuf> {
     let output = steps
         .command("rustc")
         .args(["--print", "sysroot"])

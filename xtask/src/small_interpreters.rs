@@ -2,14 +2,20 @@
 //! and QuickJS-ng.
 
 use crate::{project::Project, steps::Steps, wheels};
-use std::path::PathBuf;
+use anyhow::Context as _;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
 
+const PYTHON: &str = "python.wasm";
 pub(crate) const JAVASCRIPT: &str = "quickjs.wasm";
 
 /// Fetches them once, and returns their directory.
 pub(crate) fn fetch(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> {
     let directory = project.target.join("small-interpreters");
-    wheels::fetch_once(project, steps, &directory, "javascript.txt", &["python.wasm", JAVASCRIPT])?;
+    wheels::fetch_once(project, steps, &directory, "javascript.txt", &[PYTHON, JAVASCRIPT])?;
     Ok(directory)
 }
 
@@ -19,8 +25,26 @@ pub(crate) fn set_up(
     steps: &mut Steps,
 ) -> anyhow::Result<[(&'static str, PathBuf); 2]> {
     let programs = fetch(project, steps)?;
-    Ok([
-        ("POLITY_PYTHON", programs.join("python.wasm")),
-        ("POLITY_JAVASCRIPT", programs.join(JAVASCRIPT)),
-    ])
+    Ok([("POLITY_PYTHON", programs.join(PYTHON)), ("POLITY_JAVASCRIPT", programs.join(JAVASCRIPT))])
+}
+
+/// Compiles CPython for the debug build of `polity`, as packages do for users. Otherwise the node of
+/// each test would compile it again, for half a minute.
+pub(crate) fn compile_ahead(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    let program = fetch(project, steps)?.join(PYTHON);
+    let mut build = steps.cargo("build --quiet --locked --workspace --example interpreter");
+    steps.run("the engine", &mut build)?;
+    let engine = project.target.join("debug/examples/interpreter");
+    let installed = project.target.join("share/polity");
+    let compiled = installed.join("small-python.aot");
+    if compiled.exists() && modified(&compiled)? > modified(&engine)?.max(modified(&program)?) {
+        return Ok(());
+    }
+    fs::create_dir_all(&installed).with_context(|| installed.display().to_string())?;
+    let mut package = steps.command(engine);
+    steps.run("CPython, compiled ahead", package.arg("package").arg(program).arg(compiled))
+}
+
+fn modified(path: &Path) -> anyhow::Result<SystemTime> {
+    path.metadata().and_then(|about| about.modified()).with_context(|| path.display().to_string())
 }

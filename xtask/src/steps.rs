@@ -9,39 +9,42 @@ use std::{
     time::{Duration, Instant},
 };
 
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Priority {
+    Usual,
+    /// Programs get only processor time that nothing else wants.
+    Lowest,
+}
+
 /// The steps of one `cargo xtask` command.
 pub(crate) struct Steps {
     root: PathBuf,
     /// Whether `setpriv` is installed, which makes child processes end when this program ends.
     setpriv: bool,
-    /// Whether programs get only processor time that nothing else wants.
-    is_background: bool,
+    priority: Priority,
     done: Vec<(String, Duration)>,
 }
 
 impl Steps {
     pub(crate) fn new(project: &Project) -> Self {
         let setpriv = succeeds(Command::new("setpriv").args(["--pdeathsig", "TERM", "true"]));
-        Self { root: project.root.clone(), setpriv, is_background: false, done: Vec::new() }
+        Self { root: project.root.clone(), setpriv, priority: Priority::Usual, done: Vec::new() }
     }
 
-    /// Runs two series of steps at the same time, the second one with the lowest priority.
+    /// Runs two series of steps at the same time, the second one with this priority.
     ///
     /// # Errors
     /// The failures of both, once both have ended.
     pub(crate) fn side_by_side(
         &mut self,
-        foreground: impl FnOnce(&mut Self) -> anyhow::Result<()>,
-        background: impl FnOnce(&mut Self) -> anyhow::Result<()> + Send,
+        first: impl FnOnce(&mut Self) -> anyhow::Result<()>,
+        priority: Priority,
+        second: impl FnOnce(&mut Self) -> anyhow::Result<()> + Send,
     ) -> anyhow::Result<()> {
-        let mut other =
-            Self { root: self.root.clone(), is_background: true, done: Vec::new(), ..*self };
+        let mut other = self.beside(priority);
         let results = std::thread::scope(|scope| {
-            let running = scope.spawn(|| background(&mut other));
-            (
-                foreground(self),
-                running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-            )
+            let running = scope.spawn(|| second(&mut other));
+            (first(self), running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         });
         self.done.extend(
             other.done.into_iter().map(|(title, time)| (format!("meanwhile: {title}"), time)),
@@ -52,15 +55,50 @@ impl Steps {
         }
     }
 
+    /// Runs some steps while one cargo command runs with the lowest priority, and waits for both.
+    ///
+    /// # Errors
+    /// If either fails. A failed step stops cargo, so that nobody waits minutes for the message.
+    pub(crate) fn while_cargo_runs<T>(
+        &mut self,
+        title: &str,
+        line: &str,
+        steps: impl FnOnce(&mut Self) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        eprintln!("\n==> meanwhile: {title}");
+        let start = Instant::now();
+        let mut command = self.beside(Priority::Lowest).cargo(line);
+        let mut child = command.spawn().with_context(|| cannot_run(title, &command))?;
+        let result = steps(self);
+        if result.is_err() {
+            child.kill().with_context(|| format!("{title}: cannot be stopped"))?;
+        }
+        let status = child.wait().with_context(|| title.to_owned())?;
+        self.done.push((format!("{title}, with the steps above"), start.elapsed()));
+        let value = result?;
+        check_status(title, &command, status)?;
+        Ok(value)
+    }
+
+    /// An empty series of steps, to run beside this one.
+    fn beside(&self, priority: Priority) -> Self {
+        Self { root: self.root.clone(), priority, done: Vec::new(), ..*self }
+    }
+
     /// A command that runs in the root of the checkout. The kernel ends it when this program ends
     /// for any reason, if `setpriv` is installed. Otherwise only Ctrl-C in a terminal ends both.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let setpriv = ["setpriv", "--pdeathsig", "TERM", "--"].iter().filter(|_| self.setpriv);
-        let nice = ["nice", "-n", "19"].iter().filter(|_| self.is_background);
+        let nice = ["nice", "-n", "19"].iter().filter(|_| self.priority == Priority::Lowest);
         let words: Vec<_> = setpriv.chain(nice).map(OsStr::new).chain([program.as_ref()]).collect();
         let mut command = Command::new(words[0]);
         command.args(&words[1..]);
         command.current_dir(&self.root);
+        // `cargo xtask` describes this package in variables. Build scripts watch them, so a cargo
+        // that inherits them builds again what a plain cargo has built.
+        for (name, _) in std::env::vars_os().filter(|(name, _)| describes_package(name)) {
+            command.env_remove(name);
+        }
         command
     }
 
@@ -84,10 +122,7 @@ impl Steps {
     /// If the program cannot be started, or fails.
     pub(crate) fn run(&mut self, title: &str, command: &mut Command) -> anyhow::Result<()> {
         let status = self.status(title, command)?;
-        if status.success() {
-            return Ok(());
-        }
-        bail!("{title}: {status}\n  the step was: {}", command_line(command))
+        check_status(title, command, status)
     }
 
     /// Runs one step to its end and returns what it printed.
@@ -112,9 +147,7 @@ impl Steps {
     ) -> anyhow::Result<ExitStatus> {
         eprintln!("\n==> {title}");
         let start = Instant::now();
-        let status = command
-            .status()
-            .with_context(|| format!("{title}: cannot run {}", command_line(command)))?;
+        let status = command.status().with_context(|| cannot_run(title, command))?;
         self.done.push((title.into(), start.elapsed()));
         Ok(status)
     }
@@ -127,6 +160,20 @@ impl Steps {
         }
         eprintln!("all well");
     }
+}
+
+fn cannot_run(title: &str, command: &Command) -> String {
+    format!("{title}: cannot run {}", command_line(command))
+}
+
+fn check_status(title: &str, command: &Command, status: ExitStatus) -> anyhow::Result<()> {
+    ensure!(status.success(), "{title}: {status}\n  the step was: {}", command_line(command));
+    Ok(())
+}
+
+fn describes_package(variable: &OsStr) -> bool {
+    let name = variable.as_encoded_bytes();
+    name.starts_with(b"CARGO_PKG_") || name.starts_with(b"CARGO_MANIFEST_")
 }
 
 /// Whether a command can be started and succeeds. Its output is discarded.

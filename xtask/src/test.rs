@@ -5,15 +5,42 @@ use crate::{
     check, guest_tools, guests, helia,
     project::{Project, cargo},
     python_package, setup, small_interpreters,
-    steps::{Steps, succeeds},
+    steps::{Priority, Steps, succeeds},
     test_tools,
     web::WebTools,
 };
-use std::process::Command;
+use std::{path::PathBuf, process::Command, thread};
+
+/// Variables that tell the tests where their tools are.
+type Environment = Vec<(&'static str, PathBuf)>;
+
+/// The lints compile the examples; linking them would take a minute.
+const TARGETS: &str = "--locked --workspace --lib --bins --tests";
 
 /// Runs everything that the continuous integration runs.
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     setup::targets(project, steps)?;
+    // Installations wait for the network, and the build uses that time.
+    let build = format!("test {TARGETS} --no-run");
+    let (environment, web) =
+        steps.while_cargo_runs("build of the tests", &build, |steps| set_up(project, steps))?;
+    small_interpreters::compile_ahead(project, steps)?;
+    let tests = |steps: &mut Steps| {
+        test_rust(steps, &environment)?;
+        steps.side_by_side(
+            |steps| web.test(project, steps, &environment),
+            Priority::Usual,
+            |steps| python_package::test(project, steps, &environment),
+        )
+    };
+    // Tests of whole nodes often wait for timeouts and disks, and the checks use that time.
+    steps.side_by_side(tests, Priority::Lowest, |steps| check::sources(project, steps))?;
+    let mut examples = steps.cargo("test --locked --workspace --doc --quiet");
+    steps.run("examples in the documentation", &mut examples)
+}
+
+/// Installs the tools that are missing, and builds and tests the guests.
+fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<(Environment, WebTools)> {
     let compiler = CCompiler::find_or_install(project, steps)?;
     test_tools::find_or_install(steps)?;
     test_tools::find_or_install_servers(project, steps)?;
@@ -23,37 +50,29 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     guests::test(project, steps)?;
     helia::set_up(project, steps)?;
     let web = WebTools::find_or_install(project, steps)?;
-
     // The tests of edge devices run the client with the Python of these tools.
     python_package::install(project, steps)?;
     let mut environment =
         vec![("POLITY_GUESTS", project.guests()), ("POLITY_HELIA", project.helia())];
     environment.extend(small_interpreters::set_up(project, steps)?);
-    let has_nextest = succeeds(Command::new(cargo()).args(["nextest", "--version"]));
-    let commands = if has_nextest {
-        // The lints compile the examples; linking them takes a minute.
-        vec!["nextest run --locked --workspace --lib --bins --tests"]
+    Ok((environment, web))
+}
+
+fn test_rust(steps: &mut Steps, environment: &Environment) -> anyhow::Result<()> {
+    let lines = if succeeds(Command::new(cargo()).args(["nextest", "--version"])) {
+        // One more than there are cores, because some always wait.
+        let at_once = thread::available_parallelism()?.get() + 1;
+        vec![format!("nextest run {TARGETS} --test-threads {at_once}")]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
-        // A test of whole nodes is many threads, so these run one at a time.
-        vec![
-            "test --locked --workspace --exclude polity --lib --bins --tests",
-            "test --locked --package polity --lib --bins",
-            "test --locked --package polity --test processes -- --test-threads 1",
-        ]
+        // A test of whole nodes is many threads, so integration tests run one at a time.
+        ["--lib --bins", "--test * -- --test-threads 1"]
+            .map(|targets| format!("test --locked --workspace {targets}"))
+            .into()
     };
-    let mut build = steps.cargo("test --locked --workspace --lib --bins --tests --no-run");
-    steps.run("build of the tests", &mut build)?;
-    let tests = |steps: &mut Steps| {
-        for command in commands {
-            let mut tests = steps.cargo(command);
-            steps.run("tests", tests.envs(environment.clone()))?;
-        }
-        python_package::test(project, steps, &environment)?;
-        web.test(project, steps, &environment)
-    };
-    // Tests of whole nodes often wait for timeouts and disks, and the checks use that time.
-    steps.side_by_side(tests, |steps| check::sources(project, steps))?;
-    let mut examples = steps.cargo("test --locked --workspace --doc --quiet");
-    steps.run("examples in the documentation", &mut examples)
+    for line in lines {
+        let mut tests = steps.cargo(&line);
+        steps.run("tests", tests.envs(environment.clone()))?;
+    }
+    Ok(())
 }

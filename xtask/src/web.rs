@@ -1,7 +1,7 @@
 //! The command `web`: checks the files of `web/`, and tests the pages in Chromium.
 
 use crate::{
-    helia, npm,
+    debug_build, helia, npm,
     project::Project,
     setup::{apt, is_root},
     small_interpreters,
@@ -68,9 +68,8 @@ impl WebTools {
 
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let tools = WebTools::find_or_install(project, steps)?;
-    // The same selection as in `cargo xtask test` gives the libraries the same features.
-    let mut build = steps.cargo("test --locked --workspace --test processes --no-run");
-    steps.run("polity", &mut build)?;
+    debug_build::polity(project, steps)?;
     let interpreters = small_interpreters::set_up(project, steps)?;
+    small_interpreters::compile_ahead(project, steps)?;
     tools.test(project, steps, &interpreters)
 }
