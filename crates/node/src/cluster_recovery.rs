@@ -285,7 +285,7 @@ mod tests {
             log: Arc::new(Journal::open(node.root.join(CLUSTER_DIR)).unwrap()),
             clock: Arc::new(SystemClock::new()),
             streams: Mesh::new().node(node.me),
-            admits: Arc::new(|_| true),
+            admits: Arc::new(|_| Some(true)),
             life: 1,
         };
         let (cluster, _effects) = cluster::start(parts).await.unwrap();

@@ -59,7 +59,7 @@ fn founding_parts<M>(
         log,
         clock,
         streams: Mesh::new().node(key(1)),
-        admits: Arc::new(|_| true),
+        admits: Arc::new(|_| Some(true)),
         life: 1,
     }
 }

@@ -6,7 +6,7 @@ use super::{
     test_log::TestLog,
     test_machine::{Effect, Input, TestMachine},
 };
-use crate::{Begin, Cluster, Config, Leading, Parts, start};
+use crate::{Begin, Cluster, Config, Error, Leading, Parts, start};
 use identity::PublicKey;
 use protocol::{
     Time,
@@ -90,7 +90,8 @@ impl TestCluster {
             clock: self.clock.clone(),
             streams,
             // Key 99 belongs to another owner.
-            admits: Arc::new(|node| *node != key(99)),
+            // Node 99 has another owner, and the ledger does not know node 98.
+            admits: Arc::new(|node| (*node != key(98)).then(|| *node != key(99))),
             life: self.next_life.fetch_add(1, Ordering::Relaxed),
         }
     }
@@ -319,7 +320,13 @@ async fn inputs_are_neither_lost_nor_repeated_while_members_change() {
     members.push(test_cluster.join(5).await);
     until(&members, || members[0].voters() == 5).await;
     for gone in [5, 4] {
-        members[0].cluster.remove(key(gone)).await.unwrap();
+        // On a busy machine, the change before this one can take longer than a removal waits.
+        let removal = async {
+            while let Err(error) = members[0].cluster.remove(key(gone)).await {
+                assert!(matches!(error, Error::UnderWay), "{error}");
+            }
+        };
+        tokio::time::timeout(TIMEOUT, removal).await.expect("the member is removed");
     }
     until(&members, || members[0].voters() == 3).await;
     callers.join_all().await;

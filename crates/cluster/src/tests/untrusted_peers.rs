@@ -95,6 +95,14 @@ async fn a_stream_of_another_owners_node_is_closed_and_penalised() {
 }
 
 #[tokio::test]
+async fn a_stream_of_a_node_that_the_ledger_does_not_know_yet_is_closed_without_a_penalty() {
+    let (test_cluster, _first) = one_member().await;
+    let mut unknown = RawStream::open(&test_cluster.mesh, key(98)).await;
+    assert_eq!(unknown.read_response().await, None);
+    assert_eq!(test_cluster.mesh.offences(), []);
+}
+
+#[tokio::test]
 async fn a_refused_peer_gets_the_reason_before_its_first_request() {
     let (test_cluster, _first) = one_member().await;
     let other = ClusterId(Digest::of("another cluster", &[]));

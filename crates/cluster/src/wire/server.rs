@@ -43,7 +43,8 @@ use tokio::{task::JoinSet, time::timeout};
 const STREAMS: usize = 64;
 
 /// Whether a node may be a member: it must belong to the same owner.
-pub type Admits = Arc<dyn Fn(&PublicKey) -> bool + Send + Sync>;
+/// `None` means that the ledger of this node cannot tell yet.
+pub type Admits = Arc<dyn Fn(&PublicKey) -> Option<bool> + Send + Sync>;
 
 /// Answers the requests of other members. Cheap to clone.
 pub(crate) struct Server<M: Replicated> {
@@ -84,10 +85,16 @@ impl<M: Replicated> Server<M> {
                 Some(_) = answering.join_next() => {}
                 next = incoming.next() => {
                     let Some(Incoming { peer, stream }) = next else { return Ok(()) };
-                    if !(self.admits)(&peer) {
-                        tracing::debug!(%peer, "closed a stream of another owner's node");
-                        self.wire().streams.penalise(peer, Offence::Flooding);
-                        continue;
+                    match (self.admits)(&peer) {
+                        Some(true) => {}
+                        Some(false) => {
+                            tracing::debug!(%peer, "closed a stream of another owner's node");
+                            self.wire().streams.penalise(peer, Offence::Flooding);
+                            continue;
+                        }
+                        // The peer may be the leader, which tries ten times a second while this
+                        // node fetches the ledger.
+                        None => continue,
                     }
                     {
                         let mut open = lock(&open);

@@ -140,9 +140,13 @@ pub(super) async fn serve(
         tokio::select! {
             next = incoming.next() => {
                 let Some(next) = next else { return Ok(()) };
-                if !chain.has_same_owner(&next.peer, &streams.me()) {
-                    streams.penalise(next.peer, Offence::Flooding);
-                    continue;
+                match chain.compare_owners(&next.peer, &streams.me()) {
+                    Some(true) => {}
+                    Some(false) => {
+                        streams.penalise(next.peer, Offence::Flooding);
+                        continue;
+                    }
+                    None => continue,
                 }
                 let (streams, fetcher) = (streams.clone(), fetcher.clone());
                 permits_of.retain(|_, permits| Arc::strong_count(permits) > 1);

@@ -62,7 +62,7 @@ async fn world(input_bytes: usize) -> World {
         log: Arc::new(MemoryLog::new()),
         clock: clock.clone(),
         streams: streams.clone(),
-        admits: Arc::new(|_| true),
+        admits: Arc::new(|_| Some(true)),
         life: 1,
     };
     let (cluster, effects) = cluster::start(parts).await.unwrap();

@@ -247,7 +247,7 @@ impl World {
             log,
             clock,
             streams: Arc::new(ProcessStreams { node, died, random }),
-            admits: Arc::new(|_| true),
+            admits: Arc::new(|_| Some(true)),
             life: self.next_life.replace(self.next_life.get() + 1),
         };
         self.with(n, |machine| machine.awake = true);
