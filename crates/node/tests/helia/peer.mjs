@@ -17,6 +17,8 @@ import { createInterface } from 'node:readline'
 
 const CHUNK = 1 << 20
 const PATIENCE = 90_000
+// Helia waits before each request for further ones.
+const READS_AT_ONCE = 32
 
 const transports = { tcp: tcp(), quic: quic() }
 const listen = { tcp: '/ip4/127.0.0.1/tcp/0', quic: '/ip4/127.0.0.1/udp/0/quic-v1' }
@@ -65,8 +67,10 @@ const signal = () => AbortSignal.timeout(PATIENCE)
 async function walk (cid, path, found) {
   const stat = await fs.stat(cid, { signal: signal() })
   if (stat.type === 'directory') {
-    for await (const entry of fs.ls(cid, { signal: signal() })) {
-      await walk(entry.cid, `${path}/${entry.name}`, found)
+    const entries = await Array.fromAsync(fs.ls(cid, { signal: signal() }))
+    for (let at = 0; at < entries.length; at += READS_AT_ONCE) {
+      const some = entries.slice(at, at + READS_AT_ONCE)
+      await Promise.all(some.map(entry => walk(entry.cid, `${path}/${entry.name}`, found)))
     }
     return found
   }
