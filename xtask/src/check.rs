@@ -34,10 +34,11 @@ pub(crate) fn sources(project: &Project, steps: &mut Steps) -> anyhow::Result<()
     steps.run("value crates and state machines for wasm32-unknown-unknown", &mut pure)?;
     let mut lint = steps.cargo("clippy --locked --workspace --all-targets -- -Dwarnings");
     steps.run("lints", &mut lint)?;
-    // With the examples, libraries have the features that the lints have checked them with.
+    // `cargo doc` reuses the results of the lints if features and variables are the same.
+    // `--examples` gives the same features. The two variables are internal to `cargo clippy`, and
+    // the second repeats its arguments. If they differ, cargo only checks the crates again.
     let mut links = steps.cargo("doc --locked --workspace --lib --bins --examples --no-deps");
     links.arg("--document-private-items");
-    // `cargo clippy` sets the same variables, so the crates of the workspace are not checked again.
     links.env("RUSTC_WORKSPACE_WRAPPER", setup::sysroot(steps)?.join("bin/clippy-driver"));
     links.env("CLIPPY_ARGS", "-Dwarnings__CLIPPY_HACKERY__");
     // The documentation is for people who read the sources, so links to private items are allowed.

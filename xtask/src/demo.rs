@@ -11,7 +11,7 @@ pub(crate) fn run(
     steps: &mut Steps,
     args: &[String],
 ) -> anyhow::Result<Infallible> {
-    let polity = debug_build::polity(project, steps)?;
+    let polity = debug_build::build(project, steps)?;
     eprintln!("\n==> polity demo {}", args.join(" "));
     let error = Command::new(&polity).arg("demo").args(args).exec();
     Err(error).with_context(|| format!("{} cannot be run", polity.display()))

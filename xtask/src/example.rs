@@ -14,7 +14,7 @@ const NAMES: [&str; 2] = ["blocks", "flights"];
 
 pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyhow::Result<()> {
     let (name, polity) = match args {
-        [name] if NAMES.contains(&name.as_str()) => (name, debug_build::polity(project, steps)?),
+        [name] if NAMES.contains(&name.as_str()) => (name, debug_build::build(project, steps)?),
         [name, option, file] if NAMES.contains(&name.as_str()) && option == "--polity" => {
             (name, fs::canonicalize(file).with_context(|| file.clone())?)
         }

@@ -39,6 +39,16 @@ impl Project {
         self.root.join("examples/guests")
     }
 
+    /// The debug build of the program.
+    pub(crate) fn debug_polity(&self) -> PathBuf {
+        self.target.join("debug/polity")
+    }
+
+    /// The directory where the builds of the program look for interpreters.
+    pub(crate) fn interpreters(&self) -> PathBuf {
+        self.target.join("share/polity")
+    }
+
     /// The directory with Helia and the Node.js that runs it.
     pub(crate) fn helia(&self) -> PathBuf {
         self.target.join("helia")

@@ -31,7 +31,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     let interpreter = project.target.join("release/examples/interpreter");
 
     // Where the programs of this target directory look for it.
-    let installed = project.target.join("share/polity");
+    let installed = project.interpreters();
     fs::create_dir_all(&installed)?;
     let program = installed.join("python.wasm");
     let mut make = steps.command(&interpreter);

@@ -52,7 +52,7 @@ pub(crate) fn test(
     let run = |steps: &mut Steps, title, tool: &str, args: &[&str]| {
         let mut command = steps.command(tools.join(tool));
         command.args(args).current_dir(project.root.join("python"));
-        command.env("POLITY", project.target.join("debug/polity"));
+        command.env("POLITY", project.debug_polity());
         command.envs(environment.iter().cloned()).env("PYTHONDONTWRITEBYTECODE", "1");
         steps.run(title, &mut command)
     };
@@ -72,7 +72,7 @@ pub(crate) fn test(
 
 /// Runs the tests that need the large interpreter, which the program must find by itself.
 pub(crate) fn test_scientific(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
-    let polity = debug_build::polity(project, steps)?;
+    let polity = debug_build::build(project, steps)?;
     let tools = install(project, steps)?;
     let mut tests = steps.command(tools.join("pytest"));
     tests.args(["-p", "no:cacheprovider", "-m", "scientific"]);

@@ -28,20 +28,23 @@ pub(crate) fn set_up(
     Ok([("POLITY_PYTHON", programs.join(PYTHON)), ("POLITY_JAVASCRIPT", programs.join(JAVASCRIPT))])
 }
 
-/// Compiles CPython for the debug build of `polity`, as packages do for users. Otherwise the node of
-/// each test would compile it again, for half a minute.
+/// Compiles CPython once for the debug build of `polity`, so that the node of each test need not.
 pub(crate) fn compile_ahead(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    // The engine compiles ahead for this kind of processor only.
+    if !cfg!(target_arch = "x86_64") {
+        return Ok(());
+    }
     let program = fetch(project, steps)?.join(PYTHON);
     let mut build = steps.cargo("build --quiet --locked --workspace --example interpreter");
-    steps.run("the engine", &mut build)?;
-    let engine = project.target.join("debug/examples/interpreter");
-    let installed = project.target.join("share/polity");
+    steps.run("the program that compiles ahead", &mut build)?;
+    let compiler = project.target.join("debug/examples/interpreter");
+    let installed = project.interpreters();
     let compiled = installed.join("small-python.aot");
-    if compiled.exists() && modified(&compiled)? > modified(&engine)?.max(modified(&program)?) {
+    if compiled.exists() && modified(&compiled)? > modified(&compiler)?.max(modified(&program)?) {
         return Ok(());
     }
     fs::create_dir_all(&installed).with_context(|| installed.display().to_string())?;
-    let mut package = steps.command(engine);
+    let mut package = steps.command(compiler);
     steps.run("CPython, compiled ahead", package.arg("package").arg(program).arg(compiled))
 }
 

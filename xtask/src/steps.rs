@@ -9,9 +9,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The priority of the programs that steps start.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Priority {
-    Usual,
+    Normal,
     /// Programs get only processor time that nothing else wants.
     Lowest,
 }
@@ -28,10 +29,10 @@ pub(crate) struct Steps {
 impl Steps {
     pub(crate) fn new(project: &Project) -> Self {
         let setpriv = succeeds(Command::new("setpriv").args(["--pdeathsig", "TERM", "true"]));
-        Self { root: project.root.clone(), setpriv, priority: Priority::Usual, done: Vec::new() }
+        Self { root: project.root.clone(), setpriv, priority: Priority::Normal, done: Vec::new() }
     }
 
-    /// Runs two series of steps at the same time, the second one with this priority.
+    /// Runs two series of steps at the same time; `priority` applies to the second.
     ///
     /// # Errors
     /// The failures of both, once both have ended.
@@ -58,7 +59,8 @@ impl Steps {
     /// Runs some steps while one cargo command runs with the lowest priority, and waits for both.
     ///
     /// # Errors
-    /// If either fails. A failed step stops cargo, so that nobody waits minutes for the message.
+    /// If either fails. A failed step stops cargo, so that nobody waits minutes for the message;
+    /// the compilers that cargo has started still finish their crate.
     pub(crate) fn while_cargo_runs<T>(
         &mut self,
         title: &str,
@@ -94,8 +96,8 @@ impl Steps {
         let mut command = Command::new(words[0]);
         command.args(&words[1..]);
         command.current_dir(&self.root);
-        // `cargo xtask` describes this package in variables. Build scripts watch them, so a cargo
-        // that inherits them builds again what a plain cargo has built.
+        // `cargo run` sets variables that describe this package. Build scripts watch them, so a
+        // cargo that inherits them would rebuild what a plain cargo has built.
         for (name, _) in std::env::vars_os().filter(|(name, _)| describes_package(name)) {
             command.env_remove(name);
         }

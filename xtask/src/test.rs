@@ -9,7 +9,7 @@ use crate::{
     test_tools,
     web::WebTools,
 };
-use std::{path::PathBuf, process::Command, thread};
+use std::{path::PathBuf, process::Command};
 
 /// Variables that tell the tests where their tools are.
 type Environment = Vec<(&'static str, PathBuf)>;
@@ -29,7 +29,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         test_rust(steps, &environment)?;
         steps.side_by_side(
             |steps| web.test(project, steps, &environment),
-            Priority::Usual,
+            Priority::Normal,
             |steps| python_package::test(project, steps, &environment),
         )
     };
@@ -60,9 +60,7 @@ fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<(Environment, 
 
 fn test_rust(steps: &mut Steps, environment: &Environment) -> anyhow::Result<()> {
     let lines = if succeeds(Command::new(cargo()).args(["nextest", "--version"])) {
-        // One more than there are cores, because some always wait.
-        let at_once = thread::available_parallelism()?.get() + 1;
-        vec![format!("nextest run {TARGETS} --test-threads {at_once}")]
+        vec![format!("nextest run {TARGETS}")]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
         // A test of whole nodes is many threads, so integration tests run one at a time.

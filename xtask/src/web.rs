@@ -62,13 +62,13 @@ impl WebTools {
         let mut tests =
             self.node("--test --test-concurrency=1 --test-reporter=spec tests/*.test.js");
         tests.envs(environment.iter().cloned());
-        steps.run("tests of the pages", tests.env("POLITY", project.target.join("debug/polity")))
+        steps.run("tests of the pages", tests.env("POLITY", project.debug_polity()))
     }
 }
 
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let tools = WebTools::find_or_install(project, steps)?;
-    debug_build::polity(project, steps)?;
+    debug_build::build(project, steps)?;
     let interpreters = small_interpreters::set_up(project, steps)?;
     small_interpreters::compile_ahead(project, steps)?;
     tools.test(project, steps, &interpreters)

@@ -354,7 +354,7 @@ fn write(content: &mut Vec<u8>, bytes: &[u8], at: usize) {
     content[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
-/// As `Vec::resize` with zeros, which writes one byte at a time in a build without optimisation.
+/// Resizes with zeros in one copy. `Vec::resize` writes byte by byte in a debug build.
 fn resize(content: &mut Vec<u8>, length: usize) {
     content.truncate(length);
     content.extend_from_slice(&vec![0; length - content.len()]);

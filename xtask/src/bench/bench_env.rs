@@ -64,7 +64,7 @@ impl BenchEnv {
         Ok(Self {
             polity,
             examples: release.join("examples"),
-            has_python: project.target.join("share/polity/python.wasm").is_file(),
+            has_python: project.interpreters().join("python.wasm").is_file(),
             cache: project.target.join("bench"),
             scratch,
             quick,

@@ -3,6 +3,7 @@
 
 mod crates;
 mod dependencies;
+mod features;
 mod files;
 mod libraries;
 mod manifests;

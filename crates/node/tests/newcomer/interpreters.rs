@@ -3,7 +3,7 @@
 use super::new_user::Newcomer;
 use std::{env, fs, path::Path, process::Output};
 
-/// Runs `polity install` of a copy in the user's home, beside which the interpreter belongs.
+/// Runs `polity install` of the user's own copy, beside which the interpreter belongs.
 fn install(user: &Newcomer, interpreter: &str, path: &Path) -> Output {
     let program = user.at("bin/polity");
     let mut command = user.command(program.to_str().unwrap());

@@ -71,7 +71,7 @@ impl Newcomer {
              export -p > $VARIABLES"
         );
         shell.arg("-ec").arg(script);
-        shell.env("PATH", path(self.at("bin"))).env("VARIABLES", self.at("variables"));
+        shell.env("PATH", search_path(self.at("bin"))).env("VARIABLES", self.at("variables"));
         let output = shell.output().unwrap();
         let result = String::from_utf8(output.stdout).unwrap();
         assert!(output.status.success(), "{page}: {command}: {}\n{result}", output.status);
@@ -104,8 +104,8 @@ pub(crate) fn tools() -> PathBuf {
 }
 
 /// The search path: the user's programs, the compilers, the tested binary, then that of the test.
-fn path(of_user: PathBuf) -> OsString {
-    let own = [of_user, tools().join("bin"), Path::new(POLITY).parent().unwrap().into()];
+fn search_path(user_bin: PathBuf) -> OsString {
+    let own = [user_bin, tools().join("bin"), Path::new(POLITY).parent().unwrap().into()];
     let others = env::var_os("PATH").unwrap();
     env::join_paths(own.into_iter().chain(env::split_paths(&others))).unwrap()
 }

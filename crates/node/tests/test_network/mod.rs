@@ -26,8 +26,8 @@ use std::{
 pub(crate) const POLITY: &str = env!("CARGO_BIN_EXE_polity");
 /// How long a test waits for anything before it fails: a guard, not a measure.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(120);
-/// The shortest and the longest pause between two probes.
-const PAUSES: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(300)];
+const MIN_PAUSE: Duration = Duration::from_millis(50);
+const MAX_PAUSE: Duration = Duration::from_millis(300);
 /// Lines of each node's log that a failed test shows.
 const LOG_LINES: usize = 40;
 
@@ -74,8 +74,8 @@ pub(crate) fn until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
         }
         let waited = start.elapsed();
         assert!(waited < MAX_WAIT, "waited too long for {what}");
-        // Most probes start a process, which takes processor time from the nodes.
-        thread::sleep((waited / 8).clamp(PAUSES[0], PAUSES[1]));
+        // The pause grows with the wait: most probes start a process, which slows the nodes.
+        thread::sleep((waited / 8).clamp(MIN_PAUSE, MAX_PAUSE));
     }
 }
 
