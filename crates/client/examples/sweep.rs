@@ -3,7 +3,9 @@
 //! This needs a running node: that of `polity up`, or the one that every `polity run` starts in the
 //! background.
 //!
-//!     cargo run -p client --example sweep -- cycles.wasm results 'data/*.csv'
+//! ```sh
+//! cargo run -p client --example sweep -- cycles.wasm results 'data/*.csv'
+//! ```
 
 use client::{DataDir, Failure, Session, job::order::Plan};
 use std::path::Path;

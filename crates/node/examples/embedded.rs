@@ -1,6 +1,8 @@
 //! Starts a node inside this program, runs a WebAssembly program with it, and stops the node.
 //!
-//!     cargo run -p polity --example embedded -- program.wasm results
+//! ```sh
+//! cargo run -p polity --example embedded -- program.wasm results
+//! ```
 
 use anyhow::{Context, Result};
 use client::{DataDir, Session, founding::found_alone, job::order::Plan};
