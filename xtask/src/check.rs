@@ -9,15 +9,20 @@ const PURE: [&str; 6] = ["identity", "objects", "protocol", "api", "ledger", "wo
 /// Runs all checks.
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     setup::targets(project, steps)?;
+    formatting(steps)?;
     sources(project, steps)?;
     let mut rules = steps.cargo("test --quiet --package xtask --test rules");
     steps.run("project rules", &mut rules)
 }
 
-/// Runs all checks except the project rules, which `cargo xtask test` runs with the other tests.
-pub(crate) fn sources(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+/// Checks the formatting of the workspace, which needs no build.
+pub(crate) fn formatting(steps: &mut Steps) -> anyhow::Result<()> {
     let mut format = steps.cargo("fmt --all --check");
-    steps.run("formatting (to correct it: cargo xtask fix)", &mut format)?;
+    steps.run("formatting (to correct it: cargo xtask fix)", &mut format)
+}
+
+/// Runs the other checks, except the project rules: `cargo xtask test` runs those with the tests.
+pub(crate) fn sources(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     for guest in guests::rust_crates(project)? {
         let mut format = steps.cargo("fmt --check");
         steps.run("formatting of a guest", format.current_dir(&guest))?;

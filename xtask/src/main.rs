@@ -43,6 +43,7 @@ const HELP: &str = "\
 Every project command.
 
     cargo xtask test            runs all checks and tests, as the continuous integration does
+    cargo xtask test NAME…      runs only the Rust tests whose names contain one of these
     cargo xtask check           checks formatting, lints and project rules; changes nothing
     cargo xtask fix             corrects formatting, and lints that clippy can correct
     cargo xtask guests          builds examples/guests to Wasm and prints their directory
@@ -50,7 +51,7 @@ Every project command.
     cargo xtask verifier        builds the program inside verify.html to the file that polity includes
     cargo xtask web             checks the view and verify.html, and tests them in Chromium
     cargo xtask helia           installs the IPFS node that tests connect to
-    cargo xtask python          makes the interpreters for scripts; --install puts them beside polity
+    cargo xtask python [--test] makes the interpreters for scripts, and runs the tests that need them
     cargo xtask demo [ARG]…     builds polity, then runs: polity demo ARG…
     cargo xtask example blocks|flights [--polity FILE]
                                 runs a flow of examples/streams on real data and checks its results
@@ -94,7 +95,8 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
     };
     if !matches!(
         command,
-        "demo"
+        "test"
+            | "demo"
             | "example"
             | "durable"
             | "failover"
@@ -114,7 +116,7 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
     let project = Project::find()?;
     let mut steps = Steps::new(&project);
     match command {
-        "test" => test::run(&project, &mut steps)?,
+        "test" => test::run(&project, &mut steps, rest)?,
         "check" => check::run(&project, &mut steps)?,
         "fix" => fix::run(&project, &mut steps)?,
         "guests" => guests::run(&project, &mut steps)?,

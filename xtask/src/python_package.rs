@@ -49,7 +49,7 @@ pub(crate) fn test(
     environment: &[(&str, PathBuf)],
 ) -> anyhow::Result<()> {
     let tools = install(project, steps)?;
-    let run = |steps: &mut Steps, title, tool: &str, args: &[&str]| {
+    let run = |steps: &mut Steps, title: &str, tool: &str, args: &[&str]| {
         let mut command = steps.command(tools.join(tool));
         command.args(args).current_dir(project.root.join("python"));
         command.env("POLITY", project.debug_polity());
@@ -65,7 +65,7 @@ pub(crate) fn test(
     for scripts in SCRIPTS {
         // Only the bench installs the packages that its scripts import.
         let args = ["--cache-dir=/dev/null", "--ignore-missing-imports", scripts];
-        run(steps, "types of scripts", "mypy", &args)?;
+        run(steps, &format!("types of {scripts}"), "mypy", &args)?;
     }
     run(steps, "tests of Python", "pytest", &["-p", "no:cacheprovider"])
 }

@@ -169,8 +169,13 @@ fn cannot_run(title: &str, command: &Command) -> String {
 }
 
 fn check_status(title: &str, command: &Command, status: ExitStatus) -> anyhow::Result<()> {
-    ensure!(status.success(), "{title}: {status}\n  the step was: {}", command_line(command));
-    Ok(())
+    if status.success() {
+        return Ok(());
+    }
+    // Other steps may go on printing for minutes.
+    eprintln!("\n==> FAILED: {title}");
+    let directory = command.get_current_dir().unwrap_or(Path::new(".")).display();
+    bail!("{title}: {status}; see above\n  the step was, in {directory}: {}", command_line(command))
 }
 
 fn describes_package(variable: &OsStr) -> bool {

@@ -9,6 +9,7 @@ use crate::{
     test_tools,
     web::WebTools,
 };
+use anyhow::ensure;
 use std::{path::PathBuf, process::Command};
 
 /// Variables that tell the tests where their tools are.
@@ -17,16 +18,25 @@ type Environment = Vec<(&'static str, PathBuf)>;
 /// The lints compile the examples; linking them would take a minute.
 const TARGETS: &str = "--locked --workspace --lib --bins --tests";
 
-/// Runs everything that the continuous integration runs.
-pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+/// Runs everything that the continuous integration runs. With `names`, it runs only the Rust tests
+/// whose names contain one of them.
+pub(crate) fn run(project: &Project, steps: &mut Steps, names: &[String]) -> anyhow::Result<()> {
+    ensure!(!names.iter().any(|name| name.starts_with('-')), "usage: cargo xtask test [NAME]…");
     setup::targets(project, steps)?;
     // Installations wait for the network, and the build uses that time.
     let build = format!("test {TARGETS} --no-run");
-    let (environment, web) =
-        steps.while_cargo_runs("build of the tests", &build, |steps| set_up(project, steps))?;
+    let (environment, web) = steps.while_cargo_runs("build of the tests", &build, |steps| {
+        if names.is_empty() {
+            check::formatting(steps)?;
+        }
+        set_up(project, steps)
+    })?;
     small_interpreters::compile_ahead(project, steps)?;
+    if !names.is_empty() {
+        return test_rust(steps, &environment, names);
+    }
     let tests = |steps: &mut Steps| {
-        test_rust(steps, &environment)?;
+        test_rust(steps, &environment, names)?;
         steps.side_by_side(
             |steps| web.test(project, steps, &environment),
             Priority::Normal,
@@ -44,12 +54,12 @@ fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<(Environment, 
     let compiler = CCompiler::find_or_install(project, steps)?;
     test_tools::find_or_install(steps)?;
     test_tools::find_or_install_servers(project, steps)?;
+    let web = WebTools::find_or_install(project, steps)?;
     guests::build_rust(project, steps)?;
     guests::build_c(project, steps, &compiler)?;
     guest_tools::set_up(project, steps, &compiler)?;
     guests::test(project, steps)?;
     helia::set_up(project, steps)?;
-    let web = WebTools::find_or_install(project, steps)?;
     // The tests of edge devices run the client with the Python of these tools.
     python_package::install(project, steps)?;
     let mut environment =
@@ -58,19 +68,19 @@ fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<(Environment, 
     Ok((environment, web))
 }
 
-fn test_rust(steps: &mut Steps, environment: &Environment) -> anyhow::Result<()> {
+fn test_rust(steps: &mut Steps, environment: &Environment, names: &[String]) -> anyhow::Result<()> {
     let lines = if succeeds(Command::new(cargo()).args(["nextest", "--version"])) {
         vec![format!("nextest run {TARGETS}")]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
         // A test of whole nodes is many threads, so integration tests run one at a time.
-        ["--lib --bins", "--test * -- --test-threads 1"]
+        ["--lib --bins --", "--test * -- --test-threads 1"]
             .map(|targets| format!("test --locked --workspace {targets}"))
             .into()
     };
     for line in lines {
         let mut tests = steps.cargo(&line);
-        steps.run("tests", tests.envs(environment.clone()))?;
+        steps.run("tests", tests.args(names).envs(environment.clone()))?;
     }
     Ok(())
 }

@@ -34,15 +34,18 @@ impl WebTools {
         let directory = project.target.join("web-tools");
         let modules = npm::find_or_install(steps, "tools for the page", (&source, &directory))?;
         let mut remove = steps.command("rm");
-        steps.run("no older copy", remove.arg("-rf").args(SOURCES).current_dir(&directory))?;
+        steps.run(
+            "removal of the last copy of web/",
+            remove.arg("-rf").args(SOURCES).current_dir(&directory),
+        )?;
         let mut copy = steps.command("cp");
         copy.arg("-r").args(SOURCES).arg(&directory).current_dir(source);
         steps.run("a copy of web/", &mut copy)?;
         Ok(Self { node: helia::node(&modules)?, directory })
     }
 
-    pub(crate) fn node(&self, args: &str) -> Command {
-        let mut command = Command::new(&self.node);
+    pub(crate) fn node(&self, steps: &Steps, args: &str) -> Command {
+        let mut command = steps.command(&self.node);
         command.args(args.split(' ')).current_dir(&self.directory);
         command
     }
@@ -56,11 +59,15 @@ impl WebTools {
     ) -> anyhow::Result<()> {
         let format =
             "node_modules/prettier/bin/prettier.cjs --check --log-level warn verify view tests";
-        steps.run("formatting of JavaScript", &mut self.node(format))?;
-        steps.run("lints of JavaScript", &mut self.node("node_modules/eslint/bin/eslint.js"))?;
-        steps.run("types of JavaScript", &mut self.node("node_modules/typescript/bin/tsc"))?;
+        steps.run("formatting of JavaScript", &mut self.node(steps, format))?;
+        steps.run(
+            "lints of JavaScript",
+            &mut self.node(steps, "node_modules/eslint/bin/eslint.js"),
+        )?;
+        steps
+            .run("types of JavaScript", &mut self.node(steps, "node_modules/typescript/bin/tsc"))?;
         let mut tests =
-            self.node("--test --test-concurrency=1 --test-reporter=spec tests/*.test.js");
+            self.node(steps, "--test --test-concurrency=1 --test-reporter=spec tests/*.test.js");
         tests.envs(environment.iter().cloned());
         steps.run("tests of the pages", tests.env("POLITY", project.debug_polity()))
     }

@@ -23,11 +23,11 @@ use std::{
 
 const LIMIT: Duration = Duration::from_secs(900);
 
-pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let project = Project::find()?;
     let tools = WebTools::find_or_install(&project, &mut Steps::new(&project))?;
-    let mut figures = measure_view(env, &tools)?;
-    figures.extend(measure_verifier(env, &tools)?);
+    let mut figures = measure_view(env, steps, &tools)?;
+    figures.extend(measure_verifier(env, steps, &tools)?);
     Ok(figures)
 }
 
@@ -40,7 +40,7 @@ struct Watched {
     server_seconds: f64,
 }
 
-fn measure_view(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>> {
+fn measure_view(env: &BenchEnv, steps: &Steps, tools: &WebTools) -> anyhow::Result<Vec<Figure>> {
     let tasks = env.full_or_quick(10_000, 1_000);
     // Fifty processes alone would keep two cores busy.
     let network = LocalNetwork::start_alone(env, 2, "executors = 25\n")?;
@@ -60,7 +60,7 @@ fn measure_view(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>>
     };
     sweep::run_load(env, &network, tasks / 10)?;
     let (_, unwatched_before) = sweep()?;
-    let mut browser = tools.node("tests/watch.js");
+    let mut browser = tools.node(steps, "tests/watch.js");
     browser.arg(tasks.to_string()).args(network.home().polity(&[]).get_args());
     browser.env("POLITY", &env.polity).stdin(Stdio::null()).stdout(Stdio::piped());
     let mut browser = browser.spawn()?;
@@ -87,7 +87,11 @@ fn measure_view(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>>
     ])
 }
 
-fn measure_verifier(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figure>> {
+fn measure_verifier(
+    env: &BenchEnv,
+    steps: &Steps,
+    tools: &WebTools,
+) -> anyhow::Result<Vec<Figure>> {
     // The receipt is that of five owners, as in the bench `receipt`.
     env.sweep_result.take();
     sweep::ensure_receipt(env)?;
@@ -98,7 +102,7 @@ fn measure_verifier(env: &BenchEnv, tools: &WebTools) -> anyhow::Result<Vec<Figu
     let times = env.full_or_quick(10, 3);
     let measure = |dir: &Path, what: &str| {
         let command_line = receipt::verify(env, dir, genesis, times)?;
-        let mut browser = tools.node("tests/measure.js");
+        let mut browser = tools.node(steps, "tests/measure.js");
         browser.arg(dir).arg(genesis).arg(times.to_string()).env("POLITY", &env.polity);
         let printed = process::run(&env.scratch, &mut browser, LIMIT)?.stdout;
         let page = Sample::new(serde_json::from_str(&printed).context("measure.js")?)?;
