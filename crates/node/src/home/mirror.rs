@@ -146,6 +146,7 @@ pub(super) async fn serve(
                         streams.penalise(next.peer, Offence::Flooding);
                         continue;
                     }
+                    // The peer may be a member that this node's ledger does not know yet.
                     None => continue,
                 }
                 let (streams, fetcher) = (streams.clone(), fetcher.clone());
