@@ -109,7 +109,7 @@ impl Engine {
 
     /// Measures the speed of one core of this machine, and of its disk, for which it writes a
     /// temporary file of 1 MiB in `dir`. Without `dir`, the disk is not measured and its speed is
-    /// 0. Blocks for about half a second.
+    /// 0. Blocks for about 0.2 seconds.
     ///
     /// # Errors
     /// [`Error::Disk`] if `dir` cannot be written; [`Error::KnownAnswer`].

@@ -15,7 +15,7 @@ use std::{
 /// Slices of one benchmark, of which the best counts.
 const SLICES: u32 = 5;
 /// The minimum duration of a slice.
-const SLICE: Duration = Duration::from_millis(20);
+const SLICE: Duration = Duration::from_millis(5);
 /// Independent chains of computations: more than a core computes at the same time.
 const CHAINS: usize = 16;
 /// Steps between two readings of the clock.
@@ -29,8 +29,8 @@ const WRITTEN_BYTES: usize = 1 << 20;
 pub(crate) const PROGRAM: &str = "integer";
 const MIB: u64 = 1 << 20;
 
-/// Measures everything but the engine, which takes one core about half a second. The disk is
-/// measured with an unlinked file of 1 MiB in `dir`; without `dir` it is not measured.
+/// Measures everything but the engine. The disk is measured with an unlinked file of 1 MiB in
+/// `dir`; without `dir` it is not measured.
 ///
 /// # Errors
 /// An error if the file cannot be created, written or synced.

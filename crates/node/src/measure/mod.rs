@@ -110,7 +110,7 @@ impl Parts {
         }
     }
 
-    /// Measures the speed of this machine. This takes half a second on one core while the node
+    /// Measures the speed of this machine. This takes one core about 0.2 seconds while the node
     /// works.
     async fn speed(&self) -> anyhow::Result<Option<Speed>> {
         // The rest of a nearly full disk is reserved for the journals.
