@@ -56,7 +56,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     let javascript = small_interpreters::fetch(project, steps)?.join(JAVASCRIPT);
     copy(&javascript, &installed.join("javascript.wasm"))?;
     if test {
-        let mut tests = steps.cargo("test --locked --workspace --test guests python::");
+        let mut tests = steps.cargo("test --locked --workspace --test python");
         steps.run("tests of the engine with the interpreter", &mut tests)?;
         python_package::test_scientific(project, steps)?;
     }

@@ -12,7 +12,6 @@ mod files;
 mod host;
 mod inspection;
 mod outcomes;
-mod python;
 mod rust_std;
 mod script;
 mod support;

@@ -1,7 +1,7 @@
-//! Runs scripts with the real Python interpreter, if `cargo xtask python` has made it. Compiling it would
-//! take minutes, so the tests use the code that was compiled ahead.
+//! Runs scripts with the large Python interpreter: `cargo xtask python --test` makes it and runs these
+//! tests. Compiling it would take minutes, so they use the code that was compiled ahead.
+#![allow(clippy::unwrap_used)]
 
-use crate::support::LIMITS;
 use bytes::Bytes;
 use execution::{Config, Engine, GuestInterface, RunOutput, RunRequest, RunResult};
 use identity::Digest;
@@ -9,16 +9,19 @@ use objects::Cid;
 use protocol::{End, Limits, port::Runtime};
 use std::{env, fs, path::PathBuf};
 
-/// An engine that has the interpreter, and the interpreter's CID; `None` if it is not there.
-fn interpreter() -> Option<(Engine, Cid)> {
+const LIMITS: Limits =
+    Limits { fuel: 1 << 40, memory_bytes: 1 << 30, output_bytes: 1 << 20, wall_ms: 600_000 };
+
+/// An engine that has the interpreter, and the interpreter's CID.
+fn interpreter() -> (Engine, Cid) {
     let beside = || env::current_exe().unwrap().ancestors().nth(3).unwrap().join("guests");
     let guests = env::var_os("POLITY_GUESTS").map_or_else(beside, PathBuf::from);
-    let cid = fs::read_to_string(guests.join("python.cid")).ok()?;
+    let path = guests.join("python.cid");
+    let cid = fs::read_to_string(&path).expect("`cargo xtask python` has made the interpreter");
     // Any file beside `share` stands for the installed `polity`.
-    let executable = fs::read_dir(&guests).ok()?.next()?.ok()?.path();
-    let (interface, executable) = (GuestInterface::V4, Some(executable));
+    let (interface, executable) = (GuestInterface::V4, Some(path));
     let config = Config { threads: 1, interface, executable, ..Config::default() };
-    Some((Engine::new(&config, None).unwrap(), cid.trim().parse().unwrap()))
+    (Engine::new(&config, None).unwrap(), cid.trim().parse().unwrap())
 }
 
 async fn run(engine: &Engine, program: Cid, source: &'static str) -> RunOutput {
@@ -33,7 +36,7 @@ async fn run(engine: &Engine, program: Cid, source: &'static str) -> RunOutput {
         stdin: None,
         env: Vec::new(),
         seed: Digest::plain(b"seed"),
-        limits: Limits { fuel: 1 << 40, memory_bytes: 1 << 30, ..LIMITS },
+        limits: LIMITS,
         host: None,
     };
     let prepared = engine.prepared(program).await.expect("it was compiled ahead");
@@ -45,7 +48,7 @@ async fn run(engine: &Engine, program: Cid, source: &'static str) -> RunOutput {
 
 #[tokio::test]
 async fn scripts_with_tables_give_the_same_results_each_time() {
-    let Some((engine, program)) = interpreter() else { return };
+    let (engine, program) = interpreter();
     let source = r#"
 import os, random, secrets, numpy, pandas
 table = pandas.read_csv("a.csv")
@@ -61,7 +64,7 @@ print(open("/dev/urandom", "rb").read(8), file=open(os.devnull, "w"))
 
 #[tokio::test]
 async fn a_script_that_fails_says_why_and_ends_with_pythons_exit_code() {
-    let Some((engine, program)) = interpreter() else { return };
+    let (engine, program) = interpreter();
     for (source, code, reason) in [
         ("import sys\nsys.exit(3)", 3, ""),
         ("int('x')", 1, "ValueError: invalid literal"),
