@@ -98,7 +98,7 @@ pub(super) async fn copy_to_all_voters(
     }
 }
 
-async fn request_copies(
+pub(super) async fn request_copies(
     streams: &dyn Streams,
     member: PublicKey,
     roots: &[Cid],

@@ -317,3 +317,23 @@ async fn a_missing_output_is_an_error_of_a_live_job_until_it_comes() {
     assert_eq!(errors(job), 0);
     drop((world.messages, world.effects));
 }
+
+#[tokio::test]
+async fn a_request_for_copies_is_an_offence_only_if_the_ledger_names_another_owner() {
+    let World { home, mesh, .. } = &world(cluster::Config::default().input_bytes).await;
+    let serving = mirror::serve(home.chain.clone(), home.streams.clone(), home.fetcher.clone());
+    let asking = async {
+        // The ledger does not know the first node.
+        for peer in [200, 102].map(|n| mesh.node(node(n))) {
+            let roots = [Cid::of(Codec::Raw, b"program")];
+            let (_, copied) = mirror::request_copies(peer.as_ref(), node(101), &roots).await;
+            copied.unwrap_err();
+        }
+    };
+    tokio::select! {
+        biased;
+        ended = serving => panic!("{ended:?}"),
+        () = asking => {}
+    }
+    assert_eq!(mesh.offences(), [(node(101), node(102), Offence::Flooding)]);
+}
