@@ -31,7 +31,7 @@ fn add(client: &ApiClient, job: JobId, first: u32) -> Result<AddedTasks, ApiErro
 #[test]
 fn a_standing_order_survives_the_machine_that_leads() {
     let dir = tempfile::tempdir().unwrap();
-    let mut cluster = TestCluster::new(dir.path());
+    let mut cluster = TestCluster::with_newest_rules(dir.path());
     let client = |cluster: &mut TestCluster, n| ApiClient::of(&cluster.node(n).data);
     // Only the first machine has the owner's key to sign the order.
     let (signer, second) = (client(&mut cluster, 0), client(&mut cluster, 1));
@@ -44,11 +44,6 @@ fn a_standing_order_survives_the_machine_that_leads() {
         }
         answer => answer,
     };
-    // A validator listens for a minute before it votes for new rules.
-    until("the votes for new rules", || {
-        let refusal = open().err().map(|error| error.message);
-        refusal.is_none_or(|message| message.contains("from block")).then_some(())
-    });
     let job = until("the polity to take standing orders", || open().ok()).job;
     let added = |first| AddedTasks { first: TaskIndex(first), tasks: 2 };
     assert_eq!(add(&second, job, 0).unwrap(), added(0));

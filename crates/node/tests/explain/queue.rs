@@ -15,6 +15,11 @@ fn start_two_default(dir: &Path) -> Vec<Node> {
     start_two(dir, fast_blocks(), ["", ""])
 }
 
+fn keys_of(nodes: &mut [Node]) -> Vec<String> {
+    let key = |node: &mut Node| node.status().unwrap()["node"].as_str().unwrap().to_string();
+    nodes.iter_mut().map(key).collect()
+}
+
 /// An order with these requirements.
 fn order_with(needs: NodeRequirements) -> Order<'static> {
     Order { terms: Scheduling { needs, ..Scheduling::default() }, ..Order::of(NOTHING, "single") }
@@ -23,10 +28,17 @@ fn order_with(needs: NodeRequirements) -> Order<'static> {
 #[test]
 fn a_paused_job_says_so_and_continues_when_it_is_resumed() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = start_two(dir.path(), fast_blocks(), ["[work]\nnode_tasks = 1\n"; 2]);
-    let order = Order { tasks: 50, ..Order::of(&counting(20), "single") };
-    let job = order.submit(&nodes[0]);
+    let mut nodes = start_two_default(dir.path());
+    let keys = keys_of(&mut nodes);
+    // While the nodes are cordoned, the job cannot end before it is paused.
+    for key in &keys {
+        nodes[0].polity(&["node", "cordon", key]).ok();
+    }
+    let job = Order { tasks: 50, ..Order::of(NOTHING, "single") }.submit(&nodes[0]);
     nodes[0].polity(&["job", "pause", &job.to_string()]).ok();
+    for key in &keys {
+        nodes[0].polity(&["node", "uncordon", key]).ok();
+    }
     let facts = ["Paused: running tasks go on, and no new ones start", "of 50 tasks"];
     until_explained(&nodes[0], job, &facts, "polity job resume");
     nodes[0].polity(&["job", "resume", &job.to_string()]).ok();
@@ -196,10 +208,7 @@ fn reserved_cores_are_not_used_until_the_reservation_ends() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_two_default(dir.path());
     let other = owner_of(&mut nodes[1]);
-    let keys: Vec<String> = nodes
-        .iter_mut()
-        .map(|node| node.status().unwrap()["node"].as_str().unwrap().to_string())
-        .collect();
+    let keys = keys_of(&mut nodes);
     let reserved = ["--owner", &other, "--node", &keys[0], "--node", &keys[1], "--cpus", "4096"];
     let reserve = ["cluster", "reserve", "nightly", "--for", "1h"];
     nodes[0].polity(&[&reserve[..], &reserved].concat()).ok();
