@@ -73,8 +73,9 @@ fn test_rust(steps: &mut Steps, environment: &Environment, names: &[String]) -> 
         vec![format!("nextest run {TARGETS}")]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
-        // A test of whole nodes is many threads, so integration tests run one at a time.
-        ["--lib --bins --", "--test * -- --test-threads 1"]
+        // A test of whole nodes is many threads, so integration tests run one at a time. The
+        // pattern also selects the tests that belong to `cargo xtask python --test`.
+        ["--lib --bins --", "--test * -- --test-threads 1 --skip the_large_interpreter"]
             .map(|targets| format!("test --locked --workspace {targets}"))
             .into()
     };

@@ -1,5 +1,6 @@
-//! Runs scripts with the large Python interpreter: `cargo xtask python --test` makes it and runs these
-//! tests. Compiling it would take minutes, so they use the code that was compiled ahead.
+//! Runs scripts with the large Python interpreter, which `cargo xtask python --test` makes first.
+//! Compiling the interpreter would take minutes, so the tests use the code that was compiled ahead.
+//! Their names begin with `the_large_interpreter`, by which `cargo xtask test` knows them.
 #![allow(clippy::unwrap_used)]
 
 use bytes::Bytes;
@@ -47,7 +48,7 @@ async fn run(engine: &Engine, program: Cid, source: &'static str) -> RunOutput {
 }
 
 #[tokio::test]
-async fn scripts_with_tables_give_the_same_results_each_time() {
+async fn the_large_interpreter_gives_the_same_tables_each_time() {
     let (engine, program) = interpreter();
     let source = r#"
 import os, random, secrets, numpy, pandas
@@ -63,7 +64,7 @@ print(open("/dev/urandom", "rb").read(8), file=open(os.devnull, "w"))
 }
 
 #[tokio::test]
-async fn a_script_that_fails_says_why_and_ends_with_pythons_exit_code() {
+async fn the_large_interpreter_says_why_a_script_fails_and_ends_with_pythons_exit_code() {
     let (engine, program) = interpreter();
     for (source, code, reason) in [
         ("import sys\nsys.exit(3)", 3, ""),
