@@ -323,7 +323,7 @@ async fn a_request_for_copies_is_an_offence_only_if_the_ledger_names_another_own
     let World { home, mesh, .. } = &world(cluster::Config::default().input_bytes).await;
     let serving = mirror::serve(home.chain.clone(), home.streams.clone(), home.fetcher.clone());
     let asking = async {
-        // The ledger does not know the first node.
+        // The ledger does not know node 200. Node 102 belongs to another owner.
         for peer in [200, 102].map(|n| mesh.node(node(n))) {
             let roots = [Cid::of(Codec::Raw, b"program")];
             let (_, copied) = mirror::request_copies(peer.as_ref(), node(101), &roots).await;

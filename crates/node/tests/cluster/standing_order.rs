@@ -39,12 +39,10 @@ fn a_standing_order_survives_the_machine_that_leads() {
     let verify = Some(Verification::SINGLE);
     let order = JobOrder { kind: Kind::Standing, verify, ..JobOrder::of(program) };
     let open = || match signer.call(OrderJob { order: order.clone() }) {
-        Err(error) if !matches!(error.code, Code::Refused | Code::Unavailable) => {
-            panic!("{error}")
-        }
+        Err(error) if error.code != Code::Unavailable => panic!("{error}"),
         answer => answer,
     };
-    let job = until("the polity to take standing orders", || open().ok()).job;
+    let job = until("the cluster to take the order", || open().ok()).job;
     let added = |first| AddedTasks { first: TaskIndex(first), tasks: 2 };
     assert_eq!(add(&second, job, 0).unwrap(), added(0));
     let leader = cluster.leader();

@@ -15,9 +15,8 @@ fn start_two_default(dir: &Path) -> Vec<Node> {
     start_two(dir, fast_blocks(), ["", ""])
 }
 
-fn keys_of(nodes: &mut [Node]) -> Vec<String> {
-    let key = |node: &mut Node| node.status().unwrap()["node"].as_str().unwrap().to_string();
-    nodes.iter_mut().map(key).collect()
+fn key_of(node: &mut Node) -> String {
+    node.status().unwrap()["node"].as_str().unwrap().to_string()
 }
 
 /// An order with these requirements.
@@ -29,7 +28,7 @@ fn order_with(needs: NodeRequirements) -> Order<'static> {
 fn a_paused_job_says_so_and_continues_when_it_is_resumed() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_two_default(dir.path());
-    let keys = keys_of(&mut nodes);
+    let keys: Vec<_> = nodes.iter_mut().map(key_of).collect();
     // While the nodes are cordoned, the job cannot end before it is paused.
     for key in &keys {
         nodes[0].polity(&["node", "cordon", key]).ok();
@@ -50,13 +49,13 @@ fn cordoned_nodes_are_named_with_the_reason() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_two_default(dir.path());
     for n in 0..2 {
-        let key = nodes[n].status().unwrap()["node"].as_str().unwrap().to_string();
+        let key = key_of(&mut nodes[n]);
         nodes[0].polity(&["node", "cordon", &key, "--reason", "new disk"]).ok();
     }
     let job = Order::of(NOTHING, "single").submit(&nodes[0]);
     let facts = ["Of 2 nodes, none can take a task of it now.", "Cordoned (new disk): "];
     until_explained(&nodes[0], job, &facts, "polity node uncordon");
-    let key = nodes[1].status().unwrap()["node"].as_str().unwrap().to_string();
+    let key = key_of(&mut nodes[1]);
     nodes[0].polity(&["node", "uncordon", &key]).ok();
     until_explained(&nodes[0], job, &["Finished: 1 of 1 task final"], "");
 }
@@ -66,13 +65,13 @@ fn a_node_gets_no_task_during_its_maintenance_window() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_two_default(dir.path());
     for n in 0..2 {
-        let key = nodes[n].status().unwrap()["node"].as_str().unwrap().to_string();
+        let key = key_of(&mut nodes[n]);
         nodes[0].polity(&["node", "window", &key, "--for", "1h"]).ok();
     }
     let job = Order::of(NOTHING, "single").submit(&nodes[0]);
     let facts = ["none can take a task of it now.", "In maintenance now, or soon"];
     until_explained(&nodes[0], job, &facts, "");
-    let key = nodes[0].status().unwrap()["node"].as_str().unwrap().to_string();
+    let key = key_of(&mut nodes[0]);
     nodes[0].polity(&["node", "window", &key, "--none"]).ok();
     until_explained(&nodes[0], job, &["Finished: 1 of 1 task final"], "");
 }
@@ -170,7 +169,7 @@ fn a_submitter_at_its_replica_quota_is_told_so() {
 
 /// The key of the owner of a node.
 fn owner_of(node: &mut Node) -> String {
-    let key = node.status().unwrap()["node"].as_str().unwrap().to_string();
+    let key = key_of(node);
     let nodes = node.polity(&["node", "list", "--json"]).ok().json();
     let all = nodes.as_array().expect("a list");
     let info_of_node =
@@ -208,7 +207,7 @@ fn reserved_cores_are_not_used_until_the_reservation_ends() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_two_default(dir.path());
     let other = owner_of(&mut nodes[1]);
-    let keys = keys_of(&mut nodes);
+    let keys: Vec<_> = nodes.iter_mut().map(key_of).collect();
     let reserved = ["--owner", &other, "--node", &keys[0], "--node", &keys[1], "--cpus", "4096"];
     let reserve = ["cluster", "reserve", "nightly", "--for", "1h"];
     nodes[0].polity(&[&reserve[..], &reserved].concat()).ok();
