@@ -1,7 +1,21 @@
 //! Boxes as the programs of jobs, under each kind of isolation.
 
-use super::{SLOT, inside, shell, until_nothing_is_left, write_box};
+use super::{SLOT, shell, until_nothing_is_left, write_box};
 use crate::{storage::TestNetwork, test_network::inputs};
+
+/// A web server that changes its state for each request, and at its end.
+///
+/// In the runsc of Debian 12, a `read` from a socket fails if it would have to wait. The shell polls
+/// before it reads; the web server of BusyBox does not.
+const SERVER: &str = r#"entry = ['sh', '-c', '''
+trap 'echo ended >> /data/word; exit' USR1
+nc -ll -p 8080 -e sh -c '
+    read -r request || exit
+    while read -r header && [ ${#header} -gt 1 ]; do :; done
+    echo kept > /data/word
+    printf "HTTP/1.0 200 OK\r\n\r\n"; id -u' &
+wait''']
+"#;
 
 fn runs_tasks_and_services(isolation: &str) {
     let mut network = TestNetwork::up(2, |_| {
@@ -21,10 +35,9 @@ fn runs_tasks_and_services(isolation: &str) {
     assert!(node.polity(&run).ok().err.contains("one machine's word"));
     assert_eq!(shell(&dir, "cat out/*.txt/lines"), "1\n2\n3\n");
     node.polity(&["verify", "out"]).ok();
-    let entry = "entry = ['sh', '-c', 'trap \"echo ended >> /data/word; exit\" USR1; httpd -f -p 8080 -h /www & wait']\n";
-    write_box(&dir, "web", &[entry, "state = ['/data']\nstop_signal = 'USR1'\n", SLOT]);
+    write_box(&dir, "web", &[SERVER, "state = ['/data']\nstop_signal = 'USR1'\n", SLOT]);
     node.polity(&["service", "run", "web"]).ok();
-    assert_eq!(inside(node, "web", "echo kept > /data/word; id -u"), "0\n");
+    assert_eq!(node.polity(&["service", "call", "web", "/"]).ok().out, "0\n");
     node.polity(&["service", "stop", "web"]).ok();
     until_nothing_is_left(node);
     node.polity(&["service", "export", "web", "--state", "-o", "copy"]).ok();
