@@ -126,7 +126,9 @@ impl Config {
     pub(crate) fn engine(&self) -> Result<openraft::Config, Error> {
         let config = openraft::Config {
             cluster_name: "polity".into(),
-            heartbeat_interval: self.heartbeat_ms,
+            // How long the engine waits for the answer to a heartbeat; see `heartbeats`.
+            heartbeat_interval: self.election_ms.saturating_sub(1),
+            enable_heartbeat: false,
             election_timeout_min: self.election_ms,
             election_timeout_max: self.election_ms + self.election_ms / 2,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries),

@@ -30,6 +30,7 @@ mod engine;
 mod error;
 mod failure;
 mod handle;
+mod heartbeats;
 mod join;
 mod leaderless_probe;
 mod lock;

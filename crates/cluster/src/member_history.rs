@@ -74,6 +74,8 @@ struct MemberRecord {
     processes: Vec<u64>,
     /// When it last answered a request.
     answered: Option<Instant>,
+    /// When this node first missed an answer of it.
+    missed: Option<Instant>,
 }
 
 /// What a member is known to have made durable.
@@ -115,6 +117,12 @@ impl MemberHistory {
     /// How long ago a member last answered a request.
     pub(crate) fn silence(&self, member: &PublicKey) -> Option<Duration> {
         self.lock().get(member)?.answered.map(|at| at.elapsed())
+    }
+
+    /// How long this node has waited for the first answer of a member. The first call starts the
+    /// wait.
+    pub(crate) fn wait_for_first_answer(&self, member: PublicKey) -> Duration {
+        self.lock().entry(member).or_default().missed.get_or_insert_with(Instant::now).elapsed()
     }
 
     /// Compares the state that a member reports with what it had confirmed before. `vote` is the

@@ -144,8 +144,10 @@ impl<M: Replicated> LogClient<M> {
             candidate.leaving = Some(candidate.key) == leaving;
         }
         let may_stay = |key: &PublicKey| {
-            let silent = silent_ms(&self.wire.member_history, metrics, &Member(*key));
-            silent.is_none_or(|ms| ms <= self.voter_policy.replace_ms)
+            let history = &self.wire.member_history;
+            let silence = silent_ms(history, metrics, &Member(*key))
+                .map_or_else(|| history.wait_for_first_answer(*key), Duration::from_millis);
+            silence <= Duration::from_millis(self.voter_policy.replace_ms)
         };
         let by = (self.voter_policy.max_voters, &*self.voter_policy.domains);
         let wanted = voters::choose(&all, self.wire.me, by, may_stay);
@@ -219,7 +221,8 @@ impl<M: Replicated> LogClient<M> {
             .await
             .map_err(|_| self.failure.error())?;
         let transferred = role.wait_for(|role| !matches!(role, Role::Leads(_)));
-        let time_limit = Duration::from_millis(self.voter_policy.election_ms * 4);
+        // If the engine's one request does not arrive in time, the others elect a leader themselves.
+        let time_limit = Duration::from_millis(self.voter_policy.election_ms * 20);
         match tokio::time::timeout(time_limit, transferred).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(self.failure.error()),

@@ -6,7 +6,7 @@ use crate::{
     engine::{Member, Tags, Types},
     failure::Failure,
     handle::Inner,
-    join, leaderless_probe,
+    heartbeats, join, leaderless_probe,
     log_client::{IdleStreams, LogClient},
     membership_controller,
     record::{self, ClusterIdentity},
@@ -181,6 +181,8 @@ pub async fn start<M: Replicated>(
             closed.report(error);
         }
     });
+    let heartbeat = Duration::from_millis(config.heartbeat_ms);
+    tasks.spawn(heartbeats::run(log_client.engine.clone(), heartbeat));
     tasks.spawn(membership_controller::run(log_client.clone(), clock));
     if alone {
         let mut superseded = log_client.wire.watch_superseded();

@@ -1,4 +1,4 @@
-//! A member behind a slow link: 20 Mbit/s, 50 ms each way. Time is simulated.
+//! A member behind a slow link of 20 Mbit/s. Time is simulated.
 
 use super::{
     key,
@@ -20,7 +20,6 @@ use tokio::{io::duplex, sync::mpsc, task::JoinSet, time::Instant};
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
 const BYTES_PER_S: u32 = 20_000_000 / 8;
-const DELAY: Duration = Duration::from_millis(50);
 /// Size of the chunks on the link, and how many may be on their way: 8 MiB in total, which a
 /// transport accepts before the other end has them.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -28,19 +27,22 @@ const WINDOW: usize = 512;
 
 /// One direction of the link, shared by all streams.
 #[derive(Clone)]
-struct Direction(Arc<Mutex<Instant>>);
+struct Direction {
+    free: Arc<Mutex<Instant>>,
+    delay: Duration,
+}
 
 impl Direction {
-    fn new() -> Self {
-        Self(Arc::new(Mutex::new(Instant::now())))
+    fn new(delay: Duration) -> Self {
+        Self { free: Arc::new(Mutex::new(Instant::now())), delay }
     }
 
     /// When data of this size arrives that is sent now.
     fn carry(&self, bytes: usize) -> Instant {
-        let mut free = self.0.lock().unwrap();
+        let mut free = self.free.lock().unwrap();
         let time = Duration::from_secs(1) * u32::try_from(bytes).unwrap() / BYTES_PER_S;
         *free = (*free).max(Instant::now()) + time;
-        *free + DELAY
+        *free + self.delay
     }
 }
 
@@ -48,6 +50,15 @@ impl Direction {
 struct SlowStreams {
     network: Arc<dyn Streams>,
     link: Link,
+}
+
+impl SlowStreams {
+    /// The network of node `n`, with this delay each way.
+    fn new(test_cluster: &TestCluster, n: u8, delay_ms: u64) -> Arc<Self> {
+        let [up, down] = [delay_ms; 2].map(Duration::from_millis).map(Direction::new);
+        let link = Link { up, down, carrying: Arc::default() };
+        Arc::new(Self { network: test_cluster.mesh.node(key(n)), link })
+    }
 }
 
 #[derive(Clone)]
@@ -111,7 +122,7 @@ impl Streams for SlowStreams {
         let (opened, link) = (self.network.open(peer, protocol), self.link.clone());
         async move {
             // One round trip to agree on the protocol.
-            tokio::time::sleep(2 * DELAY).await;
+            tokio::time::sleep(link.up.delay + link.down.delay).await;
             Ok(link.carry(opened.await?))
         }
         .boxed()
@@ -147,8 +158,7 @@ async fn a_member_behind_a_slow_link_catches_up_without_an_election() {
         Config { snapshot_entries: 1_000_000, keep_entries: 1_000_000, ..Config::default() };
     let test_cluster = TestCluster::with(config);
     let mut members = vec![test_cluster.found().await, test_cluster.join(2).await];
-    let link = Link { up: Direction::new(), down: Direction::new(), carrying: Arc::default() };
-    let slow = Arc::new(SlowStreams { network: test_cluster.mesh.node(key(3)), link });
+    let slow = SlowStreams::new(&test_cluster, 3, 50);
     let begin = Begin::Join { seeds: vec![key(1)] };
     members.push(test_cluster.start_over(slow, 3, begin, TestLog::new()).await);
     until(&members, || members.iter().all(|member| member.voters() == 3)).await;
@@ -163,4 +173,28 @@ async fn a_member_behind_a_slow_link_catches_up_without_an_election() {
     members[1].add(7).await;
     until(&members, || members[2].cluster.status().applied > last).await;
     assert_eq!(members[0].cluster.status().term, term, "nobody else had to lead");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_works_although_every_answer_takes_longer_than_the_pause_between_heartbeats() {
+    let config = Config::default();
+    let delay_ms = config.heartbeat_ms * 3 / 4;
+    let test_cluster = TestCluster::with(config);
+    let slow = SlowStreams::new(&test_cluster, 1, delay_ms);
+    let begin = Begin::Found { name: "home".into() };
+    let founder = test_cluster.start_over(slow, 1, begin, TestLog::new()).await;
+    let members = [founder, test_cluster.join(2).await, test_cluster.join(3).await];
+    until(&members, || members.iter().all(|member| member.voters() == 3)).await;
+    let term = members[0].cluster.status().term;
+    for _ in 0..5 {
+        // At rest, only the answers to heartbeats show the leader that it has a majority.
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        members[0].cluster.propose(Input::Text("x".into())).await.unwrap();
+    }
+    assert_eq!(members[0].cluster.status().term, term);
+
+    // The link is too slow for the engine's request to the next leader.
+    members[0].cluster.transfer_leadership(None).await.unwrap();
+    members[0].add(7).await;
+    assert_ne!(members[0].cluster.leader(), Some(key(1)));
 }

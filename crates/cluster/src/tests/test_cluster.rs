@@ -23,7 +23,8 @@ use std::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-/// The real time. Tests are quick because [`TestCluster::new`] sets short timeouts.
+/// The time of tokio. Tests that depend on who leads pause it, so that a busy machine causes no
+/// election.
 pub(super) struct TestClock(Instant);
 
 /// Timeout for every condition.
@@ -200,7 +201,7 @@ pub(super) fn leader(members: &[Member]) -> &Member {
     members.iter().find(|member| member.leads()).expect("somebody leads")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_that_join_vote_and_have_the_whole_state() {
     let test_cluster = TestCluster::new();
     let first = test_cluster.found().await;
@@ -224,7 +225,7 @@ async fn members_that_join_vote_and_have_the_whole_state() {
     assert_eq!(second.cluster.read(|machine| machine.added.clone()).await.unwrap(), all);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn of_four_members_three_vote_and_the_fourth_replaces_a_dead_voter() {
     let test_cluster = TestCluster::new();
     let mut members = Vec::from([test_cluster.found().await]);
@@ -247,7 +248,7 @@ async fn of_four_members_three_vote_and_the_fourth_replaces_a_dead_voter() {
     until(&members, || !votes(dead.key) && members[0].voters() == 3).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_leader_has_every_input_that_was_acknowledged() {
     let test_cluster = TestCluster::new();
     let mut members = test_cluster.of(3).await;
@@ -339,7 +340,7 @@ async fn inputs_are_neither_lost_nor_repeated_while_members_change() {
     assert!(refused.is_err(), "{refused:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_can_transfer_leadership_and_be_removed() {
     let test_cluster = TestCluster::new();
     let members = test_cluster.of(3).await;
@@ -359,7 +360,7 @@ async fn a_leader_can_transfer_leadership_and_be_removed() {
     assert!(first == key(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_returns_late_installs_a_snapshot_and_reports_missed_effects() {
     let test_cluster = TestCluster::new();
     let mut members = test_cluster.of(3).await;
@@ -379,7 +380,7 @@ async fn a_member_that_returns_late_installs_a_snapshot_and_reports_missed_effec
     assert!(jumped);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn followers_receive_each_event_once() {
     let test_cluster = TestCluster::new();
     let mut members = test_cluster.of(3).await;
@@ -446,4 +447,20 @@ async fn a_member_with_an_old_disk_gets_no_entries_and_the_cluster_continues() {
         members[0].add(5).await;
     }
     assert!(!back.added().contains(&149));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_that_the_leader_has_never_heard_is_replaced() {
+    let test_cluster = TestCluster::new();
+    let mut members = test_cluster.of(3).await;
+    members.push(test_cluster.join(4).await);
+    members[3].add(100).await;
+    until(&members, || members.iter().all(|member| member.added().contains(&100))).await;
+    let logs = [1, 2, 4].map(|n| (n, members[usize::from(n) - 1].log.fork()));
+    members.clear();
+    for (n, log) in logs {
+        members.push(test_cluster.start(n, Begin::Join { seeds: vec![key(1)] }, log).await);
+    }
+    let status = || members[0].cluster.status();
+    until(&members, || status().members.iter().any(|it| it.node == key(4) && it.votes)).await;
 }

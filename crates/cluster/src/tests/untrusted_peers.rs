@@ -85,7 +85,7 @@ async fn offences(mesh: &Mesh, count: usize) -> Vec<(PublicKey, PublicKey, Offen
     mesh.offences()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stream_of_another_owners_node_is_closed_and_penalised() {
     let (test_cluster, first) = one_member().await;
     let mut stranger = RawStream::open(&test_cluster.mesh, key(99)).await;
@@ -94,7 +94,7 @@ async fn a_stream_of_another_owners_node_is_closed_and_penalised() {
     assert_eq!(first.cluster.status().members.len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stream_of_a_node_that_the_ledger_does_not_know_yet_is_closed_without_a_penalty() {
     let (test_cluster, _first) = one_member().await;
     let mut unknown = RawStream::open(&test_cluster.mesh, key(98)).await;
@@ -102,7 +102,7 @@ async fn a_stream_of_a_node_that_the_ledger_does_not_know_yet_is_closed_without_
     assert_eq!(test_cluster.mesh.offences(), []);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refused_peer_gets_the_reason_before_its_first_request() {
     let (test_cluster, _first) = one_member().await;
     let other = ClusterId(Digest::of("another cluster", &[]));
@@ -111,7 +111,7 @@ async fn a_refused_peer_gets_the_reason_before_its_first_request() {
     assert!(matches!(&response, Response::Refused { reason } if reason.contains("one cluster")));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_large_request_of_a_non_member_is_refused() {
     let (test_cluster, _first) = one_member().await;
     let mut joining = RawStream::open_with_hello(&test_cluster.mesh, key(2), None).await;
@@ -135,7 +135,7 @@ fn append_of_later_version(vote: Vote) -> Vec<u8> {
     bytes
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_with_a_later_version_is_refused_but_not_penalised() {
     let (test_cluster, first) = one_member().await;
     drop(test_cluster.join(2).await);
@@ -215,7 +215,7 @@ async fn refusal(mesh: &Mesh, from: u8, cluster: Option<ClusterId>, request: &Re
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_removed_member_can_neither_lead_nor_join_until_it_is_allowed_again() {
     let test_cluster = TestCluster::new();
     let mut members = test_cluster.of(3).await;
@@ -241,7 +241,7 @@ async fn a_removed_member_can_neither_lead_nor_join_until_it_is_allowed_again() 
     until(&members, || members.iter().all(|m| m.cluster.status().members.len() == 3)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_never_was_a_member_can_be_removed_in_advance() {
     let (test_cluster, first) = one_member().await;
     first.cluster.remove(key(2)).await.unwrap();
@@ -266,7 +266,7 @@ async fn a_node_that_never_was_a_member_can_be_removed_in_advance() {
     until([&first, &second], || second.added().len() == 501).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_peer_that_claims_another_key_or_an_impossible_term_is_refused() {
     let test_cluster = TestCluster::new();
     let mut members = test_cluster.of(3).await;
@@ -285,7 +285,7 @@ async fn a_peer_that_claims_another_key_or_an_impossible_term_is_refused() {
 }
 
 /// A node that is no member, and was not removed, cannot replace a live leader.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_members_can_replace_a_live_leader() {
     let test_cluster = TestCluster::new();
     let members = test_cluster.of(3).await;
@@ -298,7 +298,7 @@ async fn only_members_can_replace_a_live_leader() {
     assert_eq!(members[0].cluster.status().term, status.term);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_readmitted_member_can_lead_a_follower_that_only_knows_of_its_removal() {
     let test_cluster = TestCluster::new();
     let mut members = test_cluster.of(3).await;
@@ -327,7 +327,7 @@ async fn a_readmitted_member_can_lead_a_follower_that_only_knows_of_its_removal(
 }
 
 /// The node cannot know yet whether a majority has the entry with the removal.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restarted_member_remembers_removed_nodes_before_there_is_a_leader() {
     let test_cluster = TestCluster::new();
     let mut members = test_cluster.of(3).await;
