@@ -10,7 +10,8 @@ const PURE: [&str; 6] = ["identity", "objects", "protocol", "api", "ledger", "wo
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     setup::targets(project, steps)?;
     formatting(steps)?;
-    sources(project, steps)?;
+    other_builds(project, steps)?;
+    lints_and_links(steps)?;
     let mut rules = steps.cargo("test --quiet --package xtask --test rules");
     steps.run("project rules", &mut rules)
 }
@@ -21,8 +22,8 @@ pub(crate) fn formatting(steps: &mut Steps) -> anyhow::Result<()> {
     steps.run("formatting (to correct it: cargo xtask fix)", &mut format)
 }
 
-/// Runs the other checks, except the project rules: `cargo xtask test` runs those with the tests.
-pub(crate) fn sources(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+/// Checks the crates outside of the workspace, and that the pure crates build without a system.
+pub(crate) fn other_builds(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     for guest in guests::rust_crates(project)? {
         let mut format = steps.cargo("fmt --check");
         steps.run("formatting of a guest", format.current_dir(&guest))?;
@@ -36,7 +37,12 @@ pub(crate) fn sources(project: &Project, steps: &mut Steps) -> anyhow::Result<()
     fuzz_target(project, steps)?;
     let mut pure = steps.cargo("check --locked --target wasm32-unknown-unknown");
     pure.args(PURE.iter().flat_map(|name| ["--package", name]));
-    steps.run("value crates and state machines for wasm32-unknown-unknown", &mut pure)?;
+    steps.run("value crates and state machines for wasm32-unknown-unknown", &mut pure)
+}
+
+/// Checks the workspace without building it. `cargo xtask test` does the same while it builds, with
+/// `xtask/compile-and-lint`.
+fn lints_and_links(steps: &mut Steps) -> anyhow::Result<()> {
     let mut lint = steps.cargo("clippy --locked --workspace --all-targets -- -Dwarnings");
     steps.run("lints", &mut lint)?;
     // `cargo doc` reuses the results of the lints if features and variables are the same.

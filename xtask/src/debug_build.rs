@@ -1,13 +1,20 @@
-//! The debug build of `polity`, which tests, examples and the demonstration share.
+//! The debug builds of the workspace, which share their libraries.
 
 use crate::{project::Project, steps::Steps};
 use std::path::PathBuf;
+
+/// Cargo's options for the build of the demonstration, the examples and single tests. It is quick
+/// after a change.
+pub(crate) const PLAIN: &str = "--locked --workspace";
+/// Cargo's options for the build of all tests, which fails on a lint. Its tests run faster.
+pub(crate) const LINTED: &str =
+    "--locked --workspace --config build.rustc-workspace-wrapper='xtask/compile-and-lint'";
 
 /// Builds the program and returns its path.
 pub(crate) fn build(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> {
     // With the workspace and any test, cargo gives the libraries the features that they have in
     // `cargo xtask test`, so nothing is built twice. `rules` is a small test.
-    let mut build = steps.cargo("build --locked --workspace --bin polity --test rules");
+    let mut build = steps.cargo(&format!("build {PLAIN} --bin polity --test rules"));
     steps.run("polity", &mut build)?;
     Ok(project.debug_polity())
 }

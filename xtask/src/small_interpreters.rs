@@ -29,13 +29,18 @@ pub(crate) fn set_up(
 }
 
 /// Compiles CPython once for the debug build of `polity`, so that the node of each test need not.
-pub(crate) fn compile_ahead(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+/// `options` tell cargo which build that is.
+pub(crate) fn compile_ahead(
+    project: &Project,
+    steps: &mut Steps,
+    options: &str,
+) -> anyhow::Result<()> {
     // The engine compiles ahead for this kind of processor only.
     if !cfg!(target_arch = "x86_64") {
         return Ok(());
     }
     let program = fetch(project, steps)?.join(PYTHON);
-    let mut build = steps.cargo("build --quiet --locked --workspace --example interpreter");
+    let mut build = steps.cargo(&format!("build --quiet {options} --example interpreter"));
     steps.run("the program that compiles ahead", &mut build)?;
     let compiler = project.target.join("debug/examples/interpreter");
     let installed = project.interpreters();

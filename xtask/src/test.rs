@@ -2,7 +2,9 @@
 
 use crate::{
     c_compiler::CCompiler,
-    check, guest_tools, guests, helia,
+    check,
+    debug_build::{LINTED, PLAIN},
+    guest_tools, guests, helia,
     project::{Project, cargo},
     python_package, setup, small_interpreters,
     steps::{Priority, Steps, succeeds},
@@ -10,33 +12,33 @@ use crate::{
     web::WebTools,
 };
 use anyhow::ensure;
-use std::{path::PathBuf, process::Command};
+use std::{path::PathBuf, process::Command, thread};
 
 /// Variables that tell the tests where their tools are.
 type Environment = Vec<(&'static str, PathBuf)>;
 
-/// The lints compile the examples; linking them would take a minute.
-const TARGETS: &str = "--locked --workspace --lib --bins --tests";
+/// Without these options cargo would also build the examples, which takes a minute.
+const TESTS: &str = "--lib --bins --tests";
 
 /// Runs everything that the continuous integration runs. With `names`, it runs only the Rust tests
 /// whose names contain one of them.
 pub(crate) fn run(project: &Project, steps: &mut Steps, names: &[String]) -> anyhow::Result<()> {
     ensure!(!names.iter().any(|name| name.starts_with('-')), "usage: cargo xtask test [NAME]…");
     setup::targets(project, steps)?;
+    if names.is_empty() { run_all(project, steps) } else { run_named(project, steps, names) }
+}
+
+fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     // Installations wait for the network, and the build uses that time.
-    let build = format!("test {TARGETS} --no-run");
-    let (environment, web) = steps.while_cargo_runs("build of the tests", &build, |steps| {
-        if names.is_empty() {
-            check::formatting(steps)?;
-        }
+    let build = format!("build {LINTED} --all-targets --keep-going");
+    let title = "build, lints and links in the documentation";
+    let (environment, web) = steps.while_cargo_runs(title, &build, |steps| {
+        check::formatting(steps)?;
         set_up(project, steps)
     })?;
-    small_interpreters::compile_ahead(project, steps)?;
-    if !names.is_empty() {
-        return test_rust(steps, &environment, names);
-    }
+    small_interpreters::compile_ahead(project, steps, LINTED)?;
     let tests = |steps: &mut Steps| {
-        test_rust(steps, &environment, names)?;
+        test_rust(steps, LINTED, &environment, &[])?;
         steps.side_by_side(
             |steps| web.test(project, steps, &environment),
             Priority::Normal,
@@ -44,9 +46,19 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, names: &[String]) -> any
         )
     };
     // Tests of whole nodes often wait for timeouts and disks, and the checks use that time.
-    steps.side_by_side(tests, Priority::Lowest, |steps| check::sources(project, steps))?;
-    let mut examples = steps.cargo("test --locked --workspace --doc --quiet");
-    steps.run("examples in the documentation", &mut examples)
+    steps.side_by_side(tests, Priority::Lowest, |steps| {
+        check::other_builds(project, steps)?;
+        let mut examples = steps.cargo(&format!("test {LINTED} --doc --quiet"));
+        steps.run("examples in the documentation", &mut examples)
+    })
+}
+
+fn run_named(project: &Project, steps: &mut Steps, names: &[String]) -> anyhow::Result<()> {
+    let build = format!("test {PLAIN} {TESTS} --no-run");
+    let (environment, _) =
+        steps.while_cargo_runs("build of the tests", &build, |steps| set_up(project, steps))?;
+    small_interpreters::compile_ahead(project, steps, PLAIN)?;
+    test_rust(steps, PLAIN, &environment, names)
 }
 
 /// Installs the tools that are missing, and builds and tests the guests.
@@ -68,15 +80,22 @@ fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<(Environment, 
     Ok((environment, web))
 }
 
-fn test_rust(steps: &mut Steps, environment: &Environment, names: &[String]) -> anyhow::Result<()> {
+fn test_rust(
+    steps: &mut Steps,
+    options: &str,
+    environment: &Environment,
+    names: &[String],
+) -> anyhow::Result<()> {
     let lines = if succeeds(Command::new(cargo()).args(["nextest", "--version"])) {
-        vec![format!("nextest run {TARGETS}")]
+        // One test more than there are processors, because tests of whole nodes often wait.
+        let threads = thread::available_parallelism().map_or(1, usize::from) + 1;
+        vec![format!("nextest run {options} {TESTS} --test-threads {threads}")]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
         // A test of whole nodes is many threads, so integration tests run one at a time. The
         // pattern also selects the tests that belong to `cargo xtask python --test`.
         ["--lib --bins --", "--test * -- --test-threads 1 --skip the_large_interpreter"]
-            .map(|targets| format!("test --locked --workspace {targets}"))
+            .map(|targets| format!("test {options} {targets}"))
             .into()
     };
     for line in lines {

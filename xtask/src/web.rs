@@ -77,6 +77,6 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let tools = WebTools::find_or_install(project, steps)?;
     debug_build::build(project, steps)?;
     let interpreters = small_interpreters::set_up(project, steps)?;
-    small_interpreters::compile_ahead(project, steps)?;
+    small_interpreters::compile_ahead(project, steps, debug_build::PLAIN)?;
     tools.test(project, steps, &interpreters)
 }

@@ -67,13 +67,16 @@ impl TestNetwork {
 /// Pseudorandom bytes.
 pub(crate) fn random_bytes(seed: u64, bytes: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let mut next = || {
+    // Unoptimised, an iterator over single bytes takes ten times as long.
+    let mut random = Vec::with_capacity(bytes + 8);
+    while random.len() < bytes {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
-        state.to_le_bytes()
-    };
-    (0..bytes.div_ceil(8)).flat_map(|_| next()).take(bytes).collect()
+        random.extend_from_slice(&state.to_le_bytes());
+    }
+    random.truncate(bytes);
+    random
 }
 
 fn write_tree(dir: &Path) {
