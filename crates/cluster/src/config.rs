@@ -36,7 +36,8 @@ pub struct Config {
     /// Time between two heartbeats of the leader, in milliseconds. Default 100.
     pub heartbeat_ms: u64,
     /// Base of the election timeout, in milliseconds: a member starts an election when the leader
-    /// has been silent for two and a half to three times this. Default 250.
+    /// has been silent for two and a half to three times this. It should be above three round trips
+    /// between the members. Default 250.
     pub election_ms: u64,
     /// Most members that vote: 1, 3, 5 or 7. Default 5.
     pub voters: usize,
@@ -126,7 +127,7 @@ impl Config {
     pub(crate) fn engine(&self) -> Result<openraft::Config, Error> {
         let config = openraft::Config {
             cluster_name: "polity".into(),
-            // How long the engine waits for the answer to a heartbeat; see `heartbeats`.
+            // The timeout of a heartbeat, which must be below that of elections. See `heartbeats`.
             heartbeat_interval: self.election_ms.saturating_sub(1),
             enable_heartbeat: false,
             election_timeout_min: self.election_ms,

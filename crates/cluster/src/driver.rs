@@ -61,6 +61,7 @@ impl<M: Replicated> Driver<M> {
             {
                 // Until the state machine has taken the input, other tasks see no leader.
                 self.set_role(Role::Follows(None));
+                self.wire.member_history.begin_to_lead();
                 match self.submit_input(leader, M::lead(self.me.0), true, &mut metrics).await {
                     Ok(()) => tracing::info!(term = leader.term, "this node leads its cluster"),
                     // Leadership is changing again, or the cluster is stopping, or the engine

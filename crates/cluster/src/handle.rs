@@ -219,7 +219,16 @@ impl<M: Replicated> Cluster<M> {
     /// [`Error::Members`] if no member can take over; [`Error::NotLeader`] or
     /// [`Error::Unreachable`] if there is no leader now.
     pub async fn transfer_leadership(&self, to: Option<PublicKey>) -> Result<(), Error> {
-        self.retry_while_leaderless(|| self.inner.log_client.transfer_leadership(to)).await
+        let first = self.leader();
+        let transfer = || async {
+            // An attempt whose answer was lost may have succeeded. Another one could undo it.
+            let has_changed = first.zip(self.leader()).is_some_and(|(first, now)| first != now);
+            if to.is_none() && has_changed {
+                return Ok(());
+            }
+            self.inner.log_client.transfer_leadership(to).await
+        };
+        self.retry_while_leaderless(transfer).await
     }
 
     /// Repeats a call while there is no leader, for longer than an election takes.
@@ -228,7 +237,7 @@ impl<M: Replicated> Cluster<M> {
         F: Future<Output = Result<T, Error>>,
     {
         let LogClient { clock, voter_policy, .. } = &self.inner.log_client;
-        let mut expired = clock.pause(voter_policy.election_ms * 20);
+        let mut expired = clock.pause(voter_policy.change_ms());
         loop {
             match call().await {
                 Err(error) if error.is_transient() && (&mut expired).now_or_never().is_none() => {

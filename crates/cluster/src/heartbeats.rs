@@ -1,9 +1,9 @@
 //! Sends the leader's heartbeats.
 //!
-//! Openraft has one setting for both the pause between two heartbeats and the time for which it
-//! waits for an answer. If a majority takes longer, the leader accepts no input, and nobody replaces
-//! it, because the heartbeats still arrive. So the engine gets the longest setting that it allows,
-//! and this task asks for each heartbeat.
+//! Openraft uses one setting as both the pause between heartbeats and the timeout for their
+//! answers. If a majority answers after that timeout, the leader accepts no input. The followers
+//! still receive heartbeats, so they elect no other leader. `Config::engine` therefore sets the
+//! longest timeout that Openraft allows, and this task triggers each heartbeat.
 
 use crate::{Replicated, role::Engine};
 use openraft::{ServerState, async_runtime::watch::WatchReceiver};

@@ -74,8 +74,6 @@ struct MemberRecord {
     processes: Vec<u64>,
     /// When it last answered a request.
     answered: Option<Instant>,
-    /// When this node first missed an answer of it.
-    missed: Option<Instant>,
 }
 
 /// What a member is known to have made durable.
@@ -89,12 +87,15 @@ struct DurableState {
 
 /// One record for each member.
 #[derive(Default)]
-pub(crate) struct MemberHistory(Mutex<BTreeMap<PublicKey, MemberRecord>>);
+pub(crate) struct MemberHistory {
+    records: Mutex<BTreeMap<PublicKey, MemberRecord>>,
+    leads_since: Mutex<Option<Instant>>,
+}
 
 impl MemberHistory {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PublicKey, MemberRecord>> {
         // No code that holds the lock can panic in the middle of a change.
-        lock(&self.0)
+        lock(&self.records)
     }
 
     /// Records that a member made entries durable for the leader with this vote.
@@ -119,10 +120,14 @@ impl MemberHistory {
         self.lock().get(member)?.answered.map(|at| at.elapsed())
     }
 
-    /// How long this node has waited for the first answer of a member. The first call starts the
-    /// wait.
-    pub(crate) fn wait_for_first_answer(&self, member: PublicKey) -> Duration {
-        self.lock().entry(member).or_default().missed.get_or_insert_with(Instant::now).elapsed()
+    /// Records that this node begins to lead. Only from now on does it ask every member regularly.
+    pub(crate) fn begin_to_lead(&self) {
+        *lock(&self.leads_since) = Some(Instant::now());
+    }
+
+    /// How long ago this node last began to lead.
+    pub(crate) fn time_as_leader(&self) -> Duration {
+        lock(&self.leads_since).map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Compares the state that a member reports with what it had confirmed before. `vote` is the

@@ -143,11 +143,11 @@ impl<M: Replicated> LogClient<M> {
         for candidate in &mut all {
             candidate.leaving = Some(candidate.key) == leaving;
         }
+        let (history, replace_ms) = (&self.wire.member_history, self.voter_policy.replace_ms);
+        let is_new_leader = history.time_as_leader() <= Duration::from_millis(replace_ms);
         let may_stay = |key: &PublicKey| {
-            let history = &self.wire.member_history;
-            let silence = silent_ms(history, metrics, &Member(*key))
-                .map_or_else(|| history.wait_for_first_answer(*key), Duration::from_millis);
-            silence <= Duration::from_millis(self.voter_policy.replace_ms)
+            let silent = silent_ms(history, metrics, &Member(*key));
+            is_new_leader || silent.is_some_and(|ms| ms <= replace_ms)
         };
         let by = (self.voter_policy.max_voters, &*self.voter_policy.domains);
         let wanted = voters::choose(&all, self.wire.me, by, may_stay);
@@ -220,22 +220,24 @@ impl<M: Replicated> LogClient<M> {
             .transfer_leader(Member(best))
             .await
             .map_err(|_| self.failure.error())?;
-        let transferred = role.wait_for(|role| !matches!(role, Role::Leads(_)));
-        // If the engine's one request does not arrive in time, the others elect a leader themselves.
-        let time_limit = Duration::from_millis(self.voter_policy.election_ms * 20);
-        match tokio::time::timeout(time_limit, transferred).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(self.failure.error()),
-            Err(_) => {
-                Err(Error::Members(format!("{best} did not begin to lead in time; try again")))
-            }
+        // The engine asks the next leader only once. If that request is late, the others hold an
+        // election, which any of them may win.
+        let ended = role.wait_for(|role| matches!(role, Role::Follows(Some(_)) | Role::Stopped));
+        let time_limit = Duration::from_millis(self.voter_policy.change_ms());
+        let Ok(ended) = tokio::time::timeout(time_limit, ended).await else {
+            return Err(Error::Members(format!("{best} did not begin to lead in time; try again")));
+        };
+        match ended.map(|role| *role) {
+            Ok(Role::Follows(leader)) if to.is_none() || leader == to => Ok(()),
+            Ok(Role::Follows(leader)) => Err(Error::NotLeader { leader }),
+            _ => Err(self.failure.error()),
         }
     }
 
     /// Removes a member when no other change is in progress. It gives up after a while, because the
     /// caller no longer expects a late removal.
     pub(crate) async fn remove(&self, node: PublicKey) -> Result<(), Error> {
-        let expired = self.clock.pause(self.voter_policy.election_ms * 20);
+        let expired = self.clock.pause(self.voter_policy.change_ms());
         let mut expired = std::pin::pin!(expired);
         for _ in 0..REMOVE_ATTEMPTS {
             match self.try_to_remove(node).await {

@@ -19,6 +19,13 @@ pub(crate) struct VoterPolicy {
     pub(crate) election_ms: u64,
 }
 
+impl VoterPolicy {
+    /// How long a caller waits for a change of the leader or the members: several elections.
+    pub(crate) fn change_ms(&self) -> u64 {
+        self.election_ms * 20
+    }
+}
+
 /// A member that may become or stay a voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct VoterCandidate {

@@ -2,7 +2,7 @@
 
 use super::{
     key,
-    test_cluster::{TestCluster, until},
+    test_cluster::{Member, TestCluster, until},
     test_log::TestLog,
     test_machine::Input,
 };
@@ -16,7 +16,12 @@ use std::{
     sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::{io::duplex, sync::mpsc, task::JoinSet, time::Instant};
+use tokio::{
+    io::duplex,
+    sync::mpsc,
+    task::JoinSet,
+    time::{Instant, timeout},
+};
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
 const BYTES_PER_S: u32 = 20_000_000 / 8;
@@ -28,18 +33,18 @@ const WINDOW: usize = 512;
 /// One direction of the link, shared by all streams.
 #[derive(Clone)]
 struct Direction {
-    free: Arc<Mutex<Instant>>,
+    free_at: Arc<Mutex<Instant>>,
     delay: Duration,
 }
 
 impl Direction {
     fn new(delay: Duration) -> Self {
-        Self { free: Arc::new(Mutex::new(Instant::now())), delay }
+        Self { free_at: Arc::new(Mutex::new(Instant::now())), delay }
     }
 
     /// When data of this size arrives that is sent now.
     fn carry(&self, bytes: usize) -> Instant {
-        let mut free = self.free.lock().unwrap();
+        let mut free = self.free_at.lock().unwrap();
         let time = Duration::from_secs(1) * u32::try_from(bytes).unwrap() / BYTES_PER_S;
         *free = (*free).max(Instant::now()) + time;
         *free + self.delay
@@ -175,26 +180,37 @@ async fn a_member_behind_a_slow_link_catches_up_without_an_election() {
     assert_eq!(members[0].cluster.status().term, term, "nobody else had to lead");
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_leader_works_although_every_answer_takes_longer_than_the_pause_between_heartbeats() {
-    let config = Config::default();
-    let delay_ms = config.heartbeat_ms * 3 / 4;
-    let test_cluster = TestCluster::with(config);
-    let slow = SlowStreams::new(&test_cluster, 1, delay_ms);
+/// Three voters. The first one leads, and has this delay each way.
+async fn with_distant_leader(test_cluster: &TestCluster, delay_ms: u64) -> [Member; 3] {
+    let slow = SlowStreams::new(test_cluster, 1, delay_ms);
     let begin = Begin::Found { name: "home".into() };
     let founder = test_cluster.start_over(slow, 1, begin, TestLog::new()).await;
-    let members = [founder, test_cluster.join(2).await, test_cluster.join(3).await];
+    let joining = async { [founder, test_cluster.join(2).await, test_cluster.join(3).await] };
+    let members = timeout(Duration::from_secs(60), joining).await.expect("the others join");
     until(&members, || members.iter().all(|member| member.voters() == 3)).await;
-    let term = members[0].cluster.status().term;
-    for _ in 0..5 {
-        // At rest, only the answers to heartbeats show the leader that it has a majority.
-        tokio::time::sleep(Duration::from_secs(3)).await;
-        members[0].cluster.propose(Input::Text("x".into())).await.unwrap();
-    }
-    assert_eq!(members[0].cluster.status().term, term);
+    members
+}
 
-    // The link is too slow for the engine's request to the next leader.
+#[tokio::test(start_paused = true)]
+async fn a_leader_works_although_answers_take_longer_than_the_pause_between_heartbeats() {
+    for delay_ms in [55, 75, 100] {
+        let test_cluster = TestCluster::with(Config::default());
+        let members = with_distant_leader(&test_cluster, delay_ms).await;
+        let term = members[0].cluster.status().term;
+        for number in 0..3 {
+            // At rest, only the answers to heartbeats show the leader that it has a majority.
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            members[0].add(number).await;
+        }
+        assert_eq!(members[0].cluster.status().term, term, "{delay_ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_ends_with_a_new_leader_although_the_engine_gives_up_on_its_request() {
+    let test_cluster = TestCluster::with(Config::default());
+    let members = with_distant_leader(&test_cluster, 75).await;
     members[0].cluster.transfer_leadership(None).await.unwrap();
-    members[0].add(7).await;
-    assert_ne!(members[0].cluster.leader(), Some(key(1)));
+    let leader = members[0].cluster.leader();
+    assert!(leader.is_some_and(|leader| leader != key(1)), "{leader:?}");
 }

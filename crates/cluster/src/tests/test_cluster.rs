@@ -23,8 +23,7 @@ use std::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-/// The time of tokio. Tests that depend on who leads pause it, so that a busy machine causes no
-/// election.
+/// Tokio's clock. Many tests pause it, so that a busy machine causes no election.
 pub(super) struct TestClock(Instant);
 
 /// Timeout for every condition.
@@ -456,6 +455,7 @@ async fn a_voter_that_the_leader_has_never_heard_is_replaced() {
     members.push(test_cluster.join(4).await);
     members[3].add(100).await;
     until(&members, || members.iter().all(|member| member.added().contains(&100))).await;
+    // All members restart except voter 3.
     let logs = [1, 2, 4].map(|n| (n, members[usize::from(n) - 1].log.fork()));
     members.clear();
     for (n, log) in logs {

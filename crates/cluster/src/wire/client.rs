@@ -38,6 +38,8 @@ use tokio::{sync::mpsc, time::Instant};
 const MAX_PENDING: usize = 64;
 /// Pause before a member is contacted again that did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Tokio's timers that are this far apart expire in order.
+const TIMER_STEP: Duration = Duration::from_millis(1);
 
 /// Creates the engine's clients.
 pub(crate) struct Peers {
@@ -96,6 +98,26 @@ impl Peer {
             self.failed = Some(Instant::now());
             self.request_failed(e)
         })
+    }
+
+    /// Returns a stream for appends. The engine cancels a heartbeat after `timeout`, and a stream
+    /// whose answer is pending then is lost. So if the opening took much of that time, this
+    /// function lets the rest pass and leaves the stream to the next heartbeat.
+    async fn stream_for_appends(
+        &mut self,
+        timeout: Duration,
+    ) -> Result<MemberStream, RPCError<Types>> {
+        let began = Instant::now();
+        let mut idle = self.append_stream.take();
+        if idle.is_none() {
+            self.append_stream = Some(self.open_stream(None).await?);
+            // An opening takes two round trips, and the answer takes one.
+            if began.elapsed() > timeout / 3 {
+                tokio::time::sleep_until(began + timeout + TIMER_STEP).await;
+            }
+            idle = self.append_stream.take();
+        }
+        self.open_stream(idle).await
     }
 
     async fn request(&mut self, request: Request) -> Result<Response, RPCError<Types>> {
@@ -158,7 +180,7 @@ impl RaftNetworkV2<Types> for Peer {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<
         's,
         Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>,
@@ -167,8 +189,7 @@ impl RaftNetworkV2<Types> for Peer {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         async move {
-            let idle = self.append_stream.take();
-            let member_stream = self.open_stream(idle).await?;
+            let member_stream = self.stream_for_appends(option.hard_ttl()).await?;
             let session = Session::begin(self, member_stream, input);
             let answers = stream::unfold(Some(session), |session| async move {
                 let mut session = session?;

@@ -99,7 +99,7 @@ async fn another_relay_replaces_one_that_ends() {
     first.learn_address(&second);
     let (a, b) = (hidden(2, &[&first]), hidden(3, &[&first, &second]));
     meet(&a, &b).await;
-    // Only the first relay can tell `a` of the second one.
+    // `a` must learn of the second relay before the first one, its only source, ends.
     meet(&a, &second).await;
     first.service.shutdown().await.expect("a clean end");
     meet(&a, &b).await;
