@@ -10,7 +10,7 @@ const PURE: [&str; 6] = ["identity", "objects", "protocol", "api", "ledger", "wo
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     setup::targets(project, steps)?;
     formatting(steps)?;
-    other_builds(project, steps)?;
+    guests_and_pure_crates(project, steps)?;
     lints_and_links(steps)?;
     let mut rules = steps.cargo("test --quiet --package xtask --test rules");
     steps.run("project rules", &mut rules)
@@ -22,8 +22,9 @@ pub(crate) fn formatting(steps: &mut Steps) -> anyhow::Result<()> {
     steps.run("formatting (to correct it: cargo xtask fix)", &mut format)
 }
 
-/// Checks the crates outside of the workspace, and that the pure crates build without a system.
-pub(crate) fn other_builds(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+/// Checks formatting and lints of the guests and the fuzz target, and that the pure crates build
+/// without an operating system.
+pub(crate) fn guests_and_pure_crates(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     for guest in guests::rust_crates(project)? {
         let mut format = steps.cargo("fmt --check");
         steps.run("formatting of a guest", format.current_dir(&guest))?;

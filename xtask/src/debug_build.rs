@@ -6,14 +6,15 @@ use std::path::PathBuf;
 /// Cargo's options for the build of the demonstration, the examples and single tests. It is quick
 /// after a change.
 pub(crate) const PLAIN: &str = "--locked --workspace";
-/// Cargo's options for the build of all tests, which fails on a lint. Its tests run faster.
+/// Cargo's options for a run of all tests. This build fails on a lint warning, and optimises the
+/// busiest crates.
 pub(crate) const LINTED: &str =
     "--locked --workspace --config build.rustc-workspace-wrapper='xtask/compile-and-lint'";
 
 /// Builds the program and returns its path.
 pub(crate) fn build(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> {
     // With the workspace and any test, cargo gives the libraries the features that they have in
-    // `cargo xtask test`, so nothing is built twice. `rules` is a small test.
+    // `cargo xtask test`, so no library is built twice. `rules` is a small test.
     let mut build = steps.cargo(&format!("build {PLAIN} --bin polity --test rules"));
     steps.run("polity", &mut build)?;
     Ok(project.debug_polity())

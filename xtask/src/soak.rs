@@ -73,7 +73,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
     }
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
-    // `--workspace` selects the same features as `cargo xtask test`, so cargo reuses its build.
+    // With `--workspace`, cargo reuses the build of `cargo xtask test NAME`.
     let (mut test, title, option) = match scenario {
         Scenario::Kills(kills) => {
             let mut test = steps.cargo("test --locked --workspace --test processes --");

@@ -3,6 +3,7 @@
 use crate::project::{Project, cargo};
 use anyhow::{Context as _, bail, ensure};
 use std::{
+    borrow::Cow,
     ffi::OsStr,
     path::{Path, PathBuf},
     process::{Command, ExitStatus, Stdio},
@@ -107,7 +108,8 @@ impl Steps {
     /// A cargo command with the words of `line` as arguments.
     pub(crate) fn cargo(&self, line: &str) -> Command {
         let mut command = self.command(cargo());
-        command.args(line.split_whitespace());
+        // The variable would take the place of `xtask/compile-and-lint`.
+        command.args(line.split_whitespace()).env_remove("RUSTC_WORKSPACE_WRAPPER");
         command
     }
 
@@ -197,5 +199,9 @@ fn command_line(command: &Command) -> String {
     } else {
         words.insert(0, command.get_program().to_string_lossy());
     }
-    words.join(" ")
+    let quoted = |word: Cow<str>| match word.contains([' ', '\'', '*']) {
+        true => format!("'{}'", word.replace('\'', r"'\''")),
+        false => word.into_owned(),
+    };
+    words.into_iter().map(quoted).collect::<Vec<_>>().join(" ")
 }

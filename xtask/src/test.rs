@@ -17,7 +17,7 @@ use std::{path::PathBuf, process::Command, thread};
 /// Variables that tell the tests where their tools are.
 type Environment = Vec<(&'static str, PathBuf)>;
 
-/// Without these options cargo would also build the examples, which takes a minute.
+/// Leaves out the examples, which would add a minute to `cargo xtask test NAME`.
 const TESTS: &str = "--lib --bins --tests";
 
 /// Runs everything that the continuous integration runs. With `names`, it runs only the Rust tests
@@ -47,7 +47,7 @@ fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     };
     // Tests of whole nodes often wait for timeouts and disks, and the checks use that time.
     steps.side_by_side(tests, Priority::Lowest, |steps| {
-        check::other_builds(project, steps)?;
+        check::guests_and_pure_crates(project, steps)?;
         let mut examples = steps.cargo(&format!("test {LINTED} --doc --quiet"));
         steps.run("examples in the documentation", &mut examples)
     })
