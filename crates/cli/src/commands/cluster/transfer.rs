@@ -22,10 +22,11 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let api = connect::node(&context.data()?)?;
     let cluster = api.cluster().await?;
-    let to = args.node.map(|wanted| member(&cluster, &wanted));
-    api.manage(ClusterChange::HandOver { to: to.transpose()? }).await?;
-    let leader = api.cluster().await?.leader;
-    let leads = leader.map_or("Another machine".to_string(), text::short_id);
+    let to = args.node.map(|wanted| member(&cluster, &wanted)).transpose()?;
+    api.manage(ClusterChange::HandOver { to }).await?;
+    // This machine may not know the new leader yet, even if it is the one.
+    let leader = to.or(api.cluster().await?.leader);
+    let leads = leader.map_or("A different machine".to_string(), text::short_id);
     context.out.print_message(format!("{leads} leads now."));
     Ok(Exit::Success)
 }
