@@ -49,6 +49,7 @@ mod snapshot;
 mod store;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod voters;
 mod wire;
 

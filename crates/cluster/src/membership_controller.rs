@@ -1,5 +1,4 @@
-//! The leader's control of the membership: it chooses the voters, removes members, and transfers
-//! leadership.
+//! The leader's control of the membership: it chooses the voters, and removes members.
 
 use crate::{
     Error, Replicated,
@@ -31,10 +30,10 @@ const MAX_LAG_ENTRIES: u64 = 2_000;
 /// Attempts to remove a member while other changes come first.
 const REMOVE_ATTEMPTS: u32 = 32;
 
-type Metrics = RaftMetrics<crate::engine::Types>;
+pub(crate) type Metrics = RaftMetrics<crate::engine::Types>;
 
 /// The members, as the leader knows them.
-fn candidates(
+pub(crate) fn candidates(
     member_history: &MemberHistory,
     metrics: &Metrics,
     me: Member,
@@ -67,15 +66,22 @@ pub(crate) fn is_at_rest(metrics: &Metrics) -> bool {
 }
 
 /// How long ago a member last answered the leader: a heartbeat or any other request.
+pub(crate) fn silence(
+    member_history: &MemberHistory,
+    metrics: &Metrics,
+    member: &Member,
+) -> Option<Duration> {
+    let beats = metrics.heartbeat.as_ref()?;
+    let beat = beats.get(member).and_then(|beat| Some(beat.as_ref()?.elapsed()));
+    beat.into_iter().chain(member_history.silence(&member.0)).min()
+}
+
 pub(crate) fn silent_ms(
     member_history: &MemberHistory,
     metrics: &Metrics,
     member: &Member,
 ) -> Option<u64> {
-    let beats = metrics.heartbeat.as_ref()?;
-    let beat = beats.get(member).and_then(|beat| Some(beat.as_ref()?.elapsed()));
-    let silence = beat.into_iter().chain(member_history.silence(&member.0)).min()?;
-    u64::try_from(silence.as_millis()).ok()
+    u64::try_from(silence(member_history, metrics, member)?.as_millis()).ok()
 }
 
 /// Checks the voters while this node leads, until the cluster ends.
@@ -174,63 +180,6 @@ impl<M: Replicated> LogClient<M> {
             )) => Error::UnderWay,
             RaftError::APIError(other) => Error::Members(other.to_string()),
             RaftError::Fatal(_) => self.failure.error(),
-        }
-    }
-
-    /// Makes another member the leader: `to`, or the one with the most entries.
-    pub(crate) async fn transfer_leadership(&self, to: Option<PublicKey>) -> Result<(), Error> {
-        match self.leads() {
-            Ok(_) => {}
-            Err(Error::NotLeader { leader: Some(leader) }) if leader != self.wire.me => {
-                if to == Some(leader) {
-                    return Ok(());
-                }
-                return self.request_change(leader, &Request::HandOver { to }).await;
-            }
-            Err(error) => return Err(error),
-        }
-        let metrics = self.engine.metrics().borrow_watched().clone();
-        let all = candidates(
-            &self.wire.member_history,
-            &metrics,
-            self.me(),
-            self.voter_policy.silence_ms,
-        );
-        let has =
-            |key: &PublicKey| metrics.replication.as_ref().and_then(|a| *a.get(&Member(*key))?);
-        let best = match to {
-            Some(to) if to == self.wire.me => return Ok(()),
-            Some(to) => match all.iter().find(|candidate| candidate.key == to) {
-                Some(candidate) if candidate.votes && candidate.ready => to,
-                Some(candidate) if candidate.votes => {
-                    return Err(Error::Members(format!("{to} does not answer, or lags behind")));
-                }
-                _ => return Err(Error::Members(format!("{to} is no voter of this cluster"))),
-            },
-            None => {
-                let ready = all.iter().filter(|c| c.votes && c.ready && c.key != self.wire.me);
-                let best = ready.max_by_key(|candidate| has(&candidate.key));
-                best.map(|candidate| candidate.key)
-                    .ok_or_else(|| Error::Members("no other voter is there to lead".to_string()))?
-            }
-        };
-        let mut role = self.role.clone();
-        self.engine
-            .trigger()
-            .transfer_leader(Member(best))
-            .await
-            .map_err(|_| self.failure.error())?;
-        // The engine asks the next leader only once. If that request is late, the others hold an
-        // election, which any of them may win.
-        let ended = role.wait_for(|role| matches!(role, Role::Follows(Some(_)) | Role::Stopped));
-        let time_limit = Duration::from_millis(self.voter_policy.change_ms());
-        let Ok(ended) = tokio::time::timeout(time_limit, ended).await else {
-            return Err(Error::Members(format!("{best} did not begin to lead in time; try again")));
-        };
-        match ended.map(|role| *role) {
-            Ok(Role::Follows(leader)) if to.is_none() || leader == to => Ok(()),
-            Ok(Role::Follows(leader)) => Err(Error::NotLeader { leader }),
-            _ => Err(self.failure.error()),
         }
     }
 
@@ -337,7 +286,11 @@ impl<M: Replicated> LogClient<M> {
         changed.map(drop).map_err(|error| self.change_error(error))
     }
 
-    async fn request_change(&self, leader: PublicKey, request: &Request) -> Result<(), Error> {
+    pub(crate) async fn request_change(
+        &self,
+        leader: PublicKey,
+        request: &Request,
+    ) -> Result<(), Error> {
         match self.request(leader, request).await? {
             Response::Managed => Ok(()),
             Response::NotLeader { leader } => Err(Error::NotLeader { leader }),

@@ -17,6 +17,7 @@ mod test_cluster;
 mod test_log;
 mod test_machine;
 mod ticks;
+mod transfer;
 mod untrusted_peers;
 pub(crate) mod watch;
 

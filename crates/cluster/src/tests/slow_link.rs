@@ -181,7 +181,7 @@ async fn a_member_behind_a_slow_link_catches_up_without_an_election() {
 }
 
 /// Three voters. The first one leads, and has this delay each way.
-async fn with_distant_leader(test_cluster: &TestCluster, delay_ms: u64) -> [Member; 3] {
+pub(super) async fn with_distant_leader(test_cluster: &TestCluster, delay_ms: u64) -> [Member; 3] {
     let slow = SlowStreams::new(test_cluster, 1, delay_ms);
     let begin = Begin::Found { name: "home".into() };
     let founder = test_cluster.start_over(slow, 1, begin, TestLog::new()).await;
@@ -204,13 +204,4 @@ async fn a_leader_works_although_answers_take_longer_than_the_pause_between_hear
         }
         assert_eq!(members[0].cluster.status().term, term, "{delay_ms} ms");
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_transfer_ends_with_a_new_leader_although_the_engine_gives_up_on_its_request() {
-    let test_cluster = TestCluster::with(Config::default());
-    let members = with_distant_leader(&test_cluster, 75).await;
-    members[0].cluster.transfer_leadership(None).await.unwrap();
-    let leader = members[0].cluster.leader();
-    assert!(leader.is_some_and(|leader| leader != key(1)), "{leader:?}");
 }

@@ -1,0 +1,94 @@
+//! Transfers leadership to another member.
+
+use crate::{
+    Error, Replicated,
+    engine::Member,
+    log_client::LogClient,
+    membership_controller::{Metrics, candidates, silence},
+    role::Role,
+    wire::Request,
+};
+use identity::PublicKey;
+use openraft::async_runtime::watch::WatchReceiver;
+use std::{cmp::Reverse, time::Duration};
+use tokio::time::{Instant, timeout};
+
+impl<M: Replicated> LogClient<M> {
+    /// Makes another member the leader: `to`, or the one with the most entries.
+    pub(crate) async fn transfer_leadership(&self, to: Option<PublicKey>) -> Result<(), Error> {
+        match self.leads() {
+            Ok(_) if to == Some(self.wire.me) => return Ok(()),
+            Ok(_) => {}
+            Err(Error::NotLeader { leader: Some(leader) }) if leader != self.wire.me => {
+                if to == Some(leader) {
+                    return Ok(());
+                }
+                return self.request_change(leader, &Request::HandOver { to }).await;
+            }
+            Err(error) => return Err(error),
+        }
+        let successor = self.choose_successor(to).await?;
+        let mut role = self.role.clone();
+        let trigger = self.engine.trigger();
+        trigger.transfer_leader(Member(successor)).await.map_err(|_| self.failure.error())?;
+        // The engine asks the next leader only once. If that request is late, the others hold an
+        // election, which any of them may win.
+        let ended = role.wait_for(|role| matches!(role, Role::Follows(Some(_)) | Role::Stopped));
+        let time_limit = Duration::from_millis(self.voter_policy.change_ms());
+        let Ok(ended) = timeout(time_limit, ended).await else {
+            let reason = format!("{successor} did not begin to lead in time; try again");
+            return Err(Error::Members(reason));
+        };
+        match ended.map(|role| *role) {
+            Ok(Role::Follows(leader)) if to.is_none() || leader == to => Ok(()),
+            Ok(Role::Follows(leader)) => Err(Error::NotLeader { leader }),
+            _ => Err(self.failure.error()),
+        }
+    }
+
+    async fn choose_successor(&self, to: Option<PublicKey>) -> Result<PublicKey, Error> {
+        let metrics = self.engine.metrics().borrow_watched().clone();
+        let (history, silence_ms) = (&self.wire.member_history, self.voter_policy.silence_ms);
+        let mut voters = candidates(history, &metrics, Member(self.wire.me), silence_ms);
+        voters.retain(|it| it.votes && it.key != self.wire.me && to.is_none_or(|to| to == it.key));
+        let mut ready: Vec<_> = voters.iter().filter(|it| it.ready).map(|it| it.key).collect();
+        let last_entry =
+            |key| metrics.replication.as_ref().and_then(|all| *all.get(&Member(key))?);
+        ready.sort_by_key(|key| Reverse(last_entry(*key)));
+
+        // A member that has just failed still looks ready. A transfer to it would leave the cluster
+        // without a leader until an election.
+        let successor = self.first_alive(&ready).await?;
+        self.leads()?;
+        successor.ok_or_else(|| {
+            Error::Members(match to {
+                Some(to) if voters.is_empty() => format!("{to} is no voter of this cluster"),
+                Some(to) => format!("{to} does not answer, or lags behind"),
+                None => "no other voter is there to lead".into(),
+            })
+        })
+    }
+
+    /// Sends a heartbeat, and returns the first member in the list that answers.
+    async fn first_alive(&self, members: &[PublicKey]) -> Result<Option<PublicKey>, Error> {
+        let Some(first) = members.first() else { return Ok(None) };
+        let start = Instant::now();
+        let has_answered = |metrics: &Metrics, key: &PublicKey| {
+            let waited = start.elapsed();
+            silence(&self.wire.member_history, metrics, &Member(*key)).is_some_and(|it| it < waited)
+        };
+        self.engine.trigger().heartbeat().await.map_err(|_| self.failure.error())?;
+        let mut metrics = self.engine.metrics();
+        let first_answers = async {
+            while !has_answered(&metrics.borrow_and_update(), first) {
+                metrics.changed().await.map_err(|_| self.failure.error())?;
+            }
+            Ok(Some(*first))
+        };
+        let time_limit = Duration::from_millis(self.voter_policy.silence_ms);
+        timeout(time_limit, first_answers).await.unwrap_or_else(|_| {
+            let metrics = metrics.borrow_watched();
+            Ok(members.iter().find(|key| has_answered(&metrics, key)).copied())
+        })
+    }
+}
