@@ -193,7 +193,7 @@ impl<E: Runtime> EngineApplication<E> for Bridge {
         };
         let leader = convert::public(&context.leader);
         if block.header.network != self.network || block.header.proposer != Some(leader) {
-            tracing::warn!(?leader, "refused a block of another network or proposer");
+            tracing::warn!(leader = %leader.short(), "refused a block of another network or proposer");
             return false;
         }
         match self.parent(ancestry).await {

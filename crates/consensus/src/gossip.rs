@@ -102,7 +102,7 @@ pub(crate) async fn receive_transactions(
                 continue;
             }
             let Some(tx) = bytes.and_then(|bytes| HashedTx::decode(bytes).ok()) else {
-                tracing::warn!(?peer, "a validator sent an invalid transaction");
+                tracing::warn!(peer = %convert::public(&peer).short(), "a validator sent an invalid transaction");
                 blocker.block(peer);
                 break;
             };

@@ -325,14 +325,14 @@ impl Streams for Network {
         let parsed = addresses.iter().filter_map(|text| match text.parse::<Multiaddr>() {
             Ok(address) => Some(without_peer(address)),
             Err(error) => {
-                tracing::warn!(?peer, address = %text, %error, "skipped an invalid address");
+                tracing::warn!(peer = %peer.short(), address = %text, %error, "skipped an invalid address");
                 None
             }
         });
         let parsed = parsed.collect();
         if !lock(&self.shared.book).know(peer, parsed, Instant::now()) {
             tracing::warn!(
-                ?peer,
+                peer = %peer.short(),
                 "no room for one more peer to know; raise network.max_known_peers in config.toml"
             );
         }

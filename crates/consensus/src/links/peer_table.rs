@@ -116,7 +116,7 @@ impl PeerTable {
         if peer.blocked.send_replace(true) {
             return;
         }
-        tracing::warn!(peer = ?name, ?offence, "a validator is blocked until this node restarts");
+        tracing::warn!(peer = %name.short(), ?offence, "a validator is blocked until this node restarts");
         self.set_connected(peer, false);
         if let Err(error) = self.events.try_send(Event::Blocked(*name)) {
             tracing::warn!(%error, "an event was dropped");

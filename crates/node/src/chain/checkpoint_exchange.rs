@@ -86,7 +86,7 @@ impl Unusable {
         match self {
             Self::Broken(error) => tracing::debug!(?peer, %error, "the peer gave no checkpoint"),
             Self::Invalid(error) => {
-                tracing::warn!(?peer, %error, "refused a checkpoint");
+                tracing::warn!(peer = %peer.short(), %error, "refused a checkpoint");
                 streams.penalise(peer, Offence::BadContent);
             }
         }

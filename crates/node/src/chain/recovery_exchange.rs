@@ -229,7 +229,7 @@ impl RecoveryExchange {
             .min_by_key(|(_, recovery)| self.chain.has_agreed_to(recovery.id()))?;
         let proven = ProvenValidators::new(self.chain.genesis(), &hand_overs[..=epoch]);
         let proven = proven.inspect_err(|error| {
-            tracing::warn!(?peer, %error, "refused a recovery of the ledger");
+            tracing::warn!(peer = %peer.short(), %error, "refused a recovery of the ledger");
             self.streams.penalise(peer, Offence::BadSignature);
         });
         let validators = proven.ok()?.epochs()[epoch].clone();
