@@ -97,7 +97,8 @@ impl ApiService {
             name: status.name,
             node: self.me(),
             current,
-            leader: status.leader,
+            // A member remembers its leader while too few are connected to elect another one.
+            leader: status.leader.filter(|leader| connected.contains(leader)),
             term: status.term,
             last: status.last,
             committed: status.committed,

@@ -37,10 +37,9 @@ fn show(cluster: &ClusterInfo) -> String {
         None => "none: jobs wait until most of the machines that vote are connected".into(),
     };
     let ahead = cluster.last.saturating_sub(cluster.committed);
-    let mut log =
-        format!("{} entries in term {}", text::format_number(cluster.committed), cluster.term);
+    let mut log = format!("{} entries in term {}", text::format_number(cluster.last), cluster.term);
     if ahead > 0 {
-        log += &format!(", {} not agreed yet", text::format_number(ahead));
+        log += &format!(", {} of them not confirmed yet", text::format_number(ahead));
     }
     let mut fields = vec![
         ("cluster", format!("{}\n{}", cluster.name, cluster.id)),
@@ -68,7 +67,9 @@ fn show(cluster: &ClusterInfo) -> String {
     let fields = out::fields(&fields);
     let behind = cluster.left_behind.as_ref().map(|why| text::wrap_sentences(why) + "\n");
     let behind = behind.unwrap_or_default();
-    let change = if cluster.at_rest { "" } else { "A machine is being added or removed.\n" };
+    // After its start, a member learns only from a leader that the last change is complete.
+    let is_changing = !cluster.at_rest && cluster.leader.is_some();
+    let change = if is_changing { "A machine is being added or removed.\n" } else { "" };
     format!("{fields}{behind}{change}\n{}", members::table(cluster))
 }
 

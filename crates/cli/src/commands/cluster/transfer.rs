@@ -2,8 +2,9 @@
 
 use super::{super::Context, member};
 use crate::connect;
-use api::{ClusterApi, ClusterChange};
+use api::{ClusterApi, ClusterChange, ClusterInfo};
 use client::{exit::Exit, failure::Failure, text};
+use identity::PublicKey;
 
 const AFTER: &str = "\
 Examples:
@@ -26,7 +27,37 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     api.manage(ClusterChange::HandOver { to }).await?;
     // This machine may not know the new leader yet, even if it is the one.
     let leader = to.or(api.cluster().await?.leader);
-    let leads = leader.map_or("A different machine".to_string(), text::short_id);
-    context.out.print_message(format!("{leads} leads now."));
+    context.out.print_message(describe_result(&cluster, leader));
     Ok(Exit::Success)
+}
+
+fn describe_result(before: &ClusterInfo, leader: Option<PublicKey>) -> String {
+    let Some(leader) = before.members.iter().find(|member| Some(member.node) == leader) else {
+        return "A different machine leads now.".into();
+    };
+    let when = if before.leader == Some(leader.node) { "already" } else { "now" };
+    let leads = format!("{} leads {when}.", text::short_id(leader.node));
+    match &leader.cordon {
+        Some(reason) => format!("{leads} It is cordoned ({reason}), so it gets no new tasks."),
+        None => leads,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::tests::world::World;
+    use futures::FutureExt;
+
+    #[test]
+    fn the_result_says_whether_the_leader_changed_and_whether_it_is_cordoned() {
+        let mut cluster = World::new().polity.cluster().now_or_never().unwrap().unwrap();
+        cluster.members[2].cordon = Some("new kernel".into());
+        let texts = cluster.members.iter().map(|member| {
+            describe_result(&cluster, Some(member.node)).replace(&text::short_id(member.node), "X")
+        });
+        let cordoned = "X leads now. It is cordoned (new kernel), so it gets no new tasks.";
+        assert_eq!(texts.collect::<Vec<_>>(), ["X leads already.", "X leads now.", cordoned]);
+        assert_eq!(describe_result(&cluster, None), "A different machine leads now.");
+    }
 }
