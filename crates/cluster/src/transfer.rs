@@ -11,21 +11,27 @@ use crate::{
 use identity::PublicKey;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::{cmp::Reverse, time::Duration};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 impl<M: Replicated> LogClient<M> {
     /// Makes another member the leader: `to`, or the one with the most entries.
     pub(crate) async fn transfer_leadership(&self, to: Option<PublicKey>) -> Result<(), Error> {
         match self.leads() {
-            Ok(_) if to == Some(self.wire.me) => return Ok(()),
-            Ok(_) => {}
             Err(Error::NotLeader { leader: Some(leader) }) if leader != self.wire.me => {
                 if to == Some(leader) {
                     return Ok(());
                 }
-                return self.request_change(leader, &Request::HandOver { to }).await;
+                self.request_change(leader, &Request::HandOver { to }).await
             }
-            Err(error) => return Err(error),
+            _ => self.transfer_own_leadership(to).await,
+        }
+    }
+
+    /// Fails unless this node leads. A request that arrives twice so cannot move the lead twice.
+    pub(crate) async fn transfer_own_leadership(&self, to: Option<PublicKey>) -> Result<(), Error> {
+        self.leads()?;
+        if to == Some(self.wire.me) {
+            return Ok(());
         }
         let successor = self.choose_successor(to).await?;
         let mut role = self.role.clone();
@@ -41,6 +47,7 @@ impl<M: Replicated> LogClient<M> {
         };
         match ended.map(|role| *role) {
             Ok(Role::Follows(leader)) if to.is_none() || leader == to => Ok(()),
+            // Another member has won. The error is transient, so the caller tries again.
             Ok(Role::Follows(leader)) => Err(Error::NotLeader { leader }),
             _ => Err(self.failure.error()),
         }
@@ -59,6 +66,7 @@ impl<M: Replicated> LogClient<M> {
         // A member that has just failed still looks ready. A transfer to it would leave the cluster
         // without a leader until an election.
         let successor = self.first_alive(&ready).await?;
+        // This node may have lost the lead while it waited.
         self.leads()?;
         successor.ok_or_else(|| {
             Error::Members(match to {
@@ -69,7 +77,8 @@ impl<M: Replicated> LogClient<M> {
         })
     }
 
-    /// Sends a heartbeat, and returns the first member in the list that answers.
+    /// Sends a heartbeat and waits for the answer of the first member. If there is none, it returns
+    /// the next member in the list that has answered.
     async fn first_alive(&self, members: &[PublicKey]) -> Result<Option<PublicKey>, Error> {
         let Some(first) = members.first() else { return Ok(None) };
         let start = Instant::now();
@@ -79,16 +88,15 @@ impl<M: Replicated> LogClient<M> {
         };
         self.engine.trigger().heartbeat().await.map_err(|_| self.failure.error())?;
         let mut metrics = self.engine.metrics();
-        let first_answers = async {
-            while !has_answered(&metrics.borrow_and_update(), first) {
-                metrics.changed().await.map_err(|_| self.failure.error())?;
-            }
-            Ok(Some(*first))
-        };
-        let time_limit = Duration::from_millis(self.voter_policy.silence_ms);
-        timeout(time_limit, first_answers).await.unwrap_or_else(|_| {
-            let metrics = metrics.borrow_watched();
-            Ok(members.iter().find(|key| has_answered(&metrics, key)).copied())
-        })
+        // A member that forwards the request waits for four election timeouts.
+        let deadline = start + Duration::from_millis(self.voter_policy.election_ms * 3);
+        let must_wait =
+            |metrics: &Metrics| metrics.state.is_leader() && !has_answered(metrics, first);
+        while must_wait(&metrics.borrow_and_update()) {
+            let Ok(changed) = timeout_at(deadline, metrics.changed()).await else { break };
+            changed.map_err(|_| self.failure.error())?;
+        }
+        let metrics = metrics.borrow_watched();
+        Ok(members.iter().find(|key| has_answered(&metrics, key)).copied())
     }
 }

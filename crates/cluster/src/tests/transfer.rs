@@ -37,8 +37,10 @@ async fn a_member_that_just_failed_is_not_chosen() {
         until(&members, all_have_all_entries).await;
         // Among members with the same entries, the lowest key is chosen.
         test_cluster.part(&[2], &[1, 3, 4, 5]);
-        members[0].cluster.transfer_leadership(None).await.unwrap();
-        assert_eq!(members[0].cluster.leader(), Some(key(3)), "seed {seed}");
+        let term = members[0].cluster.status().term;
+        members[4].cluster.transfer_leadership(None).await.unwrap();
+        let after = members[0].cluster.status();
+        assert_eq!((after.leader, after.term), (Some(key(3)), term + 1), "seed {seed}");
     }
 }
 

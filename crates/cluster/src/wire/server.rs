@@ -263,7 +263,7 @@ impl<M: Replicated> Server<M> {
                 reason: format!("{peer} is no member of this cluster: polity cluster add"),
             },
             Request::Propose { input } => self.propose(peer, input).await,
-            Request::HandOver { to } => managed(self.log_client.transfer_leadership(to).await),
+            Request::HandOver { to } => managed(self.log_client.transfer_own_leadership(to).await),
             Request::Remove { node } => managed(self.log_client.remove(node).await),
             Request::LetIn { node } => managed(self.log_client.allow_rejoin(node).await),
             Request::ReadIndex => match self.log_client.read_index_here().await {

@@ -76,6 +76,9 @@ impl ApiService {
         // time.
         let status = self.home.cluster.status();
         let connected = self.connected_nodes();
+        let voters = status.members.iter().filter(|member| member.votes);
+        let connected_voters = voters.clone().filter(|voter| connected.contains(&voter.node));
+        let has_majority = connected_voters.count() > voters.count() / 2;
         let mut member = |member: cluster::MemberStatus| {
             let load = loads.remove(&member.node).unwrap_or_default();
             MemberInfo {
@@ -97,8 +100,8 @@ impl ApiService {
             name: status.name,
             node: self.me(),
             current,
-            // A member remembers its leader while too few are connected to elect another one.
-            leader: status.leader.filter(|leader| connected.contains(leader)),
+            // Without a majority a member still remembers its last leader.
+            leader: status.leader.filter(|leader| has_majority || connected.contains(leader)),
             term: status.term,
             last: status.last,
             committed: status.committed,

@@ -67,7 +67,7 @@ fn show(cluster: &ClusterInfo) -> String {
     let fields = out::fields(&fields);
     let behind = cluster.left_behind.as_ref().map(|why| text::wrap_sentences(why) + "\n");
     let behind = behind.unwrap_or_default();
-    // After its start, a member learns only from a leader that the last change is complete.
+    // After a restart, `at_rest` is false until a leader confirms the last change.
     let is_changing = !cluster.at_rest && cluster.leader.is_some();
     let change = if is_changing { "A machine is being added or removed.\n" } else { "" };
     format!("{fields}{behind}{change}\n{}", members::table(cluster))

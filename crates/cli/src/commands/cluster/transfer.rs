@@ -26,7 +26,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let to = args.node.map(|wanted| member(&cluster, &wanted)).transpose()?;
     api.manage(ClusterChange::HandOver { to }).await?;
     // This machine may not know the new leader yet, even if it is the one.
-    let leader = to.or(api.cluster().await?.leader);
+    let known = api.cluster().await?.leader;
+    let leader = to.or(known.filter(|_| known != cluster.leader));
     context.out.print_message(describe_result(&cluster, leader));
     Ok(Exit::Success)
 }
