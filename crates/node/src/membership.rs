@@ -49,7 +49,7 @@ pub(crate) async fn start_cluster(
         log,
         clock: startup.clock.clone(),
         streams: streams.clone(),
-        admits: Arc::new(move |node| ledger.compare_owners(&me, node)),
+        admits: Arc::new(move |node| ledger.has_same_owner_if_known(&me, node)),
         life: u64::from_be_bytes(random),
     };
     Ok(cluster::start(parts).await?)

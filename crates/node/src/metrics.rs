@@ -141,7 +141,7 @@ impl Metrics {
         let age_ms = now.since_ms(tip.time);
         let age = ("polity_ledger_age_seconds", "Time since the last final block was proposed");
         text.gauge(age, seconds(age_ms * 1_000));
-        let sync = chain.peer_heights().sync(&BTreeSet::new());
+        let sync = chain.peer_heights().sync_status(&BTreeSet::new());
         let behind =
             ("polity_ledger_behind_blocks", "Final blocks that others have and this node lacks");
         text.gauge(behind, sync.tip.0.saturating_sub(tip.height.0));

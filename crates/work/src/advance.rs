@@ -88,7 +88,7 @@ fn next(record: &JobRecord, task: TaskIndex) -> NextStep {
     }
     // During a dispute the replicas decide nothing, so fewer of them are enough.
     if live.len() < record.goal(task, attempts) && !attempts.dissent {
-        return if attempts.hopeless {
+        return if attempts.lacks_candidates_for_ever {
             NextStep::End(NotAgreed::NoCandidates)
         } else {
             NextStep::Wait

@@ -104,7 +104,8 @@ pub struct Work {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
     additions: BTreeMap<JobId, JobId>,
     /// Tasks that have too few replicas and no candidate that could be asked now.
-    short: BTreeSet<(JobId, TaskIndex)>,
+    #[serde(rename = "short")]
+    tasks_lacking_candidates: BTreeSet<(JobId, TaskIndex)>,
     finished: VecDeque<Summary>,
     counts: Counts,
     /// The number of assignments to jobs so far.
@@ -153,7 +154,7 @@ impl Work {
             timers: Timers::default(),
             jobs: BTreeMap::new(),
             additions: BTreeMap::new(),
-            short: BTreeSet::new(),
+            tasks_lacking_candidates: BTreeSet::new(),
             finished: VecDeque::new(),
             counts: Counts::default(),
             turns: 0,

@@ -7,7 +7,7 @@
 
 use crate::{
     Work,
-    state::{CandidateIndex, Readiness, Replica, Timer, attempt_of},
+    state::{CandidateIndex, Readiness, Replica, Timer, attempt_of, fault_weight},
     step::StepContext,
 };
 use identity::PublicKey;
@@ -40,23 +40,23 @@ impl Work {
         }
         loop {
             if self.is_placed(&job, task) {
-                self.set_short(job, task, false);
+                self.set_lacks_candidates(job, task, false);
                 return;
             }
             if self.is_reassigned(&job, task) {
                 if self.has_candidate(&job, task) {
-                    self.set_short(job, task, false);
+                    self.set_lacks_candidates(job, task, false);
                     return self.reassign(job, task, step);
                 }
                 if self.readmit(job, task, Readmission::Offline) {
                     continue;
                 }
-                self.set_short(job, task, true);
+                self.set_lacks_candidates(job, task, true);
                 return self.wait_for_candidates(job, task, step);
             }
             self.ask_candidates(job, task, step);
             if !self.is_placed(&job, task) && !self.readmit(job, task, Readmission::Offline) {
-                self.set_short(job, task, true);
+                self.set_lacks_candidates(job, task, true);
                 return self.wait_for_candidates(job, task, step);
             }
         }
@@ -70,12 +70,12 @@ impl Work {
         readmission: Readmission,
         step: &mut StepContext<'_>,
     ) {
-        let short = self
+        let lacks_candidates = self
             .jobs
             .get(&job)
             .and_then(|r| r.attempts(task))
-            .is_some_and(|attempts| attempts.short);
-        if short && !self.jobs.get(&job).is_some_and(|record| record.paused) {
+            .is_some_and(|attempts| attempts.lacks_candidates);
+        if lacks_candidates && !self.jobs.get(&job).is_some_and(|record| record.paused) {
             while !self.is_placed(&job, task) && self.readmit(job, task, readmission) {
                 if self.is_reassigned(&job, task) {
                     break;
@@ -119,7 +119,7 @@ impl Work {
             && let Some(history) = self.fleet.history_mut(&node)
         {
             history.lost += 1;
-            history.add_fault(2);
+            history.add_fault(fault_weight::LOST_REPLICA);
         }
         step.event(job, JobEvent::Skipped { task, node, reason });
     }
@@ -215,7 +215,7 @@ impl Work {
         });
         let replica = attempts.replica_mut(attempt);
         replica.live = true;
-        replica.asked = replica.asked.saturating_add(1);
+        replica.assignment_count = replica.assignment_count.saturating_add(1);
         replica.started = step.now;
         replica.no_result = None;
         replica.heartbeat_deadline = None;
@@ -277,7 +277,7 @@ impl Work {
                 .collect()
         };
         // Otherwise an early candidate that never answers would keep all later ones from the task.
-        skipped.sort_by_key(|candidate| record.asked(task, **candidate));
+        skipped.sort_by_key(|candidate| record.assignment_count(task, **candidate));
         let is_allowed = |candidate: &CandidateIndex| {
             let node = record.node(*candidate);
             let Some(reason) = attempts.skips.get(candidate) else { return false };
@@ -351,24 +351,24 @@ impl Work {
         let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task)) else {
             return;
         };
-        attempts.hopeless = hopeless;
+        attempts.lacks_candidates_for_ever = hopeless;
         if retry {
             attempts.retry = Some(due);
             self.timers.set(due, Timer::Retry(job, task));
         }
     }
 
-    fn set_short(&mut self, job: JobId, task: TaskIndex, short: bool) {
+    fn set_lacks_candidates(&mut self, job: JobId, task: TaskIndex, lacks_candidates: bool) {
         let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task)) else {
             return;
         };
-        attempts.short = short;
-        if short {
-            self.short.insert((job, task));
+        attempts.lacks_candidates = lacks_candidates;
+        if lacks_candidates {
+            self.tasks_lacking_candidates.insert((job, task));
             return;
         }
-        attempts.hopeless = false;
-        self.short.remove(&(job, task));
+        attempts.lacks_candidates_for_ever = false;
+        self.tasks_lacking_candidates.remove(&(job, task));
         if let Some(due) = attempts.retry.take() {
             self.timers.remove(due, Timer::Retry(job, task));
         }

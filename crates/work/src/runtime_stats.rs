@@ -1,7 +1,10 @@
 //! Statistics from finished replicas: how long programs take, how fast nodes are, and which answers
 //! came faster than any machine could give them.
 
-use crate::{Work, state::CandidateIndex};
+use crate::{
+    Work,
+    state::{CandidateIndex, fault_weight},
+};
 use identity::PublicKey;
 use protocol::{JobId, TaskIndex, Time};
 
@@ -28,7 +31,7 @@ impl Work {
         let replica = attempts.replica_mut(attempt);
         let took_ms = now.since_ms(replica.started);
         replica.took_ms = Some(took_ms);
-        if replica.asked == 1 {
+        if replica.assignment_count == 1 {
             self.runtime_stats.record(
                 program,
                 self.fleet.class_of(node),
@@ -60,7 +63,7 @@ impl Work {
             && let Some(history) = self.fleet.history_mut(node)
         {
             history.impossible += 1;
-            history.add_fault(4);
+            history.add_fault(fault_weight::IMPOSSIBLE_SPEED);
         }
     }
 

@@ -206,7 +206,7 @@ impl Work {
             self.timers.remove(due, Timer::Straggler(job, task));
         }
         record.tasks_to_reassign.remove(&task);
-        self.short.remove(&(job, task));
+        self.tasks_lacking_candidates.remove(&(job, task));
         step.jobs_to_schedule.append(&mut self.capped);
         if record.draw.as_ref().is_none_or(|draw| draw.barred.is_none()) {
             step.jobs_to_schedule.insert(job);

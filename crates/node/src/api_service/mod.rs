@@ -135,7 +135,7 @@ impl ApiService {
             let key = self.data.owner_key().ok()??.public();
             Some(ledger.owner_of_key(&key).unwrap_or(key))
         };
-        let mut sync = self.home.chain.peer_heights().sync(&connected);
+        let mut sync = self.home.chain.peer_heights().sync_status(&connected);
         sync.lagging.extend(self.validators_yet_to_agree());
         Status {
             node: me,

@@ -228,12 +228,16 @@ impl Chain {
 
     /// Whether two nodes are admitted and belong to one owner.
     pub(crate) fn has_same_owner(&self, one: &PublicKey, other: &PublicKey) -> bool {
-        self.compare_owners(one, other) == Some(true)
+        self.has_same_owner_if_known(one, other) == Some(true)
     }
 
     /// Whether two nodes belong to one owner. `None` if one of them is not admitted, which may only
     /// mean that this node lacks blocks.
-    pub(crate) fn compare_owners(&self, one: &PublicKey, other: &PublicKey) -> Option<bool> {
+    pub(crate) fn has_same_owner_if_known(
+        &self,
+        one: &PublicKey,
+        other: &PublicKey,
+    ) -> Option<bool> {
         let ledger = self.ledger();
         let owner = |node: &PublicKey| ledger.roster().node(node).map(|record| record.owner);
         Some(owner(one)? == owner(other)?)

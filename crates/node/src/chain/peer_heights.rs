@@ -31,7 +31,7 @@ struct State {
 #[derive(Clone, Copy)]
 struct Report {
     height: Height,
-    /// Number of blocks that the validator lacked compared with this node.
+    /// Blocks that this node had and the validator lacked, at the time of the report.
     lacked: u64,
 }
 
@@ -111,7 +111,7 @@ impl PeerHeights {
     }
 
     /// The synchronisation status for users.
-    pub(crate) fn sync(&self, connected: &BTreeSet<PublicKey>) -> LedgerSync {
+    pub(crate) fn sync_status(&self, connected: &BTreeSet<PublicKey>) -> LedgerSync {
         let state = self.lock();
         let behind = |(peer, report): (&PublicKey, &Report)| {
             (report.lacked > LedgerSync::IN_TRANSIT_BLOCKS && connected.contains(peer))
@@ -149,12 +149,12 @@ mod tests {
         heights.report(key(2), Height(u64::MAX));
         heights.report(key(9), Height(u64::MAX));
         heights.report(key(3), Height(10));
-        assert_eq!(heights.sync(&BTreeSet::new()).tip, Height(10));
+        assert_eq!(heights.sync_status(&BTreeSet::new()).tip, Height(10));
         assert!(heights.are_ahead(), "the node still asks for these blocks");
         heights.report(key(3), Height(17));
-        assert_eq!(heights.sync(&BTreeSet::new()).tip, Height(17));
+        assert_eq!(heights.sync_status(&BTreeSet::new()).tip, Height(17));
         heights.report_certified(Height(20));
-        assert_eq!(heights.sync(&BTreeSet::new()).tip, Height(20));
+        assert_eq!(heights.sync_status(&BTreeSet::new()).tip, Height(20));
     }
 
     #[test]
@@ -163,13 +163,13 @@ mod tests {
         heights.report(key(2), Height(490));
         heights.report(key(3), Height(143));
         let connected = [key(2), key(3)].into();
-        assert_eq!(heights.sync(&connected).lagging, [(key(3), 357)].into());
-        assert!(heights.sync(&BTreeSet::new()).lagging.is_empty());
+        assert_eq!(heights.sync_status(&connected).lagging, [(key(3), 357)].into());
+        assert!(heights.sync_status(&BTreeSet::new()).lagging.is_empty());
         heights.set_head(Height(501));
         heights.report(key(3), Height(501));
-        assert!(heights.sync(&connected).lagging.is_empty());
+        assert!(heights.sync_status(&connected).lagging.is_empty());
         heights.report(key(3), Height(143));
         heights.set_validators(&[1, 2, 4].map(key));
-        assert!(heights.sync(&connected).lagging.is_empty(), "it is no validator any more");
+        assert!(heights.sync_status(&connected).lagging.is_empty(), "it is no validator any more");
     }
 }

@@ -103,18 +103,19 @@ impl FlowHandle {
     pub(crate) async fn compare_trial(&self, stage: &str) -> Result<TrialComparison, ApiError> {
         self.require_trial(stage)?;
         let trial = side_name(stage, TRIAL);
-        let (follows, trial_steps, behind_lines) = self
+        let (first_unread_step, trial_steps, behind_lines) = self
             .read(|flow| {
                 let beside = flow.trial_of(stage)?;
                 let cursors = flow.stages[stage].cursors.iter().zip(&beside.cursors);
                 let behind = cursors.map(|(own, trial)| own.since(*trial).lines).sum::<u64>();
-                Some((beside.trial?.follows, flow.streams[&trial].batches, behind))
+                Some((beside.trial?.first_unread_step, flow.streams[&trial].batches, behind))
             })?
             .ok_or(Fault::Outdated)?;
         // The trial has at least one step for each of the stage, and more where lines failed.
         let count = trial_steps.min(COMPARED_STEPS);
         let tried = self.steps(&trial, trial_steps - count, trial_steps).await?;
-        let ran = self.steps(stage, follows.saturating_sub(count), follows).await?;
+        let ran =
+            self.steps(stage, first_unread_step.saturating_sub(count), first_unread_step).await?;
 
         let read = |batch: &Batch| {
             let step = batch.step().map_or(&[][..], |step| &step.inputs);

@@ -45,7 +45,7 @@ enum MirrorReply {
 }
 
 /// The other voters of the cluster, and whether this node votes.
-pub(crate) fn voters(cluster: &Cluster<Work>, me: PublicKey) -> (Vec<PublicKey>, bool) {
+pub(crate) fn other_voters(cluster: &Cluster<Work>, me: PublicKey) -> (Vec<PublicKey>, bool) {
     let status = cluster.status();
     let voters = status.members.iter().filter(|member| member.votes).map(|member| member.node);
     let (mine, others): (Vec<_>, Vec<_>) = voters.partition(|node| *node == me);
@@ -62,7 +62,7 @@ pub(super) async fn copy_to_majority(
     cluster: &Cluster<Work>,
     streams: &dyn Streams,
 ) -> Result<(), String> {
-    let (others, votes) = voters(cluster, streams.me());
+    let (others, votes) = other_voters(cluster, streams.me());
     let needed = (others.len() + usize::from(votes)) / 2 + 1;
     let mut copies = usize::from(votes);
     let mut reasons = BTreeMap::new();
@@ -89,7 +89,7 @@ pub(super) async fn copy_to_all_voters(
     cluster: &Cluster<Work>,
     streams: &dyn Streams,
 ) {
-    let (others, _) = voters(cluster, streams.me());
+    let (others, _) = other_voters(cluster, streams.me());
     let requests = others.into_iter().map(|member| request_copies(streams, member, roots));
     for (member, result) in future::join_all(requests).await {
         if let Err(reason) = result {
@@ -140,7 +140,7 @@ pub(super) async fn serve(
         tokio::select! {
             next = incoming.next() => {
                 let Some(next) = next else { return Ok(()) };
-                match chain.compare_owners(&next.peer, &streams.me()) {
+                match chain.has_same_owner_if_known(&next.peer, &streams.me()) {
                     Some(true) => {}
                     Some(false) => {
                         streams.penalise(next.peer, Offence::Flooding);

@@ -26,7 +26,7 @@ mod workers;
 pub(crate) use add_tasks::Files;
 pub(crate) use admit::{blob_error, refused_key, unavailable};
 pub(crate) use job_errors::JobErrors;
-pub(crate) use mirror::voters;
+pub(crate) use mirror::other_voters;
 pub(crate) use result_cache::ResultCache;
 pub(crate) use workers::{HomeFaultInjection, HonestHome, Workers};
 

@@ -1,7 +1,7 @@
 //! Takes the snapshots of instances over from their hosts, and keeps them safe.
 
 use super::{Services, refused};
-use crate::home::voters;
+use crate::home::other_voters;
 use anyhow::Context;
 use api::{ApiError, Code, request::RequestHandler};
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -142,7 +142,7 @@ impl Services {
         (self.parts.fetch)(root)
             .await
             .map_err(|reason| ApiError::new(Code::ObjectUnavailable, reason))?;
-        let (others, votes) = voters(&self.home().cluster, self.me());
+        let (others, votes) = other_voters(&self.home().cluster, self.me());
         let mut missing = (others.len() + usize::from(votes)) / 2 + 1 - usize::from(votes);
         let ask = |member| async move {
             let answer = timeout(COPY_TIMEOUT, self.ask(member, HostRequest::Keep(root))).await;

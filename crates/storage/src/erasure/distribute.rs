@@ -61,23 +61,23 @@ impl ShardManager {
             let asked: Vec<PublicKey> = nodes.iter().copied().filter(new).collect();
             let results = inner.send_shards(&asked, &placement).await;
             slots = placement.payload.slots.iter().copied().map(Some).collect();
-            let mut is_whole = true;
+            let mut all_accepted = true;
             for (node, result) in asked.into_iter().zip(results) {
                 match result {
                     Ok(_) => drop(placed.insert(node, placement.payload.slots_of(&node))),
                     Err(error) => {
-                        is_whole = false;
+                        all_accepted = false;
                         failed.push((node, reason(error)));
-                        candidates.retain(|own| own.node != node);
+                        candidates.retain(|candidate| candidate.node != node);
                         slots
                             .iter_mut()
-                            .filter(|own| **own == Some(node))
-                            .for_each(|own| *own = None);
+                            .filter(|slot| **slot == Some(node))
+                            .for_each(|slot| *slot = None);
                     }
                 }
             }
             sequence += 1;
-            if is_whole {
+            if all_accepted {
                 return inner.finish(placement, &candidates, failed).await;
             }
         }
@@ -96,7 +96,8 @@ impl Inner {
         stream::iter(asks).buffered(self.parts.config.peers_at_once.max(1)).collect().await
     }
 
-    /// Makes a node, this one or another, store its shards of a placement.
+    /// Makes a node, this one or another, store its shards of a placement. It may fetch them from
+    /// the nodes in `from`, with at most `pace` bytes per second.
     pub(super) async fn store_at(
         &self,
         node: PublicKey,
@@ -129,7 +130,10 @@ impl Inner {
         self.announce(&placement, &placement.payload.slots).await;
         self.release_parity(&payload).await?;
         let owner_of = |node: &PublicKey| {
-            candidates.iter().find(|own| own.node == *node).map_or(*node, |own| own.owner)
+            candidates
+                .iter()
+                .find(|candidate| candidate.node == *node)
+                .map_or(*node, |candidate| candidate.owner)
         };
         let slots = placement.payload.slots.iter();
         let holders: Vec<_> = slots.map(|node| (*node, owner_of(node))).collect();

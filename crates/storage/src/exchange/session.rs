@@ -26,8 +26,9 @@ const FIRST_HEDGE_MS: u64 = 200;
 /// Requests of one session that run at once.
 const MAX_REQUESTS: usize = 4;
 
-/// A fetch with its list of peers. A peer that fails is not asked again. No request waits for a stream
-/// while it holds one, so sessions cannot wait for each other in a circle.
+/// A fetch with its list of peers. A peer that fails is not asked again, unless it only lacked a
+/// blob. No request waits for a stream while it holds one, so sessions cannot wait for each other
+/// in a circle.
 pub(super) struct Session {
     inner: Arc<Inner>,
     peers: Vec<PublicKey>,
@@ -74,15 +75,15 @@ impl Session {
         let (inner, has_received) = (self.inner.clone(), AtomicBool::new(false));
         let mut unasked = self.peers_to_ask().into_iter();
         // The peers of the running requests, the oldest first.
-        let (mut requests, mut asked) = (FuturesUnordered::new(), Vec::new());
+        let (mut requests, mut awaited) = (FuturesUnordered::new(), Vec::new());
         let mut asks_next = true;
         while let Some(cid) = wants.first().copied() {
             if asks_next && let Some(peer) = unasked.next() {
                 let open = self.open.take().filter(|open| open.peer() == peer);
                 requests.push(request(&inner, (peer, open), wants.clone(), &has_received));
-                asked.push(peer);
+                awaited.push(peer);
             }
-            let hedge = match unasked.len() > 0 && asked.len() < MAX_REQUESTS {
+            let hedge = match unasked.len() > 0 && awaited.len() < MAX_REQUESTS {
                 true => inner.clock.pause(self.hedge_ms),
                 false => future::pending().boxed(),
             };
@@ -103,12 +104,12 @@ impl Session {
             match end {
                 Ok(open) if wants.is_empty() => {
                     self.open = Some(open);
-                    inner.record_overtaking(peer, asked.iter().take_while(|slow| **slow != peer));
+                    inner.record_overtaking(peer, awaited.iter().take_while(|slow| **slow != peer));
                 }
                 Ok(_) => drop(self.refused.insert(peer, Refusal::Missing)),
                 Err(refusal) => drop(self.refused.insert(peer, refusal)),
             }
-            asked.retain(|other| *other != peer);
+            awaited.retain(|other| *other != peer);
             if wants.is_empty() {
                 requests.clear();
             }

@@ -99,7 +99,7 @@ impl Flow {
         }
         let name = side_name(&stage, TRIAL);
         self.streams.extend(streams_of(&name).map(|name| (name, Stream::default())));
-        let trial = Some(Trial { follows: step, swaps: false });
+        let trial = Some(Trial { first_unread_step: step, swaps: false });
         self.stages.insert(name.clone(), Stage { trial, ..Stage::new(code, cursors, states) });
         self.problems.remove(&name);
         self.next_epoch(&name);

@@ -48,8 +48,8 @@ impl Flow {
         stage.fuel = stage.fuel.saturating_add(new.fuel);
         stage.ignored_file = new.ignored_file.or(stage.ignored_file.take());
         stage.confirmed += u64::from(!is_early);
-        if let (Some(trial), Some(follows)) = (&mut stage.trial, new.follows) {
-            trial.follows = follows;
+        if let (Some(trial), Some(first_unread_step)) = (&mut stage.trial, new.first_unread_step) {
+            trial.first_unread_step = first_unread_step;
         }
         for (ending, content) in [(LATE, new.late), (DEAD, new.dead)] {
             let side = self.stream_mut(&side_name(&name, ending));

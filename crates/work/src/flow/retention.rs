@@ -76,8 +76,9 @@ impl Flow {
         let followed = self.trial_of(name).and_then(|stage| stage.trial);
         (is_old || segments.len() > SEGMENTS)
             && self.readers(name).all(|(_, cursor)| cursor >= oldest.span.end)
-            && followed
-                .is_none_or(|trial| trial.follows >= oldest.first_batch + SEGMENT_BATCHES as u64)
+            && followed.is_none_or(|trial| {
+                trial.first_unread_step >= oldest.first_batch + SEGMENT_BATCHES as u64
+            })
     }
 
     /// A stage whose trial is so far behind, or has failed so long ago, that it is given up.
@@ -87,8 +88,9 @@ impl Flow {
                 return false;
             };
             let segments = &self.streams[*stage].segments;
-            let at = segments
-                .partition_point(|old| old.first_batch + SEGMENT_BATCHES as u64 <= trial.follows);
+            let at = segments.partition_point(|old| {
+                old.first_batch + SEGMENT_BATCHES as u64 <= trial.first_unread_step
+            });
             let most_ms = self.retention_of(stage).keep_ms.saturating_add(TRIAL_GRACE_MS);
             segments.get(at).is_some_and(|segment| now.since_ms(segment.last_time) > most_ms)
         };

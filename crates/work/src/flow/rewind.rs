@@ -1,4 +1,4 @@
-//! Takes lines back, with everything that followed from them.
+//! Rewinds a flow: removes the latest lines of a stream, and every step that has read them.
 
 use super::{Flow, FlowRefusal, readers::step_number};
 use protocol::flow::{DEAD, LATE, Offset, SinkAddress, TRIAL, side_name};
@@ -46,14 +46,14 @@ impl Flow {
         Ok(())
     }
 
-    /// Whether a stage has read lines that its inputs do not have, or a trial lines that its stage has
-    /// not read. Such a trial may have begun with the state of a step that is taken back.
+    /// Whether a stage has read past the end of an input, or a trial has read further than its
+    /// original stage. Such a trial may have begun with the state of a step that is taken back.
     fn is_ahead(&self, name: &str) -> bool {
         let cursors = &self.stages[name].cursors;
         let ends =
             self.stage_spec(name).inputs.iter().map(|input| &self.streams[&input.stream].end);
-        let of_stage = &self.stages[Self::original_of(name)].cursors;
-        ends.zip(of_stage).zip(cursors).any(|((end, of_stage), cursor)| cursor > end.min(of_stage))
+        let original = &self.stages[Self::original_of(name)].cursors;
+        ends.zip(original).zip(cursors).any(|((end, original), cursor)| cursor > end.min(original))
     }
 
     /// Takes back the latest step of a stage while `goes_on`. `None` if a step is out of reach.
@@ -78,7 +78,8 @@ impl Flow {
             }
             for ending in [LATE, DEAD] {
                 let side = self.stream_mut(&side_name(name, ending));
-                // A segment may have lines of this step.
+                // Older batches are merged into segments, which cannot be rewound and may hold lines
+                // of this step.
                 if side.recent.is_empty() && side.batches > 0 {
                     return None;
                 }
@@ -90,7 +91,7 @@ impl Flow {
         self.next_epoch(name);
         let (steps, trial) = (self.streams[name].batches, side_name(name, TRIAL));
         if let Some(state) = self.stages.get_mut(&trial).and_then(|stage| stage.trial.as_mut()) {
-            state.follows = state.follows.min(steps);
+            state.first_unread_step = state.first_unread_step.min(steps);
             self.next_epoch(&trial);
         }
         Some(())

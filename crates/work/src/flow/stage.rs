@@ -48,7 +48,8 @@ pub struct CodeVersion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
     /// The first step of the stage that it has not read whole.
-    pub follows: u64,
+    #[serde(rename = "follows")]
+    pub first_unread_step: u64,
     /// Whether the stage waits for the trial, and then takes its code and states.
     pub swaps: bool,
 }

@@ -133,7 +133,8 @@ pub struct AcceptedStep {
     /// A file that the program has written, and that means nothing to a flow.
     pub ignored_file: Option<String>,
     /// For a trial: the first step of its stage that it has not read whole.
-    pub follows: Option<u64>,
+    #[serde(rename = "follows")]
+    pub first_unread_step: Option<u64>,
 }
 
 /// Where a trial begins.

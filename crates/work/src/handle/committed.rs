@@ -3,7 +3,7 @@
 use crate::{
     Work,
     place::Readmission,
-    state::{CandidateIndex, JobRecord, TaskState, Timer},
+    state::{CandidateIndex, JobRecord, TaskState, Timer, fault_weight},
     step::StepContext,
 };
 use identity::PublicKey;
@@ -47,7 +47,7 @@ impl Work {
             record.candidate(&node).filter(|candidate| record.owns(*candidate, replicas))
         else {
             self.counts.foreign += 1;
-            self.record_fault(&node, |history| history.foreign += 1, 4);
+            self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
             return;
         };
         let sorted = sort(record, &batch);
@@ -64,9 +64,13 @@ impl Work {
         {
             self.accuse((job, candidate), found, step);
         }
-        self.record_fault(&node, |history| history.repeated += again, 0);
+        self.record_fault(&node, |history| history.repeated += again, fault_weight::REPETITION);
         if differs {
-            self.record_fault(&node, |history| history.contradicted += 1, 8);
+            self.record_fault(
+                &node,
+                |history| history.contradicted += 1,
+                fault_weight::CONTRADICTION,
+            );
         }
         self.take_commitments((node, candidate), job, batch, &sorted.fresh, step);
     }

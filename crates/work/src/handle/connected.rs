@@ -15,8 +15,8 @@ impl Work {
         }
         self.resend_all(&node, step);
         step.free_nodes.insert(node);
-        let short: Vec<_> = self.short.iter().copied().collect();
-        for (job, task) in short {
+        let tasks: Vec<_> = self.tasks_lacking_candidates.iter().copied().collect();
+        for (job, task) in tasks {
             self.readmit_and_place(job, task, Readmission::Reconnected(node), step);
         }
     }

@@ -1,6 +1,6 @@
 //! A node reports that it has no result, and the home tries another one.
 
-use crate::{Work, step::StepContext};
+use crate::{Work, state::fault_weight, step::StepContext};
 use identity::PublicKey;
 use protocol::{Attempt, JobId, NoResult, TaskIndex, draw::SkipReason};
 
@@ -19,7 +19,7 @@ impl Work {
         };
         let Some(candidate) = record.candidate(&node) else {
             self.counts.foreign += 1;
-            self.record_fault(&node, |history| history.foreign += 1, 4);
+            self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
             return;
         };
         self.fleet.note_message(&node, step.now);
@@ -29,7 +29,7 @@ impl Work {
                 || record.statement_id(*task) != id
             {
                 self.counts.foreign += 1;
-                self.record_fault(&node, |history| history.foreign += 1, 4);
+                self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
                 continue;
             }
             let replica = record.attempts(*task).map(|attempts| attempts.replica(*attempt));
@@ -43,7 +43,7 @@ impl Work {
                 attempts.replica_mut(*attempt).no_result = Some(*reason);
             }
             if skip_reason(*reason) == SkipReason::NoResult {
-                self.record_fault(&node, |history| history.no_result += 1, 2);
+                self.record_fault(&node, |history| history.no_result += 1, fault_weight::NO_RESULT);
             }
             self.skip((job, *task), candidate, skip_reason(*reason), step);
             self.advance(job, *task, step);

@@ -3,7 +3,7 @@
 use crate::{
     Work,
     place::Readmission,
-    state::{CandidateIndex, JobRecord, TaskState, Timer},
+    state::{CandidateIndex, JobRecord, TaskState, Timer, fault_weight},
     step::StepContext,
 };
 use identity::{PublicKey, canonical};
@@ -37,14 +37,14 @@ impl Work {
         outcomes: Vec<Outcome>,
         step: &mut StepContext<'_>,
     ) {
-        let id = batch.statement.payload.job;
-        let job = self.job_of(id);
+        let statement_id = batch.statement.payload.job;
+        let job = self.job_of(statement_id);
         let Some(record) = self.jobs.get(&job) else {
             self.counts.late += 1;
             batch.leaves.iter().for_each(|leaf| step.close((node, job), leaf.task));
             return;
         };
-        if batch.leaves.iter().any(|leaf| record.statement_id(leaf.task) != id) {
+        if batch.leaves.iter().any(|leaf| record.statement_id(leaf.task) != statement_id) {
             self.counts.malformed += 1;
             return;
         }
@@ -59,21 +59,21 @@ impl Work {
             record.candidate(&node).filter(|candidate| record.owns(*candidate, replicas))
         else {
             self.counts.foreign += 1;
-            self.record_fault(&node, |history| history.foreign += 1, 4);
+            self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
             return;
         };
         self.fleet.note_message(&node, step.now);
-        let mut room = self.config.outcome_limit_bytes(record.task_count());
-        room = room.saturating_sub(record.outcome_bytes);
+        let mut free_bytes = self.config.outcome_limit_bytes(record.task_count());
+        free_bytes = free_bytes.saturating_sub(record.outcome_bytes);
         let mut fresh = Vec::new();
         let mut refused = Vec::new();
-        let mut found = None;
+        let mut first_contradiction = None;
         let leaves = batch.leaves.clone();
         for (leaf, outcome) in leaves.into_iter().zip(outcomes) {
             let Some(record) = self.jobs.get(&job) else { return };
-            match check_leaf(record, (node, id), &leaf, &outcome, room) {
+            match check_leaf(record, (node, statement_id), &leaf, &outcome, free_bytes) {
                 LeafCheck::Fresh(size) => {
-                    room = room.saturating_sub(size);
+                    free_bytes = free_bytes.saturating_sub(size);
                     fresh.push((leaf, outcome, size));
                 }
                 LeafCheck::Repeated => self.counts.repeated += 1,
@@ -88,17 +88,19 @@ impl Work {
                 }
                 LeafCheck::Contradictory => {
                     self.counts.contradictory += 1;
-                    found = found.or_else(|| contradiction(record, &leaf, &batch));
+                    first_contradiction =
+                        first_contradiction.or_else(|| contradiction(record, &leaf, &batch));
                 }
                 LeafCheck::WrongOpening => {
                     self.counts.contradictory += 1;
-                    found = found.or_else(|| contradiction(record, &leaf, &batch));
+                    first_contradiction =
+                        first_contradiction.or_else(|| contradiction(record, &leaf, &batch));
                     refused.push((leaf.task, SkipReason::Lost));
                 }
             }
         }
-        if let Some(found) = found {
-            self.accuse((job, candidate), found, step);
+        if let Some(first_contradiction) = first_contradiction {
+            self.accuse((job, candidate), first_contradiction, step);
         }
         self.take_reveals((node, candidate), job, batch, fresh, step);
         for (task, reason) in refused {
@@ -160,20 +162,20 @@ impl Work {
 
 fn check_leaf(
     record: &JobRecord,
-    (node, id): (PublicKey, JobId),
+    (node, statement_id): (PublicKey, JobId),
     leaf: &Reveal,
     outcome: &Outcome,
-    room: u64,
+    free_bytes: u64,
 ) -> LeafCheck {
     let state = record.tasks.get(leaf.task).map(|entry| &entry.state);
     let Some(TaskState::Open(attempts)) = state else { return LeafCheck::Late };
     let replica = attempts.replica(leaf.attempt);
-    let Some((_, hidden)) = replica.commit else { return LeafCheck::Malformed };
+    let Some((_, commitment)) = replica.commit else { return LeafCheck::Malformed };
     if let Some((_, before)) = replica.reveal {
         let same = (before.outcome, before.salt) == (leaf.outcome, leaf.salt);
         return if same { LeafCheck::Repeated } else { LeafCheck::Contradictory };
     }
-    if commitment_of(&node, &leaf.salt, &leaf.outcome) != hidden {
+    if commitment_of(&node, &leaf.salt, &leaf.outcome) != commitment {
         return LeafCheck::WrongOpening;
     }
     let shown = replica.shown.map(|number| attempts.sets[number as usize].digest);
@@ -186,12 +188,16 @@ fn check_leaf(
         return LeafCheck::Malformed;
     }
     // Outcomes of another engine cannot be compared.
-    let ours = outcome.job == id
+    let is_valid = outcome.job == statement_id
         && outcome.task == leaf.task
         && outcome.fingerprint == record.order.payload.engine
         && outcome.check().is_ok();
     let size_bytes = if attempts.outcomes.contains_key(&digest) { 0 } else { bytes.len() as u64 };
-    if ours && size_bytes <= room { LeafCheck::Fresh(size_bytes) } else { LeafCheck::Useless }
+    if is_valid && size_bytes <= free_bytes {
+        LeafCheck::Fresh(size_bytes)
+    } else {
+        LeafCheck::Useless
+    }
 }
 
 /// A replica's earlier reveal, or its commitment, together with a reveal that contradicts it.

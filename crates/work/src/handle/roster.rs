@@ -20,8 +20,8 @@ impl Work {
         self.drop_rosters();
         if barred != self.barred {
             self.barred = barred;
-            let short: Vec<_> = self.short.iter().copied().collect();
-            for (job, task) in short {
+            let tasks: Vec<_> = self.tasks_lacking_candidates.iter().copied().collect();
+            for (job, task) in tasks {
                 self.readmit_and_place(job, task, Readmission::Released, step);
             }
             self.review_reassigned(step);

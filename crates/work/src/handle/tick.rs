@@ -1,6 +1,12 @@
 //! Handles all timers that are due.
 
-use crate::{Work, lease::lease_end, place::Readmission, state::Timer, step::StepContext};
+use crate::{
+    Work,
+    lease::lease_end,
+    place::Readmission,
+    state::{Timer, fault_weight},
+    step::StepContext,
+};
 use identity::PublicKey;
 use protocol::{Attempt, JobId, NotAgreed, TaskIndex, Time, draw::SkipReason};
 
@@ -83,7 +89,7 @@ impl Work {
     fn on_stall(&mut self, node: PublicKey, step: &mut StepContext<'_>) {
         if let Some(history) = self.fleet.history_mut(&node) {
             history.silent += 1;
-            history.add_fault(4);
+            history.add_fault(fault_weight::SILENCE);
         }
         for (job, task) in self.fleet.stall(&node) {
             if let Some(candidate) = self.jobs.get(&job).and_then(|record| record.candidate(&node))

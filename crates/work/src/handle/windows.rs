@@ -35,8 +35,8 @@ impl Work {
                 self.advance(job, task, step);
             }
         }
-        let short: Vec<_> = self.short.iter().copied().collect();
-        for (job, task) in short {
+        let tasks: Vec<_> = self.tasks_lacking_candidates.iter().copied().collect();
+        for (job, task) in tasks {
             self.readmit_and_place(job, task, Readmission::Eligible(node), step);
         }
         self.review_reassigned(step);

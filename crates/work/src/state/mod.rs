@@ -3,6 +3,7 @@
 mod batch_store;
 mod counts;
 mod draw;
+pub(crate) mod fault_weight;
 mod fleet;
 mod job;
 mod node_history;

@@ -13,7 +13,8 @@ pub(crate) struct Replica {
     /// Whether the replica counts: it was assigned, and not skipped since.
     pub(crate) live: bool,
     /// How often the home assigned the task to the node.
-    pub(crate) asked: u32,
+    #[serde(rename = "asked")]
+    pub(crate) assignment_count: u32,
     /// When the home last assigned the task or showed a commitment set.
     pub(crate) started: Time,
     /// When the lease ends, if there is one.
@@ -30,7 +31,7 @@ pub(crate) struct Replica {
     /// The replica was lost or had no result.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(crate) failed: bool,
-    /// The latest end of the lease. The first heartbeat after each assignment sets it.
+    /// Heartbeats cannot extend the lease past this time. The first one after an assignment sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) heartbeat_deadline: Option<Time>,
     /// Why the node has no result, if it said so since the last assignment.
@@ -72,9 +73,11 @@ pub(crate) struct TaskAttempts {
     /// Replicas revealed different outcomes, or one that a verdict refutes.
     pub(crate) dissent: bool,
     /// There are too few replicas and no candidate that could be asked now.
-    pub(crate) short: bool,
+    #[serde(rename = "short")]
+    pub(crate) lacks_candidates: bool,
     /// There are too few replicas and no candidate that could ever be asked.
-    pub(crate) hopeless: bool,
+    #[serde(rename = "hopeless")]
+    pub(crate) lacks_candidates_for_ever: bool,
     /// The number of retry rounds so far.
     pub(crate) rounds: u32,
     /// When the next round begins.

@@ -76,7 +76,7 @@ impl JobRecord {
                     replicas: attempts.chosen(),
                     committed: count(|replica| replica.commit.is_some()),
                     revealed: count(|replica| replica.reveal.is_some()),
-                    short: attempts.short,
+                    short: attempts.lacks_candidates,
                 }
             }
             TaskState::Agreed { outcome, .. } => TaskStatus::Agreed(outcome),

@@ -54,7 +54,7 @@ pub(crate) fn updates(job: JobId, node: PublicKey) -> Vec<FlowUpdate> {
         watermarks: vec![(0, -1)],
         fuel: 6,
         ignored_file: Some("f".into()),
-        follows: Some(3),
+        first_unread_step: Some(3),
     };
     let append = Append {
         source: "in".into(),

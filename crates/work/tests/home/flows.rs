@@ -146,7 +146,7 @@ impl Home {
             watermarks: Vec::new(),
             fuel: 1,
             ignored_file: None,
-            follows: stage.trial.map(|_| flow.streams[Flow::original_of(name)].batches),
+            first_unread_step: stage.trial.map(|_| flow.streams[Flow::original_of(name)].batches),
         }))
     }
 

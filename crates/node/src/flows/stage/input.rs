@@ -24,7 +24,7 @@ pub(super) struct StepInput {
     pub(super) dead: Vec<DeadLine>,
     pub(super) is_last: bool,
     /// For a trial: the first step of its stage that it has not read whole after this one.
-    pub(super) follows: Option<u64>,
+    pub(super) first_unread_step: Option<u64>,
 }
 
 impl StepInput {
@@ -48,7 +48,8 @@ impl FlowHandle {
         let waiting = ends.iter().zip(&plan.cursors).filter(|(end, cursor)| **end > cursor.lines);
         let waiting = waiting.count().max(1) as u64;
         // A trial reads a step whole, so that its output can be compared.
-        let share_bytes = if plan.follows.is_some() { u64::MAX } else { plan.most_bytes / waiting };
+        let share_bytes =
+            if plan.first_unread_step.is_some() { u64::MAX } else { plan.most_bytes / waiting };
         let mut room_lines = most_lines.unwrap_or(u64::MAX);
         let share_lines = room_lines.div_ceil(waiting);
 
@@ -66,22 +67,24 @@ impl FlowHandle {
             texts.push(pieces);
         }
         let has_all = spans.iter().zip(&ends).all(|(span, end)| span.end.lines >= *end);
-        let follows = plan.follows.map(|step| step + u64::from(has_all));
+        let first_unread_step = plan.first_unread_step.map(|step| step + u64::from(has_all));
         if let ([pieces], 1) = (&texts[..], plan.spec.shards)
             && let [Piece { text, file: stored, .. }] = &pieces[..]
         {
             let (shards, stored, dead) = (vec![text.clone()], *stored, Vec::new());
-            return Ok(StepInput { spans, shards, stored, dead, is_last, follows });
+            return Ok(StepInput { spans, shards, stored, dead, is_last, first_unread_step });
         }
         let spec = plan.spec.clone();
         let Shards { inputs, dead } = blocking(move || split(&spec, &texts)).await?;
         let shards = inputs.into_iter().map(Bytes::from).collect();
-        Ok(StepInput { spans, shards, stored: None, dead, is_last, follows })
+        Ok(StepInput { spans, shards, stored: None, dead, is_last, first_unread_step })
     }
 
     /// The line of each input up to which the step may read, and whether the step is the last one.
     async fn ends(&self, plan: &StepPlan) -> Result<(Vec<u64>, bool), Fault> {
-        let Some(number) = plan.follows else { return Ok((plan.available.clone(), plan.is_last)) };
+        let Some(number) = plan.first_unread_step else {
+            return Ok((plan.available.clone(), plan.is_last));
+        };
         let batch = self.batch(Flow::original_of(&plan.stage), Seek::Number(number)).await?;
         let step = batch.as_ref().and_then(|batch| batch.step()).ok_or(Fault::Outdated)?;
         Ok((step.inputs.iter().map(|span| span.end.lines).collect(), step.is_last))

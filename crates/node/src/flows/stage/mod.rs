@@ -169,7 +169,7 @@ impl StageRunner<'_> {
         let reason = failure_text(failed.outcome.end, &stderr);
         let fails = |how: &str| {
             let (flow, stage) = (&self.flow.name, work::flow::Flow::original_of(self.name));
-            let verb = if plan.follows.is_some() { "try" } else { "swap" };
+            let verb = if plan.first_unread_step.is_some() { "try" } else { "swap" };
             Fault::failed(format!("{} {how}: {reason}", plan.code.label)).next(format!(
                 "correct it, then: polity stream {verb} {flow} --stage {stage} --run FILE"
             ))
@@ -240,7 +240,7 @@ impl StageRunner<'_> {
             watermarks,
             fuel,
             ignored_file,
-            follows: input.follows,
+            first_unread_step: input.first_unread_step,
         };
         self.flow.update(FlowUpdate::Step(Box::new(step))).await
     }

@@ -43,7 +43,7 @@ pub(super) struct StepPlan {
     /// Whether the inputs have ended, and the stage has read them.
     pub(super) is_last: bool,
     /// For a trial: the step of its stage that it repeats.
-    pub(super) follows: Option<u64>,
+    pub(super) first_unread_step: Option<u64>,
     pub(super) most_bytes: u64,
     pub(super) pause_ms: u64,
 }
@@ -61,14 +61,17 @@ pub(super) fn next(flow: &Flow, name: &str, needs_agreement: bool) -> Option<Nex
     let inputs = || spec.inputs.iter().map(|input| &flow.streams[&input.stream]);
     let has_read_all = inputs().map(|input| &input.end).eq(&stage.cursors);
     let is_last = has_read_all && inputs().all(|input| input.ended);
-    let follows = stage.trial.map(|trial| trial.follows);
-    let has_work = match follows {
+    let first_unread_step = stage.trial.map(|trial| trial.first_unread_step);
+    let has_work = match first_unread_step {
         Some(step) => step < flow.streams[Flow::original_of(name)].batches,
         None => is_last || !has_read_all,
     };
     let number = output.batches;
     let is_early = spec.early
-        && !(needs_agreement || is_last || follows.is_some() || stage.refuted == Some(number));
+        && !(needs_agreement
+            || is_last
+            || first_unread_step.is_some()
+            || stage.refuted == Some(number));
     let may_begin = number - stage.confirmed < if is_early { EARLY_STEPS } else { 1 };
     if !has_work || !may_begin || flow.full_stream(name).is_some() {
         return None;
@@ -95,7 +98,7 @@ pub(super) fn next(flow: &Flow, name: &str, needs_agreement: bool) -> Option<Nex
             .collect(),
         states: stage.states.clone(),
         is_last,
-        follows,
+        first_unread_step,
         most_bytes: most_bytes(spec, stage.state_bytes()),
         pause_ms: pause_ms(flow, name)?,
     })))

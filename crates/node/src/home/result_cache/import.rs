@@ -1,7 +1,7 @@
 //! Adds results from receipts that another member of the cluster wrote.
 
 use super::entries_of;
-use crate::home::{Home, HomeError, mirror::voters, run_blocking};
+use crate::home::{Home, HomeError, mirror::other_voters, run_blocking};
 use objects::Cid;
 use protocol::{JobId, Receipt};
 
@@ -33,7 +33,7 @@ impl Home {
                 return Ok(());
             }
         }
-        let (others, votes) = voters(&self.cluster, self.streams.me());
+        let (others, votes) = other_voters(&self.cluster, self.streams.me());
         if !votes {
             return Ok(());
         }

@@ -84,7 +84,7 @@ impl Hosted {
     }
 
     pub(super) fn unassign(&self) {
-        self.assignment.send_modify(|(_, holds)| *holds = false);
+        self.assignment.send_modify(|(_, is_assigned)| *is_assigned = false);
     }
 
     /// Waits until `probe` finds something in the assignment and in whether it holds.
@@ -94,8 +94,8 @@ impl Hosted {
     ) -> T {
         let mut changes = self.assignment.subscribe();
         loop {
-            let (assignment, holds) = changes.borrow_and_update().clone();
-            if let Some(found) = probe(&assignment, holds) {
+            let (assignment, is_assigned) = changes.borrow_and_update().clone();
+            if let Some(found) = probe(&assignment, is_assigned) {
                 return found;
             }
             changes.changed().await.expect("the instance has the sender");
@@ -105,7 +105,7 @@ impl Hosted {
     /// Waits until the home wants the instance to end, or is forgotten.
     pub(super) async fn until_ending(&self) {
         tokio::select! {
-            () = self.until(|assignment, holds| (assignment.stop || !holds).then_some(())) => {}
+            () = self.until(|assignment, is_assigned| (assignment.stop || !is_assigned).then_some(())) => {}
             () = self.until_forgotten() => {}
         }
     }
@@ -174,6 +174,10 @@ impl Hosted {
 
     pub(super) fn reserve(&self, memory_bytes: u64) {
         self.reserved_bytes.store(memory_bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn release_memory(&self) {
+        self.reserve(0);
     }
 
     pub(super) fn reserved_bytes(&self) -> u64 {

@@ -20,7 +20,7 @@ pub(super) struct PreparedInstance {
     pub(super) cid: Cid,
     pub(super) service: Service,
     pub(super) allowance: Allowance,
-    /// Without its children.
+    /// The limits of the allowance, less the shares of the children.
     pub(super) limits: Resources,
     pub(super) parent_slots: Vec<String>,
     /// By the name of the child.
@@ -36,13 +36,15 @@ impl Services {
             prepared = self.prepare(&hosted, &node) => Some(prepared),
         };
         match prepared {
+            // A service without slots listens on no port: it gets each call on stdin.
             Some(Ok(prepared)) if prepared.service.slots.is_empty() => {
                 Arc::new(prepared).serve_calls().await
             }
             Some(Ok(prepared)) => Arc::new(prepared).keep_box_running().await,
             Some(Err(error)) => {
-                hosted.reserve(0);
-                // After a restart of the node its disk may be ahead of every snapshot.
+                hosted.release_memory();
+                // The state is saved before the refusal is reported: after a restart of the node, its
+                // disk may hold newer state than any snapshot.
                 tokio::select! {
                     () = hosted.until_ending() => {}
                     () = self.save_until_done(&hosted, &node) => {
@@ -53,10 +55,10 @@ impl Services {
             }
             None => {}
         }
-        hosted.reserve(0);
+        hosted.release_memory();
         tokio::select! {
             biased;
-            () = hosted.until(|_, holds| (!holds).then_some(())) => {}
+            () = hosted.until(|_, is_assigned| (!is_assigned).then_some(())) => {}
             () = hosted.until_forgotten() => {}
             () = self.leave_last_snapshot(&hosted, &node) => {}
         }
@@ -98,13 +100,9 @@ impl Services {
         let image = match &component.service.program {
             Program::Wasm(program) => {
                 (self.parts.fetch)(component.cid).await.map_err(|reason| anyhow!(reason))?;
-                drop(
-                    self.parts
-                        .executor
-                        .program(program.module, &[])
-                        .await
-                        .map_err(|reason| anyhow!("{reason}"))?,
-                );
+                // A module that cannot be loaded is refused now, and not at the first call.
+                let loaded = self.parts.executor.program(program.module, &[]).await;
+                drop(loaded.map_err(|reason| anyhow!("{reason}"))?);
                 None
             }
             Program::Box(program) => {

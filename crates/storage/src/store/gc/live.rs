@@ -1,9 +1,9 @@
 //! Remembers which blobs are live: exactly for blocks with links, approximately for leaves.
 //!
-//! Each block with links (node) is remembered by a salted 128-bit hash, because a missed one would
-//! free everything below it. Leaves are in a salted Bloom filter with 16 bits for each blob of the
-//! store. In a large store it takes about one dead leaf in two thousand for live; the next
-//! collection has another salt.
+//! Each block with links (a node of the graph) is remembered by a salted 128-bit hash, because a
+//! missed one would free everything below it. Leaves are in a salted Bloom filter with 16 bits for
+//! each blob of the store. In a large store it takes about one dead leaf in two thousand for live;
+//! the next collection has another salt.
 
 use crate::Error;
 use objects::{Cid, Codec};
@@ -74,12 +74,12 @@ impl LiveSet {
     }
 
     pub(super) fn is_live(&self, cid: &Cid) -> bool {
-        let is_leaf = self
+        let is_in_filter = self
             .bits(cid)
             .into_iter()
             .all(|bit| self.leaves[(bit / 64) as usize] & (1 << (bit % 64)) != 0);
-        if is_leaf || cid.codec() == Codec::Raw {
-            return is_leaf;
+        if is_in_filter || cid.codec() == Codec::Raw {
+            return is_in_filter;
         }
         let (a, b) = self.hashes(cid);
         self.nodes.contains(&(u128::from(a) << 64 | u128::from(b)))

@@ -31,9 +31,10 @@ impl JobRecord {
     }
 
     /// How often the home assigned a task to a candidate.
-    pub(crate) fn asked(&self, task: TaskIndex, candidate: CandidateIndex) -> u32 {
-        let replica =
-            |attempts: &TaskAttempts| Some(attempts.replica(self.attempt(task, candidate)?).asked);
+    pub(crate) fn assignment_count(&self, task: TaskIndex, candidate: CandidateIndex) -> u32 {
+        let replica = |attempts: &TaskAttempts| {
+            Some(attempts.replica(self.attempt(task, candidate)?).assignment_count)
+        };
         self.attempts(task).and_then(replica).unwrap_or(0)
     }
 
