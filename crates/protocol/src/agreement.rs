@@ -40,19 +40,19 @@ pub struct RevealBatch {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AgreementError {
     /// A batch is empty, too large, out of order, or differs from the signed one.
-    #[error("a batch of {by:?} is not what its signature covers")]
+    #[error("a batch of …{} is not what its signature covers", .by.short())]
     Batch {
         /// The alleged signer.
         by: PublicKey,
     },
     /// A batch belongs to another job.
-    #[error("a batch of {by:?} belongs to another job")]
+    #[error("a batch of …{} belongs to another job", .by.short())]
     OtherJob {
         /// The signer.
         by: PublicKey,
     },
     /// There are two statements about one replica.
-    #[error("task {task}: {by:?} speaks twice about attempt {attempt}")]
+    #[error("task {task}: …{} speaks twice about attempt {attempt}", .by.short())]
     Twice {
         task: TaskIndex,
         attempt: Attempt,
@@ -60,28 +60,28 @@ pub enum AgreementError {
         by: PublicKey,
     },
     /// A reveal has no commitment, or does not open it.
-    #[error("task {task}: the reveal of {by:?} does not open its commitment")]
+    #[error("task {task}: the reveal of …{} does not open its commitment", .by.short())]
     Opening {
         task: TaskIndex,
         /// The signer.
         by: PublicKey,
     },
     /// A reveal names a set that the home did not show, or that lacks the node's own commitment.
-    #[error("task {task}: the reveal of {by:?} names a set without its own commitment")]
+    #[error("task {task}: the reveal of …{} names a set without its own commitment", .by.short())]
     Set {
         task: TaskIndex,
         /// The signer.
         by: PublicKey,
     },
     /// A replica revealed another outcome.
-    #[error("task {task}: {by:?} revealed another outcome")]
+    #[error("task {task}: …{} revealed another outcome", .by.short())]
     Dissent {
         task: TaskIndex,
         /// The signer.
         by: PublicKey,
     },
     /// The executor that was allegedly chosen by score did not run the task.
-    #[error("task {task}: {by:?} is said to have been first, and did not run it")]
+    #[error("task {task}: …{} is said to have been first, and did not run it", .by.short())]
     First { task: TaskIndex, by: PublicKey },
     /// An executor was chosen by score, but all executors of a sealed job are drawn.
     #[error("task {task}: the job is sealed, all its replicas are drawn")]

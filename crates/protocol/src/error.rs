@@ -28,7 +28,7 @@ pub enum Error {
     #[error("meant for network {got}, this is {expected}")]
     ForeignNetwork { expected: NetworkId, got: NetworkId },
     /// The beacon of a header does not follow from its proposer's proof.
-    #[error("block {height}: the beacon is not what {proposer:?} must contribute")]
+    #[error("block {height}: the beacon is not what …{} must contribute", .proposer.short())]
     Beacon { height: Height, proposer: PublicKey },
 }
 

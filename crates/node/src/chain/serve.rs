@@ -169,11 +169,11 @@ async fn blocks(
 pub(crate) enum AskError {
     #[error(transparent)]
     Stream(#[from] StreamError),
-    #[error("the connection to {0:?} broke")]
+    #[error("the connection to …{} broke", .0.short())]
     Broken(PublicKey),
-    #[error("{0:?} did not answer in time")]
+    #[error("…{} did not answer in time", .0.short())]
     Timeout(PublicKey),
-    #[error("{0:?} answered something that is no answer")]
+    #[error("…{} answered something that is no answer", .0.short())]
     Malformed(PublicKey),
 }
 

@@ -60,16 +60,16 @@ pub enum Offence {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StreamError {
     /// No connection, and none could be made to any address that is known.
-    #[error("{0:?} cannot be reached")]
+    #[error("…{} cannot be reached", .0.short())]
     Unreachable(PublicKey),
     /// The peer does not speak this protocol.
-    #[error("{0:?} does not speak {1}")]
+    #[error("…{} does not speak {}", .0.short(), .1)]
     Unsupported(PublicKey, Protocol),
     /// The peer's queue for this protocol is full, or too many streams to it are under way.
-    #[error("{0:?} has too many streams under way; try again later")]
+    #[error("…{} has too many streams under way; try again later", .0.short())]
     Busy(PublicKey),
     /// It took longer than the network's limit.
-    #[error("{0:?} did not answer in time")]
+    #[error("…{} did not answer in time", .0.short())]
     Timeout(PublicKey),
     /// This protocol has an acceptor already.
     #[error("{0} is accepted elsewhere in this node")]
