@@ -18,9 +18,6 @@ impl<M: Replicated> LogClient<M> {
     pub(crate) async fn transfer_leadership(&self, to: Option<PublicKey>) -> Result<(), Error> {
         match self.leads() {
             Err(Error::NotLeader { leader: Some(leader) }) if leader != self.wire.me => {
-                if to == Some(leader) {
-                    return Ok(());
-                }
                 self.request_change(leader, &Request::HandOver { to }).await
             }
             _ => self.transfer_own_leadership(to).await,

@@ -25,6 +25,16 @@ async fn a_transfer_to_a_member_that_just_failed_changes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_transfer_to_a_leader_that_just_failed_is_no_success() {
+    let test_cluster = TestCluster::new();
+    let members = test_cluster.of(3).await;
+    members[1].cluster.transfer_leadership(Some(key(1))).await.unwrap();
+    test_cluster.part(&[1], &[2, 3]);
+    let error = members[1].cluster.transfer_leadership(Some(key(1))).await.unwrap_err();
+    assert_eq!(error.to_string(), format!("{} does not answer, or lags behind", key(1)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_member_that_just_failed_is_not_chosen() {
     for seed in 0..SEEDS {
         runtime::seed(seed);

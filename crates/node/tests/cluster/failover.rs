@@ -96,5 +96,7 @@ fn a_follower_that_starts_alone_names_no_leader() {
     until("the follower to answer", || cluster.node(1).status());
     let status = cluster.node(1).polity(&["cluster", "status"]).ok().out;
     assert!(status.contains("none: jobs wait until most of the machines"), "{status}");
-    assert!(!status.contains(" 0 entries") && !status.contains("being added"), "{status}");
+    for misleading in [" 0 entries", "not confirmed", "being added"] {
+        assert!(!status.contains(misleading), "{status}");
+    }
 }

@@ -25,8 +25,9 @@ fn row(cluster: &ClusterInfo, member: &MemberInfo) -> Vec<String> {
         (false, true) => "votes",
         (false, false) => "follows",
     };
-    let lags =
-        member.has.map_or("-".into(), |has| text::format_number(cluster.last.saturating_sub(has)));
+    // A follower does not know how many entries the leader has.
+    let has = member.has.filter(|_| cluster.leader == Some(cluster.node));
+    let lags = has.map_or("-".into(), |has| text::format_number(cluster.last.saturating_sub(has)));
     let takes = member.cordon.as_ref().map_or("yes".into(), |reason| format!("no: {reason}"));
     let labels: Vec<_> =
         member.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();

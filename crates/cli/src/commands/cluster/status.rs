@@ -38,7 +38,9 @@ fn show(cluster: &ClusterInfo) -> String {
     };
     let ahead = cluster.last.saturating_sub(cluster.committed);
     let mut log = format!("{} entries in term {}", text::format_number(cluster.last), cluster.term);
-    if ahead > 0 {
+    // After a restart, only a leader can say which entries and changes of members are complete.
+    let has_leader = cluster.leader.is_some();
+    if has_leader && ahead > 0 {
         log += &format!(", {} of them not confirmed yet", text::format_number(ahead));
     }
     let mut fields = vec![
@@ -67,8 +69,7 @@ fn show(cluster: &ClusterInfo) -> String {
     let fields = out::fields(&fields);
     let behind = cluster.left_behind.as_ref().map(|why| text::wrap_sentences(why) + "\n");
     let behind = behind.unwrap_or_default();
-    // After a restart, `at_rest` is false until a leader confirms the last change.
-    let is_changing = !cluster.at_rest && cluster.leader.is_some();
+    let is_changing = has_leader && !cluster.at_rest;
     let change = if is_changing { "A machine is being added or removed.\n" } else { "" };
     format!("{fields}{behind}{change}\n{}", members::table(cluster))
 }
