@@ -24,7 +24,7 @@ impl<M: Replicated> LogClient<M> {
         }
     }
 
-    /// Fails unless this node leads. A request that arrives twice so cannot move the lead twice.
+    /// Fails unless this node leads, so a request that arrives twice moves the lead only once.
     pub(crate) async fn transfer_own_leadership(&self, to: Option<PublicKey>) -> Result<(), Error> {
         self.leads()?;
         if to == Some(self.wire.me) {
@@ -85,7 +85,7 @@ impl<M: Replicated> LogClient<M> {
         };
         self.engine.trigger().heartbeat().await.map_err(|_| self.failure.error())?;
         let mut metrics = self.engine.metrics();
-        // A member that forwards the request waits for four election timeouts.
+        // The wait must end before a forwarding member gives up, after four election timeouts.
         let deadline = start + Duration::from_millis(self.voter_policy.election_ms * 3);
         let must_wait =
             |metrics: &Metrics| metrics.state.is_leader() && !has_answered(metrics, first);
