@@ -39,5 +39,5 @@ pub use inspect::{PROGRAM_BYTES, inspect, inspect_for};
 pub use packaged::package;
 pub use preinitialize::{Interpreter, preinitialize};
 pub use protocol::port::{ProgramInfo, RunOutput, RunRequest, RunResult};
-pub use python::make_python;
+pub use python::{make_python, make_python_f90a517};
 pub use wasi::GuestInterface;

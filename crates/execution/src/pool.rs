@@ -14,8 +14,8 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// Stack of a thread in bytes: that of the program, and as much again for the host's frames.
-pub(crate) const STACK_BYTES: usize = 2 * crate::settings::STACK_BYTES;
+/// Stack of a thread in bytes: that of the program, and 8 MiB for the host's frames.
+pub(crate) const STACK_BYTES: usize = crate::settings::STACK_BYTES + (8 << 20);
 
 /// Tells a run to stop because its caller no longer waits for the result.
 #[derive(Clone, Default)]

@@ -15,10 +15,10 @@ use wasmtime::{
 /// the lock file.
 const WASMTIME_VERSION: &str = "48.0.8";
 
-/// Stack of a program in bytes: as much as CPython needs until it notices a recursion without end. A
-/// program that needs more gives no result, because the size of stack frames differs between
-/// processors.
-pub(crate) const STACK_BYTES: usize = 8 << 20;
+/// Stack of a program in bytes: as much as CPython needs until it notices a recursion without end
+/// (`python/overrides.wat`). A program that needs more gives no result, because the size of stack
+/// frames differs between processors.
+pub(crate) const STACK_BYTES: usize = 64 << 20;
 
 /// Fuel of an instruction that throws an exception: the most that wasmtime can charge. For the same
 /// fuel, a loop that throws and catches takes 17 times as long as a plain one, like random reads of

@@ -6,11 +6,12 @@
 
 use crate::Error;
 
-/// Where the module has an instruction that chooses the type, the instruction, and the one in its
-/// place, which is as long. Numpy's types have numbers: 7 is `long`, with 32 bits, and 9 `longlong`.
-const CHANGES: &[(usize, &[u8], &[u8])] = &[
-    // PyArray_FromArray: functions that want positions take numbers of 64 bits, too
-    (0x4b_e75b, &[0x41, 2], &[0x41, 3]),
+/// The offset of instructions in the module, the instructions, and as many bytes in their place.
+type Change = (usize, &'static [u8], &'static [u8]);
+
+/// The instructions that choose the default type. Numpy's types have numbers: 7 is `long`, with 32
+/// bits, and 9 `longlong`. The interpreter of f90a517 is made with this list, too.
+pub(super) const DEFAULT_TYPE: &[Change] = &[
     // PyArray_ArangeObj
     (0x4c_02d0, LONG, LONGLONG),
     // discover_descriptor_from_pylong: the type of -1, and of other numbers
@@ -44,6 +45,17 @@ const CHANGES: &[(usize, &[u8], &[u8])] = &[
     (0x66_2bc6, &[0x41, 3], &[0x41, 7]),
     (0x66_2be0, &[0x2d, 0, 0x80, 0xe3, 0xc3, 0x8a, 0], &[0x41, 1, 0x71, 0x45, 0x41, 9, 0x6a]),
 ];
+/// `long_add`, `long_subtract` and `long_multiply` report an overflow without the name of the
+/// operation, by which `overrides.wat` recognises them.
+pub(super) const SCALAR_OVERFLOW: &[Change] = &[
+    (0x55_f8ac, &[0x41, 0x83, 0xdc, 0xb6, 0x88, 0], NULL),
+    (0x55_fa7f, &[0x41, 0x80, 0xc5, 0x90, 0x88, 0], NULL),
+    (0x55_fc4e, &[0x41, 0xfe, 0x9b, 0x81, 0x88, 0], NULL),
+];
+/// In the interpreter of f90a517, `PyArray_FromArray` casts to any smaller type of the same kind.
+pub(super) const SAME_KIND_CASTS: &[Change] = &[(0x4b_e75b, &[0x41, 2], &[0x41, 3])];
+
+const NULL: &[u8] = &[0x41, 0x80, 0x80, 0x80, 0x80, 0];
 const LONG: &[u8] = &[0x41, 7];
 const LONGLONG: &[u8] = &[0x41, 9];
 
@@ -53,8 +65,8 @@ const fn load(address: u8) -> [u8; 7] {
 }
 
 /// Changes the module that the pinned package has.
-pub(super) fn widen(module: &mut [u8]) -> Result<(), Error> {
-    for (offset, old, new) in CHANGES {
+pub(super) fn apply(changes: &[Change], module: &mut [u8]) -> Result<(), Error> {
+    for (offset, old, new) in changes {
         let found = module.get_mut(*offset..offset + old.len()).filter(|found| found == old);
         let found = found.ok_or_else(|| {
             Error::Library(format!(
@@ -69,19 +81,20 @@ pub(super) fn widen(module: &mut [u8]) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
-    use super::{CHANGES, widen};
+    use super::{DEFAULT_TYPE, SAME_KIND_CASTS, SCALAR_OVERFLOW, apply};
 
     #[test]
     fn only_the_pinned_module_is_changed() {
-        let end = CHANGES.iter().map(|(offset, old, _)| offset + old.len()).max().unwrap();
+        let changes = [SAME_KIND_CASTS, DEFAULT_TYPE, SCALAR_OVERFLOW].concat();
+        let end = changes.iter().map(|(offset, old, _)| offset + old.len()).max().unwrap();
         let mut module = vec![0; end];
-        for (offset, old, new) in CHANGES {
+        for (offset, old, new) in &changes {
             assert_eq!(old.len(), new.len(), "{offset:#x}");
             module[*offset..offset + old.len()].copy_from_slice(old);
         }
-        widen(&mut module).unwrap();
-        let error = widen(&mut module).expect_err("it is another module now").to_string();
+        apply(&changes, &mut module).unwrap();
+        let error = apply(&changes, &mut module).expect_err("it is another module now").to_string();
         assert!(error.contains("0x4be75b"), "{error}");
-        widen(&mut module[..100]).expect_err("it ends early");
+        apply(&changes, &mut module[..100]).expect_err("it ends early");
     }
 }

@@ -1,6 +1,7 @@
 //! Makes the interpreter for scripts in Python, with numpy and pandas, of the files that PyPI has.
 
 mod integers;
+mod overrides;
 
 use crate::{Error, Interpreter, preinitialize};
 use bytes::Bytes;
@@ -15,6 +16,23 @@ const CALL_MODULES: [(&str, &str); 4] = [
     ("_polity_tables.py", include_str!("../../../../python/polity/_tables.py")),
     ("_polity_values.py", include_str!("../../../../python/polity/_values.py")),
 ];
+/// The package that `START` imports: each file with its path below `python/interpreter`.
+const PACKAGE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/python_package.rs"));
+/// `overrides.wat`, compiled.
+const OVERRIDES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/overrides.wasm"));
+
+/// The texts of the interpreter of f90a517. Receipts name its CID, so they never change.
+const START_F90A517: &str = include_str!("../../../../python/interpreter/f90a517/start.py");
+const CALL_MODULES_F90A517: [(&str, &str); 4] = [
+    ("_polity_call.py", include_str!("../../../../python/interpreter/f90a517/_polity_call.py")),
+    (
+        "_polity_instances.py",
+        include_str!("../../../../python/interpreter/f90a517/_polity_instances.py"),
+    ),
+    ("_polity_tables.py", include_str!("../../../../python/interpreter/f90a517/_polity_tables.py")),
+    ("_polity_values.py", include_str!("../../../../python/interpreter/f90a517/_polity_values.py")),
+];
+
 /// The directory of the interpreter's files.
 const FILES: &str = "/usr/local/lib";
 /// Where CPython looks for its library.
@@ -29,18 +47,39 @@ const ENVIRONMENT: [(&str, &str); 3] = [("HOME", "/tmp"), ("TMPDIR", "/tmp"), ("
 /// What is wrong with a file, or what the interpreter printed before it failed.
 pub fn make_python(parts: &Path) -> Result<Vec<u8>, Error> {
     let mut module = read(&parts.join("python.wasm"))?;
-    integers::widen(&mut module)?;
+    integers::apply(integers::DEFAULT_TYPE, &mut module)?;
+    integers::apply(integers::SCALAR_OVERFLOW, &mut module)?;
+    let module = overrides::link(&module, OVERRIDES)?;
+    make(parts, &module, START, &[("polity", &CALL_MODULES), ("polity-runtime", PACKAGE)])
+}
+
+/// Makes the interpreter that commit f90a517 made of the same files, to rerun its receipts.
+///
+/// # Errors
+/// Those of [`make_python`].
+pub fn make_python_f90a517(parts: &Path) -> Result<Vec<u8>, Error> {
+    let mut module = read(&parts.join("python.wasm"))?;
+    integers::apply(integers::DEFAULT_TYPE, &mut module)?;
+    integers::apply(integers::SAME_KIND_CASTS, &mut module)?;
+    make(parts, &module, START_F90A517, &[("polity", &CALL_MODULES_F90A517)])
+}
+
+/// A directory below [`FILES`], and the names and texts of its files.
+type Sources = (&'static str, &'static [(&'static str, &'static str)]);
+
+fn make(parts: &Path, module: &[u8], start: &str, own: &[Sources]) -> Result<Vec<u8>, Error> {
     let library = read(&parts.join("python-stdlib.zip"))?;
     let mut files = vec![(LIBRARY.into(), Bytes::from(library))];
     add_files(&parts.join("data"), FILES, &mut files)?;
-    files.extend(
-        CALL_MODULES.map(|(name, source)| (format!("{FILES}/polity/{name}"), source.into())),
-    );
+    for (directory, sources) in own {
+        let path = |name| format!("{FILES}/{directory}/{name}");
+        files.extend(sources.iter().map(|(name, text)| (path(name), Bytes::from(*text))));
+    }
     preinitialize(&Interpreter {
-        module: &module,
+        module,
         start: "wizer.initialize",
         files,
-        code: START,
+        code: start,
         environment: ENVIRONMENT.map(|(name, value)| (name.into(), value.into())).into(),
     })
 }

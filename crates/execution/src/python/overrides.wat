@@ -1,0 +1,279 @@
+;; Replaces functions of the published interpreter; `overrides.rs` links them in by name. An import
+;; always means the published function, also where an export replaces it.
+;;
+;; numpy's `long` has 32 bits here, and positions and counts have that type. These functions raise
+;; OverflowError where it would wrap around, and let `_polity/integers/overflow.py` repeat the
+;; operation with 64 bits.
+(module
+  (import "env" "memory" (memory 0))
+  (import "env" "__stack_pointer" (global $stack (mut i32)))
+
+  (import "env" "PyErr_Clear" (func $clear_error))
+  (import "env" "PyErr_ExceptionMatches" (func $error_matches (param i32) (result i32)))
+  (import "env" "PyErr_GetRaisedException" (func $take_error (result i32)))
+  (import "env" "PyErr_Occurred" (func $error_occurred (result i32)))
+  (import "env" "PyErr_SetObject" (func $set_error (param i32 i32)))
+  (import "env" "PyMethod_New" (func $bind (param i32 i32) (result i32)))
+  (import "env" "PyObject_Vectorcall" (func $call (param i32 i32 i32 i32) (result i32)))
+  (import "env" "PySys_GetObject" (func $sys_attribute (param i32) (result i32)))
+  (import "env" "PyTuple_GetItem" (func $item (param i32 i32) (result i32)))
+  (import "env" "_Py_DecRef" (func $release (param i32)))
+  (import "env" "PyUnstable_ThreadState_SetStackProtection"
+    (func $protect_stack (param i32 i32 i32) (result i32)))
+
+  (import "env" "PyArray_DescrFromType" (func $dtype (param i32) (result i32)))
+  (import "env" "PyArray_FromArray" (func $from_array (param i32 i32 i32) (result i32)))
+  (import "env" "PyArray_Size" (func $size (param i32) (result i32)))
+  (import "env" "PyUFunc_GiveFloatingpointErrors" (func $report (param i32 i32) (result i32)))
+  (import "env" "LONG_power" (func $unchecked_power (param i32 i32 i32 i32)))
+  (import "env" "generic_wrapped_legacy_loop"
+    (func $run_loop (param i32 i32 i32 i32 i32) (result i32)))
+  (import "env" "ufunc_generic_fastcall" (func $ufunc (param i32 i32 i32 i32 i32) (result i32)))
+  ;; CPython has a `long_add`, too. Of two functions with one name, the later one counts.
+  (import "env" "long_add" (func $scalar_add (param i32 i32) (result i32)))
+  (import "env" "long_subtract" (func $scalar_subtract (param i32 i32) (result i32)))
+  (import "env" "long_multiply" (func $scalar_multiply (param i32 i32) (result i32)))
+  (import "env" "gentype_add" (func $ufunc_add (param i32 i32) (result i32)))
+  (import "env" "gentype_subtract" (func $ufunc_subtract (param i32 i32) (result i32)))
+  (import "env" "gentype_multiply" (func $ufunc_multiply (param i32 i32) (result i32)))
+  (import "env" "gentype_lshift" (func $ufunc_shift (param i32 i32) (result i32)))
+  (import "env" "gentype_power" (func $ufunc_power (param i32 i32 i32) (result i32)))
+
+  ;; CPython gets 1 MiB of its stack instead of 128 KiB, which end a recursion through
+  ;; `functools.cache` after 200 levels. The engine's own stack must be 64 times as large.
+  (func (export "PyUnstable_ThreadState_SetStackProtection")
+    (param $thread i32) (param $start i32) (param $bytes i32) (result i32)
+    (call $protect_stack (local.get $thread)
+      (i32.sub (i32.add (local.get $start) (local.get $bytes)) (i32.const 0x100000))
+      (i32.const 0x100000)))
+
+  ;; The tuple `sys._polity`: OverflowError, its message, and the function that repeats a ufunc.
+  ;; It is null while the interpreter starts.
+  (func $hooks (result i32) (local $hooks i32)
+    (global.set $stack (i32.sub (global.get $stack) (i32.const 16)))
+    (i64.store (global.get $stack) (i64.const 0x007974696c6f705f)) ;; "_polity"
+    (local.set $hooks (call $sys_attribute (global.get $stack)))
+    (global.set $stack (i32.add (global.get $stack) (i32.const 16)))
+    (local.get $hooks))
+
+  (func $raise_overflow
+    (br_if 0 (call $error_occurred))
+    (call $set_error (call $item (call $hooks) (i32.const 0)) (call $item (call $hooks) (i32.const 1))))
+
+  ;; Whether a function that returned this object failed with OverflowError.
+  (func $overflowed (param $result i32) (result i32)
+    (if (local.get $result) (then (return (i32.const 0))))
+    (if (i32.eqz (call $hooks)) (then (return (i32.const 0))))
+    (call $error_matches (call $item (call $hooks) (i32.const 0))))
+
+  ;; Loops over arrays.
+
+  ;; `base` to the power of `exponent`, or some number that needs more than 32 bits.
+  (func $power (param $base i64) (param $exponent i64) (result i64) (local $result i64)
+    ;; Only the parity of a large exponent matters: other bases than -1, 0 and 1 overflow before.
+    (if (i64.gt_s (local.get $exponent) (i64.const 33))
+      (then (local.set $exponent (i64.or (i64.const 32) (i64.and (local.get $exponent) (i64.const 1))))))
+    (local.set $result (i64.const 1))
+    (loop $next
+      (if (i32.and (i64.gt_s (local.get $exponent) (i64.const 0))
+                   (i64.eq (local.get $result) (i64.extend32_s (local.get $result))))
+        (then
+          (local.set $result (i64.mul (local.get $result) (local.get $base)))
+          (local.set $exponent (i64.sub (local.get $exponent) (i64.const 1)))
+          (br $next))))
+    (local.get $result))
+
+  ;; The inner loop of a ufunc. The operations are 0 +, 1 -, 2 *, 3 << and 4 **. `second` and
+  ;; `output` say which of `arrays` and `steps` to take, in bytes. Returns 0 at a negative exponent.
+  (func $checked_loop
+    (param $operation i32) (param $arrays i32) (param $shape i32) (param $steps i32)
+    (param $second i32) (param $output i32) (result i32)
+    (local $left i32) (local $a i32) (local $b i32) (local $to i32)
+    (local $a_step i32) (local $b_step i32) (local $to_step i32) (local $x i64) (local $y i64)
+    (local.set $left (i32.load (local.get $shape)))
+    (local.set $a (i32.load (local.get $arrays)))
+    (local.set $b (i32.load (i32.add (local.get $arrays) (local.get $second))))
+    (local.set $to (i32.load (i32.add (local.get $arrays) (local.get $output))))
+    (local.set $a_step (i32.load (local.get $steps)))
+    (local.set $b_step (i32.load (i32.add (local.get $steps) (local.get $second))))
+    (local.set $to_step (i32.load (i32.add (local.get $steps) (local.get $output))))
+    (loop $next
+      (if (i32.le_s (local.get $left) (i32.const 0)) (then (return (i32.const 1))))
+      (local.set $x (i64.load32_s (local.get $a)))
+      (local.set $y (i64.load32_s (local.get $b)))
+      (local.set $x
+        (block $result (result i64)
+          (block $power (block $shift (block $multiply (block $subtract (block $add
+            (br_table $add $subtract $multiply $shift $power (local.get $operation)))
+            (br $result (i64.add (local.get $x) (local.get $y))))
+            (br $result (i64.sub (local.get $x) (local.get $y))))
+            (br $result (i64.mul (local.get $x) (local.get $y))))
+            ;; A shift by 32 bits overflows for every number but 0, as any longer one does.
+            (br $result (i64.shl (local.get $x)
+              (select (local.get $y) (i64.const 32) (i64.lt_u (local.get $y) (i64.const 32))))))
+          (if (i64.lt_s (local.get $y) (i64.const 0)) (then (return (i32.const 0))))
+          (call $power (local.get $x) (local.get $y))))
+      (if (i64.ne (local.get $x) (i64.extend32_s (local.get $x)))
+        (then (call $raise_overflow) (return (i32.const 1))))
+      (i64.store32 (local.get $to) (local.get $x))
+      (local.set $a (i32.add (local.get $a) (local.get $a_step)))
+      (local.set $b (i32.add (local.get $b) (local.get $b_step)))
+      (local.set $to (i32.add (local.get $to) (local.get $to_step)))
+      (local.set $left (i32.sub (local.get $left) (i32.const 1)))
+      (br $next))
+    (unreachable))
+
+  (func $binary_loop (param $operation i32) (param i32 i32 i32) (result i32)
+    (call $checked_loop (local.get $operation) (local.get 1) (local.get 2) (local.get 3)
+      (i32.const 4) (i32.const 8)))
+
+  (func (export "LONG_add") (param i32 i32 i32 i32)
+    (drop (call $binary_loop (i32.const 0) (local.get 0) (local.get 1) (local.get 2))))
+  (func (export "LONG_subtract") (param i32 i32 i32 i32)
+    (drop (call $binary_loop (i32.const 1) (local.get 0) (local.get 1) (local.get 2))))
+  (func (export "LONG_multiply") (param i32 i32 i32 i32)
+    (drop (call $binary_loop (i32.const 2) (local.get 0) (local.get 1) (local.get 2))))
+  (func (export "LONG_left_shift") (param i32 i32 i32 i32)
+    (drop (call $binary_loop (i32.const 3) (local.get 0) (local.get 1) (local.get 2))))
+  (func (export "LONG_power") (param i32 i32 i32 i32)
+    (br_if 0 (call $binary_loop (i32.const 4) (local.get 0) (local.get 1) (local.get 2)))
+    ;; numpy raises its own error for the negative exponent.
+    (call $unchecked_power (local.get 0) (local.get 1) (local.get 2) (local.get 3)))
+  (func (export "LONG_square") (param i32 i32 i32 i32)
+    (drop (call $checked_loop (i32.const 2) (local.get 0) (local.get 1) (local.get 2)
+      (i32.const 0) (i32.const 4))))
+
+  ;; `dot`, `convolve`, `vecdot`, `matvec` and `vecmat` call this for each element of their result.
+  (func $dot (export "LONG_dot")
+    (param $a i32) (param $a_step i32) (param $b i32) (param $b_step i32) (param $to i32)
+    (param $left i32) (param i32) (local $sum i64)
+    (loop $next
+      (if (i32.gt_s (local.get $left) (i32.const 0))
+        (then
+          (local.set $sum (i64.add (local.get $sum)
+            (i64.mul (i64.load32_s (local.get $a)) (i64.load32_s (local.get $b)))))
+          (if (i64.ne (local.get $sum) (i64.extend32_s (local.get $sum)))
+            (then (call $raise_overflow) (return)))
+          (local.set $a (i32.add (local.get $a) (local.get $a_step)))
+          (local.set $b (i32.add (local.get $b) (local.get $b_step)))
+          (local.set $left (i32.sub (local.get $left) (i32.const 1)))
+          (br $next))))
+    (i64.store32 (local.get $to) (local.get $sum)))
+
+  ;; `shape` is (matrices, m, n, p). `steps` has those between the matrices of the three arrays, and
+  ;; then those of the rows and columns of each.
+  (func (export "LONG_matmul") (param $arrays i32) (param $shape i32) (param $steps i32) (param i32)
+    (local $matrix i32) (local $row i32) (local $column i32)
+    (loop $matrices
+      (br_if 1 (i32.ge_s (local.get $matrix) (i32.load (local.get $shape))))
+      (local.set $row (i32.const 0))
+      (loop $rows
+        (if (i32.lt_s (local.get $row) (i32.load offset=4 (local.get $shape)))
+          (then
+            (local.set $column (i32.const 0))
+            (loop $columns
+              (if (i32.lt_s (local.get $column) (i32.load offset=12 (local.get $shape)))
+                (then
+                  (call $dot
+                    (i32.add (i32.load (local.get $arrays)) (i32.add
+                      (i32.mul (local.get $matrix) (i32.load (local.get $steps)))
+                      (i32.mul (local.get $row) (i32.load offset=12 (local.get $steps)))))
+                    (i32.load offset=16 (local.get $steps))
+                    (i32.add (i32.load offset=4 (local.get $arrays)) (i32.add
+                      (i32.mul (local.get $matrix) (i32.load offset=4 (local.get $steps)))
+                      (i32.mul (local.get $column) (i32.load offset=24 (local.get $steps)))))
+                    (i32.load offset=20 (local.get $steps))
+                    (i32.add (i32.load offset=8 (local.get $arrays)) (i32.add
+                      (i32.mul (local.get $matrix) (i32.load offset=8 (local.get $steps)))
+                      (i32.add
+                        (i32.mul (local.get $row) (i32.load offset=28 (local.get $steps)))
+                        (i32.mul (local.get $column) (i32.load offset=32 (local.get $steps))))))
+                    (i32.load offset=8 (local.get $shape))
+                    (i32.const 0))
+                  (local.set $column (i32.add (local.get $column) (i32.const 1)))
+                  (br $columns))))
+            (local.set $row (i32.add (local.get $row) (i32.const 1)))
+            (br $rows))))
+      (local.set $matrix (i32.add (local.get $matrix) (i32.const 1)))
+      (br $matrices)))
+
+  ;; Reductions look for an error only if the loop reports one, and loops over numbers never did.
+  (func (export "generic_wrapped_legacy_loop") (param i32 i32 i32 i32 i32) (result i32)
+    (drop (call $run_loop (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+    (select (i32.const -1) (i32.const 0) (call $error_occurred)))
+
+  ;; After an OverflowError, calls `repeat(error, ufunc, *arguments)` of the hooks.
+  (func (export "ufunc_generic_vectorcall")
+    (param $ufunc i32) (param $arguments i32) (param $count i32) (param $keywords i32) (result i32)
+    (local $result i32) (local $error i32) (local $with_error i32) (local $with_ufunc i32)
+    (local.set $result (call $ufunc (local.get $ufunc) (local.get $arguments)
+      (i32.and (local.get $count) (i32.const 0x7fffffff)) (local.get $keywords) (i32.const 0)))
+    (if (i32.eqz (call $overflowed (local.get $result))) (then (return (local.get $result))))
+    (local.set $error (call $take_error))
+    (local.set $with_error (call $bind (call $item (call $hooks) (i32.const 2)) (local.get $error)))
+    (call $release (local.get $error))
+    (if (i32.eqz (local.get $with_error)) (then (return (i32.const 0))))
+    (local.set $with_ufunc (call $bind (local.get $with_error) (local.get $ufunc)))
+    (call $release (local.get $with_error))
+    (if (i32.eqz (local.get $with_ufunc)) (then (return (i32.const 0))))
+    (local.set $result (call $call
+      (local.get $with_ufunc) (local.get $arguments) (local.get $count) (local.get $keywords)))
+    (call $release (local.get $with_ufunc))
+    (local.get $result))
+
+  ;; Single numbers. An operation that overflows takes the way of arrays.
+
+  ;; `integers.rs` makes the three scalar operations of `long` report an overflow without a name.
+  (func (export "PyUFunc_GiveFloatingpointErrors") (param $name i32) (param $flags i32) (result i32)
+    (if (local.get $name) (then (return (call $report (local.get $name) (local.get $flags)))))
+    (call $raise_overflow)
+    (i32.const -1))
+
+  (func (export "long_add") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $scalar_add (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_add (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "long_subtract") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $scalar_subtract (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_subtract (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "long_multiply") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $scalar_multiply (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_multiply (local.get 0) (local.get 1)))))
+    (local.get $result))
+  ;; numpy's own versions of these two notice no overflow.
+  (func (export "long_lshift") (param i32 i32) (result i32)
+    (call $ufunc_shift (local.get 0) (local.get 1)))
+  (func (export "long_power") (param i32 i32 i32) (result i32)
+    (call $ufunc_power (local.get 0) (local.get 1) (local.get 2)))
+
+  ;; Conversions.
+
+  ;; Compiled code that wants positions (type 7) takes integers of 64 bits (9) and unsigned ones of
+  ;; 32 (6 and 8), as it does on a 64-bit machine, if their values fit. A dtype has its number at
+  ;; offset 16, and an array its data at 8 and its dtype at 28. The flag 16 forces a cast.
+  (func (export "PyArray_FromArray") (param $array i32) (param $dtype i32) (param $flags i32) (result i32)
+    (local $type i32) (local $wide i32) (local $at i32) (local $left i32)
+    (block $unchanged
+      (br_if $unchanged (i32.or (i32.eqz (local.get $dtype)) (i32.and (local.get $flags) (i32.const 16))))
+      (br_if $unchanged (i32.ne (i32.load offset=16 (local.get $dtype)) (i32.const 7)))
+      (local.set $type (i32.load offset=16 (i32.load offset=28 (local.get $array))))
+      (br_if $unchanged (i32.and (i32.ne (local.get $type) (i32.const 6))
+        (i32.gt_u (i32.sub (local.get $type) (i32.const 8)) (i32.const 1))))
+      ;; The flags ask for a contiguous and aligned array.
+      (local.set $wide (call $from_array (local.get $array) (call $dtype (i32.const 9)) (i32.const 0x101)))
+      (if (i32.eqz (local.get $wide)) (then (call $release (local.get $dtype)) (return (i32.const 0))))
+      (local.set $at (i32.load offset=8 (local.get $wide)))
+      (local.set $left (call $size (local.get $wide)))
+      (loop $next
+        (if (local.get $left)
+          (then (if (i64.eq (i64.load (local.get $at)) (i64.load32_s (local.get $at)))
+            (then
+              (local.set $at (i32.add (local.get $at) (i32.const 8)))
+              (local.set $left (i32.sub (local.get $left) (i32.const 1)))
+              (br $next))))))
+      (call $release (local.get $wide))
+      (if (local.get $left)
+        (then (call $raise_overflow) (call $release (local.get $dtype)) (return (i32.const 0))))
+      (local.set $flags (i32.or (local.get $flags) (i32.const 16))))
+    (call $from_array (local.get $array) (local.get $dtype) (local.get $flags))))
