@@ -11,8 +11,10 @@ from collections.abc import AsyncIterator, Generator, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ._errors import PolityError, TaskError, UsageError, VerificationError
+from ._advice import Origin
+from ._errors import NodeError, PolityError, TaskError, UsageError, VerificationError
 from ._node import LineStream, Node, command, failure
+from ._notes import Notes
 from ._progress import Progress
 from ._result import Result, reason_text
 
@@ -47,12 +49,14 @@ class Job:
         label: str = "",
         output: Path | None = None,
         progress: bool = True,
+        origin: Origin | None = None,
     ) -> None:
         self._node = node
         self._names = names
         self._label = label or f"job …{id[-8:]}"
         self._output = output
         self._progress = progress
+        self._origin = origin or Origin()
         self._began = time.monotonic()
         self._results: dict[int, Result] = {}
         self._finished = False
@@ -182,6 +186,7 @@ class Job:
 
     def _follow(self, events: LineStream) -> Iterator[Result]:
         progress = Progress(self._label, shown=self._progress)
+        notes = Notes()
         outcomes: dict[int, dict[str, Any]] = {}
         running: set[int] = set()
         results: dict[int, Result] = {}
@@ -208,6 +213,7 @@ class Job:
                 for result in new:
                     running.discard(result.task)
                     results[result.task] = result
+                    notes.add(result.name, _notes_of(result))
                     if not result.ok:
                         failed += 1
                         if failed == 1:
@@ -216,6 +222,7 @@ class Job:
                 finished = kind == "finished"
                 if finished:
                     self._results, self._finished = results, True
+                    progress.warn(notes.lines())
                     self._conclude(progress, failed)
                 yield from new
                 if finished:
@@ -223,6 +230,7 @@ class Job:
             raise PolityError("the node stopped answering; the job goes on", self._advice())
         finally:
             if not finished:
+                progress.warn(notes.lines())
                 progress.note(f"The job goes on. {self._advice()}")
             events.close()
 
@@ -239,7 +247,7 @@ class Job:
     def _result(self, task: int, outcome: dict[str, Any] | None, why: str = "") -> Result:
         name = self._name(task)
         below = name if len(self._names or ()) > 1 else ""
-        return Result(self._node, task, name, outcome, why, below=below)
+        return Result(self._node, task, name, outcome, why, below=below, origin=self._origin)
 
     def _name(self, task: int) -> str:
         if self._names is None or task >= len(self._names):
@@ -254,6 +262,14 @@ class Job:
 
     def __repr__(self) -> str:
         return f"polity.job({self.id!r})"
+
+
+def _notes_of(result: Result) -> list[str]:
+    """The results of a job are worth having even if the node cannot deliver one task's stderr."""
+    try:
+        return result.notes
+    except NodeError as error:
+        return [f"what it printed on stderr cannot be read: {error.message}"]
 
 
 def _next(results: Iterator[Result]) -> Result | None:

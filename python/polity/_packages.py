@@ -26,12 +26,13 @@ def fetch(requirements: Requirements) -> list[Path]:
 
     They stay in the user's cache, so that the same requirements give the same packages again.
     """
+    if isinstance(requirements, str | os.PathLike):
+        file = Path(requirements).expanduser()
+        return [] if _is_empty(file) else _run_pip(_interpreter(), file)
     text = _text(requirements)
-    if not text.strip():
+    if not text:
         return []
     interpreter = _interpreter()
-    if isinstance(requirements, str | os.PathLike):
-        return _run_pip(interpreter, Path(requirements).expanduser())
     with tempfile.TemporaryDirectory() as temporary:
         file = Path(temporary, "requirements.txt")
         file.write_text(text, encoding="utf-8")
@@ -48,17 +49,19 @@ def modules(wheels: Iterable[Path]) -> frozenset[str]:
     return frozenset(top.removesuffix(".py") for top in tops if "-" not in top)
 
 
-def _text(requirements: Requirements) -> str:
-    """What pip reads: the content of a file, or one line for each requirement of a list."""
-    if isinstance(requirements, str | os.PathLike):
-        try:
-            return Path(requirements).expanduser().read_text(encoding="utf-8")
-        except (OSError, UnicodeError) as error:
-            reason = getattr(error, "strerror", None) or "it is no text in UTF-8"
-            raise UsageError(
-                f"{os.fspath(requirements)}: {reason}",
-                "give a file of requirements, or a list of packages: requirements=['tomlkit']",
-            ) from error
+def _is_empty(file: Path) -> bool:
+    """Whether a file has only white space. The program that runs pip knows its encodings."""
+    try:
+        return not file.read_bytes().strip()
+    except OSError as error:
+        raise UsageError(
+            f"{file}: {error.strerror}",
+            "give a file of requirements, or a list of packages: requirements=['tomlkit']",
+        ) from error
+
+
+def _text(requirements: Iterable[str]) -> str:
+    """What pip reads: one line for each requirement."""
     lines = list(requirements)
     wrong = [line for line in lines if not isinstance(line, str) or not line.strip()]
     if wrong:
@@ -78,6 +81,8 @@ def _interpreter() -> Path:
         command = program()
         path = Path(shutil.which(command) or command).resolve()
         path = path.parent.parent / "share/polity/python.wasm"
+        if not path.is_file():
+            path = _xdg_home("XDG_DATA_HOME", ".local/share") / "polity-interpreters/python.wasm"
         reason = "the interpreter python is not installed here, so nobody knows what it lacks"
     if not path.is_file():
         raise UsageError(
@@ -86,18 +91,22 @@ def _interpreter() -> Path:
     return path.resolve()
 
 
-def _cache_directory() -> Path:
-    named = os.environ.get("XDG_CACHE_HOME", "")
-    return (Path(named) if named.startswith("/") else Path.home() / ".cache") / "polity/packages"
+def _xdg_home(variable: str, default: str) -> Path:
+    named = os.environ.get(variable, "")
+    return Path(named) if named.startswith("/") else Path.home() / default
 
 
 def _run_pip(interpreter: Path, requirements: Path) -> list[Path]:
-    paths = (_FETCH, interpreter, requirements, _cache_directory())
+    cache = _xdg_home("XDG_CACHE_HOME", ".cache") / "polity/packages"
+    paths = (_FETCH, interpreter, requirements, cache)
     done = subprocess.run([sys.executable, *map(str, paths)], capture_output=True)
+    printed = done.stderr.decode(errors="replace").strip()
     if done.returncode:
-        reason = done.stderr.decode(errors="replace").strip()
         raise UsageError(
-            f"pip could not get the required packages:\n{reason}",
+            f"pip could not get the required packages:\n{printed}",
             "packages with compiled code work only if the interpreter has them",
         )
+    if printed:
+        # These notes say which versions differ and which packages are left out.
+        print(printed, file=sys.stderr, flush=True)
     return sorted(Path(os.fsdecode(done.stdout)).iterdir())

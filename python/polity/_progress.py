@@ -39,6 +39,12 @@ class Progress:
             self._write("")
             print(text, file=sys.stderr, flush=True)
 
+    def warn(self, lines: list[str]) -> None:
+        """Prints lines that the user must see, even if no progress is shown."""
+        for line in lines:
+            self._write("")
+            print(line, file=sys.stderr, flush=True)
+
     def _write(self, line: str) -> None:
         if self._moves and (line or self._drawn):
             # Spaces cover the rest of a longer line.

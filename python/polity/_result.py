@@ -7,8 +7,10 @@ from functools import cached_property
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from ._advice import Origin
 from ._errors import TaskError, VerificationError
 from ._node import Node
+from ._notes import notes_in
 
 # The CID of no bytes.
 _EMPTY = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku"
@@ -93,10 +95,12 @@ class Result:
         why: str = "",
         *,
         below: str = "",
+        origin: Origin | None = None,
     ) -> None:
         self._node = node
         self._outcome = outcome
         self._below = below
+        self._origin = origin
         self.task = task
         """Its number in the job, from 0."""
         self.name = name
@@ -130,6 +134,11 @@ class Result:
         """What the program printed on stderr, such as the traceback of an error."""
         return self._printed("stderr")
 
+    @cached_property
+    def notes(self) -> list[str]:
+        """What the interpreter tells you on stderr, such as which file is not a result."""
+        return notes_in(self._printed("stderr"))
+
     def _printed(self, stream: str) -> str:
         if self._outcome is None or self._outcome[stream] == _EMPTY:
             return ""
@@ -150,6 +159,8 @@ class Result:
         what, advice = _end(self._outcome)
         what = what or f"it ended with exit code {self.exit_code}"
         printed = self.stderr.strip()
+        if self._origin and not advice:
+            advice = self._origin.advice(printed)
         return TaskError(
             f"{self.name} failed: {what}" + (f"\n\n{printed}" if printed else ""), advice
         )

@@ -8,7 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from . import _files, _packages, _script
+from . import _files, _notebook, _packages, _script
+from ._advice import Origin
 from ._errors import NodeError, UsageError
 from ._files import FilePath
 from ._job import Job
@@ -44,14 +45,14 @@ def run(
     output: FilePath | None = None,
     progress: bool = True,
 ) -> Job:
-    """Runs a Python script or a WebAssembly program on the machines of your network.
+    """Runs a Python script, a notebook or a WebAssembly program on the machines of your network.
 
     Returns at once. The job's tasks are one for each file of `each` and each combination of
     `params`. A task finds its files in its working directory, and the files that it writes there
     are its results.
 
-    program: a file that ends with .py or .wasm. Modules beside a script that it imports travel
-        with it.
+    program: a file that ends with .py, .ipynb or .wasm. Modules beside a script or notebook that
+        it imports travel with it. Of a notebook the code cells run.
     each: files, or patterns such as 'data/*.csv'.
     inputs: files that every task has. Directories keep their tree.
     args: arguments of the program; '{}' stands for the name of the task's file, and '{x}' for its
@@ -61,7 +62,7 @@ def run(
     env: further variables of the environment.
     requirements: packages that a script imports: a file as pip reads it, or a list such as
         ['tomlkit>=0.13']. Your pip fetches those that the interpreter lacks and that are pure
-        Python.
+        Python. A list from `pip freeze` works, too.
     verify: how many replicas must agree, such as '2of3', or 'single'.
     memory, output_limit: bytes, or a text such as '2G'.
     fuel: units of work of one task, such as '5T'.
@@ -78,9 +79,16 @@ def run(
     files = _files.named(_files.matching(each)) if each is not None else {}
     if each is not None and not files:
         raise UsageError("each names no files", "leave it out to run the program once")
-    is_script = path.suffix == ".py"
+    is_script = path.suffix in (".py", ".ipynb")
+    of_notebook = None
     if is_script:
-        modules = _script.files(path)
+        if "{" in path.name:
+            raise UsageError(f"{path}: a script's name has no braces", "rename the file")
+        if path.suffix == ".ipynb":
+            of_notebook, modules = _notebook.script(path)
+            modules[path.name] = path
+        else:
+            modules = _script.files(path)
         _refuse_same(modules, [*shared, *files])
         shared = {**shared, **modules}
     elif requirements is not None:
@@ -92,6 +100,8 @@ def run(
     arguments = [str(argument) for argument in args or ()]
     if args is None and files and is_script:
         arguments = ["{}"]
+    names_file = any("{}" in argument or "{each}" in argument for argument in arguments)
+    drops_file_name = is_script and bool(files) and not names_file
     # The name of a task also contains its parameters.
     arguments = [argument.replace("{}", "{each}") if files else argument for argument in arguments]
     if is_script:
@@ -110,9 +120,10 @@ def run(
         module_path = [variables.get("PYTHONPATH", ""), *(f"/in/{name}" for name in wheels)]
         variables |= present({"PYTHONPATH": ":".join(filter(None, module_path)) or None})
 
-    uploads = _files.store(
-        node, [*shared.values(), *files.values(), *([] if is_script else [path])]
-    )
+    paths = [*shared.values(), *files.values(), *([] if is_script else [path])]
+    uploads = _files.store(node, [file for file in paths if of_notebook is None or file != path])
+    if of_notebook is not None:
+        uploads[path] = node.store(of_notebook)
     tasks, parts = [], []
     for file, case in itertools.product(files or [None], cases):
         own = {file: uploads[files[file]]} if file else {}
@@ -153,7 +164,16 @@ def run(
     if needs:
         warn_if_nobody_can_run(node, ordered["job"])
     directory = None if output is None else Path(output)
-    return Job(node, ordered["job"], names, label=path.name, output=directory, progress=progress)
+    origin = Origin(path.parent, requirements is not None, drops_file_name)
+    return Job(
+        node,
+        ordered["job"],
+        names,
+        label=path.name,
+        output=directory,
+        progress=progress,
+        origin=origin,
+    )
 
 
 def job(id: str | None = None, *, progress: bool = True) -> Job:  # noqa: A002
@@ -188,11 +208,12 @@ def _check_program(path: Path) -> None:
             return
     advice = {
         ".js": f"run a script in JavaScript with the command: polity run {path}",
-        ".ipynb": f"make a script of a notebook with: jupyter nbconvert --to script {path}",
     }
     raise UsageError(
         f"{path} is neither a script in Python nor a program for WebAssembly",
-        advice.get(path.suffix, "the name of a script ends with .py"),
+        advice.get(
+            path.suffix, "the name of a script ends with .py, that of a notebook with .ipynb"
+        ),
     )
 
 

@@ -7,14 +7,15 @@ from pathlib import Path
 
 from ._errors import UsageError
 
+# How deep in a package its first source can be: `from src.models.net import X`.
+_DEPTH = 4
+
 
 def files(script: Path) -> dict[str, Path]:
     """The script and the modules in its directory that it imports, by their paths from there.
 
     Modules import further ones. A syntax error is raised here, before anything is sent.
     """
-    if "{" in script.name:
-        raise UsageError(f"{script}: a script's name has no braces", "rename the file")
     found: dict[str, Path] = {}
     waiting = {script.name: script}
     while waiting:
@@ -68,7 +69,7 @@ def beside(script: Path, modules: set[str]) -> dict[str, Path]:
     found: dict[str, Path] = {}
     for module in modules:
         package, file = script.with_name(module), script.with_name(f"{module}.py")
-        if any(package.glob("*.py")):
+        if any(any(package.glob("*/" * depth + "*.py")) for depth in range(_DEPTH + 1)):
             found |= tree(package)
         elif file.is_file():
             found[file.name] = file

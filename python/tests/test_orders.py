@@ -79,12 +79,11 @@ def test_wrong_options_are_refused(tmp_path, options, message):
         ("none.wasm", r"none\.wasm: there is no such file"),
         ("data", "data is a directory"),
         ("count.js", "polity run count.js"),
-        ("fit.ipynb", "jupyter nbconvert"),
         ("fit", r"ends with \.py"),
     ],
 )
 def test_what_is_no_program_is_refused_with_advice(tmp_path, program, message):
-    files(tmp_path, "data/fit.py", "count.js", "fit.ipynb", "fit")
+    files(tmp_path, "data/fit.py", "count.js", "fit")
     with pytest.raises(polity.UsageError, match=message):
         polity.run(program)
 

@@ -87,6 +87,7 @@ def test_a_missing_interpreter_is_named(index, monkeypatch):
     with pytest.raises(polity.UsageError, match=r"names /nonexistent\.wasm"):
         _packages.fetch(["greeting"])
     monkeypatch.delenv("POLITY_PYTHON")
+    monkeypatch.setenv("XDG_DATA_HOME", str(index))
     monkeypatch.setenv("POLITY", str(index / "bin/polity"))
     with pytest.raises(
         polity.UsageError, match=r"is not installed(.|\n)*type: polity install python"
@@ -97,3 +98,11 @@ def test_a_missing_interpreter_is_named(index, monkeypatch):
 def test_a_program_has_no_requirements(index, guests):
     with pytest.raises(polity.UsageError, match="for a script in Python"):
         polity.run(guests / "ising.wasm", requirements=["greeting"])
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "cp1252"])
+def test_a_file_from_windows_is_read_and_its_notes_are_shown(index, encoding, capsys):
+    file = index.parent / "requirements.txt"
+    file.write_bytes("# für mich\r\nsecond==2.0\r\n-e c:\\mine\r\n".encode(encoding))
+    assert [wheel.name for wheel in _packages.fetch(file)] == ["second-2.0-py3-none-any.whl"]
+    assert "left out" in capsys.readouterr().err

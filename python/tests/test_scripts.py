@@ -165,3 +165,46 @@ def test_the_examples_of_the_documentation_run(node, tmp_path):
             command = [sys.executable, file.name]
             subprocess.run(command, cwd=tmp_path, env=environment, check=True, timeout=300)
     assert len(blocks) == 4
+
+
+def write_notebook(path, *sources, outputs=()):
+    cells = [{"cell_type": "code", "source": text, "outputs": [*outputs]} for text in sources]
+    path.write_text(json.dumps({"nbformat": 4, "cells": cells}), encoding="utf-8-sig")
+
+
+def test_a_notebook_runs_for_each_file_and_again_after_its_outputs_changed(
+    script, tmp_path, capsys
+):
+    cells = ["%matplotlib inline\nimport sys, columns", "%time columns.means(sys.argv[1])"]
+    write_notebook(tmp_path / "means.ipynb", *cells)
+    job = polity.run("means.ipynb", each=["a b.csv", "c.csv"], output="out", progress=False)
+    assert [result.check().stdout for result in job.results()] == ["[2.0, 3.0]\n", "[5.0, 6.0]\n"]
+    left_out, unmeasured = capsys.readouterr().err.splitlines()
+    assert re.fullmatch(r"Note from 2 tasks: means\.ipynb: .*inline \(cell 1\)", left_out)
+    assert unmeasured.endswith("%time (cell 2)")
+    write_notebook(tmp_path / "means.ipynb", *cells, outputs=["other"])
+    done = _node.command("verify", "out", "--rerun", "--inputs", ".", "--task", "c.csv")
+    assert "1 of 1 task gave the same result" in done.stdout, done.stderr
+
+
+def test_a_wrong_notebook_is_refused_before_anything_is_sent(script, tmp_path):
+    write_notebook(tmp_path / "a.ipynb", "!ls", "x = (")
+    with pytest.raises(SyntaxError, match=r"a\.ipynb, cell 2"):
+        polity.run("a.ipynb")
+    (tmp_path / "a.ipynb").write_text("print(1)")
+    with pytest.raises(polity.UsageError, match=r"^a\.ipynb: this is not a notebook.*\n  if it is"):
+        polity.run("a.ipynb")
+
+
+def test_a_missing_module_or_file_name_gets_advice_that_helps(script, tmp_path):
+    def advice(script, **options):
+        (result,) = polity.run(script, progress=False, **options)
+        return result.error() and result.error().next
+
+    (tmp_path / "lib").mkdir()
+    (tmp_path / "lib/near.py").write_text("")
+    (tmp_path / "a.py").write_text("import near\nimport far")
+    assert advice("a.py").endswith("add: inputs=['lib/near.py']")
+    assert "module far; if its package has no" in advice("a.py", inputs=["lib/near.py"])
+    assert "add '{}'" in advice(script, each="c.csv", args=["--n=3"])
+    assert advice(script, each="empty.csv", args=["{}", "--n=3"]) is None

@@ -3,16 +3,16 @@
 import zipfile
 
 
-def write(directory, name, version, needs="", source=None):
+def write(directory, name, version, needs="", source=None, tag="py3-none-any"):
     """Writes a wheel with one module."""
     directory.mkdir(exist_ok=True)
-    with zipfile.ZipFile(directory / f"{name}-{version}-py3-none-any.whl", "w") as archive:
+    with zipfile.ZipFile(directory / f"{name}-{version}-{tag}.whl", "w") as archive:
         archive.writestr(f"{name}.py", source or f"version = {version!r}\n")
         info = f"{name}-{version}.dist-info"
         metadata = f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n"
         metadata += f"Requires-Dist: {needs}\n" if needs else ""
         archive.writestr(f"{info}/METADATA", metadata)
-        archive.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nTag: py3-none-any\n")
+        archive.writestr(f"{info}/WHEEL", f"Wheel-Version: 1.0\nTag: {tag}\n")
         archive.writestr(f"{info}/RECORD", "")
 
 

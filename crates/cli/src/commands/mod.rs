@@ -23,6 +23,7 @@ mod man;
 mod name;
 mod named_files;
 mod node;
+mod notebook;
 mod order_job;
 mod pin;
 mod program_args;
@@ -118,6 +119,8 @@ enum Command {
     Run(Box<run::Args>),
     /// Install the interpreter that runs scripts in Python or JavaScript
     Install(install::Args),
+    /// Print the script that runs a Jupyter notebook
+    Notebook(notebook::Args),
     /// Run a job again, or only its failed tasks
     Rerun(Box<rerun::Args>),
     /// Let another key command your devices, or write your names
@@ -359,6 +362,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Edge(command) => block_on(edge::run(command, context)),
         Command::Vouch(args) => block_on(vouch::run(args, context)),
         Command::Run(args) => run::run(*args, context),
+        Command::Notebook(args) => notebook::run(&args, context),
         Command::Rerun(args) => block_on(rerun::run(*args, context)),
         Command::Stream(command) => block_on(stream::run(command, context)),
         Command::Service(command) => block_on_and_leave(service::run(command, context)),

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     advice, connect,
     content::spread::put_and_spread,
-    job::{collect, select},
+    job::{collect, origin::Origin, select},
     out::Out,
 };
 use api::NodeApi;
@@ -47,8 +47,7 @@ pub(super) struct OrderRequest {
     /// Whether the verification is that of an earlier job, not one that the user asked for.
     pub(super) old_verification: bool,
     pub(super) result_options: ResultOptions,
-    /// The directory of the program. Empty for the working directory.
-    pub(super) script_dir: PathBuf,
+    pub(super) origin: Origin,
     /// The base for the name of the output directory, if the user named none.
     pub(super) name_base: String,
     pub(super) source: Source,
@@ -96,7 +95,7 @@ pub(super) async fn order(
         execution,
         old_verification,
         result_options,
-        script_dir,
+        origin,
         name_base,
         source,
         dry_run,
@@ -163,7 +162,7 @@ pub(super) async fn order(
             let receipt = known.parts.first().filter(|_| !ordered && known.parts.len() == 1);
             let run_context = RunContext {
                 data,
-                script_dir: &script_dir,
+                origin: &origin,
                 table: &table,
                 limits,
                 known: known.results(name),

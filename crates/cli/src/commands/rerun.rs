@@ -10,6 +10,7 @@ use crate::{
     connect,
     job::{
         limit_options,
+        origin::Origin,
         run_history::{LastEnd, RunHistory},
         select,
     },
@@ -26,7 +27,7 @@ use client::{
     text,
 };
 use protocol::JobId;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// `polity rerun`
 #[derive(Debug, clap::Args)]
@@ -144,7 +145,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         execution,
         old_verification,
         result_options,
-        script_dir: PathBuf::new(),
+        origin: Origin::default(),
         name_base: "rerun".into(),
         source,
         dry_run,

@@ -13,6 +13,7 @@ use crate::{
     job::{
         collect::{self, Collect},
         job_file, limit_options,
+        origin::Origin,
     },
     launch::Launch,
     out::Out,
@@ -71,6 +72,9 @@ fn after() -> String {
 A script gets the name of its task's file as its first argument, unless --arg is
 given. It finds the file in its working directory, where it writes its results.
 
+Of a notebook (.ipynb) the code cells run. Lines that need IPython or a shell
+are left out and named. Stored outputs stay on this machine.
+
 The command writes results to the directory DIR of -o as they become final:
   DIR/PATH            from a single task: its file PATH
   DIR/TASK            from one of many tasks: TASK, if that is its only file
@@ -108,6 +112,7 @@ they return, until --timeout. Exit code 120 says that some have no result yet.
 Examples:
   polity run fit.py --each 'data/*.csv' -o out/
   polity run fit.py --each 'data/*.csv' --input model.json lib/ --env MODE=fast
+  polity run analysis.ipynb --input data/ --requirements requirements.txt
   polity run sweep.wasm --each 'data/*.csv' -o out/
   polity run box:tools --each 'data/*.bam' --arg flagstat --arg {{}}
   polity run fit@^1.2 --input weather/2013
@@ -224,7 +229,7 @@ pub(super) fn plan_of(
         out.print_message(message);
     }
     if let Some(requirements) = &tasks.requirements {
-        let python = script.as_ref().filter(|_| path.extension().is_some_and(|it| it == "py"));
+        let python = script.as_ref().filter(|script| script.is_python());
         let python = python.ok_or_else(|| {
             Failure::usage("--requirements names packages for a script in Python")
         })?;
@@ -307,11 +312,10 @@ fn advice_for(path: &Path) -> &'static str {
         Some("txt" | "json" | "yaml" | "yml") => {
             "if this is a job file that --save wrote, its name must end in .toml"
         }
-        Some("ipynb") => "save the notebook as a script: jupyter nbconvert --to script",
         Some("wasm") => "compile the program for WASI, such as with: rustc --target wasm32-wasip1",
         _ => {
-            "the names of scripts end in .py or .js; compile another program for WASI, such as with: \
-             rustc --target wasm32-wasip1"
+            "the names of scripts end in .py or .js, and those of notebooks in .ipynb; compile another \
+             program for WASI, such as with: rustc --target wasm32-wasip1"
         }
     }
 }
@@ -323,7 +327,15 @@ pub(super) async fn order_and_wait(
     data: &DataDir,
     out: Out,
 ) -> Result<Exit, Failure> {
-    let Args { options: RunOptions { program, execution, result_options, .. }, flags, .. } = args;
+    let RunOptions { program, tasks, execution, result_options, .. } = args.options;
+    let flags = args.flags;
+    let origin = Origin {
+        script_dir: program.parent().unwrap_or(Path::new("")).into(),
+        has_requirements: tasks.requirements.is_some(),
+        drops_file_name: Interpreter::of(&program).is_some()
+            && !tasks.each.is_empty()
+            && Origin::omit_file_name(&tasks.args.0),
+    };
     let source = if flags.fresh { Source::Fresh } else { Source::Known };
     let name_base = stem(&program);
     order(
@@ -332,7 +344,7 @@ pub(super) async fn order_and_wait(
             execution,
             old_verification: false,
             result_options,
-            script_dir: program.parent().unwrap_or(Path::new("")).into(),
+            origin,
             name_base,
             source,
             dry_run: flags.dry_run,

@@ -60,7 +60,7 @@ pub(super) struct TaskOptions {
     #[arg(long, value_name = "NAME=VALUE")]
     pub(super) env: Vec<String>,
     /// Packages that the script imports, as pip reads them. Your pip fetches those that the
-    /// interpreter lacks and that are pure Python
+    /// interpreter lacks and that are pure Python. A list from 'pip freeze' works, too
     #[arg(long, value_name = "FILE")]
     pub(super) requirements: Option<PathBuf>,
     /// Text from which the program's random numbers follow, together with each task's input.
@@ -295,8 +295,8 @@ impl Args for TypedArgs {
 pub(super) struct RunOptions {
     #[command(flatten)]
     pub(super) typed: TypedArgs,
-    /// A script in Python (.py) or JavaScript (.js); a program, as a WebAssembly file for WASI; python
-    /// or javascript, for the interpreter alone; or a job file that --save wrote
+    /// A script in Python (.py) or JavaScript (.js); a notebook (.ipynb); a program, as a WebAssembly
+    /// file for WASI; python or javascript, for the interpreter alone; or a job file that --save wrote
     #[arg(value_name = "PROGRAM|JOB.toml")]
     pub(super) program: PathBuf,
     #[command(flatten)]

@@ -10,7 +10,7 @@ use client::{
     data::DataDir,
     exit::Exit,
     failure::Failure,
-    job::interpreter,
+    job::{interpreter, script::notebook},
     pins, text,
     verify::{self, RerunInputs},
 };
@@ -98,9 +98,14 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let pins = pins::load(args.genesis.as_deref(), &data)?;
     let mut checked = verify::check_at(&args.file, args.outputs.as_deref(), &pins)?;
     if args.rerun {
+        let scripts = notebook::scripts_below(&args.inputs)?;
         let rerun_inputs = RerunInputs {
             program: args.program,
-            inputs: args.inputs,
+            inputs: args
+                .inputs
+                .into_iter()
+                .chain(scripts.iter().map(|it| it.path().into()))
+                .collect(),
             tasks: args.tasks,
             interpreters: interpreter::all_installed(),
         };

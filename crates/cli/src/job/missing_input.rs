@@ -41,7 +41,7 @@ fn is_plain(part: Component<'_>) -> bool {
     matches!(part, Component::Normal(name) if !name.as_encoded_bytes().starts_with(b"."))
 }
 
-fn shell_path(path: &Path) -> String {
+pub(super) fn shell_path(path: &Path) -> String {
     let path = path.display().to_string();
     text::shell_quote(&if path.starts_with('-') { format!("./{path}") } else { path })
 }

@@ -8,7 +8,7 @@ const USER_FRAMES: usize = 6;
 /// The most lines of an error's message.
 const MESSAGE_LINES: usize = 6;
 
-const HEADER: &str = "Traceback (most recent call last):";
+pub(super) const HEADER: &str = "Traceback (most recent call last):";
 const LEFT_OUT: &str = "  …";
 
 /// The last traceback with the frames in the user's own files and the whole error, or the last lines.
@@ -51,9 +51,10 @@ pub(crate) fn important_lines(printed: &str, is_input: impl Fn(&str) -> bool) ->
 }
 
 /// The file that the first line of a frame names. A program finds its inputs in its root directory and
-/// in `/in`.
+/// in `/in`. The frames of a notebook name the cell, too.
 fn file_in(line: &str) -> Option<&str> {
     let (file, _) = line.trim_start().strip_prefix("File \"")?.split_once('"')?;
+    let file = file.rsplit_once(", cell ").map_or(file, |(notebook, _)| notebook);
     let file = file.trim_start_matches('/');
     Some(file.strip_prefix("in/").unwrap_or(file))
 }
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     fn is_input(name: &str) -> bool {
-        ["fit.py", "lib/a.py"].contains(&name)
+        ["fit.py", "lib/a.py", "fit.ipynb"].contains(&name)
     }
 
     fn frame(file: &str) -> String {
@@ -73,7 +74,7 @@ mod tests {
     #[test]
     fn user_frames_and_the_error_are_shown_however_deep_the_library_is() {
         let library = frame("/usr/local/lib/python315.zip/pandas/io.py").repeat(20);
-        let in_inputs = frame("//fit.py") + &frame("/in/lib/a.py");
+        let in_inputs = frame("fit.ipynb, cell 3") + &frame("//fit.py") + &frame("/in/lib/a.py");
         let printed =
             format!("reading a.csv\n{HEADER}\n{in_inputs}{library}ValueError: no\ncolumn\n");
         let shown = important_lines(&printed, is_input).join("\n");

@@ -189,7 +189,7 @@ impl<'a> CodeBuilder<'a> {
         let mut inputs = inputs::single(&draft.files)?;
         inputs.env = code.environment.clone().into_iter().collect();
         if let Some(file) = &draft.requirements {
-            let python = script.as_ref().filter(|_| code.label.ends_with(".py"));
+            let python = script.as_ref().filter(|script| script.is_python());
             let python = python.ok_or_else(|| {
                 Failure::usage("requirements name packages for a script in Python; name that, too")
             })?;

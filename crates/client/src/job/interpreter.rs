@@ -2,6 +2,7 @@
 
 mod install;
 
+use super::script::notebook::Notebook;
 use crate::{failure::Failure, text};
 pub use install::MakePython;
 use std::{
@@ -61,7 +62,7 @@ pub fn all_installed() -> Vec<PathBuf> {
 impl Interpreter {
     /// The interpreter of a script.
     pub fn of(script: &Path) -> Option<&'static Self> {
-        let ending = script.extension()?.to_str()?;
+        let ending = if Notebook::is_at(script) { "py" } else { script.extension()?.to_str()? };
         INTERPRETERS.iter().find(|interpreter| interpreter.ending == ending)
     }
 

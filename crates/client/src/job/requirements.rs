@@ -5,13 +5,13 @@ use bytes::Bytes;
 use std::{
     ffi::OsString,
     fs, io,
-    os::unix::ffi::OsStringExt,
+    os::unix::{ffi::OsStringExt, fs::FileTypeExt},
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
 /// Runs pip, and keeps what it fetched. It gets the interpreter, the requirements and the cache, and
-/// prints the directory with the wheels.
+/// prints the directory with the wheels. Its notes for the user go to stderr.
 const FETCH: &str = include_str!("../../../../python/tools/fetch_packages.py");
 /// The largest file of requirements.
 const FILE_BYTES: u64 = 1 << 20;
@@ -25,9 +25,11 @@ pub type Wheel = (String, Bytes);
 /// # Errors
 /// What is missing here, or what pip refused.
 pub fn fetch(requirements: &Path, interpreter: &Path) -> Result<Vec<Wheel>, Failure> {
-    // A wrong file gets a shorter message than that of pip.
-    whole_file::read_bounded(requirements, FILE_BYTES)
-        .map_err(|error| Failure::file(requirements, &error))?;
+    // A wrong file gets a shorter message than that of pip. A pipe can be read only once.
+    if !requirements.metadata().is_ok_and(|found| found.file_type().is_fifo()) {
+        whole_file::read_bounded(requirements, FILE_BYTES)
+            .map_err(|error| Failure::file(requirements, &error))?;
+    }
     let cache = machine::cache_dir().ok_or_else(|| {
         Failure::usage("there is no directory for the packages, because HOME is not set")
     })?;

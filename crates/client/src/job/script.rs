@@ -1,6 +1,7 @@
 //! Scripts: the interpreter that runs them, and the modules that travel with them.
 
 mod modules;
+pub mod notebook;
 mod syntax;
 
 use super::{
@@ -11,6 +12,7 @@ use super::{
     requirements::Wheel,
 };
 use crate::{failure::Failure, text};
+use notebook::Notebook;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -31,6 +33,8 @@ pub struct Script {
     name: String,
     /// The script and the modules beside it that it imports, by their paths there.
     files: BTreeMap<String, PathBuf>,
+    /// The text that travels in place of the script's file, if that is a notebook.
+    of_notebook: Option<String>,
 }
 
 impl Script {
@@ -53,14 +57,29 @@ impl Script {
             let path = text::path(path);
             Failure::usage(format!("{path}: the name of a script must be UTF-8; rename it"))
         })?;
-        let files = collect(name, path)?;
+        let (files, of_notebook) = if Notebook::is_at(path) {
+            let notebook = Notebook::read(path)?;
+            let text = notebook.script();
+            syntax::check_notebook(path, &text)?;
+            let mut files = modules_of(path, &notebook)?;
+            files.insert(name.into(), path.into());
+            (files, Some(text))
+        } else {
+            (collect(path, vec![(name.into(), path.into())])?, None)
+        };
         if interpreter.ending == "py" {
             // Packages can contain templates and sources that nobody imports.
             let is_module = |name: &String| !name.contains('/') && name.ends_with(".py");
             let modules = files.iter().filter(|(name, _)| is_module(name));
             syntax::check(modules.map(|(_, file)| file.as_path()))?;
         }
-        Ok(Self { interpreter: program, options: interpreter.options, name: name.into(), files })
+        let (options, name) = (interpreter.options, name.into());
+        Ok(Self { interpreter: program, options, name, files, of_notebook })
+    }
+
+    /// Whether the script is in Python, as every notebook is.
+    pub fn is_python(&self) -> bool {
+        Interpreter::of(Path::new(&self.name)).is_some_and(|it| it.ending == "py")
     }
 
     /// The script's name among the inputs.
@@ -111,21 +130,44 @@ impl Script {
                 ));
             }
         }
+        let content = |name: &str, path| match &self.of_notebook {
+            Some(text) if name == self.name => Content::Bytes(text.clone().into()),
+            _ => Content::File(path),
+        };
+        // The outputs of a notebook stay here, even if the user names it as an input too.
+        let of_tasks = inputs.tasks.iter().flat_map(|task| &task.inputs);
+        for (name, at) in of_tasks.chain(&inputs.common) {
+            if self.of_notebook.is_some() && *name == self.name {
+                inputs.contents[*at] = content(name, PathBuf::new());
+            }
+        }
         let given: BTreeSet<_> = inputs.common.iter().map(|(name, _)| name.clone()).collect();
         for (name, path) in self.files.into_iter().filter(|(name, _)| !given.contains(name)) {
             // A task that reads the script as its own file has it already.
             inputs.tasks.iter_mut().for_each(|task| task.inputs.retain(|(own, _)| *own != name));
-            inputs.add_common(name, Content::File(path));
+            let content = content(&name, path);
+            inputs.add_common(name, content);
         }
         Ok(())
     }
 }
 
-/// The script, the modules in its directory that it imports, and those that these import, by their
-/// paths from there.
-fn collect(name: &str, script: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
+/// The modules beside the notebook at `path` that travel with it, by their paths from there.
+///
+/// # Errors
+/// What cannot be read.
+pub fn modules_of(path: &Path, notebook: &Notebook) -> Result<BTreeMap<String, PathBuf>, Failure> {
+    let script = path.with_extension("py");
+    collect(&script, modules::of_notebook(&script, &notebook.code())?)
+}
+
+/// The files in `next`, the modules in the script's directory that they import, and those that these
+/// import, by their paths from there.
+fn collect(
+    script: &Path,
+    mut next: Vec<(String, PathBuf)>,
+) -> Result<BTreeMap<String, PathBuf>, Failure> {
     let mut files = BTreeMap::new();
-    let mut next = vec![(name.to_string(), script.to_path_buf())];
     while let Some((name, file)) = next.pop() {
         if files.contains_key(&name) {
             continue;
@@ -180,6 +222,34 @@ mod tests {
         let mut same = named(dir.path().join("two.py"));
         script().add_to(&mut same).unwrap();
         assert!(same.tasks[0].inputs.is_empty(), "the task finds it among the common files");
+    }
+
+    #[test]
+    fn a_notebook_travels_with_its_modules_and_without_its_outputs() {
+        let dir = dir_with(&["one.py", "two.py", "setup.py", "other.py"]);
+        fs::write(dir.path().join("one.py"), "import two\n").unwrap();
+        let path = dir.path().join("fit.ipynb");
+        let write = |source: &str| {
+            let cell = serde_json::json!({
+                "cell_type": "code", "source": source, "outputs": ["\nimport other\nsecret"],
+            });
+            fs::write(&path, format!(r#"{{"nbformat": 4, "cells": [{cell}]}}"#)).unwrap();
+        };
+        write("%run -i ./setup.py 1\nimport one");
+        let mut inputs = crate::job::inputs::single(std::slice::from_ref(&path)).unwrap();
+        script(&path).add_to(&mut inputs).unwrap();
+        let names: Vec<_> = inputs.common.iter().map(|(name, _)| name.as_str()).collect();
+        assert_eq!(names, ["fit.ipynb", "one.py", "setup.py", "two.py"]);
+        let text = Notebook::read(&path).unwrap().script();
+        assert!(
+            !text.contains("secret") && !inputs.contents.contains(&Content::File(path.clone()))
+        );
+        assert_eq!(inputs.contents[inputs.common[0].1], Content::Bytes(text.into()));
+
+        write("%time x = 1\ny = (");
+        let interpreter = Interpreter::of(&path).unwrap();
+        let failure = Script::with_interpreter(&path, interpreter, "a.wasm".into()).unwrap_err();
+        assert!(failure.message.contains("\"fit.ipynb, cell 1\", line 2"), "{failure}");
     }
 
     #[test]

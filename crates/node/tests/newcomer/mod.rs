@@ -7,4 +7,5 @@ mod guides;
 mod interpreters;
 mod new_user;
 mod page;
+mod scripts;
 mod terminal;

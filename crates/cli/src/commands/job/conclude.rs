@@ -3,10 +3,10 @@
 
 use super::{
     super::order_job::{command_line, path_arg},
-    failed_tasks, joined_outputs, replaced_results,
+    failed_tasks, joined_outputs, notes, replaced_results,
 };
 use crate::{
-    job::{collect::Collect, progress_display::ProgressDisplay},
+    job::{collect::Collect, origin::Origin, progress_display::ProgressDisplay},
     out::{self, Out, Tone},
 };
 use api::NodeApi;
@@ -42,8 +42,7 @@ const NAMED: usize = 3;
 pub(in crate::commands) struct RunContext<'a> {
     /// The data directory of the node.
     pub(in crate::commands) data: &'a DataDir,
-    /// The directory of the program. Empty for the working directory.
-    pub(in crate::commands) script_dir: &'a Path,
+    pub(in crate::commands) origin: &'a Origin,
     /// All tasks of the run, in their order.
     pub(in crate::commands) table: &'a TaskTable,
     /// The limits of each task.
@@ -126,6 +125,11 @@ pub(in crate::commands) async fn conclude<N: NodeApi>(
         ));
     }
     print_refuted(&conclusion, out);
+    let prints_output =
+        !out.json && run.table.len() == 1 && wait_options.wait != Wait::Outcome && !run.quiet;
+    if !prints_output {
+        notes::print(&conclusion.followed_result, &run, out);
+    }
     if conclusion.followed_result.why == EndReason::Done {
         failed_tasks::print(node, &conclusion.followed_result, &run, out).await;
     }
@@ -141,7 +145,7 @@ pub(in crate::commands) async fn conclude<N: NodeApi>(
         let mut summary = summary(&conclusion, &run);
         summary["collected"] = collected;
         out.data(&summary, String::new)?;
-    } else if run.table.len() == 1 && wait_options.wait != Wait::Outcome && !run.quiet {
+    } else if prints_output {
         print_single_output(&run, out)?;
     }
     Ok(conclusion.exit)

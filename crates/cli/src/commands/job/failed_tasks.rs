@@ -9,7 +9,7 @@ use crate::{
     job::{
         explain::{Explanation, JobFacts},
         limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS},
-        missing_input, traceback,
+        traceback,
     },
     out::{Out, Tone},
 };
@@ -68,8 +68,10 @@ pub(super) async fn print(
         let logs = command_line(run.data, &format!("job logs {job}"), &[]);
         out.print_message(format!("{what}:\n  {logs}\n  {explain}"));
     }
-    let advice = printed.and_then(|(_, printed)| missing_input::advice(&printed, run.script_dir));
-    if let Some(advice) = advice {
+    // A program in Rust reports an error with a trap. No advice helps one that met a limit.
+    let has_error = failed.iter().any(|(_, end)| matches!(end, End::Exit(_) | End::Trap(_)));
+    let printed = printed.map(|(_, printed)| printed).unwrap_or_default();
+    if has_error && let Some(advice) = run.origin.advice(&printed) {
         out.print_message(advice);
     }
     if has_partial_files(followed_result) {

@@ -7,7 +7,7 @@ use super::{
 use crate::commands::fleet;
 use crate::{
     connect,
-    job::{select, wait},
+    job::{origin::Origin, select, wait},
 };
 use api::NodeApi;
 use client::{
@@ -25,7 +25,7 @@ use client::{
     verify::NetworkPins,
 };
 use protocol::{Placement, TaskIndex};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// `polity job get`
 #[derive(Debug, clap::Args)]
@@ -69,7 +69,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let followed = FollowedJob { job, table, sealed, events };
     let run = RunContext {
         data: &data,
-        script_dir: Path::new(""),
+        origin: &Origin::default(),
         table: &all,
         limits: detail.order.payload.limits,
         known,

@@ -10,6 +10,7 @@ mod get;
 mod joined_outputs;
 pub(super) mod list;
 pub(super) mod logs;
+mod notes;
 mod pause;
 mod replaced_results;
 

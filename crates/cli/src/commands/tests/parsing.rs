@@ -107,6 +107,7 @@ fn every_documented_command_line_parses() {
         "polity verify out/receipt.polity --outputs out --genesis HASH",
         "polity verify evidence.polity --rerun --program p.wasm --inputs data",
         "polity verify out --rerun --program p.wasm --inputs a b --task 1.csv 2.csv",
+        "polity notebook analysis.ipynb --json",
         "polity vouch 7hTqK2Lm",
         "polity job explain",
         "polity job explain last 17.csv",

@@ -27,6 +27,21 @@ pub(super) fn of(
     Ok(files)
 }
 
+/// The same for the code of a notebook, with the scripts that it names in `%run`.
+pub(super) fn of_notebook(script: &Path, code: &str) -> Result<Vec<(String, PathBuf)>, Failure> {
+    let mut files = of(script, "", code)?;
+    for words in code.lines().filter_map(|line| line.trim_start().strip_prefix("%run ")) {
+        let name = words.split_whitespace().find(|word| *word != "-i").unwrap_or_default();
+        let name = name.trim_start_matches("./");
+        let is_below = Path::new(name).components().all(|it| matches!(it, Component::Normal(_)));
+        let file = script.with_file_name(name);
+        if is_below && name.ends_with(".py") && file.is_file() {
+            files.push((name.into(), file));
+        }
+    }
+    Ok(files)
+}
+
 /// The first parts of the names of all modules that a source in Python imports.
 fn python_imports(source: &str) -> Vec<&str> {
     let mut modules = Vec::new();

@@ -1,0 +1,41 @@
+//! `polity notebook`: prints the script that runs a notebook. The Python package asks for it, too.
+
+use super::Context;
+use client::{
+    exit::Exit,
+    failure::Failure,
+    job::script::{self, notebook::Notebook},
+};
+use serde_json::json;
+use std::path::PathBuf;
+
+const AFTER: &str = "\
+'polity run' sends this script in place of the notebook. It has the code cells,
+but no outputs. With it, 'polity verify --rerun' needs no notebook.
+
+With --json the command also lists the modules that travel with the script.
+
+Examples:
+  polity notebook analysis.ipynb > analysis-as-run.py";
+
+/// `polity notebook`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(super) struct Args {
+    /// A Jupyter notebook in Python
+    #[arg(value_name = "FILE.ipynb")]
+    file: PathBuf,
+}
+
+pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let notebook = Notebook::read(&args.file)?;
+    let text = notebook.script();
+    if context.out.json {
+        let modules = script::modules_of(&args.file, &notebook)?;
+        let modules: Vec<_> = modules.keys().collect();
+        context.out.data(&json!({ "script": text, "modules": modules }), String::new)?;
+    } else {
+        context.out.program_output(text.as_bytes())?;
+    }
+    Ok(Exit::Success)
+}

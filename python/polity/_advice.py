@@ -1,0 +1,83 @@
+"""Says what may help a script that failed.
+
+`polity run` gives the same advice, in origin.rs and missing_module.rs of crates/cli/src/job.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+# The maximum number of entries that are read from one directory.
+_ENTRIES = 1000
+# Modules of Python's library that need a terminal, a screen or another system.
+_OF_PYTHON = re.compile(r"_.*|fcntl|grp|msvcrt|pwd|readline|resource|syslog|termios|tkinter|winreg")
+
+
+@dataclass(frozen=True)
+class Origin:
+    """How the user started a job. A job that was found by its id has the defaults."""
+
+    script_directory: Path = Path()
+    has_requirements: bool = False
+    # Whether each task has a file, and the script's arguments took the place of its name.
+    drops_file_name: bool = False
+
+    def advice(self, printed: str) -> str | None:
+        """What may help a task that ended with an error after it printed this."""
+        last = printed.rpartition("Traceback (most recent call last):")[2]
+        # A name with a dot is that of a part which its package lacks, as Python's message says.
+        missing = re.findall(r"(?m)^ModuleNotFoundError: No module named '(\w{1,100})'", last)
+        if missing:
+            return self._module_advice(missing[-1])
+        if self.drops_file_name:
+            return (
+                "with args= the script gets only those arguments; "
+                "if it expects the name of its file too, add '{}' to them"
+            )
+        return None
+
+    def _module_advice(self, module: str) -> str:
+        path = self._find_nearby(module)
+        if path:
+            return (
+                f"the module {module} is on this machine, but the script did not get it; "
+                f"add: inputs=[{str(path)!r}]"
+            )
+        if _OF_PYTHON.fullmatch(module):
+            return f"the interpreter lacks the module {module}, and no package can add it"
+        if self.has_requirements:
+            return (
+                f"neither the interpreter nor the required packages have the module {module}; add "
+                "its package to requirements=. If the package is there and was left out for its "
+                "compiled code, it cannot run in a task, and the script must do without it"
+            )
+        return (
+            f"the interpreter lacks the module {module}; "
+            "if its package has no compiled code, add: requirements=['PACKAGE']"
+        )
+
+    def _find_nearby(self, module: str) -> Path | None:
+        """Looks beside and above the script, in the working directory, and one level below each."""
+        own = self.script_directory
+        near = [own, Path(), own.parent if own.name not in ("", "..") else own / ".."]
+        for directory in itertools.chain(near, *map(_entries, near)):
+            if any(path.suffix == ".py" for path in _entries(directory / module)):
+                return directory / module
+            # `Path.is_file` raises an error in a directory that may not be read.
+            if os.path.isfile(directory / f"{module}.py"):  # noqa: PTH113
+                return directory / f"{module}.py"
+        return None
+
+
+def _entries(directory: Path) -> list[Path]:
+    """The entries of a directory that are not hidden, sorted. Empty if it cannot be read."""
+    try:
+        with os.scandir(directory) as entries:
+            names = [entry.name for entry in itertools.islice(entries, _ENTRIES)]
+    except OSError:
+        return []
+    return [directory / name for name in sorted(names) if not name.startswith(".")]
