@@ -2,22 +2,24 @@
 //! fetches the parts and runs this.
 
 use bytes::Bytes;
-use execution::{make_python, package};
-use objects::Cid;
+use execution::{make_python, make_python_f90a517, package};
 use std::{error::Error, fs, path::Path, process::ExitCode};
 
 const HELP: &str = "\
 interpreter make PARTS PROGRAM.wasm
     Makes the interpreter of the files in the directory PARTS. Prints its CID.
+interpreter make-f90a517 PARTS PROGRAM.wasm
+    The same for the interpreter of that commit, with which old receipts rerun.
 interpreter package PROGRAM.wasm FILE.aot
-    Compiles a program for the usual x86-64 processors. Nodes load FILE.aot if it is in share/polity
-    beside the directory of their `polity`.";
+    Compiles a program for the usual x86-64 processors, or for this one if it is of another kind.
+    Nodes load FILE.aot if it is in share/polity beside the directory of their `polity`.";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let done = match words.as_slice() {
-        ["make", parts, program] => make(parts, program).map(|cid| println!("{cid}")),
+        ["make", parts, program] => store(make_python(Path::new(parts)), program),
+        ["make-f90a517", parts, program] => store(make_python_f90a517(Path::new(parts)), program),
         ["package", program, file] => fs::read(program)
             .map_err(Into::into)
             .and_then(|program| Ok(package(&Bytes::from(program), Path::new(file))?)),
@@ -32,8 +34,10 @@ fn main() -> ExitCode {
     }
 }
 
-fn make(parts: &str, program: &str) -> Result<Cid, Box<dyn Error>> {
-    let made = make_python(Path::new(parts))?;
+/// Writes an interpreter, and prints its CID.
+fn store(made: Result<Vec<u8>, execution::Error>, program: &str) -> Result<(), Box<dyn Error>> {
+    let made = made?;
     fs::write(program, &made)?;
-    Ok(objects::file(&made.into()).0.cid)
+    println!("{}", objects::file(&made.into()).0.cid);
+    Ok(())
 }

@@ -220,9 +220,9 @@ fn deserialize(engine: &Engine, code: &[u8]) -> wasmtime::Result<CompiledProgram
 /// Maps a compiled module. Only `packaged` calls this, and only with files that it has checked.
 pub(crate) fn map(engine: &Engine, file: File) -> wasmtime::Result<Module> {
     // SAFETY: the function requires what `precompile_module` returned, in a file that does not change.
-    // Whoever could have written or changed this file could also replace the running program, and
-    // `package`, which writes such files, replaces them as a whole. Wasmtime compares its version, its
-    // settings and the features of the processor.
+    // Whoever could have written or changed this file could also replace the running program, or is its
+    // user. `package`, which writes such files, replaces them as a whole. Wasmtime compares its version,
+    // its settings and the features of the processor.
     unsafe { Module::deserialize_open_file(engine, file) }
 }
 
@@ -249,8 +249,25 @@ impl AsRef<[u8]> for MappedPart {
     }
 }
 
-/// Lets wasmtime compile for other machines with a processor of the usual kind: x86-64 since 2013.
+/// Whether this processor runs what Cranelift compiles for `haswell`: x86-64 since 2013.
+fn has_usual_processor() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    {
+        use std::arch::is_x86_feature_detected as has;
+        [has!("avx2"), has!("bmi1"), has!("bmi2"), has!("fma"), has!("lzcnt"), has!("popcnt")]
+            .into_iter()
+            .all(|is_there| is_there)
+    }
+    #[cfg(not(target_arch = "x86_64"))]
+    false
+}
+
+/// Lets wasmtime compile for all machines with a processor of the usual kind, if this is one of them:
+/// they may share a package or a home directory. Any other machine compiles for itself.
 pub(crate) fn for_usual_processors(config: &mut Config) -> wasmtime::Result<()> {
+    if !has_usual_processor() {
+        return Ok(());
+    }
     config.target("x86_64-unknown-linux-gnu")?;
     // SAFETY: this names only features of the processor, which wasmtime compares with those of the
     // machine before it loads the code.

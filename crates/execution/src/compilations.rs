@@ -1,7 +1,7 @@
 //! Compiles programs in the background, on as many processors as their size is worth. Each is compiled
 //! once, however many callers wait for it, and goes on being compiled if they all stop waiting.
 
-use crate::{pool::STACK_BYTES, program_cache::LinkedProgram};
+use crate::{compile_progress::CompileProgress, program_cache::LinkedProgram};
 use futures::{
     FutureExt,
     future::{BoxFuture, Shared},
@@ -13,55 +13,64 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 /// A compiled program, or why there is none.
 pub(crate) type Compiled = Result<Arc<LinkedProgram>, NoResult>;
 
 /// Programs that are compiled at the same time; the engine refuses further ones as busy.
 const PROGRAMS: usize = 64;
-/// The part of a program, in bytes, for which another processor is worth a thread.
-const SHARE_BYTES: usize = 256 << 10;
+
+/// A compilation that has begun. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Compilation {
+    pub(crate) compiled: Shared<BoxFuture<'static, Compiled>>,
+    /// The share of the functions that the compiler has begun, in thousandths.
+    pub(crate) permille: watch::Receiver<u16>,
+}
+
+impl Compilation {
+    fn refused(reason: NoResult) -> Self {
+        let compiled = futures::future::ready(Err(reason)).boxed().shared();
+        Self { compiled, permille: CompileProgress::default().subscribe() }
+    }
+}
 
 /// The compilations that have not ended.
 #[derive(Default)]
-pub(crate) struct Compilations(Mutex<HashMap<Cid, Shared<BoxFuture<'static, Compiled>>>>);
+pub(crate) struct Compilations(Mutex<HashMap<Cid, Compilation>>);
 
 impl Compilations {
-    /// Waits until a program is compiled. The first caller's `compile` does that; it must leave the
-    /// result where later callers look before they come here.
-    pub(crate) fn wait_for(
+    /// Compiles a program, or joins its compilation. The first caller's `compile` runs; it must leave
+    /// the result where later callers look before they come here.
+    pub(crate) fn start(
         self: &Arc<Self>,
         program: Cid,
         size_bytes: usize,
-        compile: impl FnOnce() -> Compiled + Send + 'static,
-    ) -> BoxFuture<'static, Compiled> {
+        compile: impl FnOnce(&CompileProgress) -> Compiled + Send + 'static,
+    ) -> Compilation {
         let mut running = self.lock();
         if let Some(running) = running.get(&program) {
-            return running.clone().boxed();
+            return running.clone();
         }
         if running.len() >= PROGRAMS {
-            return futures::future::ready(Err(NoResult::Busy)).boxed();
+            return Compilation::refused(NoResult::Busy);
         }
         // Threads of its own, because a large program would keep small ones from shared threads. They
         // end with the compilation.
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let threads = rayon::ThreadPoolBuilder::new()
-            .num_threads(processors.min(1 + size_bytes / SHARE_BYTES))
-            .stack_size(STACK_BYTES)
-            .thread_name(|number| format!("compile-{number}"))
-            .build();
-        let threads = match threads {
+        let progress = CompileProgress::default();
+        let threads = match progress.threads(size_bytes) {
             Ok(threads) => threads,
             Err(error) => {
                 tracing::error!(%program, %error, "no thread for compiling could be started");
-                return futures::future::ready(Err(NoResult::HostFailure)).boxed();
+                return Compilation::refused(NoResult::HostFailure);
             }
         };
         let (answer, answered) = oneshot::channel();
-        let compilations = self.clone();
+        let (compilations, permille) = (self.clone(), progress.subscribe());
         threads.spawn(move || {
-            let compiled = catch_unwind(AssertUnwindSafe(compile)).unwrap_or_else(|_| {
+            let compile = AssertUnwindSafe(|| compile(&progress));
+            let compiled = catch_unwind(compile).unwrap_or_else(|_| {
                 tracing::error!(%program, "compiling a program panicked");
                 Err(NoResult::HostFailure)
             });
@@ -71,19 +80,19 @@ impl Compilations {
             }
         });
         let compiled = answered.map(|answer| answer.unwrap_or(Err(NoResult::HostFailure)));
-        let compiled = compiled.boxed().shared();
-        running.insert(program, compiled.clone());
-        compiled.boxed()
+        let compilation = Compilation { compiled: compiled.boxed().shared(), permille };
+        running.insert(program, compilation.clone());
+        compilation
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<Cid, Shared<BoxFuture<'static, Compiled>>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Cid, Compilation>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Arc, Compilations, Compiled, FutureExt, NoResult};
+    use super::{Arc, Compilations, CompileProgress, Compiled, FutureExt, NoResult};
     use objects::{Cid, Codec};
     use std::sync::mpsc;
 
@@ -92,24 +101,28 @@ mod tests {
         let compilations = Arc::<Compilations>::default();
         let program = Cid::of(Codec::Raw, b"program");
         let (release, released) = mpsc::channel::<()>();
-        let slow = move || -> Compiled {
+        let slow = move |_: &CompileProgress| -> Compiled {
             released.recv().unwrap();
             Err(NoResult::BadProgram)
         };
-        let mut first = compilations.wait_for(program, 1 << 30, slow);
+        let mut first = compilations.start(program, 1 << 30, slow).compiled;
         assert!((&mut first).now_or_never().is_none());
         drop(first);
-        let again = || -> Compiled { panic!("it is being compiled") };
-        let mut second = compilations.wait_for(program, 1 << 30, again);
+        let again = |_: &CompileProgress| -> Compiled { panic!("it is being compiled") };
+        let mut second = compilations.start(program, 1 << 30, again).compiled;
         assert!((&mut second).now_or_never().is_none());
-        let third = compilations.wait_for(program, 1 << 30, again);
+        let third = compilations.start(program, 1 << 30, again).compiled;
         // A small program does not wait for the large one.
-        let small = compilations.wait_for(Cid::of(Codec::Raw, b"small"), 1, || Err(NoResult::Busy));
-        assert_eq!(small.await.err(), Some(NoResult::Busy));
+        let small = compilations.start(Cid::of(Codec::Raw, b"small"), 1, |_| Err(NoResult::Busy));
+        assert_eq!(small.compiled.await.err(), Some(NoResult::Busy));
         release.send(()).unwrap();
         assert_eq!(second.await.err(), Some(NoResult::BadProgram));
         assert_eq!(third.await.err(), Some(NoResult::BadProgram));
-        let failed = compilations.wait_for(program, 1, || panic!("a bug of the compiler"));
-        assert_eq!(failed.await.err(), Some(NoResult::HostFailure), "the first one has ended");
+        let failed = compilations.start(program, 1, |_| panic!("a bug of the compiler"));
+        assert_eq!(
+            failed.compiled.await.err(),
+            Some(NoResult::HostFailure),
+            "the first one has ended"
+        );
     }
 }

@@ -28,6 +28,10 @@ pub struct Config {
     /// file can set it.
     #[serde(skip)]
     pub executable: Option<PathBuf>,
+    /// A further directory with compiled programs, which the user of this process has installed. No
+    /// configuration file can set it.
+    #[serde(skip)]
+    pub user_programs: Option<PathBuf>,
 }
 
 impl Default for Config {
@@ -40,6 +44,7 @@ impl Default for Config {
             task_bytes: 5 << 30,
             interface: GuestInterface::default(),
             executable: None,
+            user_programs: None,
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::{
     Config, Error, GuestInterface, RunRequest, RunResult,
-    compilations::{Compilations, Compiled},
+    compilations::{Compilation, Compilations, Compiled},
+    compile_progress::CompileProgress,
     inspect::inspect_for as inspect,
     known_answers, measure,
     pool::{CancelToken, Pool},
@@ -12,7 +13,7 @@ use crate::{
     ticker::Ticker,
 };
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, future, future::BoxFuture, stream};
+use futures::{FutureExt, StreamExt, future, stream};
 use identity::Digest;
 use objects::Cid;
 use protocol::{
@@ -87,7 +88,7 @@ impl Engine {
         let program = request.program;
         let linked = match self.runner.find(program).await {
             Some(linked) => linked,
-            None => self.runner.compile(program, request.bytes.clone()).await,
+            None => self.runner.compile(program, request.bytes.clone()).compiled.await,
         };
         run_linked(self.runner.clone(), self.pool.clone(), linked, request).await
     }
@@ -140,10 +141,21 @@ impl Runtime for Engine {
     }
 
     fn prepare(&self, program: Cid, bytes: Bytes) -> Events<Result<Preparation, NoResult>> {
-        let compile = self.runner.compile(program, bytes);
-        let compile = compile.map(|compiled| compiled.map(|_| Preparation::Ready));
-        let begins = stream::once(future::ready(Ok(Preparation::Progress(0))));
-        begins.chain(stream::once(compile)).boxed()
+        let Compilation { compiled, mut permille } = self.runner.compile(program, bytes);
+        let first = *permille.borrow_and_update();
+        let later =
+            stream::unfold((permille, compiled.clone()), |(mut permille, compiled)| async move {
+                tokio::select! {
+                    biased;
+                    Ok(()) = permille.changed() => {}
+                    _ = compiled.clone() => return None,
+                }
+                let now = *permille.borrow_and_update();
+                Some((now, (permille, compiled)))
+            });
+        let steps = stream::once(future::ready(first)).chain(later);
+        let end = compiled.map(|compiled| compiled.map(|_| Preparation::Ready));
+        steps.map(|now| Ok(Preparation::Progress(now))).chain(stream::once(end)).boxed()
     }
 
     fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
@@ -191,12 +203,15 @@ impl Runner {
         })
     }
 
-    /// Compiles a program in the background, or waits until it is compiled.
-    fn compile(self: &Arc<Self>, program: Cid, bytes: Bytes) -> BoxFuture<'static, Compiled> {
+    /// Compiles a program in the background, unless that has begun.
+    fn compile(self: &Arc<Self>, program: Cid, bytes: Bytes) -> Compilation {
         let runner = self.clone();
         let size_bytes = bytes.len();
-        let compile = move || runner.programs.get(program, &bytes);
-        self.compilations.wait_for(program, size_bytes, compile)
+        let compile = move |progress: &CompileProgress| {
+            progress.count_functions(&bytes);
+            runner.programs.get(program, &bytes)
+        };
+        self.compilations.start(program, size_bytes, compile)
     }
 
     /// Runs a request on the current thread. Its wall time begins here.

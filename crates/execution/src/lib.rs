@@ -14,6 +14,7 @@
 mod aot;
 mod carried;
 mod compilations;
+mod compile_progress;
 mod config;
 mod engine;
 mod error;
@@ -32,11 +33,12 @@ mod task;
 mod ticker;
 mod wasi;
 
+pub use compile_progress::with_progress;
 pub use config::Config;
 pub use engine::Engine;
 pub use error::Error;
 pub use inspect::{PROGRAM_BYTES, inspect, inspect_for};
-pub use packaged::package;
+pub use packaged::{check_package_directory, is_packaged, package};
 pub use preinitialize::{Interpreter, preinitialize};
 pub use protocol::port::{ProgramInfo, RunOutput, RunRequest, RunResult};
 pub use python::{make_python, make_python_f90a517};

@@ -1,10 +1,11 @@
-//! Programs that are installed together with the running one, already compiled, because compiling an
-//! interpreter takes minutes.
+//! Programs that are installed already compiled, because compiling an interpreter takes minutes.
 //!
 //! Such a file is what wasmtime makes of a module, so that it can be mapped; then the files that the
 //! program carries, the [`Contents`], their length in bytes, and [`MARK`]. Its code runs natively. So
-//! the engine uses a file only if nobody could have written it who could not replace the running
-//! program itself, and compares engine, wasmtime version and processor features.
+//! the engine uses a file only if no stranger could have written it (see `source`), and compares
+//! engine, wasmtime version and processor features.
+
+mod source;
 
 use crate::{
     Config, Error, GuestInterface,
@@ -18,26 +19,26 @@ use bytes::Bytes;
 use identity::{Digest, canonical};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
+use source::{Source, Writers};
 use std::{
-    fs::{self, File, Metadata},
+    fs::{self, File, Metadata, Permissions},
     io::{self, Read, Seek, SeekFrom, Write},
     ops::Range,
-    os::unix::fs::MetadataExt,
-    path::Path,
+    os::unix::fs::{MetadataExt, PermissionsExt},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
 };
 use wasmtime::Engine;
 
 /// The system interface of the programs that are compiled ahead.
 const INTERFACE: GuestInterface = GuestInterface::V4;
 
-/// Where the files are, as seen from the directory above that of the running program.
-const DIRECTORY: [&str; 2] = ["share", "polity"];
 const SUFFIX: &str = "aot";
 const MARK: &[u8; 16] = b"polity compiled\x01";
 /// Maximum size of the contents, in bytes.
 const CONTENTS_BYTES: usize = 4 << 20;
-/// Maximum number of files that the engine looks at.
-const FILES: usize = 64;
+/// Maximum number of files in a directory that the engine looks at.
+const ENTRIES: usize = 64;
 
 /// What a file says of itself.
 #[derive(Serialize, Deserialize)]
@@ -56,10 +57,32 @@ struct Packaged {
 }
 
 /// The compiled programs that the engine can use.
-pub(crate) struct PackagedPrograms(Vec<Packaged>);
+pub(crate) struct PackagedPrograms {
+    directories: Vec<(Source, Mutex<KnownFiles>)>,
+    /// The fingerprint of the engine.
+    engine: Digest,
+}
 
-/// Compiles a module for the usual x86-64 processors, and writes the file that an engine loads if it
-/// is installed as `share/polity/NAME.aot` beside the directory of `polity`.
+/// What the engine last found in a directory.
+#[derive(Default)]
+struct KnownFiles {
+    listing: Vec<FileVersion>,
+    /// The usable ones among them.
+    files: Vec<Arc<Packaged>>,
+    /// Why the directory could not be used. The log says that once.
+    problem: Option<String>,
+}
+
+#[derive(PartialEq, Eq)]
+struct FileVersion {
+    path: PathBuf,
+    /// The inode, and the time of its last change in seconds and nanoseconds.
+    stamp: Option<(u64, i64, i64)>,
+}
+
+/// Compiles a module, and writes the file that an engine loads if it is installed as `NAME.aot` in
+/// `share/polity` beside the directory of `polity`, or in [`Config::user_programs`]. The code is for
+/// the usual x86-64 processors if this machine has one, and otherwise for this machine's processor.
 ///
 /// # Errors
 /// What is wrong with the program, [`Error::Engine`], or [`Error::Package`].
@@ -91,6 +114,8 @@ fn write(program: &Bytes, code: &[u8], path: &Path) -> io::Result<()> {
     // A running node may have mapped the old file.
     let unfinished = path.with_extension("new");
     let mut file = File::create(&unfinished)?;
+    // The umask may let a group write, and then no engine would load the file.
+    file.set_permissions(Permissions::from_mode(0o644))?;
     file.write_all(code)?;
     for (_, bytes) in &carried {
         file.write_all(bytes)?;
@@ -98,26 +123,47 @@ fn write(program: &Bytes, code: &[u8], path: &Path) -> io::Result<()> {
     file.write_all(&contents)?;
     file.write_all(&(contents.len() as u64).to_be_bytes())?;
     file.write_all(MARK)?;
+    file.sync_all()?;
     fs::rename(&unfinished, path)
 }
 
-impl PackagedPrograms {
-    /// Finds the files that were installed with the running program. Says in the log why a file cannot
-    /// be used.
-    pub(crate) fn open(config: &Config) -> Self {
-        let Some(executable) = &config.executable else { return Self(Vec::new()) };
-        let found = files_beside(executable, settings::fingerprint(config.interface));
-        Self(found.unwrap_or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                let program = executable.display();
-                tracing::warn!(%program, %error, "no compiled programs beside this one can be used");
+/// Whether an engine with this configuration finds the program compiled ahead, and can load it.
+///
+/// # Errors
+/// [`Error::Engine`] if wasmtime does not run on this machine.
+pub fn is_packaged(config: &Config, program: Cid) -> Result<bool, Error> {
+    let engine = Engine::new(&settings::wasmtime(config.interface));
+    let engine = engine.map_err(|error| Error::Engine(format!("{error:#}")))?;
+    Ok(PackagedPrograms::open(config).load(&engine, program).is_some())
+}
+
+/// Checks that an engine with this configuration would load compiled programs from a directory.
+///
+/// # Errors
+/// Why it would not, for instance that others can write there.
+pub fn check_package_directory(config: &Config, directory: &Path) -> io::Result<()> {
+    let wanted = directory.canonicalize()?;
+    let mut problem = None;
+    for source in Source::all_of(config) {
+        match source.check() {
+            Ok(found) if found.path == wanted => return Ok(()),
+            Err(error) if source.path().canonicalize().is_ok_and(|path| path == wanted) => {
+                problem = Some(error);
             }
-            Vec::new()
-        }))
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Err(problem.unwrap_or_else(|| other("nodes do not look there")))
+}
+
+impl PackagedPrograms {
+    pub(crate) fn open(config: &Config) -> Self {
+        let directories = Source::all_of(config).map(|source| (source, Mutex::default()));
+        Self { directories: directories.collect(), engine: settings::fingerprint(config.interface) }
     }
 
     pub(crate) fn has(&self, program: Cid) -> bool {
-        self.0.iter().any(|packaged| packaged.contents.program == program)
+        !self.files_of(program).is_empty()
     }
 
     /// Maps a program and the files that it carries.
@@ -126,14 +172,73 @@ impl PackagedPrograms {
         engine: &Engine,
         program: Cid,
     ) -> Option<(CompiledProgram, CarriedFiles)> {
-        let packaged = self.0.iter().find(|packaged| packaged.contents.program == program)?;
-        let loaded = packaged.load(engine);
-        loaded
-            .inspect_err(
-                |error| tracing::warn!(%program, %error, "an installed program is unusable"),
-            )
-            .ok()
+        // One of the files may be for another processor.
+        self.files_of(program).iter().find_map(|packaged| {
+            packaged
+                .load(engine)
+                .inspect_err(
+                    |error| tracing::warn!(%program, %error, "an installed program is unusable"),
+                )
+                .ok()
+        })
     }
+
+    /// Lists the directories anew, because `polity install` adds files while a node runs.
+    fn files_of(&self, program: Cid) -> Vec<Arc<Packaged>> {
+        let mut found = Vec::new();
+        for (source, known) in &self.directories {
+            let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
+            known.refresh(source, self.engine);
+            let files = known.files.iter().filter(|file| file.contents.program == program);
+            found.extend(files.cloned());
+        }
+        found
+    }
+}
+
+impl KnownFiles {
+    /// Opens the files again if the directory has changed, and says in the log which cannot be used.
+    fn refresh(&mut self, source: &Source, engine: Digest) {
+        let listed = source.check().and_then(|found| Ok((list(&found.path)?, found.writers)));
+        let (listing, writers) = match listed {
+            Ok(listed) => listed,
+            Err(error) => {
+                let problem = Some(error.to_string());
+                if error.kind() != io::ErrorKind::NotFound && problem != self.problem {
+                    let directory = source.path();
+                    let directory = directory.display();
+                    tracing::warn!(%directory, %error, "no compiled programs there can be used");
+                }
+                *self = Self { problem, ..Self::default() };
+                return;
+            }
+        };
+        if listing == self.listing {
+            return;
+        }
+        let open = |FileVersion { path, .. }: &FileVersion| {
+            let opened = Packaged::open(path, &writers, engine).inspect_err(|error| {
+                tracing::warn!(path = %path.display(), %error, "a compiled program cannot be used");
+            });
+            opened.ok().map(Arc::new)
+        };
+        let files = listing.iter().filter_map(open).collect();
+        *self = Self { listing, files, problem: None };
+    }
+}
+
+/// The compiled programs in a directory.
+fn list(directory: &Path) -> io::Result<Vec<FileVersion>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory)?.take(ENTRIES) {
+        let path = entry?.path();
+        if path.extension().is_some_and(|suffix| suffix == SUFFIX) {
+            // Opening the file reports why it has no attributes.
+            let stamp = |about: Metadata| (about.ino(), about.ctime(), about.ctime_nsec());
+            found.push(FileVersion { stamp: path.metadata().ok().map(stamp), path });
+        }
+    }
+    Ok(found)
 }
 
 impl Packaged {
@@ -178,55 +283,6 @@ fn read_contents(file: &mut File) -> io::Result<Contents> {
     let mut contents = vec![0; length];
     file.read_exact(&mut contents)?;
     canonical::decode(&contents, CONTENTS_BYTES).map_err(|_| damaged())
-}
-
-fn files_beside(executable: &Path, engine: Digest) -> io::Result<Vec<Packaged>> {
-    let executable = executable.canonicalize()?;
-    let programs = executable.parent().ok_or(io::ErrorKind::NotFound)?;
-    let writers = Writers::of(&executable.metadata()?, &programs.metadata()?);
-    let mut directory = programs.parent().ok_or(io::ErrorKind::NotFound)?.to_owned();
-    for name in DIRECTORY {
-        directory.push(name);
-        // A link could lead to a directory whose parents others can rename.
-        writers.check(&directory.symlink_metadata()?)?;
-    }
-    let mut found = Vec::new();
-    for entry in fs::read_dir(&directory)?.take(FILES) {
-        let path = entry?.path();
-        if path.extension().is_some_and(|suffix| suffix == SUFFIX) {
-            match Packaged::open(&path, &writers, engine) {
-                Ok(packaged) => found.push(packaged),
-                Err(error) => {
-                    let path = path.display();
-                    tracing::warn!(%path, %error, "a compiled program cannot be used");
-                }
-            }
-        }
-    }
-    Ok(found)
-}
-
-/// Those who can replace the running program.
-struct Writers {
-    owners: [u32; 3],
-    group: Option<u32>,
-}
-
-impl Writers {
-    fn of(program: &Metadata, directory: &Metadata) -> Self {
-        let group = (directory.mode() & 0o020 != 0).then(|| directory.gid());
-        Self { owners: [0, program.uid(), directory.uid()], group }
-    }
-
-    /// Checks that nobody else can change a file or directory.
-    fn check(&self, about: &Metadata) -> io::Result<()> {
-        let mode = about.mode();
-        let by_group = mode & 0o020 != 0 && self.group != Some(about.gid());
-        if !self.owners.contains(&about.uid()) || by_group || mode & 0o002 != 0 {
-            return Err(other("others than the owner of polity could have changed it"));
-        }
-        if about.is_symlink() { Err(other("it is a symbolic link")) } else { Ok(()) }
-    }
 }
 
 #[cfg(test)]

@@ -19,8 +19,8 @@ pub(crate) const UNSAFE_FILES: [(&str, &str); 5] = [
     (
         "crates/execution/src/aot.rs",
         "wasmtime loads compiled programs only through an unsafe function; the keyed digest of each \
-         file proves that this node wrote it, and only those who could replace the running program can \
-         have written what was installed with it",
+         file proves that this node wrote it, and only the user and those who could replace the \
+         running program can have written what is installed",
     ),
     (
         "crates/execution/tests/guests/file_system.rs",

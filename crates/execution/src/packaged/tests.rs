@@ -1,6 +1,6 @@
 //! Tests with a program that prints a file that it carries.
 
-use super::{package, read_contents};
+use super::{check_package_directory, is_packaged, package, read_contents};
 use crate::{Config, Engine, GuestInterface, RunRequest, RunResult, carried};
 use bytes::Bytes;
 use identity::Digest;
@@ -63,10 +63,24 @@ impl Installation {
         fs::set_permissions(self.path(path), Permissions::from_mode(mode)).unwrap();
     }
 
-    fn engine(&self, interface: GuestInterface) -> Engine {
+    fn config(&self, interface: GuestInterface) -> Config {
         let executable = Some(self.path("bin/polity"));
-        let config = Config { threads: 1, interface, executable, ..Config::default() };
-        Engine::new(&config, None).unwrap()
+        let user_programs = Some(self.path("home/data/programs"));
+        Config { threads: 1, interface, executable, user_programs, ..Config::default() }
+    }
+
+    fn engine(&self, interface: GuestInterface) -> Engine {
+        Engine::new(&self.config(interface), None).unwrap()
+    }
+
+    /// Moves the compiled program into the directory of the user.
+    fn move_to_user(&self) {
+        fs::create_dir_all(self.path("home/data/programs")).unwrap();
+        for directory in ["", "home", "home/data", "home/data/programs"] {
+            self.set_mode(directory, 0o755);
+        }
+        let (from, to) = ("share/polity/text.aot", "home/data/programs/text.aot");
+        fs::rename(self.path(from), self.path(to)).unwrap();
     }
 
     /// What the installed program prints; `None` if the engine would have to compile it.
@@ -126,6 +140,61 @@ async fn files_that_others_could_have_written_are_not_loaded() {
     assert!(!installation.is_usable().await);
     symlink(installation.path("elsewhere"), installation.path(directory)).unwrap();
     assert!(!installation.is_usable().await, "a link");
+}
+
+#[tokio::test]
+async fn a_running_engine_finds_what_is_installed_or_replaced_later() {
+    let installation = Installation::new();
+    let (path, program) = (installation.path("share/polity/text.aot"), installation.cid());
+    fs::remove_dir_all(installation.path("share/polity")).unwrap();
+    let engine = installation.engine(GuestInterface::V4);
+    assert!(engine.prepared(program).await.is_none(), "no directory");
+    fs::create_dir(installation.path("share/polity")).unwrap();
+    installation.set_mode("share/polity", 0o755);
+    damage(&path, b"of another version");
+    assert!(engine.prepared(program).await.is_none(), "no usable file");
+    package(&installation.program, &path).unwrap();
+    assert!(engine.prepared(program).await.is_some());
+}
+
+#[tokio::test]
+async fn the_directory_of_the_user_counts_unless_others_could_replace_it() {
+    let installation = Installation::new();
+    installation.move_to_user();
+    let (config, directory) = (installation.config(GuestInterface::V4), "home/data/programs");
+    let check = || check_package_directory(&config, &installation.path(directory));
+    assert!(installation.is_usable().await && check().is_ok());
+    for (path, bad) in [(directory, 0o775), ("home/data", 0o775), ("home", 0o757)] {
+        installation.set_mode(path, bad);
+        assert!(!installation.is_usable().await, "{path} {bad:o}");
+        let problem = check().unwrap_err().to_string();
+        assert!(problem.ends_with(&format!("{path}: other users could have changed it")));
+        installation.set_mode(path, 0o755);
+    }
+    installation.set_mode("home/data/programs/text.aot", 0o664);
+    assert!(!installation.is_usable().await, "the file");
+    installation.set_mode("home/data/programs/text.aot", 0o644);
+    installation.set_mode("home/data", 0o1777);
+    assert!(installation.is_usable().await, "others cannot rename in a sticky directory");
+    installation.set_mode("home/data", 0o775);
+    installation.set_mode("home", 0o700);
+    assert!(installation.is_usable().await, "the group cannot reach the directory");
+    assert!(check_package_directory(&config, &installation.path("bin")).is_err());
+}
+
+#[test]
+fn a_usable_file_counts_although_another_one_cannot_be_loaded() {
+    let installation = Installation::new();
+    let (config, program) = (installation.config(GuestInterface::V4), installation.cid());
+    let path = installation.path("share/polity/text.aot");
+    let mut other_code = fs::read(&path).unwrap();
+    other_code[..4].fill(0);
+    installation.move_to_user();
+    damage(&path, &other_code);
+    installation.set_mode("share/polity/text.aot", 0o644);
+    assert!(is_packaged(&config, program).unwrap());
+    fs::remove_dir_all(installation.path("home")).unwrap();
+    assert!(!is_packaged(&config, program).unwrap());
 }
 
 fn damage(path: &Path, bytes: &[u8]) {

@@ -7,7 +7,7 @@
 mod command;
 mod instance;
 
-use crate::{Error, pool::STACK_BYTES};
+use crate::{Error, compile_progress::is_compiler_thread, pool::STACK_BYTES};
 use bytes::Bytes;
 use instance::{StartedLibrary, failed};
 use std::{panic::resume_unwind, thread};
@@ -37,6 +37,10 @@ pub struct Interpreter<'a> {
 /// # Errors
 /// What is wrong with a part, or what the code printed before it failed.
 pub fn preinitialize(library: &Interpreter<'_>) -> Result<Vec<u8>, Error> {
+    // On another thread, `with_progress` would not see the compilation.
+    if is_compiler_thread() {
+        return snapshot(library);
+    }
     // A thread with room for the stack that every program gets.
     thread::scope(|scope| {
         let thread = thread::Builder::new().stack_size(STACK_BYTES);

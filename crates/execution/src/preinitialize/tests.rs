@@ -89,6 +89,15 @@ async fn a_run_begins_where_the_interpreter_was_stored() {
 }
 
 #[test]
+fn the_compilation_of_a_library_has_a_progress_that_changes_no_byte() {
+    let module = wat::parse_str(LIBRARY).unwrap();
+    let make = || preinitialize(&interpreter(&module, "import this"));
+    let last = std::cell::Cell::new(0);
+    let program = crate::with_progress(&module, &|permille| last.set(permille), make).unwrap();
+    assert_eq!((last.get(), program), (1_000, make().unwrap()));
+}
+
+#[test]
 fn code_that_fails_is_reported_with_what_it_printed() {
     let module = wat::parse_str(LIBRARY).unwrap();
     let error = preinitialize(&interpreter(&module, "!broken")).expect_err("it fails").to_string();
