@@ -13,6 +13,7 @@ mod catalog;
 mod chain;
 pub mod client;
 mod cluster;
+mod compilation;
 pub mod defaults;
 mod disputes;
 mod error;
@@ -48,6 +49,7 @@ pub use catalog::{
 pub use chain::{FinalBlock, PlacedTx};
 pub use client::Client;
 pub use cluster::{BackupBytes, ClusterApi, ClusterChange, ClusterInfo, MemberInfo, Reservation};
+pub use compilation::CompilationInfo;
 pub use disputes::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, LostRight, SanctionInfo, evidence_id,
 };

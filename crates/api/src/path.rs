@@ -49,6 +49,8 @@ pub const SERVICES_PATH: &str = "/v1/services";
 pub const EVENTS_PATH: &str = "/v1/events";
 /// The rights of the caller.
 pub const RIGHTS_PATH: &str = "/v1/rights";
+/// Programs that are being compiled.
+pub const COMPILATIONS_PATH: &str = "/v1/compilations";
 /// A simulated network.
 pub const SIMULATION_PATH: &str = "/v1/simulation";
 /// Whether the node runs boxes.

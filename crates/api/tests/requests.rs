@@ -11,13 +11,13 @@ use api::request::{
         GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead,
         GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt, GetRights, GetService,
         GetServiceLog, GetSimulation, GetStatus, GetStoreStats, GetTx, GetValidators, GrantReading,
-        HasBlocks, Invite, ListBlocks, ListCommands, ListDevices, ListDisputes, ListEvidence,
-        ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins, ListProtected, ListRecords,
-        ListRecoveries, ListResults, ListSanctions, ListServices, LocateObject, MergeRecord,
-        OrderCommand, OrderJob, PauseJob, ProposeRecovery, ReadStream, RemoveEdgeDevice,
-        RemoveFlow, RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RepeatJob,
-        ResumeJob, RevokeGrant, RunService, SearchNames, SetFaults, SetName, StartFlow,
-        SyncCatalog, TraceLine,
+        HasBlocks, Invite, ListBlocks, ListCommands, ListCompilations, ListDevices, ListDisputes,
+        ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins, ListProtected,
+        ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices, LocateObject,
+        MergeRecord, OrderCommand, OrderJob, PauseJob, ProposeRecovery, ReadStream,
+        RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode, RemovePin, RemoveService,
+        RemoveSigner, RepeatJob, ResumeJob, RevokeGrant, RunService, SearchNames, SetFaults,
+        SetName, StartFlow, SyncCatalog, TraceLine,
     },
     visit_requests,
 };
@@ -237,6 +237,11 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         (RepeatJob { job: JobId(cid()) }.into_any(), "POST /v1/jobs/CID/repetitions", "{}"),
         (ListBlocks { below: Some(Height(7)) }.into_any(), "GET /v1/ledger/blocks?below=7", ""),
         (ListProtected { after: Some(cid()) }.into_any(), "GET /v1/storage/where?after=CID", ""),
+        (
+            ListCompilations { job: Some(JobId(cid())) }.into_any(),
+            "GET /v1/compilations?job=CID",
+            "",
+        ),
         (GetRights {}.into_any(), "GET /v1/rights", ""),
         (GrantReading {}.into_any(), "POST /v1/grants/readers", "{}"),
         (GetSimulation {}.into_any(), "GET /v1/simulation", ""),
@@ -441,7 +446,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 85);
+    assert_eq!(decoder.types, 86);
 }
 
 #[test]

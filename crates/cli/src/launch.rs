@@ -2,6 +2,7 @@
 
 use crate::background::Background;
 use api::NodeApi;
+use bytes::Bytes;
 use client::{
     data::DataDir,
     job::program::ProgramRecords,
@@ -13,6 +14,7 @@ use client::{
 };
 use futures::future::LocalBoxFuture;
 use identity::Digest;
+use objects::Cid;
 use protocol::Outcome;
 use std::{net::SocketAddr, path::Path, sync::Arc};
 
@@ -52,11 +54,50 @@ pub trait Launch: Sync {
     /// The reason: it is not Wasm, or it imports something that does not exist.
     fn inspect(&self, program: &[u8]) -> Result<(), String>;
 
-    /// Makes the interpreter for Python of the files in a directory.
+    /// Makes a version of the interpreter for Python of the files in a directory. `on_progress` gets
+    /// the thousandths of them that are compiled; after that, the interpreter still has to start.
     ///
     /// # Errors
     /// What is wrong with them.
-    fn make_python(&self, parts: &Path) -> anyhow::Result<Vec<u8>>;
+    fn make_python(
+        &self,
+        version: &str,
+        parts: &Path,
+        on_progress: &dyn Fn(u16),
+    ) -> anyhow::Result<Vec<u8>>;
+
+    /// Compiles a program into a file that nodes load. `on_progress` gets thousandths.
+    ///
+    /// # Errors
+    /// What is wrong with the program, or why the file cannot be written.
+    fn compile_ahead(
+        &self,
+        program: &Bytes,
+        path: &Path,
+        on_progress: &dyn Fn(u16),
+    ) -> anyhow::Result<()>;
+
+    /// Whether the nodes of this user find such a file for a program, and can load it.
+    ///
+    /// # Errors
+    /// Why no engine runs on this machine.
+    fn is_compiled_ahead(&self, program: Cid) -> anyhow::Result<bool>;
+
+    /// Checks that the nodes of this user load such files from a directory.
+    ///
+    /// # Errors
+    /// Why they do not, for instance that other users can write there.
+    fn check_compiled_directory(&self, directory: &Path) -> std::io::Result<()>;
+
+    /// Compiles the program of a task, so that [`Self::rerun`] need not. `on_progress` gets thousandths.
+    ///
+    /// # Errors
+    /// Why this machine cannot run the program.
+    fn compile_for_rerun(
+        &self,
+        order: &RerunOrder,
+        on_progress: &dyn Fn(u16),
+    ) -> anyhow::Result<()>;
 
     /// Where commands remember the programs that [`Self::inspect`] accepted, if anywhere.
     fn program_records(&self) -> Option<ProgramRecords> {

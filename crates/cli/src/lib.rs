@@ -23,6 +23,7 @@ mod pasted;
 mod quorum;
 mod reachability;
 mod secret_line;
+mod step_display;
 
 pub use background::{Background, BoundedLog, Ready};
 pub use launch::{Launch, PermanentFailure, UpOptions};

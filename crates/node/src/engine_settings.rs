@@ -3,12 +3,12 @@
 use execution::{Config, Engine};
 use identity::Digest;
 
-/// Adds the path of the running program, so that the engine also loads the compiled programs that were
-/// installed with it.
+/// Lets the engine load the compiled programs that are installed with the running one, or for its user.
 pub(crate) fn with_packaged_programs(config: Config) -> Config {
     let executable = std::env::current_exe()
         .inspect_err(|error| tracing::debug!(%error, "this program has no known path"));
-    Config { executable: executable.ok(), ..config }
+    let user_programs = client::job::interpreter::user_directory();
+    Config { executable: executable.ok(), user_programs, ..config }
 }
 
 /// The fingerprint of this process's engines.

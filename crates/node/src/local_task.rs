@@ -7,8 +7,12 @@ use crate::{
 use anyhow::bail;
 use client::verify::RerunOrder;
 use execution::{Engine, GuestInterface, RunResult};
+use futures::StreamExt;
 use identity::Digest;
-use protocol::Outcome;
+use protocol::{
+    Outcome,
+    port::{Preparation, Runtime},
+};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Engines for tasks of receipts. They keep the programs that they have compiled, so that the next task
@@ -27,6 +31,31 @@ impl LocalEngines {
         engines.push((interface, engine.clone()));
         Ok(engine)
     }
+}
+
+/// Compiles the program of a task for [`run_task`], unless it is compiled. `on_progress` gets the
+/// progress in thousandths.
+///
+/// # Errors
+/// Why this machine cannot run the program.
+pub async fn compile_task(
+    engines: &LocalEngines,
+    order: &RerunOrder,
+    on_progress: &dyn Fn(u16),
+) -> anyhow::Result<()> {
+    let engine = engines.get(Engine::interface_of(order.engine).unwrap_or_default())?;
+    if engine.prepared(order.program_cid).await.is_some() {
+        return Ok(());
+    }
+    let mut steps = engine.prepare(order.program_cid, order.program.clone());
+    while let Some(step) = steps.next().await {
+        match step {
+            Ok(Preparation::Progress(permille)) => on_progress(permille),
+            Ok(Preparation::Ready) => break,
+            Err(reason) => bail!("this machine has no result of the task: {reason}"),
+        }
+    }
+    Ok(())
 }
 
 /// Runs a task of a receipt again and returns its outcome. Uses the engine of the job if this version

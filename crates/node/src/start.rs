@@ -31,7 +31,7 @@ use crate::{
     services::{self, Services},
     startup::StartupContext,
     task_set::TaskSet,
-    worker::{PreparingJobs, UnrevealedOutputs},
+    worker::{Executor, UnrevealedOutputs},
 };
 use anyhow::{Context, bail};
 use api::NodeApi;
@@ -162,8 +162,7 @@ impl Node {
         );
         let own_profiles = start_measuring(&startup, &services, engine.clone(), &mut tasks);
         let peer_info = PeerInfoCache::default();
-        let preparing_jobs = executor.preparing_jobs().clone();
-        let home = create_home(&startup, (services, preparing_jobs), cluster.clone())?;
+        let home = create_home(&startup, services, &executor, cluster.clone())?;
         let profiles = (own_profiles.clone(), peer_info.clone());
         let running =
             home::run(home.clone(), profiles.clone(), effects, inbound.for_home, inbound.lost);
@@ -384,7 +383,8 @@ fn log_ready(startup: &StartupContext, network: &Network, api: std::net::SocketA
 
 fn create_home(
     startup: &StartupContext,
-    (services, preparing_jobs): (SharedParts, PreparingJobs),
+    services: SharedParts,
+    executor: &Executor,
     cluster: Cluster<Work>,
 ) -> anyhow::Result<Home> {
     let known =
@@ -401,7 +401,8 @@ fn create_home(
         streams: streams.clone(),
         messenger: services.messenger,
         fault_injection: misbehave::hosting(startup.config.misbehave),
-        preparing_jobs,
+        preparing_jobs: executor.preparing_jobs().clone(),
+        compilations: executor.compilations().clone(),
     };
     Ok(Home {
         key: startup.key.clone(),

@@ -11,20 +11,20 @@ use super::{
 use crate::Code;
 use crate::{
     AddedTasks, ApiError, AppendedLines, AttestedRequest, BlockSummary, CatalogStatus,
-    ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary, DisputeInfo, EntryInfo,
-    EvidenceInfo, Faults, FinalBlock, FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, JobDetail,
-    JobOrder, JobSummary, JoinLine, KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage,
-    NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, ReadOnlyToken,
-    RecordPage, RecoveryInfo, Rights, SanctionInfo, ServiceChange, ServiceInfo, ServiceOrder,
-    SimulationInfo, Status, StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison,
-    ValidatorsInfo,
+    ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary, CompilationInfo,
+    DisputeInfo, EntryInfo, EvidenceInfo, Faults, FinalBlock, FlowChange, FlowInfo, FlowOrderInfo,
+    GrantStatus, JobDetail, JobOrder, JobSummary, JoinLine, KnownTask, LineTrace, LogPage,
+    Metadata, NameInfo, NamePage, NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx,
+    ProtectedObjectInfo, ReadOnlyToken, RecordPage, RecoveryInfo, Rights, SanctionInfo,
+    ServiceChange, ServiceInfo, ServiceOrder, SimulationInfo, Status, StoreStats, StreamPage,
+    TaskOrder, TaskResult, TrialComparison, ValidatorsInfo,
     path::{
         self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, BOXES_PATH, CATALOG_PATH, CLUSTER_PATH,
-        COMMANDS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH, FLOWS_PATH, GRANTS_PATH,
-        HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH, METRICS_PATH,
-        NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH, RIGHTS_PATH, SANCTIONS_PATH,
-        SECONDINGS_PATH, SERVICES_PATH, SIGNERS_PATH, SIMULATION_PATH, STATUS_PATH, STOCK_PATH,
-        TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
+        COMMANDS_PATH, COMPILATIONS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH, FLOWS_PATH,
+        GRANTS_PATH, HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH,
+        METRICS_PATH, NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH, RIGHTS_PATH,
+        SANCTIONS_PATH, SECONDINGS_PATH, SERVICES_PATH, SIGNERS_PATH, SIMULATION_PATH, STATUS_PATH,
+        STOCK_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
 };
@@ -554,6 +554,13 @@ requests! {
     /// only those after `after`, and at most [`path::PINS`].
     ListProtected { #[serde(default, skip_serializing_if = "Option::is_none")] after: Option<Cid> }
         -> Vec<Cid> as Json, Read, "GET", WHERE_PATH "";
+
+    /// Lists the programs that this node is compiling. With `job`, lists where the program of that
+    /// job is being compiled: here, and on the nodes that have its tasks.
+    ListCompilations {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        job: Option<JobId>,
+    } -> Vec<CompilationInfo> as Json, Read, "GET", COMPILATIONS_PATH "";
 
     /// Tells what the caller may do.
     GetRights {} -> Rights as Json, Read, "GET", RIGHTS_PATH "";

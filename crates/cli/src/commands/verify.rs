@@ -5,6 +5,7 @@ use crate::{
     content::bar::Bar,
     launch::rerun,
     out::{Out, Tone},
+    step_display::StepDisplay,
 };
 use client::{
     data::DataDir,
@@ -12,7 +13,7 @@ use client::{
     failure::Failure,
     job::{interpreter, script::notebook},
     pins, text,
-    verify::{self, RerunInputs},
+    verify::{self, RerunInputs, RerunOrder},
 };
 use std::path::{Path, PathBuf};
 
@@ -35,7 +36,8 @@ command checks all of them.
 
 With --rerun the tasks also run on this machine, so that you need not trust
 anybody. The command finds the program and the inputs by their content; they may
-have other names now.
+have other names now. If it lacks the interpreter of a script, it names the
+command that installs that version.
 
 Exit codes:
   0    every check succeeded
@@ -117,10 +119,18 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
             }
             bar.set(done as u64, Some(all as u64));
         };
-        let result =
-            checked.rerun(&rerun_inputs, &|order| rerun(context.launch, order), &on_progress);
+        let run_task = |order: RerunOrder| {
+            let compiled = bar.hide_during(|| {
+                let display = StepDisplay::new(context.out);
+                let on_progress = |permille| display.show("compiling the program", Some(permille));
+                context.launch.compile_for_rerun(&order, &on_progress)
+            });
+            compiled.map_err(|error| format!("{error:#}"))?;
+            rerun(context.launch, order)
+        };
+        let result = checked.rerun(&rerun_inputs, &run_task, &on_progress);
         bar.close();
-        result?;
+        result.map_err(interpreter::with_install_advice)?;
     }
     let out = context.out;
     out.data(&checked.json(), || checked.text())?;

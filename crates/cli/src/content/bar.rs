@@ -61,6 +61,14 @@ impl Bar {
         }
     }
 
+    /// Hides the bar while `work` shows its own progress.
+    pub(crate) fn hide_during<T>(&self, work: impl FnOnce() -> T) -> T {
+        match &self.bar {
+            Some(bar) => bar.suspend(work),
+            None => work(),
+        }
+    }
+
     /// Removes the bar and returns how long it existed.
     pub(crate) fn close(&self) -> Duration {
         if let Some(bar) = &self.bar {

@@ -29,6 +29,8 @@ pub(crate) struct ProgressDisplay<'a> {
     /// The data directory of the node, for suggested commands.
     data: &'a DataDir,
     bar: Option<ProgressBar>,
+    /// The text beside the bar while no node compiles.
+    counts: String,
     /// How many tenths of the tasks have been reported, without a bar.
     tenths: usize,
     remarks: usize,
@@ -56,7 +58,19 @@ impl<'a> ProgressDisplay<'a> {
             bar
         });
         let (reported, lost, without_result) = Default::default();
-        Self { out, data, bar, tenths: 0, remarks: 0, sealed, reported, lost, without_result }
+        let counts = String::new();
+        Self {
+            out,
+            data,
+            bar,
+            counts,
+            tenths: 0,
+            remarks: 0,
+            sealed,
+            reported,
+            lost,
+            without_result,
+        }
     }
 
     /// Whether a dispute or verdict is new and within the limit.
@@ -163,7 +177,8 @@ impl Observer for ProgressDisplay<'_> {
         match &self.bar {
             Some(bar) => {
                 bar.set_position((counts.settled + counts.unsettled) as u64);
-                bar.set_message(counts_text(&counts));
+                self.counts = counts_text(&counts);
+                bar.set_message(self.counts.clone());
             }
             None => {
                 let tenths = (counts.settled + counts.unsettled) * 10 / counts.tasks.max(1);
@@ -173,6 +188,12 @@ impl Observer for ProgressDisplay<'_> {
                 }
             }
         }
+    }
+
+    fn compilation(&mut self, text: Option<&str>) -> bool {
+        let Some(bar) = &self.bar else { return false };
+        bar.set_message(text.unwrap_or(&self.counts).to_owned());
+        true
     }
 
     /// Prints a line without disturbing the bar.

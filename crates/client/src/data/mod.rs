@@ -434,7 +434,7 @@ impl DataDir {
 }
 
 /// The user's XDG data home.
-fn data_home() -> Result<PathBuf, Error> {
+pub(crate) fn data_home() -> Result<PathBuf, Error> {
     let absolute = |name| {
         std::env::var_os(name).map(PathBuf::from).filter(|path: &PathBuf| path.is_absolute())
     };

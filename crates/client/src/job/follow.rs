@@ -1,6 +1,7 @@
 //! Follows a job until the point that the user waits for, and writes results as they arrive.
 
 use super::{
+    compilation::{self, LinePace},
     job_progress::{JobProgress, Stage, Wait, reason_text},
     names::OwnerNames,
     results::{ResultsDir, TaskResult},
@@ -123,6 +124,12 @@ pub trait Observer {
 
     /// Something that the person should know.
     fn message(&mut self, _text: &str) {}
+
+    /// How far nodes are with compiling the program; `None` if none compiles. Returns whether the
+    /// observer shows that by itself. If not, it gets an occasional message.
+    fn compilation(&mut self, _text: Option<&str>) -> bool {
+        false
+    }
 }
 
 impl Observer for () {}
@@ -152,6 +159,8 @@ pub async fn follow<N: NodeApi>(
     let mut silence = job.map(|job| (job, Instant::now() + SILENCE));
     let mut reported_stall = None;
     let mut next_stall = std::pin::pin!(Stall::watch(node, reported_stall));
+    let mut next_compilation = std::pin::pin!(compilation::poll(node, job));
+    let mut compilation_lines = LinePace::default();
     let why = loop {
         while writing.len() < MAX_WRITERS && !due.is_empty() {
             let group: Vec<_> = due.drain(..due.len().min(GROUP_TASKS)).collect();
@@ -172,6 +181,7 @@ pub async fn follow<N: NodeApi>(
                 }
                 silence = silence.map(|(job, _)| (job, Instant::now() + SILENCE));
                 next_stall.set(Stall::watch(node, reported_stall));
+                next_compilation.set(compilation::poll(node, job));
                 let arrived = job_progress.apply(&event, wait);
                 if wait != Wait::Outcome {
                     due.extend(arrived.iter().filter_map(|task| {
@@ -191,6 +201,16 @@ pub async fn follow<N: NodeApi>(
                 observer.message(&stall.to_string());
                 (reported_stall, silence) = (Some(stall), None);
                 next_stall.set(Stall::watch(node, reported_stall));
+            }
+            compiling = &mut next_compilation, if !done => {
+                let is_shown = observer.compilation(compiling.as_deref());
+                if let Some(line) = compiling {
+                    silence = silence.map(|(job, _)| (job, Instant::now() + SILENCE));
+                    if !is_shown && compilation_lines.is_due() {
+                        observer.message(&line);
+                    }
+                }
+                next_compilation.set(compilation::poll(node, job));
             }
             () = sleep_until(silence.map_or_else(Instant::now, |(_, at)| at)), if silence.is_some() && !done => {
                 if let Some((job, _)) = silence.take() {

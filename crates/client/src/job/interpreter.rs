@@ -1,17 +1,22 @@
-//! The interpreters that run scripts: ordinary programs, which are installed beside `polity`.
+//! The interpreters that run scripts: ordinary programs, which are installed beside `polity` or for the
+//! user. New jobs use the current version of each; earlier ones stay for reruns.
 
 mod install;
 
 use super::script::notebook::Notebook;
-use crate::{failure::Failure, text};
-pub use install::MakePython;
+use crate::{data, failure::Failure, text};
+pub use install::{InstalledProgram, Installer, LockedDirectory, MakePython};
 use std::{
     env,
     path::{Path, PathBuf},
 };
 
-/// The directory of the installed interpreters, as seen from that of the program `polity`.
-const INSTALLED: &str = "../share/polity";
+/// The directory of the installed interpreters, as seen from the one above that of `polity`.
+const BESIDE: &str = "share/polity";
+/// The directory of the user's own interpreters in the XDG data home, where `polity` is that of a node.
+const OF_USER: &str = "polity-interpreters";
+/// The maximum number of files in such a directory that a command looks at.
+const ENTRIES: usize = 256;
 
 /// An interpreter that users can name instead of a program.
 #[derive(Debug, PartialEq, Eq)]
@@ -30,6 +35,18 @@ pub struct Interpreter {
     files: &'static [&'static str],
     /// What fetching it costs, in words.
     pub cost: &'static str,
+    /// The version for new jobs.
+    current: Version,
+    /// The versions of earlier releases, with their sizes in bytes.
+    earlier: &'static [(Version, u64)],
+}
+
+/// A version of an interpreter. Results can be compared only between equal programs.
+#[derive(Debug, PartialEq, Eq)]
+struct Version {
+    /// The name for `polity install`, also that of its files.
+    name: &'static str,
+    cid: &'static str,
 }
 
 /// All interpreters.
@@ -42,6 +59,17 @@ pub const INTERPRETERS: [Interpreter; 2] = [
         package: include_str!("../../../../python/interpreter/python.txt"),
         files: &["python.wasm", "python-stdlib.zip"],
         cost: "98 MB and some minutes",
+        current: Version {
+            name: "python",
+            cid: include_str!("../../../../python/interpreter/python.cid").trim_ascii(),
+        },
+        earlier: &[(
+            Version {
+                name: "python@f90a517",
+                cid: include_str!("../../../../python/interpreter/f90a517/python.cid").trim_ascii(),
+            },
+            180_461_042,
+        )],
     },
     Interpreter {
         name: "javascript",
@@ -51,12 +79,53 @@ pub const INTERPRETERS: [Interpreter; 2] = [
         package: include_str!("../../../../python/interpreter/javascript.txt"),
         files: &["quickjs.wasm"],
         cost: "13 MB",
+        current: Version {
+            name: "javascript",
+            cid: include_str!("../../../../python/interpreter/javascript.cid").trim_ascii(),
+        },
+        earlier: &[],
     },
 ];
 
-/// The files of all interpreters that are installed.
+/// The files of all interpreters that are installed, in all versions. The smallest come first, because
+/// a search by content reads them in this order.
 pub fn all_installed() -> Vec<PathBuf> {
-    INTERPRETERS.iter().filter_map(Interpreter::installed).collect()
+    let directories = directories();
+    let named = INTERPRETERS.iter().filter_map(Interpreter::named_file).filter(|it| it.is_file());
+    let installed = INTERPRETERS.iter().flat_map(|it| it.all_files_in(&directories));
+    let mut files: Vec<_> = named.chain(installed).collect();
+    files.sort_by_cached_key(|path| path.metadata().map_or(0, |about| about.len()));
+    files
+}
+
+/// The directory for interpreters if that beside `polity` cannot be written.
+pub fn user_directory() -> Option<PathBuf> {
+    Some(data::data_home().ok()?.join(OF_USER))
+}
+
+/// Where interpreters are, in the order in which they are used.
+fn directories() -> Vec<PathBuf> {
+    // A link to `polity` leads to the directory in which it is installed.
+    let polity = env::current_exe().and_then(|path| path.canonicalize()).ok();
+    let beside = polity.and_then(|polity| Some(polity.parent()?.parent()?.join(BESIDE)));
+    beside.into_iter().chain(user_directory()).collect()
+}
+
+/// Adds the command that installs an interpreter to a failure that lists its CID as missing.
+pub fn with_install_advice(failure: Failure) -> Failure {
+    let mut versions = INTERPRETERS.iter().flat_map(Interpreter::versions);
+    let Some(Version { name, .. }) = versions.find(|it| failure.message.contains(it.cid)) else {
+        return failure;
+    };
+    let install = format!("the program is an interpreter; type: polity install {name}");
+    // The message has a heading, and a line for each file.
+    let next = match failure.message.lines().count() > 2 {
+        true => {
+            format!("{install}\n  name the other files, or their directories, with --inputs PATH…")
+        }
+        false => install,
+    };
+    failure.next(next)
 }
 
 impl Interpreter {
@@ -73,28 +142,76 @@ impl Interpreter {
     /// Why there is no interpreter, and what to do.
     pub fn missing(&self) -> Failure {
         let name = self.name;
-        match env::var_os(self.variable).filter(|path| !path.is_empty()) {
-            Some(path) => {
-                let path = text::path(Path::new(&path));
-                Failure::usage(format!("{} names {path}, which is no file", self.variable))
-            }
-            None => Failure::usage(format!("the interpreter {name} is not installed here"))
+        if let Some(path) = self.named_file() {
+            let path = text::path(&path);
+            return Failure::usage(format!("{} names {path}, which is no file", self.variable));
+        }
+        match self.is_outdated() {
+            true => Failure::usage(format!("the installed interpreter {name} is outdated")).next(
+                format!(
+                    "type: polity install {name}; the old one stays for reruns of its receipts"
+                ),
+            ),
+            false => Failure::usage(format!("the interpreter {name} is not installed here"))
                 .next(format!("type: polity install {name}; or install the package polity-python")),
         }
     }
 
     /// Whether [`Self::install`] would help: the interpreter is missing, and no variable names it.
     pub fn can_be_installed(&self) -> bool {
-        self.installed().is_none() && env::var_os(self.variable).is_none_or(|path| path.is_empty())
+        self.installed().is_none() && self.named_file().is_none()
     }
 
-    /// The program's file; `None` if the interpreter is not installed.
+    /// The file of the program for new jobs; `None` if the interpreter is missing or outdated.
     pub fn installed(&self) -> Option<PathBuf> {
-        let named = env::var_os(self.variable).filter(|path| !path.is_empty()).map(PathBuf::from);
-        let file = format!("{INSTALLED}/{}.wasm", self.name);
-        // A link to `polity` leads to the directory in which it is installed.
-        let beside = || Some(env::current_exe().ok()?.canonicalize().ok()?.parent()?.join(file));
-        named.or_else(beside).filter(|path| path.is_file())
+        match self.named_file() {
+            Some(path) => Some(path).filter(|path| path.is_file()),
+            None => self.file_in(&directories()),
+        }
+    }
+
+    /// Whether only an earlier version is installed.
+    pub fn is_outdated(&self) -> bool {
+        self.can_be_installed() && !self.all_files_in(&directories()).is_empty()
+    }
+
+    /// The file that the user has named in place of the installed one.
+    pub fn named_file(&self) -> Option<PathBuf> {
+        env::var_os(self.variable).filter(|path| !path.is_empty()).map(PathBuf::from)
+    }
+
+    /// The first file of this name that is not an earlier version. Its size tells that, because reading
+    /// it would slow every job down.
+    fn file_in(&self, directories: &[PathBuf]) -> Option<PathBuf> {
+        let is_earlier = |size_bytes| {
+            let mut earlier = self.earlier.iter();
+            earlier.any(|(version, size)| *size == size_bytes && version.cid != self.current.cid)
+        };
+        let mut files = directories.iter().map(|directory| self.current.file_in(directory));
+        files.find(|path| path.metadata().is_ok_and(|it| it.is_file() && !is_earlier(it.len())))
+    }
+
+    /// The files of all versions: `NAME.wasm` and `NAME@VERSION.wasm`.
+    fn all_files_in(&self, directories: &[PathBuf]) -> Vec<PathBuf> {
+        let is_version = |path: &PathBuf| {
+            let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wasm"));
+            name.and_then(|name| name.split('@').next()) == Some(self.name) && path.is_file()
+        };
+        // A directory that cannot be read has no interpreter for this user.
+        let listings = directories.iter().filter_map(|directory| directory.read_dir().ok());
+        let entries = listings.flat_map(|listing| listing.take(ENTRIES).flatten());
+        entries.map(|entry| entry.path()).filter(is_version).collect()
+    }
+
+    /// The current version, then the earlier ones.
+    fn versions(&self) -> impl Iterator<Item = &Version> {
+        std::iter::once(&self.current).chain(self.earlier.iter().map(|(version, _)| version))
+    }
+}
+
+impl Version {
+    fn file_in(&self, directory: &Path) -> PathBuf {
+        directory.join(format!("{}.wasm", self.name))
     }
 }
 
@@ -108,5 +225,20 @@ mod tests {
         assert_eq!([of("a/fit.py"), of("clean.js")], [Some("python"), Some("javascript")]);
         assert_eq!([of("fit.wasm"), of("py")], [None, None]);
         assert_eq!(Interpreter::named("python"), Interpreter::of(Path::new("x.py")));
+    }
+
+    #[test]
+    fn a_missing_interpreter_gets_the_command_that_installs_its_version() {
+        let missing = |files: &str| {
+            let failure = Failure::usage(format!("these files are missing:\n{files}"));
+            with_install_advice(failure.next("name them")).next.unwrap()
+        };
+        for Version { cid, .. } in INTERPRETERS.iter().flat_map(Interpreter::versions) {
+            let next = missing(&format!("  the program  {cid}"));
+            let (_, name) = next.split_once("type: polity install ").unwrap();
+            assert_eq!(Installer::named(name).unwrap().cid().to_string(), *cid);
+            assert!(missing(&format!("  the program  {cid}\n  a.csv  x")).contains("--inputs"));
+        }
+        assert_eq!(missing("  the program  bafy"), "name them");
     }
 }

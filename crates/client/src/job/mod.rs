@@ -3,6 +3,7 @@
 
 pub mod argument;
 mod changed_results;
+pub mod compilation;
 mod csv;
 pub mod deadline;
 mod dir_lock;

@@ -366,6 +366,7 @@ impl RequestHandler for FakeNode {
             | Any::GetBoxes(_) => crate::services::answer(request),
             Any::RepeatJob(_)
             | Any::ListBlocks(_)
+            | Any::ListCompilations(_)
             | Any::GetRights(_)
             | Any::ListProtected(_)
             | Any::GrantReading(_)

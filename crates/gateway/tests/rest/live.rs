@@ -6,7 +6,8 @@ use api::{
     request::{
         AnyAnswer, AnyRequest as Any, Request,
         list::{
-            GetRights, GetSimulation, GrantReading, ListBlocks, ListProtected, RepeatJob, SetFaults,
+            GetRights, GetSimulation, GrantReading, ListBlocks, ListCompilations, ListProtected,
+            RepeatJob, SetFaults,
         },
     },
 };
@@ -36,6 +37,11 @@ pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
         }]))),
         Any::ListProtected(ListProtected { after }) => {
             ListProtected::reply(ready(Ok(after.into_iter().collect())))
+        }
+        Any::ListCompilations(_) => {
+            let program = objects::Cid::of(objects::Codec::Raw, b"program");
+            let compilation = api::CompilationInfo { program, node: Some(node), permille: 370 };
+            ListCompilations::reply(ready(Ok(vec![compilation])))
         }
         Any::GetRights(_) => {
             GetRights::reply(ready(Ok(Rights { may_submit: true, may_manage: false })))

@@ -26,7 +26,7 @@ async fn document(server: &TestServer) -> Value {
 
 /// A request for every operation that answers with JSON: method, path and body. `JOB`, `CID`, `KEY`
 /// and `DIGEST` stand for values.
-const REQUESTS: [(&str, &str, &str); 102] = [
+const REQUESTS: [(&str, &str, &str); 103] = [
     ("POST", "/v1/jobs", r#"{"program":"CID"}"#),
     ("GET", "/v1/jobs", ""),
     ("GET", "/v1/jobs/JOB?from=3", ""),
@@ -109,6 +109,7 @@ const REQUESTS: [(&str, &str, &str); 102] = [
     ("GET", "/v1/ledger/blocks?below=9", ""),
     ("GET", "/v1/storage/where?after=CID", ""),
     ("GET", "/v1/events", ""),
+    ("GET", "/v1/compilations?job=JOB", ""),
     ("GET", "/v1/rights", ""),
     ("POST", "/v1/grants/readers", "{}"),
     ("GET", "/v1/simulation", ""),

@@ -13,13 +13,13 @@ use api::{
             GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence,
             GetFinalBlock, GetFlow, GetHead, GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt,
             GetRights, GetService, GetServiceLog, GetSimulation, GetStatus, GetStoreStats, GetTx,
-            GetValidators, GrantReading, HasBlocks, Invite, ListBlocks, ListCommands, ListDevices,
-            ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins,
-            ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
-            LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob, ProposeRecovery,
-            ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode, RemovePin,
-            RemoveService, RemoveSigner, RepeatJob, ResumeJob, RevokeGrant, RunService,
-            SearchNames, SetFaults, SetName, StartFlow, SyncCatalog, TraceLine,
+            GetValidators, GrantReading, HasBlocks, Invite, ListBlocks, ListCommands,
+            ListCompilations, ListDevices, ListDisputes, ListEvidence, ListFlowOrders, ListFlows,
+            ListJobs, ListNodes, ListPins, ListProtected, ListRecords, ListRecoveries, ListResults,
+            ListSanctions, ListServices, LocateObject, MergeRecord, OrderCommand, OrderJob,
+            PauseJob, ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName,
+            RemoveNode, RemovePin, RemoveService, RemoveSigner, RepeatJob, ResumeJob, RevokeGrant,
+            RunService, SearchNames, SetFaults, SetName, StartFlow, SyncCatalog, TraceLine,
         },
     },
 };
@@ -46,6 +46,9 @@ impl RequestHandler for ApiService {
             Any::GetServiceLog(request) => GetServiceLog::reply(self.services.log(request)),
             Any::GetBoxes(GetBoxes {}) => GetBoxes::reply(self.services.box_support()),
             Any::ListBlocks(ListBlocks { below }) => ListBlocks::reply(self.list_blocks(below)),
+            Any::ListCompilations(ListCompilations { job }) => {
+                ListCompilations::reply(async move { Ok(self.list_compilations(job).await) })
+            }
             Any::GetRights(GetRights {}) => {
                 GetRights::reply(async move { Ok(api::Rights::of(&caller)) })
             }

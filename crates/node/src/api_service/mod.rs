@@ -5,6 +5,7 @@ mod answer;
 mod attestations;
 mod cluster;
 mod commands;
+mod compilations;
 mod devices;
 pub(crate) mod disputes;
 mod evidence;

@@ -42,7 +42,12 @@ impl Flows {
             Some(run) => run(request).await,
             None => {
                 request.bytes = self.load(code.program).await?;
-                self.runtime.run(request).await
+                let (compilations, content) =
+                    (&self.home.workers.compilations, request.bytes.clone());
+                match compilations.prepare(&*self.runtime, code.program, content).await {
+                    Ok(()) => self.runtime.run(request).await,
+                    Err(reason) => RunResult::NoResult(reason),
+                }
             }
         };
         match result {

@@ -4,7 +4,6 @@
 //! to fetch and compile the program first, and the flow would stand still for seconds.
 
 use super::{Fault, FlowHandle};
-use futures::StreamExt;
 use objects::Cid;
 use std::collections::BTreeSet;
 use work::flow::Flow;
@@ -50,12 +49,11 @@ impl FlowHandle {
         if runtime.prepared(program).await.is_some() {
             return Ok(());
         }
-        let mut progress = runtime.prepare(program, self.flows.load(program).await?);
-        while let Some(next) = progress.next().await {
-            if let Err(reason) = next {
-                // A step that comes to this machine tries again, and reports its failure.
-                tracing::debug!(%program, %reason, "a program cannot be prepared in advance");
-            }
+        let content = self.flows.load(program).await?;
+        let compilations = &self.home().workers.compilations;
+        if let Err(reason) = compilations.prepare(&**runtime, program, content).await {
+            // A step that comes to this machine tries again, and reports its failure.
+            tracing::debug!(%program, %reason, "a program cannot be prepared in advance");
         }
         Ok(())
     }

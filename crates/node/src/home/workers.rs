@@ -2,7 +2,7 @@
 
 use crate::{
     messenger::{Messenger, NodeMessage},
-    worker::{PROGRESS, PreparingJobs},
+    worker::{Compilations, PROGRESS, PreparingJobs},
 };
 use identity::{PublicKey, canonical};
 use protocol::{
@@ -47,6 +47,7 @@ pub(crate) struct Workers {
     pub(crate) fault_injection: Arc<dyn HomeFaultInjection>,
     /// What the executors of this process prepare.
     pub(crate) preparing_jobs: PreparingJobs,
+    pub(crate) compilations: Compilations,
 }
 
 impl Workers {

@@ -3,6 +3,7 @@
 use crate::logging;
 use anyhow::Context;
 use api::NodeApi;
+use bytes::Bytes;
 use cli::{Background, Launch, PermanentFailure, Ready, UpOptions};
 use client::{
     data::DataDir,
@@ -12,7 +13,8 @@ use client::{
 };
 use futures::future::LocalBoxFuture;
 use identity::Digest;
-use node::{Confirm, LocalEngines, Node, NodeOptions, NodePlan, RestartedCluster};
+use node::{Confirm, LocalEngines, Node, NodeOptions, NodePlan, RestartedCluster, compile_ahead};
+use objects::Cid;
 use protocol::Outcome;
 use std::{
     io::IsTerminal,
@@ -66,8 +68,38 @@ impl Launch for NodeLauncher {
         node::inspect(program)
     }
 
-    fn make_python(&self, parts: &Path) -> anyhow::Result<Vec<u8>> {
-        Ok(node::make_python(parts)?)
+    fn make_python(
+        &self,
+        version: &str,
+        parts: &Path,
+        on_progress: &dyn Fn(u16),
+    ) -> anyhow::Result<Vec<u8>> {
+        compile_ahead::make_python(version, parts, on_progress)
+    }
+
+    fn compile_ahead(
+        &self,
+        program: &Bytes,
+        path: &Path,
+        on_progress: &dyn Fn(u16),
+    ) -> anyhow::Result<()> {
+        compile_ahead::compile(program, path, on_progress)
+    }
+
+    fn is_compiled_ahead(&self, program: Cid) -> anyhow::Result<bool> {
+        compile_ahead::is_compiled(program)
+    }
+
+    fn check_compiled_directory(&self, directory: &Path) -> std::io::Result<()> {
+        compile_ahead::check_directory(directory)
+    }
+
+    fn compile_for_rerun(
+        &self,
+        order: &RerunOrder,
+        on_progress: &dyn Fn(u16),
+    ) -> anyhow::Result<()> {
+        offline_runtime()?.block_on(node::compile_task(&self.engines, order, on_progress))
     }
 
     fn program_records(&self) -> Option<ProgramRecords> {
@@ -117,7 +149,7 @@ impl Launch for NodeLauncher {
     }
 }
 
-/// A runtime for work on the directory of a stopped node.
+/// A runtime for work without a running node.
 fn offline_runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()
 }

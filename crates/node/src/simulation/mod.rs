@@ -16,9 +16,9 @@ use api::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
             CancelJob, ChangeCluster, GetCluster, GetHead, GetJob, GetReceipt, GetRights,
-            GetSimulation, GetStatus, ListBlocks, ListCommands, ListDisputes, ListEvidence,
-            ListFlows, ListJobs, ListNodes, ListPins, ListSanctions, ListServices, PauseJob,
-            RepeatJob, ResumeJob, SetFaults,
+            GetSimulation, GetStatus, ListBlocks, ListCommands, ListCompilations, ListDisputes,
+            ListEvidence, ListFlows, ListJobs, ListNodes, ListPins, ListSanctions, ListServices,
+            PauseJob, RepeatJob, ResumeJob, SetFaults,
         },
     },
 };
@@ -162,6 +162,7 @@ impl RequestHandler for SimulatedApi {
                 SetFaults::reply(self.call(move |home| home.set_faults(node, faults)))
             }
             Any::GetRights(_) => self.read::<GetRights>(move |_| Rights::of(&caller)),
+            Any::ListCompilations(_) => self.read::<ListCompilations>(|_| Vec::new()),
             Any::ListFlows(_) => self.read::<ListFlows>(|_| Vec::new()),
             Any::ListServices(_) => self.read::<ListServices>(|_| Vec::new()),
             Any::ListPins(_) => self.read::<ListPins>(|_| Vec::new()),

@@ -1,7 +1,7 @@
 //! Executes a replica: fetches its program and inputs, runs it, and stores its outputs.
 
 use super::{
-    Replica, UnrevealedOutputs,
+    Compilations, Replica, UnrevealedOutputs,
     output_writer::OutputWriter,
     preparations::{CONTENT_MEMORY_KIB, Preparations, ReservedContent},
     preparing_jobs::PreparingJobs,
@@ -9,13 +9,12 @@ use super::{
 };
 use crate::stream_permits::IsAdmitted;
 use bytes::Bytes;
-use futures::StreamExt;
 use identity::{Digest, PublicKey, Signed};
 use objects::{Block, Cid, Codec};
 use protocol::{
     Addition, Job, JobId, Kind, NoResult, Outcome, Output, TaskIndex, TaskSource, TaskSpec,
     TaskTable, limits,
-    port::{Preparation, PreparedProgram, RunOutput, RunRequest, RunResult, Runtime},
+    port::{PreparedProgram, RunOutput, RunRequest, RunResult, Runtime},
 };
 use std::{sync::Arc, time::Duration};
 use storage::{
@@ -55,6 +54,7 @@ pub(crate) struct Executor {
     output_writer: OutputWriter,
     preparations: Preparations,
     preparing_jobs: PreparingJobs,
+    compilations: Compilations,
     tables: TaskTables,
     /// Free memory for inputs, in KiB.
     input_memory: Semaphore,
@@ -76,6 +76,7 @@ impl Executor {
             output_writer,
             preparations: Preparations::new(),
             preparing_jobs: PreparingJobs::default(),
+            compilations: Compilations::default(),
             tables: TaskTables::default(),
             input_memory,
         }
@@ -144,6 +145,10 @@ impl Executor {
     /// The jobs whose tasks wait until their program is prepared.
     pub(crate) fn preparing_jobs(&self) -> &PreparingJobs {
         &self.preparing_jobs
+    }
+
+    pub(crate) fn compilations(&self) -> &Compilations {
+        &self.compilations
     }
 
     /// Runs a task again for a verdict or an audit, with objects from any of these peers. Its
@@ -269,13 +274,7 @@ impl Executor {
             Ok(ReservedContent { bytes, _memory: memory })
         };
         let content = Bytes::from_owner(with_timeout(read).await?);
-        let mut steps = runtime.prepare(program, content);
-        while let Some(step) = steps.next().await {
-            match step? {
-                Preparation::Progress(_) => {}
-                Preparation::Ready => break,
-            }
-        }
+        self.compilations.prepare(runtime, program, content).await?;
         // The runtime may have dropped it again for other programs.
         runtime.prepared(program).await.ok_or(NoResult::Busy)
     }

@@ -2,6 +2,7 @@
 //! to the outcomes, and reveals them when the home has shown it the complete set of commitments.
 
 mod commitment_log;
+mod compilations;
 mod executor;
 mod fair_queue;
 mod fault_injection;
@@ -17,6 +18,7 @@ mod tests;
 mod unrevealed_outputs;
 
 pub(crate) use commitment_log::{CommitmentLog, CommitmentRecord};
+pub(crate) use compilations::Compilations;
 pub(crate) use executor::{Execution, Executor, LoadedTask, describe};
 pub(crate) use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
@@ -139,6 +141,13 @@ pub(crate) async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage
     // Only the node's own worker accepts progress requests: further executors of this process have
     // no streams of their own.
     if worker.parts.key.public() == worker.parts.streams.me() {
+        let compilations = worker.parts.executor.compilations().clone();
+        let (streams, members) = (worker.parts.streams.clone(), worker.parts.chain.is_admitted());
+        tasks.spawn(async move {
+            if let Err(error) = compilations.serve(streams, members).await {
+                tracing::error!(%error, "this node cannot tell others what it compiles");
+            }
+        });
         let worker = worker.clone();
         tasks.spawn(async move {
             if let Err(error) = worker.serve_progress().await {

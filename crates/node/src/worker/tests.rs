@@ -191,7 +191,8 @@ impl Runtime for SlowPreparation {
             allowed.acquire().await.unwrap().forget();
             prepared
         };
-        begin.flatten_stream().boxed()
+        let first = futures::stream::iter([Ok(Preparation::Progress(370))]);
+        first.chain(begin.flatten_stream()).boxed()
     }
 
     fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
@@ -245,8 +246,16 @@ async fn a_worker_says_that_it_prepares_the_program_of_a_replica() {
     while progress().await != Some(ReplicaProgress::Preparing) {
         tokio::task::yield_now().await;
     }
+    let (asking, worker) = (super::Compilations::default(), [key(101).public()]);
+    while asking.remote(&*home, &worker, program_cid).await != [(worker[0], 370)] {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(asking.remote(&*home, &worker, table.cid()).await, [], "another program");
+    let stranger = world.mesh.node(key(250).public());
+    assert_eq!(asking.remote(&*stranger, &worker, program_cid).await, [], "only members may ask");
     allowed.add_permits(1);
     assert_eq!(answers.next().await.unwrap().peer, key(101).public(), "the commitment");
+    assert_eq!(asking.remote(&*home, &worker, program_cid).await, [], "it is compiled");
     assert_eq!(progress().await, Some(ReplicaProgress::AtWork), "the commitment is in transit");
     drop(sender);
     working.await.unwrap();

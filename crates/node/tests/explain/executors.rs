@@ -38,6 +38,21 @@ fn a_silent_executor_is_named_with_the_end_of_its_lease() {
 }
 
 #[test]
+fn executors_that_compile_the_program_are_named_with_their_progress() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = start_two(dir.path(), fast_blocks(), ["", ""]);
+    let python = std::env::var_os("POLITY_PYTHON").expect("cargo xtask test sets POLITY_PYTHON");
+    // With a further custom section it is not the program that was compiled ahead.
+    let program = [&*fs::read(python).unwrap(), b"\0\x02\x01x"].concat();
+    let path = dir.path().join("large.wasm");
+    fs::write(&path, program).unwrap();
+    let run = ["run", path.to_str().unwrap(), "--verify", "2of2", "--detach", "--json"];
+    let job = serde_json::from_value(nodes[0].polity(&run).ok().json()["job"].clone()).unwrap();
+    let facts = ["while nodes are compiling the program: ", "% on your node, ", "% on node …"];
+    until_explained(&nodes[0], job, &facts, "");
+}
+
+#[test]
 fn a_disconnected_executor_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_two(dir.path(), fast_blocks(), ["", ""]);

@@ -6,6 +6,7 @@ mod directory;
 mod flows;
 mod machine;
 mod ports;
+mod python;
 mod running;
 mod services;
 
@@ -67,6 +68,7 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
         Err(failure) => checks.push(Check::failed("directory", &failure)),
     }
     checks.push(engine(context));
+    checks.extend(python::check(context.launch));
     for check in &mut checks {
         check.next = check.next.take().map(|next| context.advice(&next));
     }

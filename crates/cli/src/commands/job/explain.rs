@@ -13,6 +13,7 @@ use api::{NodeApi, TaskDetail, TaskState};
 use client::{
     exit::Exit,
     failure::Failure,
+    job::compilation,
     text::{self, COLUMNS},
 };
 use serde_json::{Value, json};
@@ -53,6 +54,14 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let detail = select::detail(&node, job).await?;
     let (nodes, status) = (node.nodes().await?, node.status().await?);
     let facts = JobFacts::new(&detail, &nodes, &status);
+    let compiling = compilation::describe(&node, Some(job)).await;
+    let with_compilation = |explanation: Explanation| match &compiling {
+        Some(progress) => Explanation {
+            text: format!("{} Tasks wait while nodes are {progress}.", explanation.text),
+            ..explanation
+        },
+        None => explanation,
+    };
     let with_data_dir = |explanation: Explanation| Explanation {
         next: explanation.next.map(|next| context.advice(&next)),
         ..explanation
@@ -62,7 +71,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             Failure::usage(format!("the job has no task named {name}"))
                 .next(format!("list its tasks with: polity job describe {job} --tasks"))
         })?;
-        let explanation = with_data_dir(facts.task(task));
+        let explanation = match task.state {
+            TaskState::Waiting { .. } | TaskState::Running => with_compilation(facts.task(task)),
+            _ => facts.task(task),
+        };
+        let explanation = with_data_dir(explanation);
         let mut whole = to_json(&explanation);
         whole["job"] = json!(job);
         whole["task"] = json!(task.task);
@@ -76,7 +89,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     let groups =
         facts.groups().into_iter().map(|(tasks, explanation)| (tasks, with_data_dir(explanation)));
-    let (explanation, groups): (_, Vec<_>) = (with_data_dir(facts.job()), groups.collect());
+    let groups: Vec<_> = groups.collect();
+    let explanation = with_data_dir(with_compilation(facts.job()));
     let tasks: Vec<_> = groups
         .iter()
         .map(|(tasks, explanation)| {

@@ -89,6 +89,16 @@ pub(super) async fn remove(
 
 /// Waits until a service is as its owner wants it, or cannot get there by itself, and says which.
 pub(super) async fn follow(
+    service: ServiceInfo,
+    detach: bool,
+    node: &Node,
+    out: Out,
+) -> Result<Exit, Failure> {
+    let settled = wait_until_settled(service, detach, node, out);
+    client::job::compilation::report_during(&**node, settled, |line| out.print_message(line)).await
+}
+
+async fn wait_until_settled(
     mut service: ServiceInfo,
     detach: bool,
     node: &Node,

@@ -11,10 +11,7 @@ use crate::interruption::Interruption;
 use crate::{connect, job::limit_options, out::Out};
 use api::{
     Client, Code, StreamPage,
-    request::{
-        call,
-        list::{RemoveFlow, StartFlow},
-    },
+    request::{call, list::RemoveFlow},
 };
 use client::{
     connect::Tcp,
@@ -135,8 +132,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     };
     let spec = start::upload(&node, prepared).await?;
     let mut interruption = Interruption::listen()?;
-    let start = call(&node, StartFlow { flow: name.clone(), spec: Box::new(spec) });
-    // The first start of a large program takes a while, because the node compiles it.
+    let start = start::flow(&node, &name, spec, context);
     let started = tokio::select! {
         info = start => Some(info?),
         () = interruption.wait() => None,

@@ -9,10 +9,7 @@ use super::{
 };
 use crate::connect;
 use crate::interruption::Interruption;
-use api::{
-    Client, FlowInfo, FlowState,
-    request::{call, list::StartFlow},
-};
+use api::{Client, FlowInfo, FlowState};
 use client::{
     connect::Tcp,
     data::DataDir,
@@ -119,7 +116,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     {
         return Ok(Exit::Success);
     }
-    let info = call(&node, StartFlow { flow: name.clone(), spec: Box::new(spec) }).await?;
+    let info = start::flow(&node, &name, spec, context).await?;
     let has_ended = |source: &String| summary::stream(&info, source).is_some_and(|it| it.ended);
     if earlier.is_some() && served.stdin.as_ref().is_some_and(has_ended) && has_input()? {
         let message =

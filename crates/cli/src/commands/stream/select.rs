@@ -122,6 +122,16 @@ impl SelectedFlow {
     pub(super) async fn change(&self, change: FlowChange) -> Result<(), Failure> {
         Ok(call(&self.node, ChangeFlow { flow: self.info.name.clone(), change }).await?)
     }
+
+    /// Like [`Self::change`], for a change with a program that the node may have to compile.
+    pub(super) async fn change_code(
+        &self,
+        change: FlowChange,
+        context: &Context<'_>,
+    ) -> Result<(), Failure> {
+        let print = |line: &str| context.out.print_message(line);
+        client::job::compilation::report_during(&self.node, self.change(change), print).await
+    }
 }
 
 /// The sources and stages that no stage reads.

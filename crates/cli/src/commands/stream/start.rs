@@ -1,12 +1,15 @@
 //! What `run` and `pipe` do before a flow works: they read its code, and send it to the node.
 
 use super::super::{Context, install, run::open_program, scheduling_options};
-use api::{Client, NodeApi};
+use api::{
+    Client, FlowInfo, NodeApi,
+    request::{call, list::StartFlow},
+};
 use client::{
     connect::Tcp,
     failure::Failure,
     flow::{FlowDraft, PreparedFlow},
-    job::{program::Program, script::Script, upload},
+    job::{compilation, program::Program, script::Script, upload},
 };
 use protocol::flow::FlowSpec;
 use std::path::Path;
@@ -36,4 +39,15 @@ pub(super) async fn upload(node: &Client<Tcp>, flow: PreparedFlow) -> Result<Flo
     }
     upload::store(contents, node).await?;
     Ok(spec)
+}
+
+/// Starts a flow. The node tries its programs first, and may have to compile them.
+pub(super) async fn flow(
+    node: &Client<Tcp>,
+    name: &str,
+    spec: FlowSpec,
+    context: &Context<'_>,
+) -> Result<FlowInfo, Failure> {
+    let start = call(node, StartFlow { flow: name.into(), spec: Box::new(spec) });
+    Ok(compilation::report_during(node, start, |line| context.out.print_message(line)).await?)
 }

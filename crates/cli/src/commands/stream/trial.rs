@@ -132,7 +132,7 @@ pub(super) async fn start(args: TryArgs, context: &Context<'_>) -> Result<Exit, 
         );
         (FlowChange::Try { stage, code, since: args.since, fresh: args.fresh }, text)
     };
-    flow.change(change).await?;
+    flow.change_code(change, context).await?;
     let whole = json!({ "flow": name, "stage": running.name, "trial": !args.drop });
     context.out.data(&whole, String::new)?;
     context.out.print_message(context.advice(&text));
@@ -176,7 +176,7 @@ pub(super) async fn swap(args: SwapArgs, context: &Context<'_>) -> Result<Exit, 
     let stage = running.name.clone();
     if args.code.is_given() {
         let code = args.code.upload(&flow, &running, context).await?;
-        flow.change(FlowChange::SetCode { stage, code }).await?;
+        flow.change_code(FlowChange::SetCode { stage, code }, context).await?;
     } else {
         flow.change(FlowChange::Swap { stage }).await?;
         wait_for_swap(&flow, &running, context).await?;

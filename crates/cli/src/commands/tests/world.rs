@@ -98,8 +98,24 @@ impl Launch for FakeLaunch {
         if program.starts_with(b"\0asm") { Ok(()) } else { Err("not a Wasm module".into()) }
     }
 
-    fn make_python(&self, _: &Path) -> anyhow::Result<Vec<u8>> {
+    fn make_python(&self, _: &str, _: &Path, _: &dyn Fn(u16)) -> anyhow::Result<Vec<u8>> {
         anyhow::bail!("a test of commands makes no interpreter")
+    }
+
+    fn compile_ahead(&self, _: &bytes::Bytes, _: &Path, _: &dyn Fn(u16)) -> anyhow::Result<()> {
+        anyhow::bail!("a test of commands compiles nothing")
+    }
+
+    fn is_compiled_ahead(&self, _: objects::Cid) -> anyhow::Result<bool> {
+        Ok(false)
+    }
+
+    fn check_compiled_directory(&self, _: &Path) -> std::io::Result<()> {
+        Ok(())
+    }
+
+    fn compile_for_rerun(&self, _: &RerunOrder, _: &dyn Fn(u16)) -> anyhow::Result<()> {
+        Ok(())
     }
 
     fn rerun(&self, order: RerunOrder) -> anyhow::Result<Outcome> {

@@ -1,77 +1,231 @@
-//! Installs an interpreter beside `polity`, with files that the user's own pip fetches from PyPI.
+//! Installs a version of an interpreter, with files that the user's own pip fetches from PyPI. Every
+//! step leaves a state from which the next attempt goes on.
 
-use super::{INSTALLED, Interpreter};
-use crate::{failure::Failure, text, whole_file};
-use bytes::Bytes;
+use super::{INTERPRETERS, Interpreter, Version, directories};
+use crate::{failure::Failure, job::content::Content, text, whole_file};
+use disk::{Disk, RealDisk};
+use objects::Cid;
 use std::{
-    env, fs, io,
+    fs::{self, DirBuilder, File},
+    io,
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
 /// Runs pip. It gets the package, a directory, and the names of the files.
 const FETCH: &str = include_str!("../../../../../python/tools/fetch_interpreter.py");
-/// The CID of the interpreter for Python. Results can be compared only between equal programs.
-const PYTHON: &str = include_str!("../../../../../python/interpreter/python.cid");
 
 /// Makes the interpreter for Python of the files in a directory.
 pub type MakePython<'a> = &'a dyn Fn(&Path) -> Result<Vec<u8>, String>;
 
-impl Interpreter {
-    /// Fetches and installs the program, and returns its path. That takes some minutes for Python.
+/// Installs one version of an interpreter.
+#[derive(Debug)]
+pub struct Installer<'a> {
+    interpreter: &'a Interpreter,
+    version: &'a Version,
+    /// Where interpreters are, in the order in which they are used.
+    directories: Vec<PathBuf>,
+}
+
+/// The program of an interpreter, with the right content.
+#[derive(Debug, PartialEq, Eq)]
+pub struct InstalledProgram {
+    pub path: PathBuf,
+    /// Where the program that had this name before is now.
+    pub kept: Option<PathBuf>,
+}
+
+/// A directory in which no other command installs anything until this is dropped.
+#[derive(Debug)]
+pub struct LockedDirectory {
+    pub path: PathBuf,
+    _lock: File,
+}
+
+impl Installer<'static> {
+    /// The installer of `python`, `javascript`, or an earlier version such as `python@f90a517`.
+    pub fn named(name: &str) -> Option<Self> {
+        INTERPRETERS.iter().find_map(|interpreter| {
+            let version = interpreter.versions().find(|version| version.name == name)?;
+            Some(Self { interpreter, version, directories: directories() })
+        })
+    }
+}
+
+impl Installer<'_> {
+    pub fn cid(&self) -> Cid {
+        self.version.cid.parse().expect("a test parses the CID of every version")
+    }
+
+    /// The file of this version, if it is installed. For the current one, that is the file that new
+    /// jobs use.
+    ///
+    /// # Errors
+    /// The file that cannot be read.
+    pub fn find(&self) -> Result<Option<PathBuf>, Failure> {
+        let candidates = match self.is_current() {
+            true => self.interpreter.file_in(&self.directories).into_iter().collect(),
+            false => self.interpreter.all_files_in(&self.directories),
+        };
+        for path in candidates {
+            if cid_of(&path)? == self.cid() {
+                return Ok(Some(path));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Fetches and installs the program, unless it is there. That takes some minutes for Python.
     ///
     /// # Errors
     /// What pip refused, or why the program cannot be made or written.
-    pub fn install(&self, make_python: MakePython<'_>) -> Result<PathBuf, Failure> {
-        let polity = env::current_exe().and_then(fs::canonicalize).map_err(Failure::internal)?;
-        let directory = polity.parent().unwrap_or(Path::new("/")).join(INSTALLED);
-        let failed = |error: io::Error| {
-            Failure::file(&directory, &error).next(format!(
-                "interpreters are installed beside polity, so this needs its owner; try: sudo {} \
-                 install {}",
-                text::path(&polity),
-                self.name
-            ))
-        };
-        fs::create_dir_all(&directory).map_err(failed)?;
-        // Held until the end. Two commands would write the same files.
-        let lock = fs::File::open(&directory).map_err(failed)?;
-        lock.try_lock().map_err(|error| match error {
-            fs::TryLockError::Error(error) => failed(error),
-            fs::TryLockError::WouldBlock => {
-                Failure::usage("another command is installing an interpreter here")
-                    .next("wait until it is done")
+    pub fn install(&self, make_python: MakePython<'_>) -> Result<InstalledProgram, Failure> {
+        self.install_with(&|parts| {
+            self.interpreter.fetch(parts)?;
+            if self.interpreter.name == "python" {
+                return make_python(parts).map_err(Failure::internal);
             }
-        })?;
+            let file = parts.join(self.interpreter.files[0]);
+            fs::read(&file).map_err(|error| Failure::file(&file, &error))
+        })
+    }
+
+    /// Locks the first directory that can be written and that `check` accepts.
+    ///
+    /// # Errors
+    /// Why each directory is unsuitable, or that another command is at work there.
+    pub fn lock_directory(
+        &self,
+        check: &dyn Fn(&Path) -> io::Result<()>,
+    ) -> Result<LockedDirectory, Failure> {
+        let mut message = "no directory can take the interpreter:".to_string();
+        for path in &self.directories {
+            // Nodes do not load compiled programs from a directory that a group can write.
+            let created = DirBuilder::new().recursive(true).mode(0o755).create(path);
+            let writable = created.and_then(|()| tempfile::tempfile_in(path));
+            match writable.and_then(|_| check(path)) {
+                Ok(()) => return LockedDirectory::lock(path),
+                Err(error) => {
+                    let (path, reason) = (text::path(path), whole_file::plain(&error));
+                    message.push_str(&format!("\n  {path}: {reason}"));
+                }
+            }
+        }
+        Err(Failure::usage(message)
+            .next("set XDG_DATA_HOME to a directory that you can write, and no other user"))
+    }
+
+    fn is_current(&self) -> bool {
+        *self.version == self.interpreter.current
+    }
+
+    /// `make` gets an empty directory for its files.
+    fn install_with(
+        &self,
+        make: &dyn Fn(&Path) -> Result<Vec<u8>, Failure>,
+    ) -> Result<InstalledProgram, Failure> {
+        if let Some(path) = self.find()? {
+            return Ok(InstalledProgram { path, kept: None });
+        }
+        let locked = self.lock_directory(&|_| Ok(()))?;
+        let directory = &locked.path;
+        self.check_not_hidden(directory)?;
+        let failed = |error: io::Error| Failure::file(directory, &error);
         // Ctrl-C leaves the parts there until the next time.
-        let parts = directory.join(format!(".{}", self.name));
+        let parts = directory.join(format!(".{}", self.interpreter.name));
         if parts.exists() {
             fs::remove_dir_all(&parts).map_err(failed)?;
         }
         fs::create_dir(&parts).map_err(failed)?;
-        let program = self.program(&parts, make_python);
+        let installed = make(&parts).and_then(|program| self.put(&program, &parts, directory));
         fs::remove_dir_all(&parts).map_err(failed)?;
-        let path = directory.join(format!("{}.wasm", self.name));
-        let written = whole_file::replace(&path, &program?, 0o644);
-        written.and_then(|()| path.canonicalize()).map_err(|error| Failure::file(&path, &error))
+        installed
     }
 
-    fn program(&self, parts: &Path, make_python: MakePython<'_>) -> Result<Vec<u8>, Failure> {
-        self.fetch(parts)?;
-        if self.name != "python" {
-            let file = parts.join(self.files[0]);
-            return fs::read(&file).map_err(|error| Failure::file(&file, &error));
-        }
-        let made = make_python(parts).map_err(Failure::internal)?;
-        let cid = objects::file(&Bytes::copy_from_slice(&made)).0.cid.to_string();
-        if cid != PYTHON.trim() {
+    /// Fails if new jobs would still find another program first.
+    fn check_not_hidden(&self, directory: &Path) -> Result<(), Failure> {
+        let before: Vec<_> =
+            self.directories.iter().take_while(|it| *it != directory).cloned().collect();
+        let Some(other) = self.interpreter.file_in(&before).filter(|_| self.is_current()) else {
+            return Ok(());
+        };
+        let (other, name) = (text::path(&other), self.version.name);
+        Err(Failure::usage(format!("{other} is another program, and you cannot replace it"))
+            .next(format!("ask its owner to type: polity install {name}")))
+    }
+
+    /// Checks a program, and moves it into its place by way of the directory `parts`.
+    fn put(
+        &self,
+        program: &[u8],
+        parts: &Path,
+        directory: &Path,
+    ) -> Result<InstalledProgram, Failure> {
+        let draft = parts.join("program");
+        whole_file::write_over(&draft, program).map_err(|error| Failure::file(&draft, &error))?;
+        let (made, expected) = (cid_of(&draft)?, self.cid());
+        if made != expected {
             return Err(Failure::internal(format!(
-                "the interpreter that was made here is {cid}, and that of others is {}",
-                PYTHON.trim()
+                "the interpreter that was made here is {made}, and that of others is {expected}"
             ))
             .next("install the package polity-python instead, and report both CIDs"));
         }
-        Ok(made)
+        let path = self.version.file_in(directory);
+        let is_taken = self.is_current() && path.is_file();
+        let kept = is_taken.then(|| self.keep_for_reruns(&path)).transpose()?;
+        let moved = fs::rename(&draft, &path).and_then(|()| RealDisk.sync_dir(directory));
+        moved.map_err(|error| Failure::file(&path, &error))?;
+        Ok(InstalledProgram { path, kept })
+    }
+
+    /// Renames a program and its compiled code, because receipts name that program for ever.
+    fn keep_for_reruns(&self, path: &Path) -> Result<PathBuf, Failure> {
+        let cid = cid_of(path)?.to_string();
+        let name = match self.interpreter.versions().find(|version| version.cid == cid) {
+            Some(version) => version.name.into(),
+            None => format!("{}@{}", self.interpreter.name, text::short_id(cid)),
+        };
+        let kept = path.with_file_name(format!("{name}.wasm"));
+        let failed = |error: io::Error| Failure::file(path, &error);
+        let (code, kept_code) = (path.with_extension("aot"), kept.with_extension("aot"));
+        if code.exists() && !kept_code.exists() {
+            fs::rename(code, kept_code).map_err(failed)?;
+        }
+        fs::rename(path, &kept).map_err(failed)?;
+        Ok(kept)
+    }
+}
+
+impl LockedDirectory {
+    fn lock(path: &Path) -> Result<Self, Failure> {
+        let lock = File::open(path).map_err(|error| Failure::file(path, &error))?;
+        match lock.try_lock() {
+            Ok(()) => Ok(Self { path: path.into(), _lock: lock }),
+            Err(fs::TryLockError::Error(error)) => Err(Failure::file(path, &error)),
+            Err(fs::TryLockError::WouldBlock) => {
+                Err(Failure::usage("another command is installing an interpreter here")
+                    .next("wait until it is done"))
+            }
+        }
+    }
+}
+
+fn cid_of(path: &Path) -> Result<Cid, Failure> {
+    let cids = Content::File(path.into()).compute_cids();
+    Ok(cids.map_err(|error| Failure::file(path, &error))?.root.cid)
+}
+
+impl Interpreter {
+    /// Fetches and installs the current version unless it is there, and returns its path. That takes
+    /// some minutes for Python.
+    ///
+    /// # Errors
+    /// What pip refused, or why the program cannot be made or written.
+    pub fn install(&self, make_python: MakePython<'_>) -> Result<PathBuf, Failure> {
+        let installer =
+            Installer { interpreter: self, version: &self.current, directories: directories() };
+        Ok(installer.install(make_python)?.path)
     }
 
     fn fetch(&self, into: &Path) -> Result<(), Failure> {
@@ -91,3 +245,6 @@ impl Interpreter {
         Err(failure.next("install Python with pip, or the package polity-python"))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -93,6 +93,7 @@ impl RequestHandler for FakePolity {
             | Any::GetBoxes(_)
             | Any::RepeatJob(_)
             | Any::ListBlocks(_)
+            | Any::ListCompilations(_)
             | Any::GetRights(_)
             | Any::ListProtected(_)
             | Any::GrantReading(_)

@@ -1,0 +1,34 @@
+//! Checks that the installed interpreter for Python is the current one, and compiled.
+
+use super::Check;
+use crate::launch::Launch;
+use client::{
+    job::interpreter::{Installer, Interpreter},
+    text,
+};
+
+const NAME: &str = "python";
+const INSTALL: &str = "polity install python";
+
+/// `None` if no interpreter is installed, or if the user has named a file in its place.
+pub(super) fn check(launch: &dyn Launch) -> Option<Check> {
+    let interpreter = Interpreter::named(NAME).filter(|it| it.named_file().is_none())?;
+    if interpreter.is_outdated() {
+        let message = "The interpreter is outdated, so no new script can run.";
+        return Some(Check::warn(NAME, message).next(INSTALL));
+    }
+    let path = text::path(&interpreter.installed()?);
+    let installer = Installer::named(NAME)?;
+    let problem = match (installer.find(), launch.is_compiled_ahead(installer.cid())) {
+        (Err(failure), _) => return Some(Check::failed(NAME, &failure)),
+        (Ok(None), _) => format!("{path} is not the interpreter of this version of Polity."),
+        (_, Err(error)) => format!("The compiled interpreter cannot be checked: {error:#}."),
+        (_, Ok(false)) => {
+            "The interpreter is not compiled: new nodes and reruns wait for minutes.".into()
+        }
+        (_, Ok(true)) => {
+            return Some(Check::good(NAME, "The interpreter is current and compiled."));
+        }
+    };
+    Some(Check::warn(NAME, problem).next(INSTALL))
+}

@@ -1,0 +1,103 @@
+//! Tells a waiting user that nodes are compiling a program, and how far they are.
+
+use crate::text;
+use api::{
+    CompilationInfo, NodeApi,
+    request::{call, list::ListCompilations},
+};
+use protocol::JobId;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The time between two lines about one compilation.
+pub const LINE_INTERVAL: Duration = Duration::from_secs(15);
+/// The pause before the node is asked.
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// The node may wait for other nodes before it answers.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of nodes that a line names.
+const NAMED: usize = 2;
+
+/// Progress for people. It stays below 100, because the compiler has only begun the last function.
+pub fn percent(permille: u16) -> u16 {
+    (permille / 10).min(99)
+}
+
+/// Says where the program of a job is being compiled; without a job, whether the node compiles any.
+/// `None` if nothing is known, which is no error: a node of an earlier version cannot tell.
+pub async fn describe(node: &impl NodeApi, job: Option<JobId>) -> Option<String> {
+    let listed = timeout(ANSWER_TIMEOUT, call(node, ListCompilations { job })).await;
+    progress_text(&listed.ok()?.ok()?)
+}
+
+/// Like [`describe`], after a pause.
+pub(super) async fn poll(node: &impl NodeApi, job: Option<JobId>) -> Option<String> {
+    sleep(POLL_INTERVAL).await;
+    describe(node, job).await
+}
+
+/// Waits for `work`, and passes an occasional line to `print` while the node is compiling.
+pub async fn report_during<T>(
+    node: &impl NodeApi,
+    work: impl Future<Output = T>,
+    print: impl Fn(&str),
+) -> T {
+    let mut work = std::pin::pin!(work);
+    let mut lines = LinePace::default();
+    loop {
+        tokio::select! {
+            done = &mut work => return done,
+            found = poll(node, None) => {
+                if let Some(line) = found.filter(|_| lines.is_due()) {
+                    print(&line);
+                }
+            }
+        }
+    }
+}
+
+/// Allows one line in each [`LINE_INTERVAL`].
+#[derive(Debug, Default)]
+pub struct LinePace(Option<Instant>);
+
+impl LinePace {
+    /// Whether the caller should print a line now.
+    pub fn is_due(&mut self) -> bool {
+        let is_due = self.0.is_none_or(|last| last.elapsed() >= LINE_INTERVAL);
+        if is_due {
+            self.0 = Some(Instant::now());
+        }
+        is_due
+    }
+}
+
+fn progress_text(compilations: &[CompilationInfo]) -> Option<String> {
+    let place = |CompilationInfo { node, permille, .. }: &CompilationInfo| {
+        let node = node.map_or("your node".into(), |node| format!("node …{}", node.short()));
+        format!("{}% on {node}", percent(*permille))
+    };
+    let mut places: Vec<_> = compilations.iter().take(NAMED).map(place).collect();
+    if compilations.len() > NAMED {
+        places.push(format!("and on {}", text::plural(compilations.len() - NAMED, "more node")));
+    }
+    (!places.is_empty()).then(|| format!("compiling the program: {}", places.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use identity::PublicKey;
+    use objects::{Cid, Codec};
+
+    #[test]
+    fn a_line_names_some_nodes_and_never_says_that_they_are_done() {
+        let (program, other) = (Cid::of(Codec::Raw, b"program"), PublicKey([3; 32]));
+        let all = [(None, 379), (Some(other), 1_000), (Some(other), 0)]
+            .map(|(node, permille)| CompilationInfo { program, node, permille });
+        assert_eq!(progress_text(&[]), None);
+        let own = "compiling the program: 37% on your node";
+        assert_eq!(progress_text(&all[..1]).unwrap(), own);
+        let whole = format!("{own}, 99% on node …{}, and on 1 more node", other.short());
+        assert_eq!(progress_text(&all).unwrap(), whole);
+    }
+}

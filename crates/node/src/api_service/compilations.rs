@@ -1,0 +1,44 @@
+//! Tells which programs are being compiled, so that a waiting user learns why nothing happens.
+
+use super::ApiService;
+use api::CompilationInfo;
+use identity::PublicKey;
+use objects::Cid;
+use protocol::{JobId, Time};
+use work::Work;
+
+/// The maximum number of nodes that one request asks.
+const MAX_NODES: usize = 32;
+
+impl ApiService {
+    /// A job that is not live waits for no compilation.
+    pub(super) async fn list_compilations(&self, job: Option<JobId>) -> Vec<CompilationInfo> {
+        let workers = &self.home.workers;
+        let local = workers.compilations.local().into_iter();
+        let local =
+            local.map(|(program, permille)| CompilationInfo { program, node: None, permille });
+        let Some(job) = job else { return local.collect() };
+        let now = self.home.clock.now();
+        let (found, _) = self.home.cluster.read_local(|work| program_and_nodes(work, job, now));
+        let Some((program, mut nodes)) = found else { return Vec::new() };
+        nodes.retain(|node| !workers.messenger.is_local(node));
+        nodes.truncate(MAX_NODES);
+        let remote = workers.compilations.remote(&*workers.streams, &nodes, program).await;
+        let remote = remote.into_iter().map(|(node, permille)| CompilationInfo {
+            program,
+            node: Some(node),
+            permille,
+        });
+        local.filter(|it| it.program == program).chain(remote).collect()
+    }
+}
+
+/// The program of a live job, and the nodes that owe it an answer.
+fn program_and_nodes(work: &Work, job: JobId, now: Time) -> Option<(Cid, Vec<PublicKey>)> {
+    let record = work.job(&job)?;
+    let mut unanswered = work.unanswered(now);
+    unanswered.retain(|_, replicas| {
+        replicas.iter().any(|(id, task, _)| record.statement_id(*task) == *id)
+    });
+    Some((record.order().payload.program, unanswered.into_keys().collect()))
+}
