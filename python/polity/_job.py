@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ._advice import Origin
+from ._compilation import reporting_compilation
 from ._errors import NodeError, PolityError, TaskError, UsageError, VerificationError
 from ._node import LineStream, Node, command, failure
 from ._notes import Notes
@@ -186,6 +187,10 @@ class Job:
 
     def _follow(self, events: LineStream) -> Iterator[Result]:
         progress = Progress(self._label, shown=self._progress)
+        with reporting_compilation(self._node, self.id, progress.note):
+            yield from self._read_events(events, progress)
+
+    def _read_events(self, events: LineStream, progress: Progress) -> Iterator[Result]:
         notes = Notes()
         outcomes: dict[int, dict[str, Any]] = {}
         running: set[int] = set()
