@@ -268,7 +268,7 @@ mod tests {
         assert_eq!(script, format!("RUNNER\n\n\nmain([\n    {cell}\n])\n"));
         assert_eq!(
             RUNNERS.map(|runner| Digest::plain(runner.as_bytes()).to_string()),
-            ["f9899284e90cffbb22769f09747436cf562dadede25e16a3b7e2baed3802a64c"],
+            ["7gezfbhjbt73witwt4exi5bwz5lc3lpn4jpbni5x4k5o2oacuzga"],
             "a runner that was released stays in RUNNERS as it is; add the new one before it"
         );
     }
