@@ -22,7 +22,7 @@ struct Functions<'a> {
     /// The type and the code of each function that is not imported.
     signatures: Vec<u32>,
     bodies: Vec<FunctionBody<'a>>,
-    exports: BTreeMap<u32, &'a str>,
+    exports: BTreeMap<&'a str, u32>,
     /// Of two functions with one name, this has the later one.
     names: BTreeMap<&'a str, u32>,
 }
@@ -51,7 +51,7 @@ pub(super) fn link(module: &[u8], overrides: &[u8]) -> std::result::Result<Vec<u
     write(module, [&original, &overrides], &sources, &mut placement).map_err(invalid)
 }
 
-/// Puts each export in the place of the function that it replaces, and everything else at the end.
+/// Puts the overrides at the end, and a copy of each export in place of the function with its name.
 fn place(
     original: &Functions<'_>,
     overrides: &Functions<'_>,
@@ -65,7 +65,7 @@ fn place(
     let mut positions = Vec::new();
     for name in &overrides.imports {
         let position = find(name)?;
-        if overrides.exports.values().any(|replaced| replaced == name) {
+        if overrides.exports.contains_key(name) {
             positions.push(sources.len());
             sources.push(Source::Original(position));
         } else {
@@ -73,14 +73,11 @@ fn place(
         }
     }
     for body in 0..overrides.bodies.len() {
-        if let Some(name) = overrides.exports.get(&(positions.len() as u32)) {
-            let position = find(name)?;
-            positions.push(position);
-            sources[position] = Source::Override(body);
-        } else {
-            positions.push(sources.len());
-            sources.push(Source::Override(body));
-        }
+        positions.push(sources.len());
+        sources.push(Source::Override(body));
+    }
+    for (name, index) in &overrides.exports {
+        sources[find(name)?] = sources[positions[*index as usize]];
     }
     let indices = positions.into_iter().map(|position| (imports + position) as u32).collect();
     let types = original.types.as_ref().map_or(0, TypeSectionReader::count);
@@ -150,7 +147,7 @@ impl<'a> Functions<'a> {
             Payload::ExportSection(section) => {
                 for export in section {
                     let export = export?;
-                    self.exports.insert(export.index, export.name);
+                    self.exports.insert(export.name, export.index);
                 }
             }
             Payload::CodeSectionEntry(body) => self.bodies.push(body),

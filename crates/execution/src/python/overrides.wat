@@ -1,8 +1,8 @@
 ;; Replaces functions of the published interpreter; `overrides.rs` links them in by name. An import
 ;; always means the published function, also where an export replaces it.
 ;;
-;; numpy's `long` has 32 bits here, and positions and counts have that type. These functions raise
-;; OverflowError where it would wrap around, and let `_polity/integers/overflow.py` repeat the
+;; Positions and counts have numpy's types `long` and `int`, with 32 bits. These functions raise
+;; OverflowError where they would wrap around, and let `_polity/integers/overflow.py` repeat the
 ;; operation with 64 bits.
 (module
   (import "env" "memory" (memory 0))
@@ -29,10 +29,13 @@
   (import "env" "generic_wrapped_legacy_loop"
     (func $run_loop (param i32 i32 i32 i32 i32) (result i32)))
   (import "env" "ufunc_generic_fastcall" (func $ufunc (param i32 i32 i32 i32 i32) (result i32)))
+  (import "env" "int_add" (func $int_add (param i32 i32) (result i32)))
+  (import "env" "int_subtract" (func $int_subtract (param i32 i32) (result i32)))
+  (import "env" "int_multiply" (func $int_multiply (param i32 i32) (result i32)))
   ;; CPython has a `long_add`, too. Of two functions with one name, the later one counts.
-  (import "env" "long_add" (func $scalar_add (param i32 i32) (result i32)))
-  (import "env" "long_subtract" (func $scalar_subtract (param i32 i32) (result i32)))
-  (import "env" "long_multiply" (func $scalar_multiply (param i32 i32) (result i32)))
+  (import "env" "long_add" (func $long_add (param i32 i32) (result i32)))
+  (import "env" "long_subtract" (func $long_subtract (param i32 i32) (result i32)))
+  (import "env" "long_multiply" (func $long_multiply (param i32 i32) (result i32)))
   (import "env" "gentype_add" (func $ufunc_add (param i32 i32) (result i32)))
   (import "env" "gentype_subtract" (func $ufunc_subtract (param i32 i32) (result i32)))
   (import "env" "gentype_multiply" (func $ufunc_multiply (param i32 i32) (result i32)))
@@ -127,24 +130,24 @@
     (call $checked_loop (local.get $operation) (local.get 1) (local.get 2) (local.get 3)
       (i32.const 4) (i32.const 8)))
 
-  (func (export "LONG_add") (param i32 i32 i32 i32)
+  (func (export "INT_add") (export "LONG_add") (param i32 i32 i32 i32)
     (drop (call $binary_loop (i32.const 0) (local.get 0) (local.get 1) (local.get 2))))
-  (func (export "LONG_subtract") (param i32 i32 i32 i32)
+  (func (export "INT_subtract") (export "LONG_subtract") (param i32 i32 i32 i32)
     (drop (call $binary_loop (i32.const 1) (local.get 0) (local.get 1) (local.get 2))))
-  (func (export "LONG_multiply") (param i32 i32 i32 i32)
+  (func (export "INT_multiply") (export "LONG_multiply") (param i32 i32 i32 i32)
     (drop (call $binary_loop (i32.const 2) (local.get 0) (local.get 1) (local.get 2))))
-  (func (export "LONG_left_shift") (param i32 i32 i32 i32)
+  (func (export "INT_left_shift") (export "LONG_left_shift") (param i32 i32 i32 i32)
     (drop (call $binary_loop (i32.const 3) (local.get 0) (local.get 1) (local.get 2))))
-  (func (export "LONG_power") (param i32 i32 i32 i32)
+  (func (export "INT_power") (export "LONG_power") (param i32 i32 i32 i32)
     (br_if 0 (call $binary_loop (i32.const 4) (local.get 0) (local.get 1) (local.get 2)))
     ;; numpy raises its own error for the negative exponent.
     (call $unchecked_power (local.get 0) (local.get 1) (local.get 2) (local.get 3)))
-  (func (export "LONG_square") (param i32 i32 i32 i32)
+  (func (export "INT_square") (export "LONG_square") (param i32 i32 i32 i32)
     (drop (call $checked_loop (i32.const 2) (local.get 0) (local.get 1) (local.get 2)
       (i32.const 0) (i32.const 4))))
 
   ;; `dot`, `convolve`, `vecdot`, `matvec` and `vecmat` call this for each element of their result.
-  (func $dot (export "LONG_dot")
+  (func $dot (export "INT_dot") (export "LONG_dot")
     (param $a i32) (param $a_step i32) (param $b i32) (param $b_step i32) (param $to i32)
     (param $left i32) (param i32) (local $sum i64)
     (loop $next
@@ -162,7 +165,8 @@
 
   ;; `shape` is (matrices, m, n, p). `steps` has those between the matrices of the three arrays, and
   ;; then those of the rows and columns of each.
-  (func (export "LONG_matmul") (param $arrays i32) (param $shape i32) (param $steps i32) (param i32)
+  (func (export "INT_matmul") (export "LONG_matmul")
+    (param $arrays i32) (param $shape i32) (param $steps i32) (param i32)
     (local $matrix i32) (local $row i32) (local $column i32)
     (loop $matrices
       (br_if 1 (i32.ge_s (local.get $matrix) (i32.load (local.get $shape))))
@@ -223,28 +227,40 @@
 
   ;; Single numbers. An operation that overflows takes the way of arrays.
 
-  ;; `integers.rs` makes the three scalar operations of `long` report an overflow without a name.
+  ;; `integers.rs` makes the six operations below report an overflow without a name.
   (func (export "PyUFunc_GiveFloatingpointErrors") (param $name i32) (param $flags i32) (result i32)
     (if (local.get $name) (then (return (call $report (local.get $name) (local.get $flags)))))
     (call $raise_overflow)
     (i32.const -1))
 
+  (func (export "int_add") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $int_add (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_add (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "int_subtract") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $int_subtract (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_subtract (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "int_multiply") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $int_multiply (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_multiply (local.get 0) (local.get 1)))))
+    (local.get $result))
   (func (export "long_add") (param i32 i32) (result i32) (local $result i32)
-    (if (call $overflowed (local.tee $result (call $scalar_add (local.get 0) (local.get 1))))
+    (if (call $overflowed (local.tee $result (call $long_add (local.get 0) (local.get 1))))
       (then (call $clear_error) (return (call $ufunc_add (local.get 0) (local.get 1)))))
     (local.get $result))
   (func (export "long_subtract") (param i32 i32) (result i32) (local $result i32)
-    (if (call $overflowed (local.tee $result (call $scalar_subtract (local.get 0) (local.get 1))))
+    (if (call $overflowed (local.tee $result (call $long_subtract (local.get 0) (local.get 1))))
       (then (call $clear_error) (return (call $ufunc_subtract (local.get 0) (local.get 1)))))
     (local.get $result))
   (func (export "long_multiply") (param i32 i32) (result i32) (local $result i32)
-    (if (call $overflowed (local.tee $result (call $scalar_multiply (local.get 0) (local.get 1))))
+    (if (call $overflowed (local.tee $result (call $long_multiply (local.get 0) (local.get 1))))
       (then (call $clear_error) (return (call $ufunc_multiply (local.get 0) (local.get 1)))))
     (local.get $result))
   ;; numpy's own versions of these two notice no overflow.
-  (func (export "long_lshift") (param i32 i32) (result i32)
+  (func (export "int_lshift") (export "long_lshift") (param i32 i32) (result i32)
     (call $ufunc_shift (local.get 0) (local.get 1)))
-  (func (export "long_power") (param i32 i32 i32) (result i32)
+  (func (export "int_power") (export "long_power") (param i32 i32 i32) (result i32)
     (call $ufunc_power (local.get 0) (local.get 1) (local.get 2)))
 
   ;; Conversions.
