@@ -51,7 +51,12 @@ Every project command.
     cargo xtask verifier        builds the program inside verify.html to the file that polity includes
     cargo xtask web             checks the view and verify.html, and tests them in Chromium
     cargo xtask helia           installs the IPFS node that tests connect to
-    cargo xtask python [--test] makes the interpreters for scripts, and runs the tests that need them
+    cargo xtask python          makes the interpreters for scripts, and checks the CID of Python's
+    cargo xtask python --test   runs only the tests that need numpy and pandas
+    cargo xtask python --released
+                                checks that the released interpreter can still be made
+    cargo xtask python --suites [LIBRARY]… [--minutes N] [--cases N] [--jobs N]
+                                runs the own tests of pandas, numpy, scipy and sklearn in it
     cargo xtask demo [ARG]…     builds polity, then runs: polity demo ARG…
     cargo xtask example blocks|flights [--polity FILE]
                                 runs a flow of examples/streams on real data and checks its results

@@ -1,7 +1,6 @@
 //! The Python package in `python/`: its checks and tests, and the wheel that carries the program.
 
 use crate::{
-    debug_build,
     installation::install_once,
     project::Project,
     setup::{apt, is_root},
@@ -67,17 +66,21 @@ pub(crate) fn test(
         let args = ["--cache-dir=/dev/null", "--ignore-missing-imports", scripts];
         run(steps, &format!("types of {scripts}"), "mypy", &args)?;
     }
+    // Both import packages that only the interpreter, or the environment of the suites, has.
+    for sources in ["interpreter/start.py", "suites"] {
+        let args = ["--cache-dir=/dev/null", "--ignore-missing-imports", sources];
+        run(steps, &format!("types of {sources}"), "mypy", &args)?;
+    }
     run(steps, "tests of Python", "pytest", &["-p", "no:cacheprovider"])
 }
 
-/// Runs the tests that need the large interpreter, which the program must find by itself.
+/// Runs the tests that need the users' interpreter, which the program must find by itself.
 pub(crate) fn test_scientific(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
-    let polity = debug_build::build(project, steps)?;
     let tools = install(project, steps)?;
     let mut tests = steps.command(tools.join("pytest"));
     tests.args(["-p", "no:cacheprovider", "-m", "scientific"]);
     tests.current_dir(project.root.join("python")).env("PYTHONDONTWRITEBYTECODE", "1");
-    tests.env("POLITY", polity);
+    tests.env("POLITY", project.debug_polity()).env_remove("POLITY_PYTHON");
     steps.run("tests with numpy and pandas", &mut tests)
 }
 
@@ -176,15 +179,26 @@ fn glibc(symbols: &str) -> Option<u32> {
 
 /// Installs the package's tools into a virtual environment, and returns the directory with them.
 pub(crate) fn install(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> {
-    let directory = project.target.join("python-tools");
     let requirements = project.root.join("python/requirements.txt");
     let versions =
         fs::read_to_string(&requirements).with_context(|| requirements.display().to_string())?;
+    environment(steps, &project.target.join("python-tools"), &versions)
+}
+
+/// Makes a virtual environment with the packages that `versions` lists, and returns the directory of
+/// its programs.
+pub(crate) fn environment(
+    steps: &mut Steps,
+    directory: &Path,
+    versions: &str,
+) -> anyhow::Result<PathBuf> {
     let tools = directory.join("bin");
     let python = find_or_install_python(steps)?;
-    install_once(&directory, &format!("{python}\n{versions}"), || {
+    install_once(directory, &format!("{python}\n{versions}"), || {
         let mut create = steps.command("python3");
-        steps.run("an environment for Python", create.args(["-m", "venv"]).arg(&directory))?;
+        steps.run("an environment for Python", create.args(["-m", "venv"]).arg(directory))?;
+        let requirements = directory.join("requirements.txt");
+        fs::write(&requirements, versions).with_context(|| requirements.display().to_string())?;
         let mut install = steps.command(tools.join("python"));
         install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
         steps.run("tools for Python", install.arg("--requirement").arg(&requirements))

@@ -6,7 +6,7 @@ use crate::{
     debug_build::{LINTED, PLAIN},
     guest_tools, guests, helia,
     project::{Project, cargo},
-    python_package, setup, small_interpreters,
+    python, python_package, setup, small_interpreters,
     steps::{Priority, Steps, succeeds},
     test_tools,
     web::WebTools,
@@ -37,10 +37,14 @@ fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         set_up(project, steps)
     })?;
     small_interpreters::compile_ahead(project, steps, LINTED)?;
+    python::install_if_outdated(project, steps, LINTED)?;
     let tests = |steps: &mut Steps| {
         test_rust(steps, LINTED, &environment, &[])?;
         steps.side_by_side(
-            |steps| web.test(project, steps, &environment),
+            |steps| {
+                web.test(project, steps, &environment)?;
+                python_package::test_scientific(project, steps)
+            },
             Priority::Normal,
             |steps| python_package::test(project, steps, &environment),
         )
@@ -92,9 +96,8 @@ fn test_rust(
         vec![format!("nextest run {options} {TESTS} --test-threads {threads}")]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
-        // A test of whole nodes is many threads, so integration tests run one at a time. The
-        // pattern also selects the tests that belong to `cargo xtask python --test`.
-        ["--lib --bins --", "--test * -- --test-threads 1 --skip the_large_interpreter"]
+        // A test of whole nodes is many threads, so integration tests run one at a time.
+        ["--lib --bins --", "--test * -- --test-threads 1"]
             .map(|targets| format!("test {options} {targets}"))
             .into()
     };

@@ -1,0 +1,168 @@
+"""Runs pytest inside an interpreter, and prints one line of JSON for each event.
+
+Standard input has a `Plan`. The events are `[KIND, NAME, DETAIL]`. The kinds are `begin` and then
+`passed`, `skipped` or `failed` for a test, and `end` for a file whose tests have all run.
+"""
+
+import collections
+import importlib
+import importlib.machinery
+import json
+import os
+import sys
+import time
+import types
+from pathlib import Path
+from typing import Any, TypedDict
+
+SUITE = Path(__file__).absolute().parent
+sys.path.append(str(SUITE / "tools.zip"))
+
+import pytest  # noqa: E402
+
+
+class Plan(TypedDict):
+    """What one run of the interpreter does."""
+
+    files: list[str]
+    # Only these tests run; `None` means all.
+    only: list[str] | None
+    # These have run already.
+    done: list[str]
+    # The maximum number of cases of one parametrised test; `None` means all.
+    cases: int | None
+    # No further test begins after this time.
+    seconds: float
+
+
+def emit(kind: str, name: str, detail: str = "") -> None:
+    """Prints an event at once, because the next test may end the interpreter."""
+    os.write(1, f"\n{json.dumps([kind, name, detail])}\n".encode())
+
+
+class TestFinder:
+    """Finds the tests below a package of the interpreter, which has none of them."""
+
+    @staticmethod
+    def find_spec(name: str, path: Any = None, target: Any = None) -> Any:
+        """See `importlib.abc.MetaPathFinder`."""
+        *above, last = name.split(".")
+        if not above or last not in ("tests", "conftest"):
+            return None
+        return importlib.machinery.PathFinder.find_spec(name, [str(SUITE.joinpath(*above))])
+
+
+class AbsentModule(types.ModuleType):
+    """A compiled module that only numpy's tests use. Tests that call it are skipped."""
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("__"):
+            raise AttributeError(name)
+        if name == "get_fpu_mode":
+            return lambda: None
+        return lambda *_, **__: pytest.skip(f"{self.__name__} is not in the interpreter")
+
+
+class Reporter:
+    """The plugin that chooses the tests and prints the events."""
+
+    def __init__(self, plan: Plan) -> None:
+        self.plan = plan
+        self.deadline = 0.0
+        self.result = ("passed", "")
+        self.left: collections.Counter[str] = collections.Counter()
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        """Keeps the tests of the plan."""
+        only, done, cases = self.plan["only"], set(self.plan["done"]), self.plan["cases"]
+        if only is not None:
+            wanted = set(only)
+            items[:] = [item for item in items if item.nodeid in wanted]
+        elif cases is not None:
+            items[:] = spread(items, cases)
+        items[:] = [item for item in items if item.nodeid not in done]
+        self.left.update(item.nodeid.partition("::")[0] for item in items)
+        for file in self.plan["files"]:
+            if not self.left[file]:
+                emit("end", file)
+        self.deadline = time.monotonic() + self.plan["seconds"]
+
+    def pytest_collectstart(self, collector: pytest.Collector) -> None:
+        """The import of a file counts as a test with the name of the file."""
+        if isinstance(collector, pytest.Module):
+            emit("begin", collector.nodeid)
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        """Reports the import of a file."""
+        if report.nodeid in self.plan["files"]:
+            emit(report.outcome, report.nodeid, report.longreprtext[-500:])
+
+    def pytest_runtest_logstart(self, nodeid: str) -> None:
+        """Begins a test."""
+        if time.monotonic() > self.deadline:
+            os._exit(0)
+        self.result = ("passed", "")
+        emit("begin", nodeid)
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Any:
+        """Keeps the first step of a test that did not pass."""
+        report = yield
+        # A test that is expected to fail with 32 bits may pass here, which is no failure.
+        if call.excinfo is not None and self.result[0] == "passed":
+            self.result = (report.outcome, describe(call.excinfo) if report.failed else "")
+        return report
+
+    def pytest_runtest_logfinish(self, nodeid: str) -> None:
+        """Ends a test, and its file after the last one."""
+        emit(self.result[0], nodeid, self.result[1])
+        file = nodeid.partition("::")[0]
+        self.left[file] -= 1
+        if not self.left[file]:
+            emit("end", file)
+
+
+def spread(items: list[pytest.Item], cases: int) -> list[pytest.Item]:
+    """At most that many cases of each test, at equal distances."""
+    tests: dict[str, list[pytest.Item]] = {}
+    for item in items:
+        tests.setdefault(item.nodeid.partition("[")[0], []).append(item)
+    return [
+        found[index]
+        for found in tests.values()
+        for index in sorted({step * len(found) // cases for step in range(cases)})
+    ]
+
+
+def describe(error: pytest.ExceptionInfo[BaseException]) -> str:
+    """The error and its three innermost frames."""
+    frames = [f"{Path(entry.path).name}:{entry.lineno + 1}" for entry in error.traceback[-3:]]
+    return f"{' '.join(error.exconly().split())[:400]} at {' > '.join(frames)}"
+
+
+def main() -> None:
+    """Runs the plan."""
+    plan: Plan = json.load(sys.stdin)
+    library = plan["files"][0].partition("/")[0]
+    sys.dont_write_bytecode = True
+    sys.meta_path.insert(0, TestFinder)
+    for name in ("multiarray", "rational", "umath", "operand_flag", "struct_ufunc"):
+        module = AbsentModule(f"numpy._core._{name}_tests")
+        sys.modules[module.__name__] = module
+        setattr(importlib.import_module("numpy._core"), f"_{name}_tests", module)
+    # Pytest puts the directory of the tests first on the path, where the library is an empty package.
+    sys.path[:] = [entry for entry in sys.path if entry != str(SUITE)]
+    importlib.import_module(library)
+    os.chdir("/tmp")
+    options = ["--capture=sys", "--assert=plain", "--tb=line", "--continue-on-collection-errors"]
+    options += ["-p", "no:cacheprovider", "-p", "no:faulthandler", "-qq", "--no-summary"]
+    options += [f"--rootdir={SUITE}", f"--confcutdir={SUITE}", "--basetemp=/tmp/pytest"]
+    # The default is /dev/null, which the published interpreter lacks.
+    options += ["--log-file=/tmp/pytest.log"]
+    options += ["-c", str(SUITE / "pytest.ini"), "-m", "not slow and not network and not db"]
+    pytest.main([*options, *(str(SUITE / file) for file in plan["files"])], [Reporter(plan)])
+
+
+if __name__ == "__main__":
+    main()

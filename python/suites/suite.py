@@ -1,0 +1,145 @@
+"""Runs the tests of one library, and keeps the results of each file."""
+
+import json
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from interpreters import LIMIT_SECONDS, Interpreter
+
+# The parts that scripts use every day. They run first, in this order.
+EVERYDAY = {
+    "pandas": "reshape groupby frame series indexing apply resample window strings tools io/parser",
+    "numpy": "lib random _core ma linalg fft polynomial",
+    "scipy": "stats optimize interpolate integrate signal spatial cluster special ndimage sparse",
+    "sklearn": "preprocessing metrics model_selection linear_model tree cluster neighbors ensemble",
+}
+# These test compilers, type annotations and the packaging.
+NOT_RUN = ("numpy/f2py/", "numpy/typing/", "numpy/_pyinstaller/")
+# One run of an interpreter gets files up to this size in all, because its start takes seconds.
+BATCH_BYTES = 400_000
+
+# For each test: `passed`, `skipped` or `failed`, and the reason of a failure.
+Outcomes = dict[str, tuple[str, str]]
+
+
+@dataclass
+class FileResult:
+    """What the tests of one file gave in Polity's interpreter."""
+
+    # The maximum number of cases of each test that ran; `None` means all.
+    cases: int | None
+    passed: int = 0
+    skipped: int = 0
+    # These fail in the published interpreter, too.
+    failed_in_both: int = 0
+    # These pass only there, and this is why they fail here.
+    differences: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass
+class Suite:
+    """The tests of a library."""
+
+    library: str
+    directory: Path
+    results: Path
+    ours: Interpreter
+    published: Interpreter
+
+    def files(self) -> list[str]:
+        """All files with tests, the everyday parts first."""
+        found = self.directory.glob(f"{self.library}/**/tests/**/test_*.py")
+        names = {path.relative_to(self.directory).as_posix() for path in found}
+        parts = EVERYDAY[self.library].split()
+
+        def rank(name: str) -> int:
+            below = name.partition("/")[2].removeprefix("tests/")
+            ranks = (rank for rank, part in enumerate(parts) if below.startswith(f"{part}/"))
+            return next(ranks, len(parts))
+
+        chosen = (name for name in names if not name.startswith(NOT_RUN))
+        return sorted(chosen, key=lambda name: (rank(name), name))
+
+    def result(self, file: str) -> FileResult | None:
+        """What an earlier run found."""
+        path = self.results / f"{file}.json"
+        return FileResult(**json.loads(path.read_text())) if path.is_file() else None
+
+    def batches(self, cases: int | None) -> Iterator[list[str]]:
+        """The files that have not yet run with that many cases."""
+        batch: list[str] = []
+        size_bytes = 0
+        for file in self.files():
+            result = self.result(file)
+            if result and (result.cases is None or (cases is not None and result.cases >= cases)):
+                continue
+            batch.append(file)
+            size_bytes += (self.directory / file).stat().st_size
+            if size_bytes > BATCH_BYTES:
+                yield batch
+                batch, size_bytes = [], 0
+        if batch:
+            yield batch
+
+    def compare(self, files: list[str], cases: int | None) -> None:
+        """Runs the files in Polity's interpreter, and what fails there in the published one."""
+        outcomes = self.run(self.ours, files, None, cases)
+        failed = [name for name, (kind, _) in outcomes.items() if kind == "failed"]
+        published = self.run_only(self.published, failed)
+        results = {file: FileResult(cases) for file in files}
+        for name, (kind, reason) in outcomes.items():
+            result = results[file_of(name)]
+            if kind == "failed" and published.get(name, ("absent",))[0] == "passed":
+                result.differences[name] = reason
+            elif kind == "failed":
+                result.failed_in_both += 1
+            elif name not in results:
+                result.passed += kind == "passed"
+                result.skipped += kind == "skipped"
+        for file, result in results.items():
+            self.save(file, result)
+
+    def save(self, file: str, result: FileResult) -> None:
+        """Writes a result completely or not at all."""
+        draft = self.results / f"{file}.new"
+        draft.parent.mkdir(parents=True, exist_ok=True)
+        draft.write_text(json.dumps(asdict(result), indent=1))
+        draft.replace(draft.with_suffix(".json"))
+
+    def run_only(self, interpreter: Interpreter, tests: list[str]) -> Outcomes:
+        """Runs these tests."""
+        return self.run(interpreter, sorted({file_of(name) for name in tests}), tests, None)
+
+    def run(
+        self, interpreter: Interpreter, files: list[str], only: list[str] | None, cases: int | None
+    ) -> Outcomes:
+        """Starts the interpreter until every test has an outcome. Each start settles at least one."""
+        outcomes: Outcomes = {}
+        while files:
+            before = (len(outcomes), len(files))
+            plan = {"files": files, "only": only, "done": list(outcomes), "cases": cases}
+            stdin = json.dumps({**plan, "seconds": LIMIT_SECONDS / 4}).encode()
+            output = interpreter.run(self.directory, "run_pytest.py", stdin)
+            running = None
+            for line in output.stdout.splitlines():
+                if not line.startswith(b'["'):
+                    continue
+                kind, name, detail = json.loads(line)
+                running = name if kind == "begin" else None
+                if kind == "end":
+                    files = [file for file in files if file != name]
+                elif kind != "begin":
+                    outcomes[name] = (kind, detail)
+            if running is not None:
+                outcomes[running] = ("failed", f"the interpreter ended: {output.end[-300:]}")
+                files = [file for file in files if file != running]
+            if (len(outcomes), len(files)) == before:
+                printed = output.stdout[-2000:].decode(errors="replace")
+                raise RuntimeError(f"pytest does not run {files}:\n{printed}\n{output.end}")
+        return outcomes
+
+
+def file_of(test: str) -> str:
+    """The file in a test's name."""
+    return test.partition("::")[0]

@@ -1,0 +1,73 @@
+"""The README's example, and what every script can expect of the users' interpreter."""
+
+import os
+import shlex
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+import polity
+
+pytestmark = pytest.mark.scientific
+
+ROOT = Path(__file__).parents[3]
+
+
+def readme_example():
+    """The commands of the README's example, each with the lines that it shows."""
+    text = (ROOT / "README.md").read_text().split("```console\n")[1].split("```")[0]
+    for step in text.replace("\\\n", "").split("$ ")[1:]:
+        command, *shown = step.splitlines()
+        yield shlex.split(command), [line for line in shown if line != "…"]
+
+
+def run(words, directory):
+    program = os.environ["POLITY"] if words[0] == "polity" else words[0]
+    ran = subprocess.run([program, *words[1:]], cwd=directory, capture_output=True, text=True)
+    assert ran.returncode == 0, ran.stderr
+    return (ran.stdout + ran.stderr).splitlines()
+
+
+def test_the_example_of_the_readme_prints_what_it_shows(node, tmp_path):
+    shutil.copytree(ROOT / "examples/data", tmp_path / "examples/data")
+    shutil.copy(ROOT / "examples/warmest.py", tmp_path / "examples")
+    steps = list(readme_example())
+    assert ["--rerun" in words for words, _ in steps] == [False, False, False, True]
+    for words, shown in steps:
+        printed = run(words, tmp_path)
+        assert [line for line in shown if line not in printed] == [], printed
+
+
+def test_a_script_with_random_numbers_gives_the_same_bytes_again(node, tmp_path):
+    (tmp_path / "a.csv").write_text("a,b\n1,x\n3,x\n")
+    (tmp_path / "means.py").write_text(
+        """\
+import os, random, secrets, numpy, pandas
+pandas.read_csv("a.csv").groupby("b").a.mean().to_csv("means.csv")
+print(numpy.linalg.svd(numpy.random.rand(9, 9))[1], random.random(), secrets.token_hex())
+print(open("/dev/urandom", "rb").read(8), file=open(os.devnull, "w"))
+"""
+    )
+    run(["polity", "run", "means.py", "--input", "a.csv", "-o", "out"], tmp_path)
+    assert (tmp_path / "out/means.csv").read_text() == "b,a\nx,2.0\n"
+    assert "OK" in run(["polity", "verify", "out", "--rerun", "--inputs", "."], tmp_path)
+
+
+def test_a_script_says_why_it_fails_and_ends_with_pythons_exit_code(node, tmp_path):
+    failures = [
+        ("import sys\nsys.exit(3)", 3, ""),
+        ("int('x')", 1, "ValueError: invalid literal"),
+        ("def f(): return f()\nf()", 1, "RecursionError"),
+        (
+            "class A:\n def __getattr__(s, n): return getattr(s, n + 'x')\nA().a",
+            1,
+            "RecursionError",
+        ),
+    ]
+    script = tmp_path / "fail.py"
+    script.write_text(f"import os\nexec({[row[0] for row in failures]}[int(os.environ['n'])])")
+    job = polity.run(script, params={"n": range(len(failures))}, progress=False)
+    for (source, code, reason), result in zip(failures, job.results(), strict=True):
+        assert (result.exit_code, reason in result.stderr) == (code, True), source
