@@ -1,0 +1,92 @@
+"""Adds the way out to the traceback of an error that comes from a limit of the interpreter."""
+
+import errno
+import functools
+import re
+import sys
+import traceback
+from typing import Any
+
+_WRONG_GUESS = ". Site initialization is disabled"
+
+_PARQUET = (
+    "Parquet, Feather and Arrow need compiled packages that the interpreter lacks; "
+    "use CSV files, and convert them on your machine"
+)
+_HDF5 = (
+    "HDF5 and netCDF-4 need compiled packages that the interpreter lacks; "
+    "to read such files, name pyfive in --requirements and use pyfive.File like h5py.File"
+)
+_ABSENT_PACKAGES = {
+    "pyarrow": _PARQUET,
+    "fastparquet": _PARQUET,
+    "h5py": _HDF5,
+    "netCDF4": _HDF5,
+    "tables": "pandas cannot use HDF5 here, because PyTables is compiled; use CSV files instead",
+}
+# Patterns in the text of an error, and the advice.
+_BY_TEXT = {
+    r"usable engine; tried using: 'pyarrow'|`Import pyarrow` failed|dependency 'pyarrow'": _PARQUET,
+    r"`Import (py)?tables` failed|dependency '(py)?tables'": _ABSENT_PACKAGES["tables"],
+    r"(de|en)coder jpeg\w* not available|JPEG support": (
+        "the interpreter cannot read or write JPEG; use PNG, and convert pictures on your machine"
+    ),
+    r"(de|en)coder (libtiff|tiff_\w+|group\d) not available": (
+        "pillow cannot read or write compressed TIFF here; use PNG or TIFF without compression"
+    ),
+    r"statsmodels/datasets/\w+/\w+\.(csv|dta)|sklearn\.datasets\.images": (
+        "the interpreter lacks this example data; save it to a file on your machine, "
+        "and give that to the job with --input"
+    ),
+    r"module 'os' has no attribute '(fork|pipe|exec\w+|spawn\w+)'": (
+        "a task cannot start other programs or copy itself; use multiprocessing.Pool"
+    ),
+}
+_ABOVE = (
+    "a task has nothing above its working directory; use a path without '..', "
+    "such as 'results' for '../results'"
+)
+
+_init = traceback.TracebackException.__init__
+
+
+def _advice(error: BaseException) -> str | None:
+    if not isinstance(error, OSError | ImportError | AttributeError):
+        return None
+    text = str(error)
+    for pattern, advice in _BY_TEXT.items():
+        if re.search(pattern, text):
+            return advice
+    if isinstance(error, ModuleNotFoundError) and error.name:
+        return _for_module(error.name)
+    if isinstance(error, OSError):
+        if error.errno == errno.EROFS:
+            return "in/, dev/ and usr/ are read-only in a task; write to another directory"
+        if error.errno in (errno.EPERM, None) and re.search(r"""['"](\./)?\.\.[/'"]""", text):
+            return _ABOVE
+    return None
+
+
+def _for_module(name: str) -> str | None:
+    package = name.partition(".")[0]
+    if package in _ABSENT_PACKAGES:
+        return _ABSENT_PACKAGES[package]
+    if package in sys.stdlib_module_names or package in sys.modules:
+        return None
+    return (
+        f"the interpreter lacks {package}; name its package in a file for --requirements, "
+        "or give a module of your own with --input"
+    )
+
+
+@functools.wraps(_init)
+def _init_with_advice(self: Any, exc_type: Any, exc_value: Any, *args: Any, **kwargs: Any) -> None:
+    _init(self, exc_type, exc_value, *args, **kwargs)
+    if isinstance(exc_value, ModuleNotFoundError):
+        self._str = self._str.partition(_WRONG_GUESS)[0]
+    # Causes have `_seen`. Only the last error of a chain gets advice.
+    if kwargs.get("_seen") is None and (advice := _advice(exc_value)):
+        self.__notes__ = [*(self.__notes__ or []), f"polity: {advice}"]
+
+
+traceback.TracebackException.__init__ = _init_with_advice  # type: ignore[assignment]

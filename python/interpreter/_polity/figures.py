@@ -1,0 +1,83 @@
+"""Lets matplotlib find its fonts, and saves the figures that a script shows."""
+
+import importlib.machinery
+import io
+import itertools
+import sys
+import weakref
+from pathlib import Path
+from typing import Any
+
+from .imports import after_import
+from .notes import list_names, note
+
+# The figures wait here until the script has ended and has taken the names that it wants.
+_pictures: list[bytes] = []
+# The index of the picture of each figure that is still open. Showing it again replaces the picture.
+_open_figures: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
+
+
+class _MatplotlibFinder:
+    """Finds matplotlib, which reads its fonts as files beside it, not in the archive."""
+
+    @staticmethod
+    def find_spec(name: str, path: Any = None, target: Any = None) -> Any:
+        if name != "matplotlib":
+            return None
+        spec = importlib.machinery.PathFinder.find_spec(name, path, target)
+        if spec is not None and str(spec.origin).startswith("/usr/local/lib/python315.zip/"):
+            spec.origin = "/usr/local/lib/matplotlib/__init__.py"
+        return spec
+
+
+def name_files() -> None:
+    """Writes the pictures under the first names that are free."""
+    if not _pictures:
+        return
+    names = (f"figure-{number}.png" for number in itertools.count(1))
+    free = (
+        name
+        for name in names
+        if not any(Path(top, name).exists(follow_symlinks=False) for top in ("/", "/out"))
+    )
+    saved = dict(zip(free, _pictures, strict=False))
+    for name, picture in saved.items():
+        Path("/", name).write_bytes(picture)
+    note(f"a task has no screen, so show() saved {list_names(list(saved))}")
+
+
+def _show_figure(manager: Any) -> None:
+    figure = manager.canvas.figure
+    picture = io.BytesIO()
+    figure.savefig(picture, format="png")
+    index = _open_figures.setdefault(figure, len(_pictures))
+    _pictures[index : index + 1] = [picture.getvalue()]
+
+
+def _close_windows(_: type) -> None:
+    """Does what the user does to end a blocking `show`."""
+    sys.modules["matplotlib._pylab_helpers"].Gcf.destroy_all()
+    _open_figures.clear()
+
+
+@after_import("matplotlib.backend_bases")
+def _save_shown_figures(module: Any) -> None:
+    module.FigureManagerBase.show = _show_figure
+    module.FigureManagerBase.start_main_loop = classmethod(_close_windows)
+
+
+@after_import("matplotlib")
+def _replace_window_backends(module: Any) -> None:
+    use = module.use
+
+    def use_without_windows(backend: str, *, force: bool = True) -> None:
+        backends = importlib.import_module("matplotlib.backends")
+        windows = backends.backend_registry.list_builtin(backends.BackendFilter.INTERACTIVE)
+        use("agg" if str(backend).lower() in windows else backend, force=force)
+
+    use_without_windows.__doc__ = use.__doc__
+    module.use = use_without_windows
+
+
+# After the finder of `imports`, which asks the following ones.
+sys.meta_path.insert(1, _MatplotlibFinder)

@@ -1,0 +1,83 @@
+"""Names the files that a script has written and that do not become results.
+
+docs/programs.md has the rules: files in /tmp are not results, and a file in /out hides the one with
+the same path outside.
+"""
+
+import os
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from .notes import list_names, note
+
+# Caches of libraries in the home directory. All others have hidden names.
+_CACHES = frozenset(["scikit_learn_data", "statsmodels_data", "seaborn-data", "__pycache__"])
+# The length of the random part in the names that `tempfile` makes.
+_RANDOM_LENGTH = 8
+
+_random_names: set[str] = set()
+_name_sequence: Any = tempfile._RandomNameSequence  # type: ignore[attr-defined]
+_next_name = _name_sequence.__next__
+
+
+def report() -> None:
+    """Prints a note for each reason why files are lost."""
+    # Most runs end here, and `pathlib` would take longer.
+    if os.listdir("/tmp") and (lost := list(_in_tmp(Path("/tmp")))):  # noqa: PTH208
+        note(
+            "files in tmp/, which is also the home directory, are not results: "
+            f"{list_names(lost)}; write them to another directory to keep them"
+        )
+    if os.listdir("/out") and (lost := list(_hidden_by_out())):  # noqa: PTH208
+        note(
+            "files in out/ become results without 'out/', and replace these of the same name: "
+            f"{list_names(lost)}; rename them, or give the directory another name than 'out'"
+        )
+
+
+def _in_tmp(top: Path) -> Iterator[str]:
+    for directory, directories, files in os.walk(top):
+        directories[:] = sorted(name for name in directories if not _is_scratch(name))
+        for name in sorted(files):
+            if not _is_scratch(name):
+                yield f"{directory[1:]}/{name}"
+
+
+def _is_scratch(name: str) -> bool:
+    parts = (name[start : start + _RANDOM_LENGTH] for start in range(len(name)))
+    return name.startswith(".") or name in _CACHES or not _random_names.isdisjoint(parts)
+
+
+def _hidden_by_out() -> Iterator[str]:
+    hidden: set[Path] = set()
+    for preferred in _files(Path("/out")):
+        path = preferred.relative_to("/out")
+        if path.parts[0] not in ("in", "out", "tmp", "dev", "usr"):
+            hidden.update(_files("/" / path))
+            hidden.update(above for above in ("/" / path).parents if above.is_file())
+    return (str(path)[1:] for path in sorted(hidden) if not _is_unchanged_input(path))
+
+
+def _files(top: Path) -> list[Path]:
+    """The file `top`, or the files below that directory. Links are not results."""
+    paths = [top, *top.rglob("*")] if top.is_dir() and not top.is_symlink() else [top]
+    return [path for path in paths if path.is_file() and not path.is_symlink()]
+
+
+def _is_unchanged_input(path: Path) -> bool:
+    original = Path(f"/in{path}")
+    if not original.is_file():
+        return False
+    before, after = original.stat(), path.stat()
+    return (before.st_size, before.st_mtime_ns) == (after.st_size, after.st_mtime_ns)
+
+
+def _remember_name(sequence: Any) -> str:
+    name: str = _next_name(sequence)
+    _random_names.add(name)
+    return name
+
+
+_name_sequence.__next__ = _remember_name

@@ -1,0 +1,112 @@
+"""Decides when threads and processes run. The interpreter has one stack, so none can be suspended.
+
+Most run to their end when they are started. Those that probably wait for their starter are deferred
+until somebody waits. A wait that nothing can end raises an error.
+"""
+
+import functools
+import math
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from .notes import note
+
+_sleep = time.sleep
+
+
+class DeadlockError(BaseException):
+    """Ends the script. A loop that catches `Exception` and waits again would never end."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "a task runs threads and processes one after the other, so they cannot wait for each "
+            "other in turns; fill queues first, or use the map of a pool or an executor"
+        )
+
+
+@dataclass(eq=False)
+class Deferred:
+    """A thread or process that has been started and has not run yet."""
+
+    name: str
+    run: Callable[[], None]
+    is_daemon: bool
+    due: float = 0
+    """A sleep that lasts until this time of `time.monotonic` runs it."""
+
+
+_deferred: list[Deferred] = []
+# The threads and processes that are running, each within a wait of the one before.
+_running: list[Deferred] = []
+
+
+def defer(work: Deferred) -> None:
+    """Keeps a thread or process until somebody waits."""
+    _deferred.append(work)
+
+
+def cancel(work: Deferred) -> bool:
+    """Returns false if it has begun already."""
+    if work not in _deferred:
+        return False
+    _deferred.remove(work)
+    return True
+
+
+def run(work: Deferred) -> None:
+    """Runs a deferred thread or process, unless it has begun already."""
+    if cancel(work):
+        _running.append(work)
+        try:
+            work.run()
+        except DeadlockError:
+            # A daemon may wait for ever, like a worker whose queue is empty.
+            if not work.is_daemon:
+                raise
+        finally:
+            _running.pop()
+
+
+def wait(is_over: Callable[[], object], timeout: float | None) -> bool:
+    """Runs deferred work until `is_over` is true. Returns false if the timeout came first."""
+    deadline = math.inf if timeout is None else time.monotonic() + timeout
+    while not is_over():
+        ready = [work for work in _deferred if work.due <= deadline]
+        if ready:
+            run(min(ready, key=lambda work: work.due))
+        elif timeout is None:
+            raise DeadlockError
+        else:
+            _sleep(max(deadline - time.monotonic(), 0))
+            return False
+    return True
+
+
+def poll() -> None:
+    """Runs what is due, for a script that asks in a loop instead of waiting."""
+    if _deferred and not _running:
+        wait(lambda: False, 0)
+
+
+def finish() -> None:
+    """Runs what Python waits for at its end."""
+    while work := next((work for work in _deferred if not work.is_daemon), None):
+        run(work)
+    for work in _deferred:
+        if work.due in (0, math.inf):
+            note(
+                f"the daemon {work.name} never ran, because nothing waited for it; call its join()"
+            )
+
+
+@functools.wraps(_sleep)
+def _sleep_or_run(seconds: float, /) -> None:
+    # A thread that sleeps may hold a lock that the next one needs.
+    if _deferred and not _running and seconds >= 0:
+        wait(lambda: False, seconds)
+    else:
+        _sleep(seconds)
+
+
+time.sleep = _sleep_or_run
