@@ -89,4 +89,4 @@ def _init_with_advice(self: Any, exc_type: Any, exc_value: Any, *args: Any, **kw
         self.__notes__ = [*(self.__notes__ or []), f"polity: {advice}"]
 
 
-traceback.TracebackException.__init__ = _init_with_advice  # type: ignore[assignment]
+traceback.TracebackException.__init__ = _init_with_advice  # type: ignore[method-assign]

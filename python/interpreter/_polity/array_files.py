@@ -45,7 +45,7 @@ def _read(raw: io.FileIO, dtype: Any, count: int, offset: int) -> Any:
     if count < 0:
         count = max(os.fstat(raw.fileno()).st_size - start, 0) // dtype.itemsize
     array = numpy.empty(count, dtype)
-    target = memoryview(array.reshape(-1).view(numpy.uint8))
+    target = array.reshape(-1).view(numpy.uint8).data
     filled = 0
     while filled < len(target) and (size := raw.readinto(target[filled:])):
         filled += size
@@ -110,5 +110,5 @@ def _unbuffered(file: Any, mode: str) -> Iterator[io.FileIO]:
             file.seek(position)
 
 
-numpy.fromfile = _fromfile
+vars(numpy)["fromfile"] = _fromfile
 set_attribute(numpy.ndarray, "tofile", _tofile)

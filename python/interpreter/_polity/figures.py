@@ -3,6 +3,7 @@
 import importlib.machinery
 import io
 import itertools
+import os
 import sys
 import weakref
 from pathlib import Path
@@ -15,6 +16,8 @@ from .notes import list_names, note
 _pictures: list[bytes] = []
 # The index of the picture of each figure that is still open. Showing it again replaces the picture.
 _open_figures: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
+# False if the script has chosen a backend such as Agg, with which `show` leaves figures open.
+_expects_windows = True
 
 
 class _MatplotlibFinder:
@@ -36,9 +39,7 @@ def name_files() -> None:
         return
     names = (f"figure-{number}.png" for number in itertools.count(1))
     free = (
-        name
-        for name in names
-        if not any(Path(top, name).exists(follow_symlinks=False) for top in ("/", "/out"))
+        name for name in names if not any(os.path.lexists(f"{top}/{name}") for top in ("", "/out"))
     )
     saved = dict(zip(free, _pictures, strict=False))
     for name, picture in saved.items():
@@ -56,7 +57,8 @@ def _show_figure(manager: Any) -> None:
 
 def _close_windows(_: type) -> None:
     """Does what the user does to end a blocking `show`."""
-    sys.modules["matplotlib._pylab_helpers"].Gcf.destroy_all()
+    if _expects_windows:
+        sys.modules["matplotlib._pylab_helpers"].Gcf.destroy_all()
     _open_figures.clear()
 
 
@@ -71,12 +73,26 @@ def _replace_window_backends(module: Any) -> None:
     use = module.use
 
     def use_without_windows(backend: str, *, force: bool = True) -> None:
+        global _expects_windows
         backends = importlib.import_module("matplotlib.backends")
         windows = backends.backend_registry.list_builtin(backends.BackendFilter.INTERACTIVE)
-        use("agg" if str(backend).lower() in windows else backend, force=force)
+        _expects_windows = str(backend).lower() in windows
+        use("agg" if _expects_windows else backend, force=force)
 
     use_without_windows.__doc__ = use.__doc__
     module.use = use_without_windows
+
+
+@after_import("PIL.ImageShow")
+def _save_shown_images(module: Any) -> None:
+    def show(image: Any, title: str | None = None, **_: Any) -> bool:
+        picture = io.BytesIO()
+        is_supported = image.mode in ("1", "L", "LA", "P", "I;16", "RGB", "RGBA")
+        (image if is_supported else image.convert("RGB")).save(picture, "png")
+        _pictures.append(picture.getvalue())
+        return True
+
+    module.show = show
 
 
 # After the finder of `imports`, which asks the following ones.

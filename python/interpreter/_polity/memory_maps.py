@@ -178,7 +178,7 @@ class mmap:  # noqa: N801 (the name in the standard library)
         if access != ACCESS_COPY:
             self._copy = copy
             _follow(copy)
-            self._release = weakref.finalize(self, copy.close)
+            self._release: Any = weakref.finalize(self, copy.close)
             # The script's own exit handlers may still write. `flush_all` comes after them.
             self._release.atexit = False
 

@@ -78,7 +78,7 @@ def install(package: Any) -> None:
     for process in (context.ForkProcess, context.SpawnProcess, context.ForkServerProcess):
         process._Popen = staticmethod(_Child)
     context.ForkServerContext._check_available = lambda _: None
-    replacements = {
+    replacements: dict[str, Any] = {
         "Lock": threading.Lock,
         "RLock": threading.RLock,
         "Condition": threading.Condition,

@@ -130,7 +130,7 @@ class Array(_Locked, array.array):  # type: ignore[type-arg]
         is_count = not hasattr(content, "__iter__")
         code = _typecode(kind)
         numbers = bytes(content * array.array(code).itemsize) if is_count else list(content)
-        made: Any = array.array.__new__(cls, code, numbers)  # type: ignore[call-overload]
+        made: Any = array.array.__new__(cls, code, numbers)
         made._set_lock(lock)
         return made  # type: ignore[no-any-return]
 

@@ -14,7 +14,7 @@ import sys
 import threading
 from pathlib import Path
 
-import _reactor  # type: ignore[import-not-found]
+import _reactor
 import numpy
 
 from . import scripts
@@ -79,4 +79,4 @@ def _close_files() -> None:
 
 _reactor.run = _start
 # The interpreter calls it at the start of every run.
-numpy.random.seed = _seed_numpy
+vars(numpy.random)["seed"] = _seed_numpy

@@ -68,8 +68,9 @@ def _has_empty_queue(thread: Any) -> bool:
 def _run(thread: Any) -> None:
     active, ident = _threading._active, threading.get_ident()
     starter, active[ident] = active[ident], thread
+    due = thread._work.due
     if isinstance(thread, threading.Timer):
-        thread.interval = max(thread._work.due - time.monotonic(), 0)
+        thread.interval = max(due - time.monotonic(), 0)
     try:
         with outside_event_loop():
             (thread._context or contextvars.Context()).run(thread.run)

@@ -12,6 +12,9 @@ from dataclasses import dataclass
 
 from .notes import note
 
+# A thread that sleeps or times out this often is taken to wait for its starter in a loop.
+_MAX_PAUSES = 100_000
+
 _sleep = time.sleep
 
 
@@ -34,11 +37,15 @@ class Deferred:
     is_daemon: bool
     due: float = 0
     """A sleep that lasts until this time of `time.monotonic` runs it."""
+    pauses: int = 0
 
 
 _deferred: list[Deferred] = []
 # The threads and processes that are running, each within a wait of the one before.
 _running: list[Deferred] = []
+# For each of these waits, whether it is over.
+_waits: list[Callable[[], object]] = []
+_has_daemon_run = False
 
 
 def defer(work: Deferred) -> None:
@@ -56,7 +63,9 @@ def cancel(work: Deferred) -> bool:
 
 def run(work: Deferred) -> None:
     """Runs a deferred thread or process, unless it has begun already."""
+    global _has_daemon_run
     if cancel(work):
+        _has_daemon_run |= work.is_daemon
         _running.append(work)
         try:
             work.run()
@@ -72,13 +81,20 @@ def wait(is_over: Callable[[], object], timeout: float | None) -> bool:
     """Runs deferred work until `is_over` is true. Returns false if the timeout came first."""
     deadline = math.inf if timeout is None else time.monotonic() + timeout
     while not is_over():
+        if timeout != 0 and _running and _running[-1].is_daemon and any(it() for it in _waits):
+            # The daemon has done what somebody waits for.
+            raise DeadlockError
         ready = [work for work in _deferred if work.due <= deadline]
         if ready:
-            run(min(ready, key=lambda work: work.due))
+            _waits.append(is_over)
+            try:
+                run(min(ready, key=lambda work: work.due))
+            finally:
+                _waits.pop()
         elif timeout is None:
             raise DeadlockError
         else:
-            _sleep(max(deadline - time.monotonic(), 0))
+            _pause(max(deadline - time.monotonic(), 0))
             return False
     return True
 
@@ -93,8 +109,9 @@ def finish() -> None:
     """Runs what Python waits for at its end."""
     while work := next((work for work in _deferred if not work.is_daemon), None):
         run(work)
-    for work in _deferred:
-        if work.due in (0, math.inf):
+    # Of several workers on one queue, the first one does everything.
+    for work in _deferred[:1]:
+        if not _has_daemon_run:
             note(
                 f"the daemon {work.name} never ran, because nothing waited for it; call its join()"
             )
@@ -106,7 +123,15 @@ def _sleep_or_run(seconds: float, /) -> None:
     if _deferred and not _running and seconds >= 0:
         wait(lambda: False, seconds)
     else:
-        _sleep(seconds)
+        _pause(seconds)
+
+
+def _pause(seconds: float) -> None:
+    if _running:
+        _running[-1].pauses += 1
+        if _running[-1].pauses > _MAX_PAUSES:
+            raise DeadlockError
+    _sleep(seconds)
 
 
 time.sleep = _sleep_or_run
