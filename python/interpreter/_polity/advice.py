@@ -3,7 +3,6 @@
 import errno
 import functools
 import re
-import sys
 import traceback
 from typing import Any
 
@@ -58,7 +57,7 @@ def _advice(error: BaseException) -> str | None:
         if re.search(pattern, text):
             return advice
     if isinstance(error, ModuleNotFoundError) and error.name:
-        return _for_module(error.name)
+        return _ABSENT_PACKAGES.get(error.name.partition(".")[0])
     if isinstance(error, OSError):
         if error.errno == errno.EROFS:
             return "in/, dev/ and usr/ are read-only in a task; write to another directory"
@@ -67,23 +66,19 @@ def _advice(error: BaseException) -> str | None:
     return None
 
 
-def _for_module(name: str) -> str | None:
-    package = name.partition(".")[0]
-    if package in _ABSENT_PACKAGES:
-        return _ABSENT_PACKAGES[package]
-    if package in sys.stdlib_module_names or package in sys.modules:
-        return None
-    return (
-        f"the interpreter lacks {package}; name its package in a file for --requirements, "
-        "or give a module of your own with --input"
-    )
+def _without_guess(text: str, module: str) -> str:
+    """Replaces CPython's guess about site-packages. `polity run` knows more, and adds its own."""
+    text, guess, _ = text.partition(_WRONG_GUESS)
+    if guess and "." not in module and module not in _ABSENT_PACKAGES:
+        return f"{text}. Other packages come with --requirements, your own modules with --input"
+    return text
 
 
 @functools.wraps(_init)
 def _init_with_advice(self: Any, exc_type: Any, exc_value: Any, *args: Any, **kwargs: Any) -> None:
     _init(self, exc_type, exc_value, *args, **kwargs)
     if isinstance(exc_value, ModuleNotFoundError):
-        self._str = self._str.partition(_WRONG_GUESS)[0]
+        self._str = _without_guess(self._str, exc_value.name or "")
     # Causes have `_seen`. Only the last error of a chain gets advice.
     if kwargs.get("_seen") is None and (advice := _advice(exc_value)):
         self.__notes__ = [*(self.__notes__ or []), f"polity: {advice}"]

@@ -178,9 +178,10 @@ class mmap:  # noqa: N801 (the name in the standard library)
         if access != ACCESS_COPY:
             self._copy = copy
             _follow(copy)
-            self._release: Any = weakref.finalize(self, copy.close)
+            release: Any = weakref.finalize(self, copy.close)
             # The script's own exit handlers may still write. `flush_all` comes after them.
-            self._release.atexit = False
+            release.atexit = False
+            self._release = release
 
     def _open_data(self) -> bytearray:
         if self.closed:

@@ -130,7 +130,7 @@ def test_files_that_are_not_results_are_named(run):
 DEADLOCK = "cannot wait for each other in turns; fill queues first"
 # Statements, the exit code, and a part of the last line that each prints as an error.
 LIMITS = [
-    ("import xarray", 1, "lacks xarray; name its package in a file for --requirements"),
+    ("import xarray", 1, "named 'xarray'. Other packages come with --requirements"),
     ("import h5py", 1, "name pyfive in --requirements"),
     ("pd.read_parquet('a.parquet')", 1, "Parquet, Feather and Arrow need compiled"),
     ("pd.DataFrame().to_feather('a')", 1, "Parquet, Feather and Arrow need compiled"),
