@@ -27,7 +27,8 @@ def _remove_directory(path: Any, *, dir_fd: int | None = None) -> None:
     try:
         _rmdir(path, dir_fd=dir_fd)
     except OSError as error:
-        fixed = _fixed_directory(path, dir_fd) if error.errno == errno.EBUSY else None
+        is_refused = error.errno in (errno.EBUSY, errno.EINVAL)
+        fixed = _fixed_directory(path, dir_fd) if is_refused else None
         if fixed is None:
             raise
         # Libraries keep their settings in hidden files of /tmp, which is the home directory.

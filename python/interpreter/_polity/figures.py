@@ -55,7 +55,7 @@ def _show_figure(manager: Any) -> None:
     _pictures[index : index + 1] = [picture.getvalue()]
 
 
-def _close_windows(_: type) -> None:
+def _close_windows() -> None:
     """Does what the user does to end a blocking `show`."""
     if _expects_windows:
         sys.modules["matplotlib._pylab_helpers"].Gcf.destroy_all()
@@ -65,7 +65,7 @@ def _close_windows(_: type) -> None:
 @after_import("matplotlib.backend_bases")
 def _save_shown_figures(module: Any) -> None:
     module.FigureManagerBase.show = _show_figure
-    module.FigureManagerBase.start_main_loop = classmethod(_close_windows)
+    module._Backend.mainloop = staticmethod(_close_windows)
 
 
 @after_import("matplotlib")

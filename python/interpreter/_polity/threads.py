@@ -21,15 +21,18 @@ _threading: Any = threading
 @contextlib.contextmanager
 def outside_event_loop() -> Iterator[None]:
     """Another thread or process does not see the event loop of its starter."""
-    events = sys.modules.get("asyncio.events")
-    loop = events and events._get_running_loop()
-    if events and loop:
-        events._set_running_loop(None)
+    asyncio: Any = sys.modules.get("asyncio")
+    loop = asyncio and asyncio._get_running_loop()
+    if loop is None:
+        yield
+        return
+    task = asyncio.tasks._swap_current_task(loop, None)
+    asyncio._set_running_loop(None)
     try:
         yield
     finally:
-        if events and loop:
-            events._set_running_loop(loop)
+        asyncio._set_running_loop(loop)
+        asyncio.tasks._swap_current_task(loop, task)
 
 
 def _start(thread: Any) -> None:

@@ -1,6 +1,7 @@
 """The functions of `time` and `datetime` that use local time, for another zone than UTC."""
 
 import calendar
+import gc
 import io
 import logging
 import math
@@ -58,12 +59,19 @@ def use(zone: tzinfo | None) -> None:
         strftime=_local_strftime,
     )
     logging.Formatter.converter = staticmethod(_localtime)
-    set_attribute(date, "fromtimestamp", classmethod(_date_fromtimestamp))
-    set_attribute(date, "today", classmethod(lambda cls: cls.fromtimestamp(time.time())))
-    set_attribute(datetime, "now", classmethod(_local_now))
-    set_attribute(datetime, "fromtimestamp", classmethod(_local_fromtimestamp))
-    set_attribute(datetime, "timestamp", _local_timestamp)
-    set_attribute(datetime, "astimezone", _local_astimezone)
+    _replace(date, "fromtimestamp", classmethod(_date_fromtimestamp))
+    _replace(date, "today", classmethod(lambda cls: cls.fromtimestamp(time.time())))
+    _replace(datetime, "now", classmethod(_local_now))
+    _replace(datetime, "fromtimestamp", classmethod(_local_fromtimestamp))
+    _replace(datetime, "timestamp", _local_timestamp)
+    _replace(datetime, "astimezone", _local_astimezone)
+
+
+def _replace(cls: type, name: str, value: Any) -> None:
+    # CPython keeps the attributes of these types outside them, where `setattr` does not write. The
+    # second line makes it forget what it has looked up.
+    gc.get_referents(vars(cls))[0][name] = value
+    set_attribute(cls, name, value)
 
 
 def _offset(moment: datetime) -> int:

@@ -14,6 +14,8 @@ from .notes import note
 
 # A thread that sleeps or times out this often is taken to wait for its starter in a loop.
 _MAX_PAUSES = 100_000
+# Each daemon that waits runs the next one on top of its own stack.
+_MAX_NESTED_DAEMONS = 8
 
 _sleep = time.sleep
 
@@ -85,6 +87,8 @@ def wait(is_over: Callable[[], object], timeout: float | None) -> bool:
             # The daemon has done what somebody waits for.
             raise DeadlockError
         ready = [work for work in _deferred if work.due <= deadline]
+        if len(_running) >= _MAX_NESTED_DAEMONS:
+            ready = [work for work in ready if not work.is_daemon]
         if ready:
             _waits.append(is_over)
             try:
