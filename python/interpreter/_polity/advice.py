@@ -14,7 +14,8 @@ _PARQUET = (
 )
 _HDF5 = (
     "HDF5 and netCDF-4 need compiled packages that the interpreter lacks; "
-    "to read such files, name pyfive in --requirements and use pyfive.File like h5py.File"
+    "to read such files, name pyfive in --requirements and use pyfive.File like h5py.File, "
+    "or add h5netcdf too for xarray"
 )
 _ABSENT_PACKAGES = {
     "pyarrow": _PARQUET,
@@ -27,11 +28,13 @@ _ABSENT_PACKAGES = {
 _BY_TEXT = {
     r"usable engine; tried using: 'pyarrow'|`Import pyarrow` failed|dependency 'pyarrow'": _PARQUET,
     r"`Import (py)?tables` failed|dependency '(py)?tables'": _ABSENT_PACKAGES["tables"],
+    r"No module named 'h5py', backend|IO backends.*h5netcdf": _HDF5,
     r"(de|en)coder jpeg\w* not available|JPEG support": (
         "the interpreter cannot read or write JPEG; use PNG, and convert pictures on your machine"
     ),
     r"(de|en)coder (libtiff|tiff_\w+|group\d) not available": (
-        "pillow cannot read or write compressed TIFF here; use PNG or TIFF without compression"
+        "pillow cannot read or write compressed TIFF here; use PNG or TIFF without compression, "
+        "or name tifffile in --requirements, which knows Deflate and PackBits but not LZW"
     ),
     r"statsmodels/datasets/\w+/\w+\.(csv|dta)|sklearn\.datasets\.images": (
         "the interpreter lacks this example data; save it to a file on your machine, "

@@ -16,6 +16,7 @@ from . import (  # noqa: F401 (they act when they are imported)
     system,
     threads,
     waiting,
+    wheels,
 )
 from .imports import after_import
 
@@ -48,7 +49,7 @@ def _run_step(step: Callable[[], None], code: int) -> int:
     return code
 
 
-# The following modules are large, so the stored memory does not contain them.
+# The following modules are loaded only together with the module that they change.
 
 
 @after_import("mmap")

@@ -11,11 +11,14 @@ from collections.abc import Iterator
 from typing import Any
 
 from . import waiting
+from .builtin_types import set_attribute
 from .callers import called_by_script
 from .imports import after_import
 from .notes import note
 
 _threading: Any = threading
+_LOCK = type(threading.Lock())
+_try_to_acquire = _LOCK.acquire
 
 
 @contextlib.contextmanager
@@ -131,6 +134,15 @@ def _wait(condition: Any, timeout: float | None = None) -> bool:
             condition._waiters.remove(waiter)
 
 
+def _acquire(lock: Any, blocking: bool = True, timeout: float = -1) -> bool:
+    """The original aborts the interpreter if it has to wait."""
+    if _try_to_acquire(lock, False):
+        return True
+    limit = None if timeout is None or timeout < 0 else timeout
+    is_free = blocking and waiting.wait(lambda: not lock.locked(), limit)
+    return bool(is_free and _try_to_acquire(lock, False))
+
+
 @after_import("tqdm.std")
 def _without_monitor(module: Any) -> None:
     """The monitor is a thread that redraws slow bars."""
@@ -141,5 +153,7 @@ _threading.Thread.start = _start
 _threading.Thread.join = _join
 _threading.Thread.is_alive = _is_alive
 _threading.Condition.wait = _wait
+set_attribute(_LOCK, "acquire", _acquire)
+set_attribute(_LOCK, "__enter__", _acquire)
 # The one in C blocks without a condition.
 vars(queue)["SimpleQueue"] = vars(queue)["_PySimpleQueue"]

@@ -6,6 +6,7 @@ with `TZ=Europe/Berlin python NAME.py`.
 
 import struct
 import textwrap
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -127,6 +128,23 @@ def test_files_that_are_not_results_are_named(run):
     assert sorted(result.files) == ["a", "c/d.csv", "changed.csv", "given.csv", "kept.csv", "s.csv"]
 
 
+def test_a_package_reads_its_data_files_from_its_wheel(run):
+    with zipfile.ZipFile("units.whl", "w") as wheel:
+        wheel.writestr("units/__init__.py", "")
+        wheel.writestr("units/table.txt", "°C\r\n")
+    script = """
+        import units
+        from pathlib import Path
+
+        table = Path(units.__file__).with_name("table.txt")
+        print(repr(open(table).read()), table.read_bytes())
+        table.with_name("absent.txt").open()
+    """
+    (result,) = run(script, inputs=["units.whl"], env={"PYTHONPATH": "/in/units.whl"})
+    assert result.stdout == "'°C\\n' b'\\xc2\\xb0C\\r\\n'\n"
+    assert result.stderr.splitlines()[-1].startswith("FileNotFoundError")
+
+
 DEADLOCK = "cannot wait for each other in turns; fill queues first"
 # Statements, the exit code, and a part of the last line that each prints as an error.
 LIMITS = [
@@ -148,6 +166,7 @@ LIMITS = [
     ("os.fork()", 1, "use multiprocessing.Pool"),
     ("threading.Thread(target=threading.Event().wait).start()", 1, DEADLOCK),
     ("threading.Thread(target=lambda: [*iter(lambda: time.sleep(1), 0)]).start()", 1, DEADLOCK),
+    ("lock = threading.Lock(); lock.acquire(); lock.acquire()", 1, DEADLOCK),
     ("threading.Timer(1, threading.Event().wait).start()", 1, DEADLOCK),
     ("threading.Thread(target=print, daemon=True).start()", 0, "never ran"),
     ("np.seterr(all='raise')", 0, "check results with np.isfinite"),

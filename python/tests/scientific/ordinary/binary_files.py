@@ -10,6 +10,7 @@ from pathlib import Path
 
 import joblib
 import numpy as np
+import pandas as pd
 import scipy.io
 from scipy.io import wavfile
 
@@ -61,6 +62,8 @@ private.flush()
 print("private", private[0].tolist(), np.load("grid.npy")[0].tolist())
 joblib.dump({"grid": grid}, "grid.joblib")
 print("joblib", joblib.load("grid.joblib", mmap_mode="r")["grid"].tolist())
+Path("table.csv").write_text("a\n1\n2\n")
+print("pandas", pd.read_csv("table.csv", memory_map=True).a.tolist())
 
 written = np.memmap("map.bin", "u1", "w+", shape=4)
 written[0] = 1

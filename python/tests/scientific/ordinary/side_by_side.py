@@ -209,6 +209,11 @@ def threads():
     threading.Timer(0.01, rung.set).start()
     print("timers", rung.wait(30))
     watchdog.cancel()
+    lock = threading.Lock()
+    with lock:
+        print("lock", lock.acquire(False), lock.acquire(timeout=0.01), end=" ")
+        threading.Timer(0.01, lock.release).start()
+        print(lock.acquire())
 
 
 async def coroutines():
