@@ -22,6 +22,7 @@ _ABSENT_PACKAGES = {
     "fastparquet": _PARQUET,
     "h5py": _HDF5,
     "netCDF4": _HDF5,
+    "_posixshmem": "a task has no shared memory segments; use multiprocessing.Array",
     "tables": "pandas cannot use HDF5 here, because PyTables is compiled; use CSV files instead",
 }
 # Patterns in the text of an error, and the advice.

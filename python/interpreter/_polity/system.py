@@ -12,9 +12,18 @@ _USER_NAME = "polity"
 # The first ordinary user of a Linux system.
 _USER_ID = 1000
 
+_mask = 0o022
+
 
 def _user_id() -> int:
     return _USER_ID
+
+
+def _umask(mask: int, /) -> int:
+    """Only remembers the mask, because the files of a task have no permissions."""
+    global _mask
+    previous, _mask = _mask, mask & 0o777
+    return previous
 
 
 def _no_network(*_: Any, **__: Any) -> Any:
@@ -52,6 +61,7 @@ vars(os).update(
     cpu_count=lambda: 1,
     process_cpu_count=lambda: 1,
     sched_getaffinity=lambda _: {0},
+    umask=_umask,
     system=_no_programs,
 )
 # The library has no such function, and everything that connects begins with it.

@@ -5,12 +5,14 @@ import errno
 import functools
 import io
 import os
+import stat
 import sys
 from typing import Any
 
 from .imports import after_import
 
 _open = io.open
+_stat = os.stat
 
 
 @functools.wraps(_open)
@@ -28,24 +30,44 @@ def _open_in_wheels(
     try:
         return _open(file, mode, buffering, encoding, errors, newline, *args, **kwargs)
     except NotADirectoryError:
-        wheel, _, member = os.path.normpath(os.fsdecode(file)).partition(".whl/")
-        if not member or not set(mode) <= set("rbt"):
+        if not set(mode) <= set("rbt") or (data := _read_member(file)) is None:
             raise
-    import zipfile
-
-    with zipfile.ZipFile(f"{wheel}.whl") as archive:
-        if member not in archive.namelist():
-            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), file)
-        content = io.BytesIO(archive.read(member))
+    content = io.BytesIO(data)
     content.name = os.fspath(file)
     return content if "b" in mode else io.TextIOWrapper(content, encoding, errors, newline)
 
 
+@functools.wraps(_stat)
+def _stat_in_wheels(path: Any, **options: Any) -> os.stat_result:
+    try:
+        return _stat(path, **options)
+    except NotADirectoryError:
+        # `linecache` asks the importer for a source only if it finds no file.
+        if os.fsdecode(path).endswith(".py") or (data := _read_member(path)) is None:
+            raise
+    times = {f"st_{kind}time{unit}": 0 for kind in "amc" for unit in ("", "_ns")}
+    return os.stat_result((stat.S_IFREG | 0o444, 0, 0, 1, 0, 0, len(data), 0, 0, 0), times)
+
+
+def _read_member(path: Any) -> bytes | None:
+    """None if the path does not lead into a wheel."""
+    import zipfile
+
+    wheel, _, member = os.path.normpath(os.fsdecode(path)).partition(".whl/")
+    if not member:
+        return None
+    with zipfile.ZipFile(f"{wheel}.whl") as archive:
+        if member in archive.namelist():
+            return archive.read(member)
+    raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path) from None
+
+
 def _notice_wheel(path: str) -> Any:
-    """Changes `open` only in runs that import from a wheel, and leaves the import to others."""
+    """Changes functions only in runs that import from a wheel, and leaves the import to others."""
     if path.endswith(".whl"):
         # Unlike a function, a static method is not bound when a class stores it.
         vars(io)["open"] = vars(builtins)["open"] = staticmethod(_open_in_wheels)
+        vars(os)["stat"] = _stat_in_wheels
     raise ImportError
 
 

@@ -138,10 +138,11 @@ def test_a_package_reads_its_data_files_from_its_wheel(run):
 
         table = Path(units.__file__).with_name("table.txt")
         print(repr(open(table).read()), table.read_bytes())
+        print(table.is_file(), table.stat().st_size, table.with_name("absent.txt").exists())
         table.with_name("absent.txt").open()
     """
     (result,) = run(script, inputs=["units.whl"], env={"PYTHONPATH": "/in/units.whl"})
-    assert result.stdout == "'°C\\n' b'\\xc2\\xb0C\\r\\n'\n"
+    assert result.stdout == "'°C\\n' b'\\xc2\\xb0C\\r\\n'\nTrue 5 False\n"
     assert result.stderr.splitlines()[-1].startswith("FileNotFoundError")
 
 
@@ -163,6 +164,7 @@ LIMITS = [
     ("open('in/a.csv', 'w')", 1, "write to another directory"),
     ("subprocess.run(['ls'])", 1, "cannot start other programs; run them before the job"),
     ("os.system('ls')", 1, "cannot start other programs; run them before the job"),
+    ("import multiprocessing.shared_memory", 1, "use multiprocessing.Array"),
     ("os.fork()", 1, "use multiprocessing.Pool"),
     ("threading.Thread(target=threading.Event().wait).start()", 1, DEADLOCK),
     ("threading.Thread(target=lambda: [*iter(lambda: time.sleep(1), 0)]).start()", 1, DEADLOCK),

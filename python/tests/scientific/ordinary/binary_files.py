@@ -105,4 +105,6 @@ for name in ("out", "tmp"):
     shutil.rmtree(name)
     os.makedirs(name)  # noqa: PTH103
     print("made again", Path(name, "scratch.txt").exists())
+os.umask(0o077)
+print("mask", os.umask(0o022))
 print("user", os.getuid() == os.geteuid(), os.getgid() == os.getegid(), bool(getpass.getuser()))
