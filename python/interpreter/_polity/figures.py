@@ -95,5 +95,4 @@ def _save_shown_images(module: Any) -> None:
     module.show = show
 
 
-# After the finder of `imports`, which asks the following ones.
-sys.meta_path.insert(1, _MatplotlibFinder)
+sys.meta_path.insert(sys.meta_path.index(importlib.machinery.PathFinder), _MatplotlibFinder)
