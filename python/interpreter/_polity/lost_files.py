@@ -5,11 +5,11 @@ the same path outside.
 """
 
 import os
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from .imports import after_import
 from .notes import list_names, note
 
 # Caches of libraries in the home directory. All others have hidden names.
@@ -18,8 +18,6 @@ _CACHES = frozenset(["scikit_learn_data", "statsmodels_data", "seaborn-data", "_
 _RANDOM_LENGTH = 8
 
 _random_names: set[str] = set()
-_name_sequence: Any = tempfile._RandomNameSequence  # type: ignore[attr-defined]
-_next_name = _name_sequence.__next__
 
 
 def report() -> None:
@@ -74,10 +72,13 @@ def _is_unchanged_input(path: Path) -> bool:
     return (before.st_size, before.st_mtime_ns) == (after.st_size, after.st_mtime_ns)
 
 
-def _remember_name(sequence: Any) -> str:
-    name: str = _next_name(sequence)
-    _random_names.add(name)
-    return name
+@after_import("tempfile")
+def _remember_names(module: Any) -> None:
+    next_name = module._RandomNameSequence.__next__
 
+    def remember(sequence: Any) -> str:
+        name: str = next_name(sequence)
+        _random_names.add(name)
+        return name
 
-_name_sequence.__next__ = _remember_name
+    module._RandomNameSequence.__next__ = remember
