@@ -1,0 +1,58 @@
+"""Converts integers between the 64 bits of scripts and the 32 bits of compiled code."""
+
+import functools
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+import numpy
+
+from .overflow import MESSAGE
+
+POSITION_MAX = 2**31 - 1
+
+
+def widen(value: Any) -> Any:
+    """A result with 64 bits instead of 32. Anything else stays as it is."""
+    is_narrow = isinstance(value, numpy.ndarray | numpy.generic) and value.dtype.char in "il"
+    return value.astype(numpy.int64) if is_narrow else value
+
+
+def narrow(value: Any) -> Any:
+    """Integers as positions. Anything else stays as it is."""
+    is_numpy = isinstance(value, numpy.ndarray | numpy.generic)
+    if not is_numpy and not isinstance(value, int | list | tuple | range):
+        return value
+    array = value if is_numpy else numpy.asarray(value)
+    if array.dtype.char not in "qIL":
+        return value
+    positions = array.astype(numpy.intp)
+    if (positions != array).any():
+        raise OverflowError(MESSAGE)
+    return positions
+
+
+def with_positions(function: Callable[..., Any], *names: str) -> Callable[..., Any]:
+    """The function, which gets the arguments with these names as positions."""
+    places = list(inspect.signature(function).parameters)
+    indices = {places.index(name) for name in names}
+
+    @functools.wraps(function)
+    def converting(*args: Any, **options: Any) -> Any:
+        converted = [narrow(it) if index in indices else it for index, it in enumerate(args)]
+        options.update({name: narrow(options[name]) for name in names if name in options})
+        return function(*converted, **options)
+
+    return converting
+
+
+class NumpyWithPositions:
+    """Stands in for `np` in a compiled module that takes `dtype=int` for positions."""
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(numpy, name)
+
+    @staticmethod
+    def empty(shape: Any, dtype: Any = float) -> Any:
+        """See `numpy.empty`."""
+        return numpy.empty(shape, numpy.intp if dtype is int else dtype)

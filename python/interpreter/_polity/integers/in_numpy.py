@@ -1,0 +1,89 @@
+"""Gives numpy's Python code the new default integer, and its counts 64 bits."""
+
+import functools
+import math
+from collections.abc import Callable
+from typing import Any
+
+import numpy
+from numpy.lib._iotools import StringConverter
+
+from _polity.builtin_types import replace_field
+
+from .convert import POSITION_MAX, widen
+
+
+def _name_default_integer() -> None:
+    signed, unsigned = numpy.int64, numpy.uint64
+    for module in (numpy, numpy._core, numpy._core.numeric, numpy._core.numerictypes):
+        module.int_, module.uint = signed, unsigned
+    numpy._core.numerictypes.sctypeDict.update(int=signed, int_=signed, uint=unsigned)
+    # Arrays of this type are printed without it.
+    numpy._core.arrayprint._typelessdata[0] = signed
+    # `genfromtxt` would try 32 bits first.
+    StringConverter._mapper[:] = [
+        row for row in StringConverter._mapper if row[0] is not numpy.intp
+    ]
+
+
+def _around(function: Any) -> Callable[[Any], None]:
+    """Lets a function of numpy call the decorated one, with its own code as the first argument.
+
+    The function stays the same object, because other libraries recognise it in `__array_function__`.
+    """
+
+    def install(replacement: Any) -> None:
+        original = function._implementation
+        bound = functools.update_wrapper(functools.partial(replacement, original), original)
+        replace_field(function, original, bound)
+
+    return install
+
+
+@_around(numpy.histogram)
+def _histogram(original: Any, /, a: Any, bins: Any = 10, *rest: Any, **options: Any) -> Any:
+    counts, edges = original(a, bins, *rest, **options)
+    weights = rest[2] if len(rest) > 2 else options.get("weights")
+    return (widen(counts) if weights is None else counts), edges
+
+
+@_around(numpy.unravel_index)
+def _unravel_index(original: Any, /, indices: Any, shape: Any, order: str = "C") -> Any:
+    """Also for a shape with more elements than an array can have, such as a sparse matrix."""
+    if not _is_large(shape):
+        return original(indices, shape, order)
+    rest = numpy.asarray(indices).astype(numpy.int64, casting="same_kind")
+    size = math.prod(map(int, shape))
+    if ((rest < 0) | (rest >= size)).any():
+        raise ValueError(f"index is out of bounds for array with size {size}")
+    coordinates = []
+    for length in shape if order == "F" else reversed(shape):
+        rest, coordinate = numpy.divmod(rest, int(length))
+        coordinates.append(coordinate)
+    return tuple(coordinates if order == "F" else reversed(coordinates))
+
+
+@_around(numpy.ravel_multi_index)
+def _ravel_multi_index(
+    original: Any, /, multi_index: Any, dims: Any, mode: Any = "raise", order: str = "C"
+) -> Any:
+    if not _is_large(dims):
+        return original(multi_index, dims, mode, order)
+    modes = [mode] * len(dims) if isinstance(mode, str) else mode
+    axes = list(zip(multi_index, dims, modes, strict=True))
+    flat = numpy.int64(0)
+    for coordinate, length, axis_mode in reversed(axes) if order == "F" else axes:
+        flat = flat * int(length) + original((coordinate,), (length,), axis_mode)
+    return flat
+
+
+def _is_large(shape: Any) -> bool:
+    """Whether only a 64-bit numpy can number the elements of this shape."""
+    if not isinstance(shape, tuple | list | numpy.ndarray) or numpy.ndim(shape) != 1:
+        return False
+    if not all(isinstance(length, int | numpy.integer) and length > 0 for length in shape):
+        return False
+    return POSITION_MAX < math.prod(map(int, shape)) < 2**63
+
+
+_name_default_integer()
