@@ -29,7 +29,7 @@ def _name_default_integer() -> None:
 def _around(function: Any) -> Callable[[Any], None]:
     """Lets a function of numpy call the decorated one, with its own code as the first argument.
 
-    The function stays the same object, because other libraries recognise it in `__array_function__`.
+    The function stays the same object, since other libraries look for it in `__array_function__`.
     """
 
     def install(replacement: Any) -> None:
