@@ -1,262 +1,81 @@
-"""Runs calls of functions on another machine. The modules in `_dispatch.py` travel there.
-
-A message is a list: a value, source texts of modules, and the definitions of all functions, classes
-and instances that occur in the value. `_functions.py` writes it.
-"""
+"""Runs calls of functions on another machine. The modules in `_dispatch.py` travel there."""
 
 from __future__ import annotations
 
-import ast
-import collections
-import contextlib
 import errno
-import importlib
-import io
-import linecache
 import os
 import sys
 import traceback
-import types
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 if __package__:
+    from . import _attributes as attributes
     from . import _instances as instances
+    from . import _objects as objects
+    from . import _parts as check
     from . import _values as values
 else:
+    import _polity_attributes as attributes  # type: ignore[no-redef]
     import _polity_instances as instances  # type: ignore[no-redef]
+    import _polity_objects as objects  # type: ignore[no-redef]
+    import _polity_parts as check  # type: ignore[no-redef]
     import _polity_values as values  # type: ignore[no-redef]
 
 # The names of files in the directory where a call runs.
-FUNCTION, CALLS, RESULT = "_polity_function", "_polity_calls", "result"
+FUNCTION, CALLS, INITIALIZER = "_polity_function", "_polity_calls", "_polity_initializer"
+RESULT = "_polity_result"
+# What the caller may have to be warned of: pairs of a kind and a text. Most tasks have none.
+NOTES = "_polity_notes"
 # The directory with the packages that travel with every call.
 PACKAGES_DIR = "_polity_packages"
 # The parameter with the calls, if they are short.
 VARIABLE = "CALLS"
 # A parameter that differs for each task, so that equal calls get different random numbers.
 NUMBER = "TASK"
+# Stands for the names of all variables of the environment.
+ALL_VARIABLES = "="
+# The modules that read the environment for others.
+_READING_MODULES = ("os", "collections.abc", "_collections_abc", "posixpath")
+
+# The variables of the environment that the caller's code has read, and those that were set here.
+_read_variables: set[str] = set()
+_set_variables: set[str] = set()
 
 
-class _Sources:
-    """Imports modules whose source arrived."""
+class _WatchedEnvironment(os._Environ):  # type: ignore[type-arg]
+    """Notes which variables the caller's own code reads, because the caller's stay at home."""
 
-    def __init__(self) -> None:
-        self.texts: dict[str, str] = {}
+    def __getitem__(self, name: str) -> Any:
+        _note_read(name)
+        return super().__getitem__(name)
 
-    def find_spec(self, fullname: str, path: Any, target: Any = None) -> Any:
-        if fullname not in self.texts:
-            return None
-        is_package = any(name.startswith(f"{fullname}.") for name in self.texts)
-        # `importlib.util` takes longer to import than most calls to run.
-        spec: Any = type(importlib.__spec__)
-        return spec(fullname, self, is_package=is_package)
+    def __setitem__(self, name: str, value: str) -> None:
+        super().__setitem__(name, value)
+        _set_variables.add(name)
 
-    def create_module(self, spec: Any) -> None:
-        """Leaves this to Python."""
-
-    def exec_module(self, module: types.ModuleType) -> None:
-        name = module.__name__
-        # Many modules look for files beside them.
-        path = name.replace(".", "/") + ("/__init__.py" if hasattr(module, "__path__") else ".py")
-        module.__file__ = os.path.abspath(path)  # noqa: PTH100 (as the import system does)
-        exec(compile(self.texts[name], f"{name}.py", "exec"), module.__dict__)
-
-    def get_source(self, fullname: str) -> str:
-        """For the lines in tracebacks."""
-        return self.texts[fullname]
+    def __iter__(self) -> Iterator[str]:
+        _note_read(ALL_VARIABLES)
+        return super().__iter__()
 
 
-class _Reference:
-    """Stands for the object with this number until it is made."""
-
-    def __init__(self, tag: str, number: int) -> None:
-        if tag != "object":
-            raise ValueError(f"unknown value: {tag}")
-        self.number = number
-
-
-class _Objects:
-    """Makes the objects of a message. They may refer to each other in circles."""
-
-    def __init__(self, definitions: list[dict[str, Any]]) -> None:
-        self._definitions = definitions
-        self._made: dict[int, Any] = {}
-
-    def resolve(self, value: Any) -> Any:
-        """The value with the objects in the places of their references."""
-        kind = type(value)
-        if kind is _Reference:
-            if value.number not in self._made:
-                definition = self._definitions[value.number]
-                make = getattr(self, "_make_" + definition["kind"])
-                self._made[value.number] = make(value.number, definition)
-            return self._made[value.number]
-        if kind in (list, tuple, set, frozenset):
-            return kind(self.resolve(item) for item in value)
-        if kind is dict:
-            return {self.resolve(key): self.resolve(value[key]) for key in value}
-        return value
-
-    def _make_value(self, _: int, definition: dict[str, Any]) -> Any:
-        return self.resolve(definition["value"])
-
-    def _make_import(self, _: int, definition: dict[str, Any]) -> Any:
-        made: Any = importlib.import_module(definition["module"])
-        for name in filter(None, definition["name"].split(".")):
-            made = getattr(made, name)
-        return made
-
-    def _make_function(self, number: int, definition: dict[str, Any]) -> Any:
-        free = definition["free"]
-        factory: dict[str, Any] = {}
-        exec(_factory(definition), self._variables(definition), factory)
-        made = factory["_make"](*free)
-        short_name = definition["short_name"]
-        made.__name__ = short_name
-        made.__code__ = made.__code__.replace(co_name=short_name)
-        # Whatever the function refers to may refer to it.
-        self._made[number] = made
-        self._fill(definition)
-        made.__qualname__ = definition["name"]
-        made.__defaults__ = self.resolve(definition["defaults"])
-        made.__kwdefaults__ = self.resolve(definition["kwdefaults"])
-        for name, cell in zip(made.__code__.co_freevars, made.__closure__ or (), strict=True):
-            cell.cell_contents = self.resolve(free[name])
-        return made
-
-    def _make_class(self, _: int, definition: dict[str, Any]) -> Any:
-        key = (definition["module"], definition["name"], definition["source"])
-        if key not in _CLASSES:
-            variables = self._variables(definition)
-            self._fill(definition)
-            exec(compile(_numbered(definition), definition["file"], "exec"), variables)
-            _CLASSES[key] = variables[definition["name"]]
-            _NAMES[_CLASSES[key]] = key[:2]
-        return _CLASSES[key]
-
-    def _make_named_tuple(self, _: int, definition: dict[str, Any]) -> Any:
-        """A class that `collections.namedtuple` has made, which has no source."""
-        name, fields = definition["name"], definition["fields"]
-        key = (definition["module"], name, " ".join(fields))
-        if key not in _CLASSES:
-            defaults = self.resolve(definition["defaults"])
-            _CLASSES[key] = collections.namedtuple(name, fields, defaults=defaults)
-            _NAMES[_CLASSES[key]] = key[:2]
-        return _CLASSES[key]
-
-    def _make_instance(self, number: int, definition: dict[str, Any]) -> Any:
-        """Does what `pickle` does with the answer of `__reduce_ex__`."""
-        function, arguments = self.resolve(definition["make"])
-        made = self._made[number] = function(*arguments)
-        state = self.resolve(definition["state"])
-        if hasattr(made, "__setstate__") and state is not None:
-            made.__setstate__(state)
-        elif state is not None:
-            attributes, slots = state if isinstance(state, tuple) else (state, {})
-            made.__dict__.update(attributes or {})
-            for name in slots:
-                object.__setattr__(made, name, slots[name])
-        for item in self.resolve(definition["items"]):
-            made.append(item)
-        for key, value in self.resolve(definition["pairs"]):
-            made[key] = value
-        return made
-
-    def _variables(self, definition: dict[str, Any]) -> dict[str, Any]:
-        name = definition["module"]
-        if name not in _MODULES:
-            # A script's functions do not belong to the program that runs here.
-            module = _MODULES[name] = types.ModuleType(f"{name}_of_caller")
-            sys.modules[module.__name__] = module
-        return _MODULES[name].__dict__
-
-    def _fill(self, definition: dict[str, Any]) -> None:
-        """Sets the variables of its module that a definition uses."""
-        variables = self._variables(definition)
-        for name in definition["modules"]:
-            # It may be another attribute that has the name of a module.
-            with contextlib.suppress(ImportError):
-                importlib.import_module(name)
-        uses = definition["uses"]
-        for name in [name for name in uses if name not in variables]:
-            # Meanwhile another definition may have set it.
-            if name not in variables:
-                variables[name] = None
-                variables[name] = self.resolve(uses[name])
-
-
-def _numbered(definition: dict[str, Any]) -> ast.Module:
-    """The syntax tree of a source text, with the lines that its author sees in tracebacks."""
-    source, file, line = definition["source"], definition["file"], definition["line"]
-    lines = io.StringIO(source).readlines()
-    known = linecache.cache.get(file, (0, None, [], file))[2]
-    known = known + ["\n"] * (line - 1 + len(lines) - len(known))
-    known[line - 1 : line - 1 + len(lines)] = lines
-    linecache.cache[file] = (0, None, known, file)
-    # An indented text becomes the body of a statement.
-    tree = ast.parse(f"if True:\n{source}" if source[0].isspace() else source)
-    if source[0].isspace():
-        tree.body = tree.body[0].body  # type: ignore[attr-defined]
-        line -= 1
-    return ast.increment_lineno(tree, line - 1)
-
-
-def _factory(definition: dict[str, Any]) -> types.CodeType:
-    """Code that defines a function which returns the function of a definition."""
-    (statement,) = _numbered(definition).body
-    free = ", ".join(definition["free"])
-    factory: Any = ast.parse(f"def _make({free}): return _made")
-    if isinstance(statement, ast.Expr):
-        made: Any = statement.value
-        factory.body[0].body[0].value = made
-    else:
-        made = statement
-        # Under its own name it would hide the global variable with that name from itself.
-        made.name, made.returns = "_made", None
-        factory.body[0].body.insert(0, made)
-    # The values of defaults arrive by themselves, and annotations are for readers.
-    arguments = made.args
-    arguments.defaults = [ast.Constant(None) for _ in arguments.defaults]
-    arguments.kw_defaults = [value and ast.Constant(None) for value in arguments.kw_defaults]
-    every = [*arguments.posonlyargs, *arguments.args, *arguments.kwonlyargs]
-    for argument in [*every, arguments.vararg, arguments.kwarg]:
-        if argument is not None:
-            argument.annotation = None
-    return compile(ast.fix_missing_locations(factory), definition["file"], "exec")
-
-
-_SOURCES = _Sources()
-# The modules from which functions came, with their global variables.
-_MODULES: dict[str, types.ModuleType] = {}
-# The classes that were made. A function and its arguments arrive in two messages and share them.
-_CLASSES: dict[tuple[str, str, str], Any] = {}
-# The modules and names that they have for the caller.
-_NAMES: dict[type, tuple[str, str]] = {}
-
-
-def read(message: bytes) -> Any:
-    """The value of a message. This runs the code in it."""
-    value, sources, definitions = values.decode(message, _Reference)
-    _SOURCES.texts.update(sources)
-    return _Objects(definitions).resolve(value) if definitions else value
-
-
-def _name_for_caller(kind: type) -> tuple[str, str] | None:
-    """The module and name by which the caller finds a class."""
-    module, name = kind.__module__, kind.__qualname__
-    if kind in _NAMES or instances.find_loaded(module, name) is not kind:
-        return _NAMES.get(kind)
-    is_known = module in _SOURCES.texts or instances.is_harmless(kind)
-    return (module, name) if is_known else None
+def _note_read(name: Any) -> None:
+    frame: Any = sys._getframe(2)
+    while frame.f_globals.get("__name__") in _READING_MODULES:
+        frame = frame.f_back
+    module = str(frame.f_globals.get("__name__"))
+    is_own = module == __name__ or objects.is_of_caller(module)
+    if is_own and type(name) is str and name not in _set_variables:
+        _read_variables.add(name)
 
 
 def _object_json(value: Any, json_of: Callable[[Any], Any]) -> dict[str, Any]:
     """The JSON of an object in a result."""
     standard = instances.standard_parts_of(value)
-    tag, parts = standard or ("instance", instances.parts_of(value, _name_for_caller))
+    tag, parts = standard or ("instance", instances.parts_of(value, objects.name_for_caller))
     if parts is None:
-        raise values.NotPlainError(values.type_name(value), instances.instead_of(value))
+        raise values.NotPlainError(check.type_name(value), instances.instead_of(value))
     return {tag: json_of(parts)}
 
 
@@ -301,12 +120,14 @@ def _described(error: BaseException) -> list[Any]:
 
 
 def _parts_of_error(error: BaseException, arguments: list[Any]) -> list[Any] | None:
-    parts = instances.parts_of(error, _name_for_caller) if isinstance(error, Exception) else None
+    parts = (
+        instances.parts_of(error, objects.name_for_caller) if isinstance(error, Exception) else None
+    )
     if parts is None:
         return None
-    module, name, _, attributes = parts
+    module, name, _, own = parts
     # An error can refer to something that it had to do with, such as a connection.
-    plain = {key: attributes[key] for key in attributes if _is_plain(attributes[key])}
+    plain = {key: own[key] for key in own if _is_plain(own[key])}
     return [module, name, arguments, plain]
 
 
@@ -318,15 +139,66 @@ def _is_plain(value: Any) -> bool:
     return True
 
 
+def _random_states() -> dict[str, str]:
+    """A fingerprint of each global generator of random numbers."""
+    states = {}
+    if "random" in sys.modules:
+        states["random"] = sys.modules["random"].getstate()[1]
+    if "numpy.random" in sys.modules:
+        state = sys.modules["numpy.random"].get_state(legacy=False)["state"]
+        states["numpy.random"] = (
+            (*state["key"][:4].tolist(), state["pos"]) if "pos" in state else ()
+        )
+    return {name: str((*state[:4], *state[-1:])) for name, state in states.items()}
+
+
+def _answers(messages: list[bytes], notes: list[list[str]]) -> list[Any]:
+    """The answer of each call, or a single one that says why none could begin."""
+    try:
+        function, calls, *initializers = objects.read(messages)
+    except Exception as error:
+        return [["unprepared", *_described(error)]]
+    if not initializers:
+        return [answer(function, arguments, named) for arguments, named in calls]
+    ((initializer, initargs),) = initializers
+    before = _random_states()
+    try:
+        initializer(*initargs)
+    except BaseException as error:
+        return [["broken", *_described(error)]]
+    seeded = _random_states()
+    answers = [answer(function, arguments, named) for arguments, named in calls]
+    after = _random_states()
+    for name, state in seeded.items():
+        if before.get(name) != state != after.get(name):
+            notes.append(["seed", f"{name} {state}"])
+    return answers
+
+
 def main() -> None:
     """Runs the calls that are in this directory, and writes their answers."""
-    sys.meta_path.insert(0, _SOURCES)
+    # A function may change the working directory.
+    here = Path.cwd()
+    # Compiled modules would count as files that the calls wrote.
+    sys.dont_write_bytecode = True
+    if str(here) not in sys.path:
+        sys.path.insert(0, str(here))
     if os.path.isdir(PACKAGES_DIR):  # noqa: PTH112 (faster)
         # Before the library, as in PYTHONPATH.
-        sys.path[1:1] = [str(wheel) for wheel in sorted(Path(PACKAGES_DIR).absolute().iterdir())]
+        sys.path[1:1] = [str(wheel) for wheel in sorted((here / PACKAGES_DIR).iterdir())]
     text = os.environ.pop(VARIABLE, None)
     os.environ.pop(NUMBER, None)
-    calls = read(Path(CALLS).read_bytes() if text is None else text.encode())
-    function = read(Path(FUNCTION).read_bytes())
-    answers = [answer(function, arguments, named) for arguments, named in calls]
-    Path(RESULT).write_bytes(values.encode(answers, _object_json))
+    os.environ.__class__ = _WatchedEnvironment
+    messages = [Path(FUNCTION).read_bytes()]
+    messages.append(Path(CALLS).read_bytes() if text is None else text.encode())
+    if os.path.exists(INITIALIZER):  # noqa: PTH110 (faster)
+        messages.append(Path(INITIALIZER).read_bytes())
+    notes: list[list[str]] = []
+    (here / RESULT).write_bytes(values.encode(_answers(messages, notes), _object_json))
+    if ALL_VARIABLES in _read_variables:
+        # A copy of the environment reads each of its variables.
+        _read_variables.difference_update([*os.environ])
+    notes += [["variable", name] for name in sorted(_read_variables)]
+    notes += [["attribute", text] for text in attributes.WARNINGS]
+    if notes:
+        (here / NOTES).write_bytes(values.encode(notes))

@@ -1,114 +1,109 @@
-"""Tasks with calls, and what the calls gave: values and errors for futures."""
+"""Tasks with calls, and the futures that get their answers."""
 
 from __future__ import annotations
 
-import builtins
 import contextlib
-import errno
-import sys
-from concurrent.futures import Future
+import itertools
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future, InvalidStateError
 from typing import Any
 
-from . import _call, _instances, _values
-from ._environment import Environment
-from ._errors import PolityError, TaskError
+from ._answers import AnswerReader
+from ._functions import Message
 from ._result import Result
 
+# A task's random numbers follow from its number. All executors of a process count together, so
+# each gets new random numbers, and the next run of the program gets the same ones again.
+_numbers = itertools.count()
 
-class RemoteError(Exception):
-    """The traceback of an error on another machine."""
 
-    def __init__(self, traceback: str) -> None:
-        super().__init__(traceback)
-        self.traceback = traceback
+class TaskFutures:
+    """The futures of the calls in one task. They can be cancelled until a node starts the task."""
 
-    def __str__(self) -> str:
-        return f"\n{self.traceback}"
+    def __init__(self, count: int, on_end: Callable[[TaskFutures], None]) -> None:
+        """`on_end` is called once, when all futures are done."""
+        self.all: list[Future[Any]] = [Future() for _ in range(count)]
+        self.has_result = False
+        """Whether the task has ended on the network, too."""
+        self._on_end = on_end
+        self._lock = threading.Lock()
+        self._not_started = set(self.all)
+        self._left = count
+        for future in self.all:
+            future.add_done_callback(self._count)
+
+    @property
+    def are_done(self) -> bool:
+        """Whether nobody waits for the task."""
+        return not self._left
+
+    def start(self) -> None:
+        """Marks the calls as running."""
+        with self._lock:
+            while self._not_started:
+                self._not_started.pop().set_running_or_notify_cancel()
+
+    def cancel(self) -> None:
+        """Cancels the calls, unless they are running."""
+        for future in self.all:
+            future.cancel()
+
+    def finish(self, answers: list[Any]) -> None:
+        """Gives each future its answer: an error, or a tuple with the result."""
+        self.start()
+        for future, answer in zip(self.all, answers, strict=True):
+            # It was cancelled, or the executor has given up its calls.
+            with contextlib.suppress(InvalidStateError):
+                if isinstance(answer, BaseException):
+                    future.set_exception(answer)
+                else:
+                    future.set_result(answer[0])
+
+    def fail(self, error: BaseException) -> None:
+        """Gives each future the same error."""
+        self.finish([error] * len(self.all))
+
+    def _count(self, future: Future[Any]) -> None:
+        with self._lock:
+            if future in self._not_started:
+                # `wait` and `as_completed` learn of a cancellation only in this way.
+                self._not_started.remove(future)
+                future.set_running_or_notify_cancel()
+            self._left -= 1
+            is_last = not self._left
+        if is_last:
+            self._on_end(self)
 
 
 class CallTask:
     """Calls that run one after the other in one task."""
 
     def __init__(
-        self, function: bytes, message: bytes, count: int, environment: Environment
+        self, function: Message, calls: Message, futures: TaskFutures, reader: AnswerReader
     ) -> None:
-        self._environment = environment
-        self.function = function
-        """The function, as `_functions.py` writes it."""
-        self.message = message
-        """The arguments of each call, written in the same way."""
-        self.futures: list[Future[Any]] = [Future() for _ in range(count)]
+        """`calls` has the arguments of each call."""
+        self.function = function.content
+        self.calls = calls.content
+        self.files = function.files | calls.files if calls.files else function.files
+        """The caller's own modules that the task needs."""
+        self.futures = futures
+        self.number = next(_numbers)
+        self._reader = reader
+
+    def start(self) -> None:
+        """Notes that a node has started the task."""
+        self.futures.start()
 
     def complete(self, result: Result) -> None:
         """Gives each future its result or error."""
-        try:
-            answers = _read(result, self._environment)
-            if len(answers) != len(self.futures):
-                raise TaskError(f"{result.name} has the answers of other calls")
-        except Exception as error:
-            self.fail(error)
+        self.futures.has_result = True
+        self.futures.start()
+        if self.futures.are_done:
             return
-        for future, answer in zip(self.futures, answers, strict=True):
-            if future.done():
-                continue
-            if isinstance(answer, Exception):
-                future.set_exception(answer)
-            else:
-                future.set_result(answer[0])
-
-    def mark_running(self) -> bool:
-        """Marks the calls as running. Returns false if all of them were cancelled."""
-        running = [future.set_running_or_notify_cancel() for future in self.futures]
-        return any(running)
-
-    def fail(self, error: Exception) -> None:
-        """Gives each future the same error."""
-        for future in self.futures:
-            if not future.done():
-                future.set_exception(error)
-
-
-def _read(result: Result, environment: Environment) -> list[Any]:
-    """The answers of the calls in a task: a tuple with the value, or an error."""
-    file = result.check().files.get(_call.RESULT)
-    if file is None:
-        raise TaskError(f"{result.name} ended before its function returned")
-
-    def read(tag: str, parts: Any) -> Any:
-        return _instances.read(tag, parts, environment.find_class)
-
-    answers = []
-    try:
-        for answer in _values.decode(file.read(), read):
-            kind, *parts = answer
-            answers.append((parts[0],) if kind == "result" else _error(environment, *parts))
-    except (ValueError, TypeError) as error:
-        raise PolityError(f"{result.name} has an answer that cannot be read: {error}") from error
-    # Functions print here, as in a pool of local processes. A closed stream loses no result.
-    with contextlib.suppress(OSError, ValueError):
-        sys.stdout.write(result.stdout)
-        sys.stderr.write(result.stderr)
-    return answers
-
-
-def _error(
-    environment: Environment, name: str, arguments: list[Any], traceback: str, parts: Any
-) -> Exception:
-    """The error of a function, with its traceback as the cause.
-
-    `parts` are those of an error that is not built in, if its class may be here.
-    """
-    kind = getattr(builtins, name, None)
-    if not (isinstance(kind, type) and issubclass(kind, Exception)):
-        raise ValueError(f"{name} is no error")
-    own = parts and environment.find_class(*parts[:2])
-    given = parts[2] if own else arguments
-    if issubclass(kind, OSError) and given and given[0] in errno.errorcode.values():
-        given[0] = getattr(errno, given[0])
-    try:
-        made = _instances.make(environment.find_class, *parts) if own else kind(*given)
-    except TypeError:
-        made = None
-    error = made if isinstance(made, Exception) else RuntimeError(f"{name}: {arguments}")
-    error.__cause__ = RemoteError(traceback)
-    return error
+        try:
+            answers = self._reader.read(result, len(self.futures.all))
+        except Exception as error:
+            self.futures.fail(error)
+        else:
+            self.futures.finish(answers)

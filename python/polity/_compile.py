@@ -15,4 +15,4 @@ code = [
     for name in names
     if not known
 ]
-Path("result").write_bytes(marshal.dumps(code))
+Path("_polity_result").write_bytes(marshal.dumps(code))

@@ -4,36 +4,70 @@ from __future__ import annotations
 
 import hashlib
 import sys
+import weakref
 from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
 from . import _call
-from ._call_task import CallTask
+from ._call_task import CallTask, TaskFutures
 from ._errors import NodeError, UsageError
 from ._node import Node
 from ._order import warn_if_nobody_can_run
 from ._result import Result
-from ._standing import OnResult, StandingOrder
+from ._standing import StandingOrder
 
 # Longer calls travel as files. All parameters of a task have at most 64 KiB.
 SHORT_BYTES = 16 << 10
 # The modules that run calls on other machines, where `_call` is `_polity_call`. Each stands after
 # those that it imports when it starts.
-TRAVELLING_MODULES = ("_values", "_tables", "_instances", "_call")
+TRAVELLING_MODULES = (
+    "_parts",
+    "_instances",
+    "_tables",
+    "_scientific",
+    "_values",
+    "_attributes",
+    "_objects",
+    "_call",
+)
 # The program that runs calls, and its compiled code.
 _PROGRAM, _CODE = "_polity_start.py", "_polity_code"
 # The codes of errors for an order that is full, or that has ended.
 _TAKES_NO_TASKS = ("refused", "duplicate", "not_found")
+# How many functions, and how many versions of own files, are remembered as stored.
+_MAX_FUNCTIONS, _MAX_OWN_FILES = 64, 100_000
+
+
+class _Compilation:
+    """Waits for the task that compiles."""
+
+    def __init__(self) -> None:
+        self.result: Future[Result] = Future()
+
+    def start(self) -> None:
+        """Only the result matters."""
+
+    def complete(self, result: Result) -> None:
+        self.result.set_result(result)
 
 
 class Dispatcher:
     """Adds calls to the latest of its orders. Only one thread may use it at a time."""
 
-    def __init__(self, node: Node, settings: dict[str, Any], files: dict[str, Path]) -> None:
+    def __init__(
+        self,
+        node: Node,
+        settings: dict[str, Any],
+        files: dict[str, Path],
+        variables: dict[str, str],
+        initializer: bytes | None,
+    ) -> None:
         """Opens the first order. Every call finds the files in its working directory."""
         self._node = node
         self._settings = settings
+        self._variables = variables
+        self._initializer = initializer
         here = Path(__file__).parent
         self._files = {**files, _PROGRAM: here / "_start.py"}
         self._sources = {
@@ -41,41 +75,67 @@ class Dispatcher:
         }
         self._code = b""
         self._functions: dict[bytes, str] = {}
-        self._sent = 0
+        self._own_files: dict[tuple[Path, int, int], str] = {}
+        self._places: weakref.WeakKeyDictionary[TaskFutures, tuple[StandingOrder, int]] = (
+            weakref.WeakKeyDictionary()
+        )
         self._inputs = self._store(self._files)
+        if initializer is not None:
+            self._inputs[_call.INITIALIZER] = node.store(initializer)
         self.orders = [StandingOrder(node, settings)]
 
     def prepare(self) -> None:
         """Compiles the files that run calls, with the interpreter that runs them."""
         if self._code:
             return
-        compiled: Future[Result] = Future()
+        compiled = _Compilation()
         names = [f"_polity{name}" for name in TRAVELLING_MODULES]
         sources = b"".join(self._sources[f"{name}.py"].read_bytes() for name in sorted(names))
         version = hashlib.sha256(sources).hexdigest()
         files = self._store(self._sources)
-        self._open_order().add(
-            ["_polity_compile.py", version, *names], files, [({}, compiled.set_result)]
-        )
+        self._open_order().add(["_polity_compile.py", version, *names], files, [({}, compiled)])
         if "needs" in self._settings:
             warn_if_nobody_can_run(self._node, self.orders[-1].job)
-        code = compiled.result().check().files[_call.RESULT].read()
+        code = compiled.result.result().check().files[_call.RESULT].read()
         self._inputs[_CODE] = self._node.store(code)
         self._code = code
+        # Those jobs have succeeded, and the node may forget them before the next order.
+        self._settings.pop("after", None)
 
     def add(self, tasks: list[CallTask]) -> None:
-        """Adds tasks with calls. Each call gets its answer as soon as enough replicas agree."""
+        """Adds tasks that have the same own modules. Each gets its answers once replicas agree."""
         self.prepare()
         # An order can be full, and the node can have dropped files that no order needed.
         for attempts_left in (2, 1, 0):
             try:
-                self._open_order().add([_PROGRAM], self._inputs, self._described(tasks))
+                order = self._open_order()
+                inputs = self._store_own(tasks[0].files) | self._inputs
+                first = order.add([_PROGRAM], inputs, self._described(tasks), self._variables)
+                for index, task in enumerate(tasks, first):
+                    self._places[task.futures] = order, index
                 return
             except NodeError as error:
                 if not attempts_left or error.code not in (*_TAKES_NO_TASKS, "missing_object"):
                     raise
                 if error.code == "missing_object":
                     self._store_again()
+
+    def abandon(self, unwanted: list[TaskFutures]) -> bool:
+        """Gives up tasks, and cancels each job that has no others left.
+
+        Returns whether a job has to be cancelled later, when its other tasks have ended.
+        """
+        for futures in unwanted:
+            if futures in self._places:
+                order, index = self._places.pop(futures)
+                order.abandon(index)
+        is_pending = False
+        for order in self.orders:
+            try:
+                is_pending |= order.cancel_if_abandoned()
+            except NodeError as error:
+                print(f"polity: cancelled calls may still run: {error}", file=sys.stderr)
+        return is_pending
 
     def close(self) -> None:
         """Lets all jobs finish. All calls must have their answers."""
@@ -91,34 +151,34 @@ class Dispatcher:
         latest = self.orders[-1]
         if not latest.takes_tasks():
             self.orders.append(StandingOrder(self._node, self._settings))
-            # A long life has many functions.
-            self._functions.clear()
             if latest.is_usable:
                 # Its job is finished as soon as its calls have their answers.
                 latest.close()
         return self.orders[-1]
 
-    def _described(self, tasks: list[CallTask]) -> list[tuple[dict[str, Any], OnResult]]:
+    def _described(self, tasks: list[CallTask]) -> list[tuple[dict[str, Any], CallTask]]:
         """The tasks as an order takes them."""
-        described: list[tuple[dict[str, Any], OnResult]] = []
+        described: list[tuple[dict[str, Any], CallTask]] = []
         for task in tasks:
             if task.function not in self._functions:
+                if len(self._functions) >= _MAX_FUNCTIONS:
+                    self._functions.clear()
                 self._functions[task.function] = self._node.store(task.function)
             inputs = {_call.FUNCTION: self._functions[task.function]}
             # A message without bytes or arrays is one line of ASCII.
-            if len(task.message) <= SHORT_BYTES and b"\n" not in task.message:
-                parameters = {_call.VARIABLE: task.message.decode("ascii")}
+            if len(task.calls) <= SHORT_BYTES and b"\n" not in task.calls:
+                parameters = {_call.VARIABLE: task.calls.decode("ascii")}
             else:
                 parameters = {}
-                inputs[_call.CALLS] = self._node.store(task.message)
-            parameters[_call.NUMBER] = str(self._sent)
-            self._sent += 1
-            described.append(({"inputs": inputs, "parameters": parameters}, task.complete))
+                inputs[_call.CALLS] = self._node.store(task.calls)
+            parameters[_call.NUMBER] = str(task.number)
+            described.append(({"inputs": inputs, "parameters": parameters}, task))
         return described
 
     def _store_again(self) -> None:
         """Uploads everything once more that later calls need."""
         self._functions.clear()
+        self._own_files.clear()
         stored = self._store(self._files)
         for name in stored:
             if stored[name] != self._inputs[name]:
@@ -127,6 +187,24 @@ class Dispatcher:
                     "open another one for calls with the new file",
                 )
         self._node.store(self._code)
+        if self._initializer is not None:
+            self._node.store(self._initializer)
+
+    def _store_own(self, files: dict[str, Path]) -> dict[str, str]:
+        """Stores the files of own modules, unless the node has them as they are now."""
+        if len(self._own_files) >= _MAX_OWN_FILES:
+            self._own_files.clear()
+        stored = {}
+        for name, path in files.items():
+            if name in self._files and not path.samefile(self._files[name]):
+                message = f"{path} and {self._files[name]} have the same name in a call"
+                raise UsageError(message, "rename one of them")
+            status = path.stat()
+            version = (path, status.st_mtime_ns, status.st_size)
+            if version not in self._own_files:
+                self._own_files[version] = self._store({name: path})[name]
+            stored[name] = self._own_files[version]
+        return stored
 
     def _store(self, files: dict[str, Path]) -> dict[str, str]:
         stored = {}

@@ -2,38 +2,66 @@
 
 from __future__ import annotations
 
+import os
+import re
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from . import _instances
 
-# What the interpreter has besides the standard library.
+# What the interpreter has besides the standard library. A test compares this with the interpreter.
 _INSTALLED = """
 PIL attr attrs bs4 charset_normalizer cloudpickle contourpy cycler dateutil defusedxml
-et_xmlfile fontTools formulaic html5lib jinja2 joblib kiwisolver lxml markupsafe
-matplotlib more_itertools mpmath narwhals networkx numpy openpyxl packaging pandas patsy
-pyparsing pypdf regex reportlab scipy seaborn six sklearn soupsieve statsmodels sympy
-tabulate threadpoolctl tlz tomli_w toolz tqdm typing_extensions tzdata webencodings wrapt
-xlrd xlsxwriter xmltodict yaml
+et_xmlfile fontTools formulaic html5lib interface_meta isympy jinja2 joblib kiwisolver lxml
+markupsafe matplotlib more_itertools mpl_toolkits mpmath narwhals networkx numpy openpyxl packaging
+pandas patsy pylab pyparsing pypdf regex reportlab reportlab_mods reportlab_settings scipy seaborn
+six sklearn soupsieve statsmodels sympy tabulate threadpoolctl tlz tomli_w toolz tqdm
+typing_extensions tzdata webencodings wrapt xlrd xlsxwriter xmltodict yaml
 """
 INSTALLED_MODULES = frozenset(_INSTALLED.split())
+# The names of variables that usually hold secrets. Shorter values occur in other texts by chance.
+_SECRET = re.compile(r"KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH|DATABASE_URL|_DSN", re.IGNORECASE)
+_MIN_SECRET_LENGTH = 6
 
 
 class Environment:
     """Knows what functions can use there, and which classes the objects in results can have."""
 
-    def __init__(self, packages: Iterable[str] = ()) -> None:
+    def __init__(
+        self, packages: Iterable[str] = (), variables: Mapping[str, str | None] | None = None
+    ) -> None:
+        self.variables = dict(variables or {})
+        """The variables of every call's environment. None stands for one that is left unset."""
         self.modules = INSTALLED_MODULES | sys.stdlib_module_names | frozenset(packages)
         """The modules that every call can import."""
         self._classes: dict[tuple[str, str], type] = {}
         self._own_modules: set[str] = set()
+        self._markers: dict[int, tuple[int, object]] = {}
+
+    def secrets(self) -> dict[str, str]:
+        """The variables of this process that look like secrets, and that calls do not get."""
+        found = {name: os.environ.get(name, "") for name in os.environ if _SECRET.search(name)}
+        return {
+            name: value
+            for name, value in found.items()
+            # Paths, such as that in SSH_AUTH_SOCK, only say where a secret is.
+            if len(value) >= _MIN_SECRET_LENGTH
+            and not value.startswith("/")
+            and self.variables.get(name) != value
+        }
+
+    def marker(self, value: object, *, add: bool) -> int | None:
+        """The number by which all messages refer to an object that is only known by identity."""
+        if add:
+            self._markers.setdefault(id(value), (len(self._markers), value))
+        return self._markers.get(id(value), (None,))[0]
 
     def add_class(self, travelled: type) -> None:
         """Lets results have objects of a class that a call got."""
         self._classes[travelled.__module__, travelled.__qualname__] = travelled
 
     def add_modules(self, names: Iterable[str]) -> None:
-        """Lets results have objects of all classes in modules that a call got."""
+        """Lets results have objects of all classes in the modules and packages that a call got."""
         self._own_modules.update(names)
 
     def find_class(self, module: str, name: str) -> type | None:
@@ -46,5 +74,5 @@ class Environment:
         if found is None:
             return None
         # Modules also have the names of classes that they import.
-        is_own = found.__module__ in self._own_modules
+        is_own = found.__module__.partition(".")[0] in self._own_modules
         return found if is_own or _instances.is_harmless(found) else None

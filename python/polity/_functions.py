@@ -1,62 +1,154 @@
-"""Writes functions and arguments as source text and values, which `_call.py` reads."""
+"""Writes functions and arguments as source text and values, which `_objects.py` reads."""
 
 from __future__ import annotations
 
 import ast
+import contextlib
 import copyreg
 import functools
-import importlib.metadata
 import importlib.util
 import itertools
 import sys
 import types
-from collections.abc import Iterable
-from pathlib import Path
+import warnings
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path, PurePath
 from typing import Any
 
-from . import _script, _source
-from ._environment import INSTALLED_MODULES, Environment
+from . import _attributes, _own_modules, _present, _script, _source
+from ._environment import Environment
 from ._errors import CannotTravelError
-from ._values import NotPlainError, Writer, type_name
+from ._parts import NotPlainError, type_name
+from ._values import Writer
 
 # Instances of other packages have a form that differs between versions.
 _STABLE = sys.stdlib_module_names | {"numpy"}
 _ADVICE = "functions and plain values can: numbers, texts, lists, dictionaries, arrays, tables"
+# The global generators of random numbers. Each task has its own.
+_GLOBAL_GENERATORS = (("random", "_inst"), ("numpy.random.mtrand", "_rand"))
+_GENERATORS = ("Random", "RandomState", "Generator")
+# The attributes from which scipy makes a distribution of several variables again.
+_MULTIVARIATE = {
+    "dirichlet": ("alpha",),
+    "multinomial": ("n", "p"),
+    "multivariate_normal": ("mean", "cov", "allow_singular"),
+}
+# The variables that a module has there by itself.
+_OF_MODULE = ("__name__", "__doc__", "__package__", "__spec__", "__loader__")
+# Names by which a function finds the files of its package.
+_FINDS_FILES = {"resources", "pkgutil", "__file__", "__package__", "__spec__"}
 
 
-def write(value: Any, what: str, environment: Environment | None = None) -> bytes:
+@dataclass(frozen=True)
+class Message:
+    """A value as it travels."""
+
+    content: bytes
+    files: dict[str, Path]
+    """The caller's own modules and their data, by their paths in the working directory there."""
+
+
+def write(
+    value: Any, what: str, environment: Environment | None = None, *, is_shared: bool = False
+) -> Message:
     """The message with a value, in which functions and classes may occur.
 
     `what` names the value in the error about something that cannot travel. The environment where
-    the message will be read gets to know the classes in it.
+    the message will be read gets to know the classes in it. Many tasks get a message that
+    `is_shared`.
     """
-    return _Message(what, environment or Environment()).write(value)
+    return _Message(what, environment or Environment(), is_shared=is_shared).write(value)
+
+
+@dataclass(frozen=True)
+class _Place:
+    """Where the value is that is being written."""
+
+    owner: str
+    """Its name in errors."""
+    is_variable: bool = False
+    module: str = ""
+    """The module that has it. Paths beside that module lead to the working directory there."""
+    is_setting: bool = False
+    """The caller has not named it, so it may not be needed and must not bring secrets along."""
 
 
 class _Message:
-    def __init__(self, owner: str, environment: Environment) -> None:
-        # What is being written, for errors.
-        self._owner = owner
+    def __init__(self, owner: str, environment: Environment, *, is_shared: bool) -> None:
+        self._place = _Place(owner)
         self._environment = environment
-        self._writer = Writer(self._reference)
-        self._sources: dict[str, str] = {}
+        self._is_shared = is_shared
+        self._writer = Writer(self._other)
+        self._own = _own_modules.OwnModules(environment.modules)
         self._definitions: list[Any] = []
         self._numbers: dict[int, int] = {}
         # An object that is gone could leave its id to another one.
         self._objects: list[Any] = []
+        # The functions, classes and whole modules whose use of own modules is still to be followed.
+        self._to_follow: list[Any] = []
+        self._followed: set[int] = set()
+        self._variables_of_modules: dict[tuple[str, str], Any] = {}
+        self._warnings: list[str] = []
 
-    def write(self, value: Any) -> bytes:
+    def write(self, value: Any) -> Message:
         try:
             written = self._writer.json_of(value)
+            while self._to_follow:
+                self._follow(self._to_follow.pop())
         except RecursionError:
             reason = "contains itself, or is nested too deeply"
-            raise CannotTravelError(f"{self._owner} {reason}", _ADVICE) from None
+            raise CannotTravelError(f"{self._place.owner} {reason}", _ADVICE) from None
         except NotPlainError as error:
             raise CannotTravelError(
-                f"{self._owner} has a {error}, which cannot travel", error.instead
+                f"{self._place.owner} has a {error}, which cannot travel", error.instead
             ) from None
-        self._environment.add_modules(self._sources)
-        return self._writer.finish([written, {"dict": [*self._sources.items()]}, self._definitions])
+        for text in self._warnings:
+            warnings.warn(text, RuntimeWarning, stacklevel=4)
+        self._environment.add_modules(self._own.roots)
+        variables = [[module, one] for (module, _), one in self._variables_of_modules.items()]
+        parts = [written, [*self._own.roots], self._definitions, variables]
+        return Message(self._writer.finish(parts), self._own.files())
+
+    def _move(self, place: _Place) -> None:
+        self._place = place
+        self._writer.text = self._text if place.module or place.is_setting else None
+
+    @contextlib.contextmanager
+    def _at(self, **changes: Any) -> Iterator[None]:
+        """Changes the place for a while. After an error it stays, so that the error can name it."""
+        before = self._place
+        self._move(replace(before, **changes))
+        yield
+        self._move(before)
+
+    @functools.cached_property
+    def _secrets(self) -> dict[str, str]:
+        return self._environment.secrets()
+
+    def _text(self, text: str) -> Any:
+        """The JSON of a text in a variable."""
+        for name, secret in self._secrets.items() if self._place.is_setting else ():
+            if secret in text:
+                raise CannotTravelError(
+                    f"{self._place.owner} holds the value of your environment variable {name}",
+                    f"if others may read it, give the executor env={{'{name}': …}}",
+                )
+        module = self._place.module
+        path = _own_modules.path_there(text, module) if text.startswith("/") else None
+        if path is None:
+            return text
+        root = module.partition(".")[0]
+        if path.partition("/")[0] == root:
+            self._own.need(root, self._place.owner, optional=True)
+        return {"path": path}
+
+    def _other(self, value: Any) -> dict[str, int]:
+        """The JSON of a value that is not plain."""
+        if isinstance(value, types.ModuleType):
+            # Nobody knows which of its variables the call will read.
+            self._to_follow.append(value)
+        return self._reference(value)
 
     def _reference(self, value: Any, *, shared: bool = False) -> dict[str, int]:
         """Stands for an object that the message defines once."""
@@ -77,28 +169,127 @@ class _Message:
     def _define(self, value: Any) -> dict[str, Any]:
         """The parts of a definition, as JSON."""
         if isinstance(value, types.ModuleType):
-            self._need_module(value.__name__, value)
+            self._own.need(value.__name__, self._place.owner, module=value)
             return {"kind": "import", "module": value.__name__, "name": ""}
-        found = self._importable(value)
+        found = self._importable(value) or _global_object(value)
         if found is not None:
             return {"kind": "import", "module": found[0], "name": found[1]}
+        if self._own.defines(value):
+            self._to_follow.append(value)
+            where = {"kind": "import", "module": value.__module__, "name": value.__qualname__}
+            return where | self._settings(value, _present.of_definition)
         if isinstance(value, types.FunctionType):
-            return self._function(value)
+            self._to_follow.append(value)
+            return self._function(value) | self._settings(value, _present.of_object)
         if isinstance(value, type):
             self._environment.add_class(value)
             is_named_tuple = value.__bases__ == (tuple,) and hasattr(value, "_field_defaults")
             if is_named_tuple and not _source.has_source(value):
                 return self._named_tuple(value)
-            return self._class(value)
+            self._to_follow.append(value)
+            return self._class(value) | self._settings(value, _present.of_definition)
         return self._instance(value)
 
-    def _variables(self, of: str, values: Iterable[tuple[str, Any]]) -> dict[str, Any]:
-        """The variables that a function or class uses."""
-        before, written = self._owner, []
+    def _settings(self, value: Any, find: _present.Find) -> dict[str, Any]:
+        """What the source of a function or class does not say: the values that it has now."""
+        found = find(value, self._environment.modules)
+        settings = [self._setting(value.__module__, value.__qualname__, *one) for one in found]
+        if not isinstance(value, type):
+            return {"settings": settings}
+        members = self._writer.json_of(_present.members(value))
+        return {"settings": settings, "present": [*vars(value)], "members": members}
+
+    def _setting(self, module: str, of: str, path: list[Any], value: Any) -> list[Any]:
+        """The present value of an attribute, or why it cannot travel: see `_attributes.apply`."""
+        place, kept, modules = self._place, self._writer.mark(), self._own.mark()
+        lists = (self._definitions, self._objects, self._to_follow, self._warnings)
+        lengths = [len(one) for one in lists]
+        try:
+            with self._at(
+                owner=_attributes.label(of, path), is_variable=True, module=module, is_setting=True
+            ):
+                return [path, type(value).__name__, self._shared(value), None]
+        except CannotTravelError as error:
+            advice = "" if error.next == _ADVICE else f"; {error.next}"
+            reason = f"{error.message}{advice}"
+        except NotPlainError as error:
+            reason = f"{self._place.owner} has a {error}, which cannot travel"
+        except RecursionError:
+            reason = f"{self._place.owner} contains itself, or is nested too deeply"
+        for dropped in self._objects[lengths[1] :]:
+            del self._numbers[id(dropped)]
+        for one, length in zip(lists, lengths, strict=True):
+            del one[length:]
+        self._writer.forget(kept)
+        self._own.forget(modules)
+        self._move(place)
+        return [path, type(value).__name__, None, reason]
+
+    def _follow(self, value: Any) -> None:
+        """Adds the variables of own modules that a function or class reads, or all of a module."""
+        if id(value) in self._followed:
+            return
+        self._followed.add(id(value))
+        if isinstance(value, types.ModuleType):
+            for name in list(vars(value)) if self._own.has(value.__name__) else ():
+                self._follow_chain(value, [name])
+        elif isinstance(value, types.FunctionType):
+            self._follow_function(value)
+        for part in _present.code_in(value, self._environment.modules):
+            # The import there defines these, and they need their present values as well.
+            if self._own.defines(part):
+                self._reference(part)
+            else:
+                self._to_follow.append(part)
+
+    def _follow_function(self, function: types.FunctionType) -> None:
+        code, variables = function.__code__, function.__globals__
+        name, package = str(variables.get("__name__")), variables.get("__package__")
+        if name.partition(".")[0] in self._environment.modules:
+            return
+        chains = _source.chains_in(code)
+        if package and name != "__main__" and _uses_its_package(chains, variables):
+            self._own.need(name, function.__qualname__, optional=True)
+        module = sys.modules.get(name) if self._own.has(name) else None
+        if module and code.co_filename == variables.get("__file__") and code.co_name != "<lambda>":
+            # The file travels, so it must still have this function.
+            _source.function_source(function)
+        for kind, first, *rest in chains:
+            if kind == "import":
+                with contextlib.suppress(ImportError):
+                    imported = importlib.util.resolve_name(first, package)
+                    self._follow_chain(sys.modules.get(imported), rest)
+            elif kind == "free":
+                self._follow_chain(_present.closure(function).get(first), rest)
+            elif module is not None:
+                self._follow_chain(module, [first, *rest])
+            else:
+                self._follow_chain(variables.get(first), rest)
+
+    def _follow_chain(self, value: Any, names: list[str]) -> None:
+        """Adds the variable of an own module to which a chain of attributes leads."""
+        for name in [*names, "__dict__"]:
+            if not isinstance(value, types.ModuleType) or not self._own.has(value.__name__):
+                return
+            if name == "__dict__":
+                self._to_follow.append(value)
+            if name.startswith("__") or name not in vars(value):
+                return
+            key, value = (value.__name__, name), vars(value)[name]
+            if key not in self._variables_of_modules and not isinstance(value, types.ModuleType):
+                self._variables_of_modules[key] = self._setting(key[0], key[0], [name], value)
+
+    def _variables(
+        self, of: str, values: Iterable[tuple[str, Any]], module: str | None = None
+    ) -> dict[str, Any]:
+        """The variables that a function or class of a module uses, or the state of an instance."""
+        changes = {} if module is None else {"is_variable": True, "module": module}
+        written = []
         for name, value in values:
-            self._owner = f"{name}, which {of} uses,"
-            written.append([name, self._shared(value)])
-        self._owner = before
+            with self._at(owner=f"{name}, which {of} uses,", **changes):
+                # `_follow` finds the variables that code reads of a module.
+                is_named = module is not None and isinstance(value, types.ModuleType)
+                written.append([name, self._reference(value) if is_named else self._shared(value)])
         return {"dict": written}
 
     def _shared(self, value: Any) -> Any:
@@ -107,36 +298,42 @@ class _Message:
         return self._reference(value, shared=True) if changes else self._writer.json_of(value)
 
     def _function(self, function: types.FunctionType) -> dict[str, Any]:
-        code, name = function.__code__, function.__qualname__
+        code, name, variables = function.__code__, function.__qualname__, function.__globals__
+        # A decorator gives its function the `__module__` of another one.
+        module = str(variables.get("__name__", function.__module__))
         node, source = _source.function_source(function)
-        self._need_modules(name, _source.names_in(code, "IMPORT_NAME"))
-        variables, names = function.__globals__, _source.names_in(code, "LOAD_GLOBAL", "LOAD_NAME")
+        self._own.need_all(_source.names_in(code, "IMPORT_NAME"), name)
+        names = _source.names_in(code, "LOAD_GLOBAL", "LOAD_NAME")
+        used = [(n, variables[n]) for n in names if n in variables and n not in _OF_MODULE]
         cells = zip(code.co_freevars, function.__closure__ or (), strict=True)
+        with self._at(owner=f"a default of {name}", is_variable=True, module=module):
+            defaults = [self._shared(item) for item in function.__defaults__ or ()]
+            named = self._variables(name, (function.__kwdefaults__ or {}).items())
         return {
             "kind": "function",
             "name": name,
             "short_name": code.co_name,
-            "module": function.__module__,
+            "module": module,
             "source": source,
             "file": code.co_filename,
             "line": node.lineno,
-            "uses": self._variables(name, [(n, variables[n]) for n in names if n in variables]),
+            "uses": self._variables(name, used, module),
             "modules": self._submodules(
                 name,
                 [variables.get(n) for n in names],
                 {part for inner in _source.all_codes(code) for part in inner.co_names},
             ),
-            "free": self._variables(name, [(n, cell.cell_contents) for n, cell in cells]),
-            "defaults": {"tuple": [self._shared(item) for item in function.__defaults__ or ()]},
-            "kwdefaults": self._variables(name, (function.__kwdefaults__ or {}).items()),
+            "free": self._variables(name, [(n, cell.cell_contents) for n, cell in cells], ""),
+            "defaults": {"tuple": defaults},
+            "kwdefaults": named,
         }
 
     def _class(self, value: type) -> dict[str, Any]:
         name, variables = value.__qualname__, vars(sys.modules[value.__module__])
         node, source, file = _source.class_source(value)
-        self._need_modules(name, _script.imported(node))
-        names = {part.id for part in ast.walk(node) if isinstance(part, ast.Name)} - {name}
-        used = [(name, variables[name]) for name in sorted(names) if name in variables]
+        imported, names, attributes = _names_in_class(node)
+        self._own.need_all(imported, name)
+        used = [(n, variables[n]) for n in names if n in variables and n not in _OF_MODULE]
         return {
             "kind": "class",
             "name": name,
@@ -144,12 +341,8 @@ class _Message:
             "source": source,
             "file": file,
             "line": _source.first_line(node),
-            "uses": self._variables(name, used),
-            "modules": self._submodules(
-                name,
-                [variable for _, variable in used],
-                {part.attr for part in ast.walk(node) if isinstance(part, ast.Attribute)},
-            ),
+            "uses": self._variables(name, used, value.__module__),
+            "modules": self._submodules(name, [variable for _, variable in used], attributes),
         }
 
     def _submodules(self, of: str, packages: Iterable[Any], names: set[str]) -> list[str]:
@@ -165,7 +358,7 @@ class _Message:
             for module in loaded
             if module.startswith(root) and names.issuperset(module[len(root) :].split("."))
         )
-        self._need_modules(of, found)
+        self._own.need_all(found, of)
         return found
 
     def _named_tuple(self, value: Any) -> dict[str, Any]:
@@ -180,16 +373,32 @@ class _Message:
 
     def _instance(self, value: Any) -> dict[str, Any]:
         """What `pickle` would store of an object."""
-        kind = type(value)
+        kind, owner = type(value), self._place.owner
+        package = kind.__module__.partition(".")[0]
         refusal = CannotTravelError(
-            f"{self._owner} is a {type_name(value)}, which cannot travel", _ADVICE
+            f"{owner} is a {type_name(value)}, which cannot travel", _ADVICE
         )
-        if self._importable(kind) and kind.__module__.partition(".")[0] not in _STABLE:
+        family = kind.__name__.removesuffix("_frozen") if package == "scipy" else None
+        if family not in _MULTIVARIATE and self._importable(kind) and package not in _STABLE:
             raise refusal
-        if isinstance(value, functools._lru_cache_wrapper):
+        if self._is_shared and package in ("random", "numpy") and kind.__name__ in _GENERATORS:
+            self._warnings.append(
+                f"{owner} is a generator of random numbers, so every task draws the same numbers "
+                "from its copy. Make the generator inside the function, or pass each call its own"
+            )
+        parts: Any
+        if family in _MULTIVARIATE:
+            given = [getattr(value, name) for name in _MULTIVARIATE[family]]
+            make = vars(sys.modules["scipy.stats"])[family]
+            parts = (make, given, None)
+            if _global_object(value.random_state) is None:
+                parts = (make, [*given, value.random_state])
+        elif isinstance(value, PurePath):
+            parts = (kind, [str(value)]) if package == "pathlib" else value.__reduce__()
+        elif isinstance(value, functools._lru_cache_wrapper):
             known: Any = value.cache_parameters()
             arguments = (value.__wrapped__, known["maxsize"], known["typed"], functools._CacheInfo)
-            parts: Any = (kind, arguments)
+            parts = (kind, arguments)
         else:
             try:
                 reduce = copyreg.dispatch_table.get(kind)
@@ -202,7 +411,11 @@ class _Message:
         make, arguments, state, items, pairs = (*parts, None, None, None)[:5]
         json_of = self._writer.json_of
         has_names = type(state) is dict and all(type(name) is str for name in state)
-        return {
+        # Code recognises an object such as `MISSING = object()` by its identity.
+        is_marker = make is getattr(copyreg, "__newobj__") and len(arguments) == 1  # noqa: B009
+        is_marker = is_marker and not (state or items or pairs)
+        marker = self._environment.marker(value, add=self._place.is_variable) if is_marker else None
+        return ({} if marker is None else {"marker": marker}) | {
             "kind": "instance",
             "make": json_of((make, tuple(arguments))),
             "state": self._variables(f"a {type_name(value)}", state.items())
@@ -230,55 +443,30 @@ class _Message:
                 return candidate, path
         return None
 
-    def _need_modules(self, of: str, names: Iterable[str]) -> None:
-        before, self._owner = self._owner, of
-        for name in sorted(names):
-            self._need_module(name, None)
-        self._owner = before
 
-    def _need_module(
-        self, name: str, module: types.ModuleType | None, *, optional: bool = False
-    ) -> None:
-        """Makes sure that a module can be imported there."""
-        root = name.partition(".")[0]
-        if root in self._environment.modules or root in self._sources:
-            return
-        try:
-            spec = importlib.util.find_spec(root)
-        except (ImportError, ValueError):
-            spec = None
-        origin = (spec and spec.origin) or getattr(module, "__file__", None)
-        if spec is None and origin is None:
-            # The function may handle that a module is missing.
-            return
-        path = Path(str(origin))
-        if path.suffix != ".py" or _is_installed(path):
-            if optional:
-                return
-            have = ", ".join(sorted(INSTALLED_MODULES))
-            message = f"{self._owner} needs the module {root}, which the interpreter lacks"
-            package = importlib.metadata.packages_distributions().get(root, [root])[0]
-            raise CannotTravelError(
-                message,
-                f"a package in pure Python can travel: polity.Executor(requirements=['{package}'])"
-                f"\n  always there are the standard library and {have}",
-            )
-        # A package travels whole.
-        files = {root: path}
-        if path.name == "__init__.py":
-            for file in path.parent.rglob("*.py"):
-                parts = [root, *file.relative_to(path.parent).with_suffix("").parts]
-                files[".".join(parts).removesuffix(".__init__")] = file
-        self._sources |= {
-            module: file.read_text(encoding="utf-8") for module, file in files.items()
-        }
-        for file in files.values():
-            tree = _script.parse(file)
-            needed = _script.surely_imported(tree)
-            self._need_modules(str(file), needed)
-            for other in sorted(_script.imported(tree) - needed):
-                self._need_module(other, None, optional=True)
+def _global_object(value: Any) -> tuple[str, str] | None:
+    """The module and name of an object that exists there, too, but does not know its own name."""
+    for module, name in _GLOBAL_GENERATORS:
+        if module in sys.modules and vars(sys.modules[module]).get(name) is value:
+            return module, name
+    if type(value).__module__.startswith("scipy.stats."):
+        families = vars(sys.modules["scipy.stats"])
+        return next((("scipy.stats", name) for name in families if families[name] is value), None)
+    return None
 
 
-def _is_installed(path: Path) -> bool:
-    return bool({"site-packages", "dist-packages"} & set(path.parts))
+@functools.lru_cache(maxsize=256)
+def _names_in_class(node: ast.ClassDef) -> tuple[set[str], list[str], set[str]]:
+    """The modules that a class imports, and the names of the variables and attributes in it."""
+    names = {part.id for part in ast.walk(node) if isinstance(part, ast.Name)} - {node.name}
+    attributes = {part.attr for part in ast.walk(node) if isinstance(part, ast.Attribute)}
+    return _script.imported(node), sorted(names), attributes
+
+
+def _uses_its_package(chains: list[tuple[str, ...]], variables: dict[str, Any]) -> bool:
+    """Whether a function imports from its package, or looks for files in it."""
+    for kind, first, *rest in chains:
+        origin = getattr(variables.get(first), "__module__", None) if kind == "global" else first
+        if {first, *rest} & _FINDS_FILES or str(origin).startswith((".", "importlib.", "pkgutil")):
+            return True
+    return False

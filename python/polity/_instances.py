@@ -2,7 +2,7 @@
 
 Results come from machines of strangers. So an object is made from its fields without its
 constructor, and only if nothing runs when it vanishes. This file also travels to those machines, so
-it imports nothing of this package.
+it imports only `_parts.py` of this package.
 """
 
 from __future__ import annotations
@@ -10,16 +10,26 @@ from __future__ import annotations
 import collections
 import enum
 import importlib
+import re
 import sys
 import types
 from collections.abc import Callable, Iterator, KeysView, Mapping, ValuesView
 from typing import Any
+
+if __package__:
+    from . import _parts as check
+else:
+    import _polity_parts as check  # type: ignore[no-redef]
 
 # CPython's `Py_TPFLAGS_HEAPTYPE`: the type was not compiled into the interpreter.
 _HEAP_TYPE = 1 << 9
 # Objects of classes that are made from these have the same content.
 _CONTENTS = (tuple, list, dict, set, frozenset, int, float, complex, str, bytes)
 _FACTORIES = {kind.__name__: kind for kind in (bool, bytearray, *_CONTENTS)}
+# A flag with more bits than this and than all of its members takes long to get its name.
+_MAX_FLAG_BITS = 128
+ZONE_NAME = r"(?!dateutil/)[A-Za-z][\w+:-]{0,31}(/[\w+-]{1,32}){0,3}"
+"""Time zones are found as files, and pandas takes any path after `dateutil/`."""
 
 NameClass = Callable[[type], tuple[str, str] | None]
 """The module and name by which the other side finds a class."""
@@ -77,14 +87,20 @@ def make(find_class: FindClass, module: str, name: str, content: Any, attributes
     if kind is None or hasattr(kind, "__del__") or issubclass(kind, collections.defaultdict):
         raise ValueError(f"no class {module}.{name} is here that a result can have")
     if issubclass(kind, enum.Flag):
-        return kind(int(content))
+        bits = [member.value.bit_length() for member in kind.__members__.values()]
+        if check.checked(content, int).bit_length() > max([_MAX_FLAG_BITS, *bits]):
+            raise ValueError(f"malformed {name}")
+        return kind(content)
     if issubclass(kind, enum.Enum):
-        return kind.__members__[content]
+        return kind.__members__[check.checked(content, str)]
     base: Any = _base(kind)
     expected = list if issubclass(base, BaseException) else base if base in _CONTENTS else None
     if (expected and type(content) is not expected) or type(attributes) is not dict:
         raise ValueError(f"malformed {name}")
+    check.items([*attributes], str)
     if issubclass(base, BaseException):
+        check_error_arguments(base, content)
+        check.items(attributes.get("__notes__", []), str)
         made = base.__new__(kind, *content)
         base.__init__(made, *content)
     elif base in _CONTENTS:
@@ -102,6 +118,13 @@ def make(find_class: FindClass, module: str, name: str, content: Any, attributes
         else:
             made.__dict__[attribute] = attributes[attribute]
     return made
+
+
+def check_error_arguments(kind: type, arguments: list[Any]) -> None:
+    """Checks the arguments of the built-in errors that copy a sequence, which could be a range."""
+    copies = {"SyntaxError", "BaseExceptionGroup"} & {base.__name__ for base in kind.__mro__}
+    if copies and len(arguments) == 2:
+        check.checked(arguments[1], tuple, list)
 
 
 def _base(kind: type) -> type:
@@ -153,40 +176,61 @@ def _import(module: str, name: str) -> Any:
     return getattr(importlib.import_module(module), name)
 
 
-def _checked(parts: Any, kind: type) -> Any:
-    if type(parts) is not kind:
-        raise ValueError(f"a {type(parts).__name__} where a {kind.__name__} belongs")
-    return parts
+def zone_name(name: Any) -> str:
+    """The name of a time zone, if it is one."""
+    if not re.fullmatch(ZONE_NAME, check.checked(name, str)):
+        raise ValueError("malformed time zone")
+    return str(name)
 
 
-def _time(kind: str, text: str, fold: int, zone: Any) -> Any:
+def _time(kind: str, parts: Any) -> Any:
+    text, fold, zone = check.fields(parts, str, int, object)
     return _import("datetime", kind).fromisoformat(text).replace(fold=fold, tzinfo=zone)
 
 
+def _fraction(parts: Any) -> Any:
+    numerator, denominator = check.fields(parts, int, int)
+    if denominator < 1:
+        raise ValueError("malformed Fraction")
+    # The constructor would reduce it once more, in quadratic time.
+    made = _import("fractions", "Fraction")()
+    made._numerator, made._denominator = numerator, denominator
+    return made
+
+
+def _defaultdict(parts: Any) -> Any:
+    factory, content = check.fields(parts, (str, check.NONE), dict)
+    return collections.defaultdict(None if factory is None else _FACTORIES[factory], content)
+
+
+def _of_text(module: str, name: str) -> Callable[[Any], Any]:
+    return lambda parts: _import(module, name)(check.checked(parts, str))
+
+
 _STANDARD: dict[str, Callable[[Any], Any]] = {
-    "decimal.Decimal": lambda parts: _import("decimal", "Decimal")(parts),
-    "fractions.Fraction": lambda parts: _import("fractions", "Fraction")(*parts),
-    "uuid.UUID": lambda parts: _import("uuid", "UUID")(hex=parts),
-    "zoneinfo.ZoneInfo": lambda parts: _import("zoneinfo", "ZoneInfo")(parts),
-    "pathlib.PosixPath": lambda parts: _import("pathlib", "Path")(parts),
-    "pathlib.PurePosixPath": lambda parts: _import("pathlib", "PurePosixPath")(parts),
-    "pathlib.PureWindowsPath": lambda parts: _import("pathlib", "PureWindowsPath")(parts),
-    "datetime.datetime": lambda parts: _time("datetime", *parts),
-    "datetime.time": lambda parts: _time("time", *parts),
-    "collections.deque": lambda parts: collections.deque(_checked(parts[0], list), parts[1]),
-    "collections.OrderedDict": lambda parts: collections.OrderedDict(_checked(parts, dict)),
-    "collections.Counter": lambda parts: collections.Counter(_checked(parts, dict)),
-    "collections.defaultdict": lambda parts: collections.defaultdict(
-        parts[0] and _FACTORIES[parts[0]], _checked(parts[1], dict)
+    "decimal.Decimal": _of_text("decimal", "Decimal"),
+    "fractions.Fraction": _fraction,
+    "uuid.UUID": _of_text("uuid", "UUID"),
+    "zoneinfo.ZoneInfo": lambda parts: _import("zoneinfo", "ZoneInfo")(zone_name(parts)),
+    "pathlib.PosixPath": _of_text("pathlib", "Path"),
+    "pathlib.PurePosixPath": _of_text("pathlib", "PurePosixPath"),
+    "pathlib.PureWindowsPath": _of_text("pathlib", "PureWindowsPath"),
+    "datetime.datetime": lambda parts: _time("datetime", parts),
+    "datetime.time": lambda parts: _time("time", parts),
+    "collections.deque": lambda parts: collections.deque(
+        *check.fields(parts, list, (int, check.NONE))
     ),
-    "types.SimpleNamespace": lambda parts: types.SimpleNamespace(**parts),
+    "collections.OrderedDict": lambda parts: collections.OrderedDict(check.checked(parts, dict)),
+    "collections.Counter": lambda parts: collections.Counter(check.checked(parts, dict)),
+    "collections.defaultdict": _defaultdict,
+    "types.SimpleNamespace": lambda parts: types.SimpleNamespace(**check.checked(parts, dict)),
 }
 
 
 def read(tag: str, parts: Any, find_class: FindClass) -> Any:
     """The object that a tag and its parts stand for."""
     if tag == "instance":
-        return make(find_class, *parts)
+        return make(find_class, *check.fields(parts, str, str, object, dict))
     if tag not in _STANDARD:
         raise ValueError(f"unknown value: {tag}")
     return _STANDARD[tag](parts)

@@ -15,6 +15,7 @@ import subprocess
 import sys
 import threading
 import time
+import weakref
 from collections.abc import Iterator
 from pathlib import Path
 from typing import IO, Any
@@ -85,10 +86,8 @@ class Node:
         self._idle: list[http.client.HTTPConnection] = []
         self._token = ""
         self._address = ""
-
-    def __del__(self) -> None:
-        for connection in self._idle:
-            connection.close()
+        # In a cycle of references, `__del__` could run after the sockets' own, which warn.
+        weakref.finalize(self, _close_all, self._idle).atexit = False
 
     def request(self, method: str, path: str, body: Any = None) -> Any:
         """Sends a request, and returns its answer: JSON, or else bytes.
@@ -278,6 +277,11 @@ def refusal(content: bytes, status: int) -> NodeError:
         return NodeError(error["code"], message, error.get("next"))
     except (ValueError, KeyError, TypeError):
         return NodeError("unknown", f"the node answered with status {status}")
+
+
+def _close_all(connections: list[http.client.HTTPConnection]) -> None:
+    for connection in connections:
+        connection.close()
 
 
 def _cut(error: Exception) -> NodeError:

@@ -22,6 +22,8 @@ from ._errors import CannotTravelError
 _FUTURE = functools.reduce(
     operator.or_, (getattr(__future__, name).compiler_flag for name in __future__.all_feature_names)
 )
+_LOADS_VARIABLE = re.compile(r"LOAD_(GLOBAL|NAME|DEREF|FAST)")
+_USES_ATTRIBUTE = ("LOAD_ATTR", "LOAD_METHOD", "STORE_ATTR")
 
 
 def all_codes(code: types.CodeType) -> Iterator[types.CodeType]:
@@ -37,6 +39,51 @@ def names_in(code: types.CodeType, *steps: str) -> list[str]:
     """The names in some steps of a function, and of the functions inside of it."""
     all_steps = (step for part in all_codes(code) for step in dis.get_instructions(part))
     return sorted({step.argval for step in all_steps if step.opname in steps and step.argval})
+
+
+@functools.lru_cache(maxsize=1024)
+def chains_in(code: types.CodeType) -> list[tuple[str, ...]]:
+    """The chains of attributes that a function reads, such as `("global", "config", "RATE")`.
+
+    A chain begins with `global` or `free` and a variable, or with `import` and a module.
+    """
+    chains: set[tuple[str, ...]] = set()
+    local: dict[str, tuple[str, ...]] = {name: ("free", name) for name in code.co_freevars}
+    for part in all_codes(code):
+        steps = [step for step in dis.get_instructions(part) if step.opname != "EXTENDED_ARG"]
+        local |= _imported_names(steps)
+        for place, step in enumerate(steps):
+            if not _LOADS_VARIABLE.search(step.opname):
+                continue
+            # Later versions of Python load two variables in one step.
+            *others, name = step.argval if isinstance(step.argval, tuple) else (step.argval,)
+            if step.opname.startswith("LOAD"):
+                chains.update(local[other] for other in others if other in local)
+            is_global = step.opname in ("LOAD_GLOBAL", "LOAD_NAME") and name not in local
+            start = ("global", name) if is_global else local.get(name)
+            if start is not None:
+                following = (steps[later] for later in range(place + 1, len(steps)))
+                reads = itertools.takewhile(lambda one: one.opname in _USES_ATTRIBUTE, following)
+                chains.add((*start, *(read.argval for read in reads)))
+    return sorted(chains)
+
+
+def _imported_names(steps: list[dis.Instruction]) -> dict[str, tuple[str, ...]]:
+    """The variables that the imports in a function set, with their chains."""
+    found: dict[str, tuple[str, ...]] = {}
+    module: tuple[str, ...] = ()
+    chain, has_names = module, False
+    for place, step in enumerate(steps):
+        if step.opname == "IMPORT_NAME":
+            level, has_names = steps[place - 2].argval, bool(steps[place - 1].argval)
+            name = step.argval if has_names else step.argval.partition(".")[0]
+            chain = module = ("import", "." * level + name)
+        elif step.opname == "IMPORT_FROM":
+            chain = (*(module if has_names else chain), step.argval)
+        elif step.opname.startswith("STORE_") and chain:
+            found[step.argval[0] if isinstance(step.argval, tuple) else step.argval] = chain
+            chain = ()
+    return found
 
 
 @functools.lru_cache(maxsize=64)

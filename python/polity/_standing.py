@@ -5,8 +5,8 @@ from __future__ import annotations
 import threading
 import time
 import uuid
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Sequence
+from typing import Any, Protocol
 
 from ._errors import NodeError, PolityError
 from ._node import LineStream, Node
@@ -18,7 +18,15 @@ _PAUSE_SECONDS = 1
 # The part of its life in which an order takes tasks. They have the rest to end.
 _OPEN_SHARE = 0.5
 
-OnResult = Callable[[Result], None]
+
+class Listener(Protocol):
+    """Waits for one task."""
+
+    def start(self) -> None:
+        """A node has started the task. This can happen several times."""
+
+    def complete(self, result: Result) -> None:
+        """Enough replicas agree on the task, or it has no result."""
 
 
 class StandingOrder:
@@ -33,7 +41,9 @@ class StandingOrder:
         life_seconds = ordered["expires"] / 1000 - time.time()
         self._open_until = time.monotonic() + life_seconds * _OPEN_SHARE
         self._lock = threading.Lock()
-        self._waiting: dict[int, OnResult] = {}
+        self._waiting: dict[int, Listener] = {}
+        # The tasks that have not ended, and whose results nobody needs.
+        self._abandoned: set[int] = set()
         self._added = 0
         self.is_usable = True
         """Whether its tasks are those that were added here. After a lost answer nobody knows."""
@@ -45,16 +55,18 @@ class StandingOrder:
         self._follower.start()
 
     def takes_tasks(self) -> bool:
-        """Whether tasks that are added now have enough time."""
-        return self.is_usable and time.monotonic() < self._open_until
+        """Whether tasks that are added now have enough time, and wait for few useless ones."""
+        is_useful = len(self._abandoned) <= len(self._waiting)
+        return self.is_usable and is_useful and time.monotonic() < self._open_until
 
     def add(
         self,
         arguments: list[str],
         inputs: dict[str, str],
-        tasks: list[tuple[dict[str, Any], OnResult]],
-    ) -> None:
-        """Adds tasks that have some arguments and files in common.
+        tasks: Sequence[tuple[dict[str, Any], Listener]],
+        environment: dict[str, str] | None = None,
+    ) -> int:
+        """Adds tasks that have some arguments and files in common. Returns the first one's index.
 
         Only one thread may call this at a time.
         """
@@ -65,6 +77,7 @@ class StandingOrder:
         request = {
             "arguments": arguments,
             "inputs": inputs,
+            "environment": environment or {},
             "first": first,
             "tasks": [task for task, _ in tasks],
         }
@@ -78,6 +91,24 @@ class StandingOrder:
                     self._waiting.pop(first + place, None)
             raise
         self._added += len(tasks)
+        return first
+
+    def abandon(self, task: int) -> None:
+        """Stops waiting for a task. The API can only cancel a whole job."""
+        with self._lock:
+            if self._waiting.pop(task, None) is not None:
+                self._abandoned.add(task)
+
+    def cancel_if_abandoned(self) -> bool:
+        """Cancels the job if only abandoned tasks are left. Returns whether it has such tasks."""
+        with self._lock:
+            if self._waiting or not self._abandoned:
+                return bool(self._abandoned)
+            self._abandoned.clear()
+            self.is_usable = False
+        # Tasks on which the nodes have agreed stay in the receipt.
+        self._node.request("DELETE", f"/v1/jobs/{self.job}")
+        return False
 
     def close(self) -> None:
         """Lets the job finish once its tasks have ended."""
@@ -103,8 +134,9 @@ class StandingOrder:
             with self._lock:
                 self.is_usable = False
                 lost, self._waiting = self._waiting, {}
-            for task, done in lost.items():
-                done(Result(self._node, task, f"task {task}", None, why))
+                self._abandoned.clear()
+            for task, listener in lost.items():
+                listener.complete(Result(self._node, task, f"task {task}", None, why))
 
     def _read_events(self) -> str:
         """Handles events until the order has ended. Returns why they stopped before."""
@@ -134,7 +166,11 @@ class StandingOrder:
 
     def _handle(self, event: dict[str, Any]) -> None:
         kind = event["event"]
-        if kind == "agreed":
+        if kind == "started":
+            listener = self._waiting.get(event["task"])
+            if listener is not None:
+                listener.start()
+        elif kind == "agreed":
             self._end(event["outcome"]["task"], event["outcome"], "")
         elif kind == "unsettled":
             self._end(event["task"], None, reason_text(event["why"]))
@@ -144,7 +180,8 @@ class StandingOrder:
 
     def _end(self, task: int, outcome: dict[str, Any] | None, why: str) -> None:
         with self._lock:
-            done = self._waiting.pop(task, None)
+            listener = self._waiting.pop(task, None)
+            self._abandoned.discard(task)
         # After a new start the stream repeats earlier events.
-        if done is not None:
-            done(Result(self._node, task, f"task {task}", outcome, why))
+        if listener is not None:
+            listener.complete(Result(self._node, task, f"task {task}", outcome, why))

@@ -7,12 +7,16 @@ import re
 from typing import Any
 
 if __package__:
-    from . import _values as values
+    from . import _instances as instances
+    from . import _parts as check
 else:
-    import _polity_values as values  # type: ignore[no-redef]
+    import _polity_instances as instances  # type: ignore[no-redef]
+    import _polity_parts as check  # type: ignore[no-redef]
 
-# The types of what describes a column.
-_PARTS = ("list", "ndarray", "str", "bool")
+TAGS = ("table", "index", "timestamp", "duration", "missing")
+# pandas parses many other forms of times, slowly.
+_TIMESTAMP = r"-?\d{1,12}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d{1,9})?"
+_FREQUENCY = r"-?\d{0,12}[A-Za-z]{1,4}(-\w{1,5}){0,3}"
 # The types of columns in which each value can be missing: `Int64`, `boolean`.
 _NULLABLE = r"U?Int(8|16|32|64)|Float(32|64)|boolean"
 
@@ -38,6 +42,7 @@ def parts_of(value: Any) -> tuple[str, Any] | None:
 
 def read(tag: str, parts: Any) -> Any:
     """The object that a tag and its parts stand for."""
+    import numpy
     import pandas
 
     if tag == "table":
@@ -45,28 +50,33 @@ def read(tag: str, parts: Any) -> Any:
     if tag == "index":
         return _index(parts)
     if tag == "timestamp":
-        text, zone = parts
+        text, zone = check.fields(parts, str, (str, check.NONE))
+        if not re.fullmatch(_TIMESTAMP, text):
+            raise ValueError("malformed timestamp")
         time = pandas.Timestamp(text)
-        return time if zone is None else time.tz_localize("UTC").tz_convert(zone)
+        return time if zone is None else _in_zone(time, zone)
     if tag == "duration":
-        return pandas.Timedelta(*parts)
-    return {"NaT": pandas.NaT, "<NA>": pandas.NA}[parts]
+        return pandas.Timedelta(*check.fields(parts, numpy.timedelta64))
+    return {"NaT": pandas.NaT, "<NA>": pandas.NA}[check.checked(parts, str)]
 
 
 def _table_parts(table: Any) -> list[Any]:
-    """A table or series: its index, its columns or name, and the values."""
+    """A table or series: its index, its columns or name, the values, and its `attrs`."""
+    attrs = dict(table.attrs)
     if table.ndim == 1:
-        return [_index_parts(table.index), table.name, _column_parts(table)]
+        return [_index_parts(table.index), table.name, _column_parts(table), attrs]
     columns = [_column_parts(table.iloc[:, place]) for place in range(table.shape[1])]
-    return [_index_parts(table.index), _index_parts(table.columns), columns]
+    return [_index_parts(table.index), _index_parts(table.columns), columns, attrs]
 
 
 def _index_parts(index: Any) -> list[Any]:
-    names = list(index.names)
-    if type(index).__name__ == "RangeIndex":
-        return [names, index.start, index.stop, index.step]
-    levels = [_column_parts(index.get_level_values(place)) for place in range(len(names))]
-    return [names, levels, getattr(index, "freqstr", None)]
+    """The kind of an index, its names and its content."""
+    kind, names = type(index).__name__, list(index.names)
+    if kind == "RangeIndex":
+        return ["range", names, range(index.start, index.stop, index.step)]
+    if kind == "MultiIndex":
+        return ["levels", names, [[*map(_column_parts, index.levels)], [*index.codes]]]
+    return ["values", names, [_column_parts(index), getattr(index, "freqstr", None)]]
 
 
 def _zone_name(zone: Any) -> str:
@@ -75,20 +85,20 @@ def _zone_name(zone: Any) -> str:
 
     name = str(zone)
     try:
-        pandas.Timestamp(0, tz=name)
+        pandas.Timestamp(0, tz=instances.zone_name(name))
     except (LookupError, ValueError, TypeError):
         advice = "convert its times to UTC or to a named zone, such as Europe/Berlin"
-        raise values.NotPlainError(f"time zone {name}", advice) from None
+        raise check.NotPlainError(f"time zone {name}", advice) from None
     return name
 
 
 def _column_parts(column: Any) -> Any:
     """The values of a column: an array, or a list that begins with the type of the column."""
     dtype, name, column = column.dtype, str(column.dtype), column.array
-    if hasattr(dtype, "char") and values.has_plain_items(dtype):
+    if hasattr(dtype, "char") and check.has_plain_items(dtype):
         return column.to_numpy()
     if name in ("object", "str"):
-        return [name == "object", column.tolist()]
+        return [name, column.tolist()]
     if name == "string":
         texts = column.astype(object)
         texts[column.isna()] = None
@@ -102,73 +112,130 @@ def _column_parts(column: Any) -> Any:
         return ["zone", _zone_name(dtype.tz), column.tz_convert(None).to_numpy()]
     if name.startswith("interval"):
         return ["interval", _column_parts(column.left), _column_parts(column.right), column.closed]
-    raise values.NotPlainError(
+    raise check.NotPlainError(
         f"column of pandas with the type {name}", "change its type, for example: .astype(str)"
     )
 
 
+def _in_zone(times: Any, zone: Any) -> Any:
+    return times.tz_localize("UTC").tz_convert(instances.zone_name(zone))
+
+
+def _vector(array: Any, kinds: str) -> Any:
+    """An array with one dimension, and with items of one of these kinds."""
+    import numpy
+
+    if check.checked(array, numpy.ndarray).ndim != 1 or array.dtype.kind not in kinds:
+        raise ValueError("malformed column")
+    return array
+
+
 def _column(parts: Any) -> Any:
-    """What pandas makes a column or an index of."""
+    """The values of a column, as an array of numpy or pandas."""
+    import numpy
     import pandas
 
-    if not isinstance(parts, list):
-        parts = [None, parts]
-    kind, content, *rest = parts
-    # Other sequences can be long and take few bytes.
-    if any(type(part).__name__ not in _PARTS for part in [content, *rest]):
-        raise ValueError("malformed column")
-    if kind is None:
-        return content
-    if kind is True:
-        return pandas.Series(content, dtype=object)
-    if kind is False:
+    if type(parts) is not list:
+        return _vector(parts, "biufcmMSU")
+    kind, *rest = parts
+    if check.checked(kind, str) == "object":
+        (content,) = check.fields(rest, list)
+        # Other ways to make the array look into items that are sequences.
+        return numpy.fromiter(content, object, len(content))
+    if kind in ("str", "string"):
+        texts = check.items(*check.fields(rest, list), str, float, check.NONE)
         # The type of text differs between versions of pandas.
-        return pandas.Series(content, dtype=pandas.Series([""]).dtype)
-    if kind == "string":
-        return pandas.array(content, dtype=kind)
+        dtype = pandas.Series([""]).dtype if kind == "str" else kind
+        return pandas.Series(texts, dtype=dtype).values
     if kind == "category":
-        categories, ordered = rest
-        return pandas.Categorical.from_codes(content, pandas.Index(_column(categories)), ordered)
+        codes, inner, ordered = check.fields(rest, object, object, bool)
+        categories = _labels(inner)
+        # The constructor hashes the categories, which a stranger can make take quadratic time.
+        dtype = pandas.CategoricalDtype._from_fastpath(categories, ordered)
+        codes = check.positions(codes, -1, len(categories))
+        return pandas.Categorical.from_codes(codes, dtype=dtype)
     if kind == "zone":
-        return pandas.DatetimeIndex(rest[0]).tz_localize("UTC").tz_convert(content)
+        zone, times = check.fields(rest, str, object)
+        return _in_zone(pandas.DatetimeIndex(_vector(times, "M")), zone).array
     if kind == "interval":
-        sides = [pandas.Index(_column(side)) for side in (content, rest[0])]
-        return pandas.IntervalIndex.from_arrays(*sides, closed=rest[1])
+        left, right, closed = check.fields(rest, object, object, str)
+        sides = [_labels(left), _labels(right)]
+        if any(side.dtype.kind not in "iufmM" for side in sides):
+            raise ValueError("malformed intervals")
+        return pandas.arrays.IntervalArray.from_arrays(*sides, closed=closed)
     if not re.fullmatch(_NULLABLE, kind):
         raise ValueError(f"unknown type of column: {kind}")
-    column = pandas.array(content, dtype=kind)
-    column[rest[0]] = pandas.NA
+    content, missing = check.fields(rest, object, object)
+    column = pandas.array(_vector(content, "biuf"), dtype=kind)
+    column[_vector(missing, "b")] = pandas.NA
     return column
 
 
-def _index(parts: list[Any]) -> Any:
+def _type_of(column: Any) -> Any:
+    """The type to ask for, because pandas would otherwise take objects for texts or times."""
+    return object if column.dtype == object else None
+
+
+def _labels(parts: Any) -> Any:
     import pandas
 
-    names, *rest = parts
-    if len(rest) == 3:
-        return pandas.RangeIndex(*rest, name=names[0])
-    levels = [pandas.Index(_column(level)) for level in rest[0]]
-    if len(levels) == 1:
-        if rest[1] is not None:
-            # Versions of pandas have different names for some frequencies.
-            with contextlib.suppress(ValueError):
-                levels[0].freq = rest[1]
-        return levels[0].rename(names[0])
-    return pandas.MultiIndex.from_arrays(levels, names=names)
+    column = _column(parts)
+    return pandas.Index(column, dtype=_type_of(column), tupleize_cols=False)
 
 
-def _table(parts: list[Any]) -> Any:
+def _index(parts: Any) -> Any:
     import pandas
 
-    index, labels = _index(parts[0]), parts[1]
-    is_table = isinstance(labels, list)
-    columns = [_column(column) for column in (parts[2] if is_table else [parts[2]])]
+    kind, names, content = check.fields(parts, str, list, object)
+    if kind == "levels":
+        inner, codes = check.fields(content, list, list)
+        levels = [_labels(level) for level in inner]
+        for level, own in zip(levels, codes, strict=True):
+            if len(check.positions(own, -1, len(level))) != len(codes[0]):
+                raise ValueError("the levels of an index differ in length")
+        # The check of pandas would hash the levels.
+        return pandas.MultiIndex(levels, codes, names=names, verify_integrity=False)
+    (name,) = names
+    if kind == "range":
+        return pandas.RangeIndex.from_range(check.checked(content, range), name=name)
+    column, frequency = check.fields(content, object, (str, check.NONE))
+    index = _labels(column)
+    if frequency is not None and re.fullmatch(_FREQUENCY, frequency):
+        index = _with_frequency(index, frequency)
+    index.name = name
+    return index
+
+
+def _with_frequency(index: Any, frequency: str) -> Any:
+    """An index of times with its frequency, if it has it. To assign one would hash the times."""
+    import pandas
+
+    make = {"M": pandas.date_range, "m": pandas.timedelta_range}[index.dtype.kind]
+    # Versions of pandas have different names for some frequencies.
+    with contextlib.suppress(ValueError):
+        if len(index) == 0:
+            return type(index)(index, freq=frequency)
+        regular = make(index[0], periods=len(index), freq=frequency, unit=index.unit)
+        if regular.equals(index):
+            return regular
+    return index
+
+
+def _table(parts: Any) -> Any:
+    import pandas
+
+    rows, labels, content, attrs = check.fields(parts, list, object, object, dict)
+    index, is_table = _index(rows), type(labels) is list
+    columns = [_column(part) for part in (check.checked(content, list) if is_table else [content])]
     # pandas would repeat a single value for the whole index.
     if any(len(column) != len(index) for column in columns):
         raise ValueError("a column is not as long as its table")
-    series = [pandas.Series(getattr(column, "array", column), index=index) for column in columns]
-    if not is_table:
-        return series[0].rename(labels)
-    table = pandas.DataFrame(dict(enumerate(series)), index=index)
-    table.columns = _index(labels)
+    series = [pandas.Series(column, dtype=_type_of(column)) for column in columns]
+    if is_table:
+        table = pandas.DataFrame(dict(enumerate(series)), index=pandas.RangeIndex(len(index)))
+        table.columns = _index(labels)
+    else:
+        table = series[0]
+        table.name = labels
+    table.index, table.attrs = index, attrs
     return table

@@ -1,7 +1,7 @@
 """Plain values as bytes: one line of JSON, and after it the content of arrays and byte strings.
 
 Reading them runs no code, because results come from machines of strangers. This file also travels
-to those machines, so it imports only `_tables.py` of this package, which travels with it.
+to those machines, so it imports only modules of this package that travel with it.
 
 Every object in the JSON is a tag with one name: `{"tuple": [1, 2]}`. Lists, texts, floats, integers
 of usual size, True, False and None stand for themselves.
@@ -9,19 +9,35 @@ of usual size, True, False and None stand for themselves.
 
 from __future__ import annotations
 
+import itertools
 import json
+import re
 import struct
 import sys
 from collections.abc import Callable
 from typing import Any
 
+if __package__:
+    from . import _parts as check
+    from . import _scientific as scientific
+    from . import _tables as tables
+else:
+    import _polity_parts as check  # type: ignore[no-redef]
+    import _polity_scientific as scientific  # type: ignore[no-redef]
+    import _polity_tables as tables  # type: ignore[no-redef]
+
+NotPlainError = check.NotPlainError
+
 # Python refuses to read longer numbers as decimal text.
 _LARGE = 1 << 1024
+# Division and conversion to decimal digits take quadratic time, which shows above this size.
+_HUGE_BITS = 4096
+_LONG_RANGE = 10_000
+_MAX_DIGITS = 1000
+# Deeper nesting overflows the stack in a program that has raised Python's limit of recursion.
+_MAX_DEPTH = 2000
 _PLAIN = {type(None), bool, float, str}
-# Kinds of numpy's types without references to Python objects: numbers, times and text.
-_KINDS = "biufcmMSU"
-# The tags of objects of pandas.
-_OF_PANDAS = ("table", "index", "timestamp", "duration", "missing")
+_DTYPE = r"[<>|]([biufcSU]\d{1,9}|[mM]8(\[([1-9]\d{0,8})?[A-Za-z]{1,2}\])?)"
 # numpy's names of numbers as `struct` has them.
 _NUMBERS = {
     "b1": "?",
@@ -39,25 +55,6 @@ _NUMBERS = {
 }
 
 
-_INSTEAD = "give its values: numbers, texts, lists, dictionaries, arrays, tables"
-
-
-class NotPlainError(TypeError):
-    """A value that is not plain. The message is the name of its type."""
-
-    def __init__(self, name: str, instead: str = _INSTEAD) -> None:
-        super().__init__(name)
-        self.instead = instead
-        """What to use instead."""
-
-
-def type_name(value: Any) -> str:
-    """The name of a value's type, with its module."""
-    kind = type(value)
-    module = "" if kind.__module__ == "builtins" else f"{kind.__module__}."
-    return f"{module}{kind.__qualname__}"
-
-
 class Writer:
     """Collects values for one sequence of bytes.
 
@@ -66,6 +63,8 @@ class Writer:
 
     def __init__(self, other: Callable[[Any], Any] | None = None) -> None:
         self.other = other
+        self.text: Callable[[str], Any] | None = None
+        """Gives the JSON of texts, if they need a closer look."""
         self._buffers: list[bytes] = []
         self._size = 0
 
@@ -73,12 +72,13 @@ class Writer:
         """The JSON of a value, whose arrays and byte strings the writer keeps."""
         kind = type(value)
         if kind in _PLAIN:
-            return value
+            return self.text(value) if self.text and kind is str else value
         if kind is int:
             return value if -_LARGE < value < _LARGE else {"int": hex(value)}
         if kind is list:
             # Most long lists need no changes.
-            plain = set(map(type, value)) <= _PLAIN
+            kinds = set(map(type, value))
+            plain = kinds <= _PLAIN and not (self.text and str in kinds)
             return value if plain else [self.json_of(item) for item in value]
         if kind is tuple:
             return {"tuple": [self.json_of(item) for item in value]}
@@ -98,18 +98,43 @@ class Writer:
             return {"timedelta": [value.days, value.seconds, value.microseconds]}
         if times and kind in (times.date, times.time, times.datetime) and _has_no_region(value):
             return {kind.__name__: value.isoformat()}
-        numpy = sys.modules.get("numpy")
-        if numpy and isinstance(value, numpy.generic) and has_plain_items(value.dtype):
-            return {"scalar": [value.dtype.str, value.tobytes().hex()]}
-        if numpy and kind is numpy.ndarray and has_plain_items(value.dtype):
+        numpy: Any = sys.modules.get("numpy")
+        is_array = numpy and (kind is numpy.ndarray or isinstance(value, numpy.generic))
+        if is_array and check.has_plain_items(value.dtype):
+            if kind is not numpy.ndarray:
+                return {"scalar": [value.dtype.str, value.tobytes().hex()]}
+            if value.dtype.kind == "b":
+                # A view of other bytes can have further values than 0 and 1.
+                value = numpy.asarray(value.view("u1") != 0)
             return {"array": [value.dtype.str, list(value.shape), *self._keep(value.tobytes())]}
-        if kind.__module__.partition(".")[0] == "pandas":
-            found = _tables().parts_of(value)
+        if numpy and isinstance(value, numpy.dtype) and check.has_plain_items(value):
+            return {"dtype": value.str}
+        package = kind.__module__.partition(".")[0]
+        if package in ("pandas", "scipy", "networkx"):
+            found = (tables if package == "pandas" else scientific).parts_of(value)
             if found is not None:
-                return {found[0]: self.json_of(found[1])}
+                return self._of_package(value, *found)
         if self.other is None:
-            raise NotPlainError(type_name(value))
+            raise NotPlainError(check.type_name(value))
         return self.other(value)
+
+    def _of_package(self, value: Any, tag: str, parts: Any) -> dict[str, Any]:
+        try:
+            return {tag: self.json_of(parts)}
+        except NotPlainError as error:
+            if tag != "result":
+                raise
+            name = f"{type(value).__name__} with a {error}"
+            raise NotPlainError(name, "take the fields that you need from it") from None
+
+    def mark(self) -> int:
+        """A point to which `forget` can return."""
+        return len(self._buffers)
+
+    def forget(self, mark: int) -> None:
+        """Drops the arrays and byte strings that were kept after a mark."""
+        self._size -= sum(map(len, self._buffers[mark:]))
+        del self._buffers[mark:]
 
     def _keep(self, content: bytes) -> list[int]:
         self._buffers.append(content)
@@ -136,60 +161,136 @@ def encode(value: Any, other: Callable[[Any, Callable[[Any], Any]], Any] | None 
         raise NotPlainError("value that contains itself, or is nested too deeply") from None
 
 
-def decode(content: bytes, other: Callable[[str, Any], Any] | None = None) -> Any:
+def decode(
+    content: bytes, other: Callable[[str, Any], Any] | None = None, *, trusted: bool = False
+) -> Any:
     """The value of some bytes. `other` gives the value of further tags.
 
-    Raises ValueError if they are malformed.
+    `trusted` bytes come from the caller of a function. They can refer to objects that are made
+    later, so `other` gets the tags of packages, too, and passes them on to `read_of_package`.
+
+    Raises ValueError if the bytes are malformed.
     """
     line, _, buffers = content.partition(b"\n")
-
-    def kept(start: int, length: int) -> bytes:
-        if not 0 <= start <= start + length <= len(buffers):
-            raise ValueError("a value points outside of its bytes")
-        return buffers[start : start + length]
-
-    kinds: dict[str, Callable[[Any], Any]] = {
-        "tuple": tuple,
-        "dict": lambda item: {key: value for key, value in item},  # noqa: C416 (copies no range)
-        "set": set,
-        "frozenset": frozenset,
-        "int": lambda item: int(item, 16),
-        "complex": lambda item: complex(*item),
-        "range": lambda item: range(*item),
-        "timedelta": lambda item: _datetime("timedelta")(*item),
-        "date": lambda item: _datetime("date").fromisoformat(item),
-        "time": lambda item: _datetime("time").fromisoformat(item),
-        "datetime": lambda item: _datetime("datetime").fromisoformat(item),
-        "bytes": lambda item: kept(*item),
-        "bytearray": lambda item: bytearray(kept(*item)),
-        "scalar": lambda item: _scalar(item[0], bytes.fromhex(item[1])),
-        "array": lambda item: _array(item[0], item[1], kept(*item[2:])),
-    }
-
-    def tagged(tag: dict[str, Any]) -> Any:
-        ((name, item),) = tag.items()
-        # A range takes a few bytes here, and could take all memory as a list.
-        if type(item) not in (str, int, list, dict):
-            raise ValueError(f"malformed value: {name}")
-        if name in kinds:
-            return kinds[name](item)
-        if name in _OF_PANDAS:
-            return _tables().read(name, item)
-        if other is None:
-            raise ValueError(f"unknown value: {name}")
-        return other(name, item)
-
+    reader = _Reader(buffers, other, None if trusted else len(content))
+    options: dict[str, Any] = {}
+    if not trusted:
+        _check_depth(line)
+        # The program may have lifted Python's own limit of digits.
+        if b"0" * _MAX_DIGITS in line.translate(bytes.maketrans(b"123456789", b"0" * 9)):
+            options["parse_int"] = _short_integer
     try:
-        return json.loads(line, object_hook=tagged)
-    except (
-        TypeError,
-        AttributeError,
-        RecursionError,
-        struct.error,
-        LookupError,
-        ArithmeticError,
-    ) as error:
+        return json.loads(line.decode("ascii"), object_hook=reader.tagged, **options)
+    except (ValueError, ImportError):
+        raise
+    except Exception as error:
         raise ValueError(f"malformed value: {error}") from error
+
+
+def read_of_package(tag: str, parts: Any, hashing: check.Hashing) -> Any:
+    """The object of pandas, scipy or networkx that a tag and its parts stand for."""
+    return tables.read(tag, parts) if tag in tables.TAGS else scientific.read(tag, parts, hashing)
+
+
+class _Reader:
+    """Makes the values of the tags in one sequence of bytes."""
+
+    def __init__(
+        self, buffers: bytes, other: Callable[[str, Any], Any] | None, size_bytes: int | None
+    ) -> None:
+        """The size is that of bytes from a stranger."""
+        self._buffers = memoryview(buffers)
+        self._unread_bytes = len(buffers)
+        self._other = other
+        self._is_trusted = size_bytes is None
+        self._hashing = check.Hashing(size_bytes)
+
+    def tagged(self, tag: dict[str, Any]) -> Any:
+        """The value of an object in the JSON."""
+        ((name, item),) = tag.items()
+        read = _READERS.get(name)
+        if read is not None:
+            return read(self, item)
+        if not self._is_trusted and (name in tables.TAGS or name in scientific.TAGS):
+            return read_of_package(name, item, self._hashing)
+        if self._other is None:
+            raise ValueError(f"unknown value: {name}")
+        return self._other(name, item)
+
+    def kept(self, place: Any) -> memoryview:
+        """Some of the bytes after the JSON."""
+        start, length = check.fields(place, int, int)
+        if not 0 <= start <= start + length <= len(self._buffers):
+            raise ValueError("a value points outside of its bytes")
+        # Otherwise a result could fill the memory with copies of the same bytes.
+        self._unread_bytes -= length
+        if self._unread_bytes < 0:
+            raise ValueError("several values point to the same bytes")
+        return self._buffers[start : start + length]
+
+    def dictionary(self, pairs: Any) -> dict[Any, Any]:
+        """The dictionary of a list of pairs."""
+        keys = [key for key, _ in check.checked(pairs, list)]
+        return self._hashing.dictionary(keys, [value for _, value in pairs])
+
+    def set_of(self, items: Any) -> set[Any]:
+        """The set of a list."""
+        return self._hashing.set_of(check.checked(items, list))
+
+    def integer(self, digits: Any) -> int:
+        """The integer with these hexadecimal digits."""
+        number = int(check.checked(digits, str), 16)
+        self._hashing.has_huge_values |= number.bit_length() > _HUGE_BITS
+        return number
+
+    def range_of(self, parts: Any) -> range:
+        """The range with this start, stop and step."""
+        if any(part.bit_length() > _HUGE_BITS for part in check.fields(parts, int, int, int)):
+            raise ValueError("the numbers of a range are too large")
+        made = range(*parts)
+        self._hashing.has_huge_values |= bool(made[_LONG_RANGE:])
+        return made
+
+    def array(self, parts: Any) -> Any:
+        """An array of numpy."""
+        name, shape, *place = check.fields(parts, str, list, int, int)
+        return _array(name, check.items(shape, int), self.kept(place))
+
+
+_READERS: dict[str, Callable[[_Reader, Any], Any]] = {
+    "tuple": lambda _, item: tuple(check.checked(item, list)),
+    "dict": _Reader.dictionary,
+    "set": _Reader.set_of,
+    "frozenset": lambda reader, item: frozenset(reader.set_of(item)),
+    "int": _Reader.integer,
+    "complex": lambda _, item: complex(*check.fields(item, float, float)),
+    "range": _Reader.range_of,
+    "timedelta": lambda _, item: _datetime("timedelta")(*check.fields(item, int, int, int)),
+    "date": lambda _, item: _datetime("date").fromisoformat(item),
+    "time": lambda _, item: _datetime("time").fromisoformat(item),
+    "datetime": lambda _, item: _datetime("datetime").fromisoformat(item),
+    "bytes": lambda reader, item: bytes(reader.kept(item)),
+    "bytearray": lambda reader, item: bytearray(reader.kept(item)),
+    "scalar": lambda _, item: _scalar(*check.fields(item, str, str)),
+    "array": _Reader.array,
+    "dtype": lambda _, item: _dtype(item),
+}
+
+
+def _check_depth(line: bytes) -> None:
+    if sys.getrecursionlimit() <= _MAX_DEPTH or line.count(b"[") + line.count(b"{") <= _MAX_DEPTH:
+        return
+    pieces = line.replace(b"\\\\", b"").replace(b'\\"', b"").split(b'"')
+    others = bytes(set(range(256)) - set(b"[]{}"))
+    steps = b"".join(pieces[::2]).translate(bytes.maketrans(b"[{]}", b"\1\1\xff\xff"), others)
+    if max(itertools.accumulate(memoryview(steps).cast("b")), default=0) > _MAX_DEPTH:
+        raise ValueError("a value is nested too deeply")
+
+
+def _short_integer(digits: str) -> int:
+    if len(digits) >= _MAX_DIGITS:
+        raise ValueError("a number has too many decimal digits")
+    return int(digits)
 
 
 def _has_no_region(time: Any) -> bool:
@@ -204,37 +305,34 @@ def _datetime(name: str) -> Any:
     return getattr(datetime, name)
 
 
-def _tables() -> Any:
-    """The part for pandas, which uses this one."""
-    if __package__:
-        from . import _tables as tables
-
-        return tables
-    import _polity_tables
-
-    return _polity_tables
-
-
-def has_plain_items(dtype: Any) -> bool:
-    """Whether numpy's arrays of a type have no references to Python objects."""
-    # The size of a long double differs between machines.
-    return dtype.kind in _KINDS and dtype.char not in "gG"
-
-
-def _scalar(dtype: str, content: bytes) -> Any:
+def _scalar(name: str, digits: str) -> Any:
+    content = bytes.fromhex(digits)
     try:
-        return _array(dtype, [], content)[()]
+        # An empty text has no bytes to make an array of.
+        return _dtype(name).type() if name[1:] in ("U0", "S0") else _array(name, [], content)[()]
     except ImportError:
         # Without numpy a number is a number of Python.
-        order = ">" if dtype[0] == ">" else "<"
-        return struct.unpack(order + _NUMBERS[dtype[1:]], content)[0]
+        order = ">" if name[0] == ">" else "<"
+        return struct.unpack(order + _NUMBERS[name[1:]], content)[0]
 
 
-def _array(name: str, shape: list[int], content: bytes) -> Any:
+def _dtype(name: str) -> Any:
     import numpy
 
-    dtype = numpy.dtype(name)
-    if not has_plain_items(dtype):
+    # numpy also reads descriptions of records and of arrays inside of arrays.
+    dtype = numpy.dtype(name) if re.fullmatch(_DTYPE, name) else None
+    if dtype is None or not check.has_plain_items(dtype):
         raise ValueError(f"unknown type of array: {name}")
+    return dtype
+
+
+def _array(name: str, shape: list[int], content: bytes | memoryview) -> Any:
+    import numpy
+
+    dtype = _dtype(name)
+    # Compiled code trusts that characters and truth values are valid.
+    unit, highest = {"U": (f"{name[0]}u4", sys.maxunicode), "b": ("u1", 1)}.get(dtype.kind, ("", 0))
+    if unit and numpy.frombuffer(content, unit).max(initial=0) > highest:
+        raise ValueError(f"an array of the type {name} has invalid items")
     # A copy, because an array over bytes cannot be changed.
     return numpy.frombuffer(content, dtype).reshape(shape).copy()

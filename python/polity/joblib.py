@@ -30,14 +30,18 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:
         """The number of calls that joblib regards as running at the same time."""
-        return n_jobs if n_jobs is not None and n_jobs > 0 else _CALLS_AHEAD
+        if n_jobs == 0:
+            raise ValueError("n_jobs=0 would run no calls; leave it out")
+        # With 1, joblib would run the calls on this machine, without a receipt.
+        return max(n_jobs, 2) if n_jobs is not None and n_jobs > 0 else _CALLS_AHEAD
 
     def configure(self, n_jobs: int = 1, parallel: Any = None, **_: Any) -> int:
         """Prepares for the calls of one `Parallel`."""
         self.parallel = parallel
+        count = self.effective_n_jobs(n_jobs)
         if self._executor is None:
             self._executor = Executor(**self.backend_kwargs)
-        return self.effective_n_jobs(n_jobs)
+        return count
 
     def submit(
         self, func: Any, callback: Callable[[Future[Any]], None] | None = None
@@ -64,9 +68,9 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
             self._executor = None
 
     def abort_everything(self, ensure_ready: bool = True) -> None:
-        """Sends no further calls after one has failed."""
+        """Ends the other calls after one has failed."""
         if self._executor is not None:
-            self._executor.leave()
+            self._executor.terminate_workers()
             self._executor = Executor(**self.backend_kwargs) if ensure_ready else None
 
 

@@ -28,11 +28,13 @@ class StandIn(ThreadingHTTPServer):
         self.requests = Counter()
         self.workers = ThreadPoolExecutor(2)
         self.life_seconds = 86_400
+        # Whether calls can import numpy and the like. Python starts faster without them.
+        self.has_packages = False
         # Faults: what happens to the next answers.
         self.cut_answers = 0
         self.cut_events = 0
         self.cut_files = 0
-        self.wrong_results = 0
+        self.wrong_results = []
         self.ends_without_result = ""
 
     def write_address(self, directory):
@@ -57,7 +59,8 @@ class StandIn(ThreadingHTTPServer):
         assert (order["kind"], order["program"]) == ("standing", "python")
         job = f"job{len(self.jobs)}"
         events = [{"event": "admitted", "job": job, "tasks": 0}]
-        self.jobs[job] = {"events": events, "added": [], "open": True}
+        self.jobs[job] = {"events": events, "added": [], "open": True, "order": order}
+        self.jobs[job] |= {"cancelled": False, "started": 0}
         return {"job": job, "tasks": 0, "expires": (time.time() + self.life_seconds) * 1000}
 
     def add(self, job, request):
@@ -72,28 +75,37 @@ class StandIn(ThreadingHTTPServer):
         if first == len(job["added"]):
             job["added"] += tasks
             for place, task in enumerate(tasks, first):
-                self.workers.submit(self.run, job, place, request["arguments"], task)
+                self.workers.submit(self.run, job, place, request, task)
         assert job["added"][first : first + len(tasks)] == tasks
         return {"first": first, "tasks": len(tasks)}
 
-    def run(self, job, place, arguments, task):
+    def run(self, job, place, request, task):
+        if job["cancelled"]:
+            self.emit(job, {"event": "unsettled", "task": place, "why": "cancelled"})
+            return
         if self.ends_without_result:
             self.emit(job, {"event": "unsettled", "task": place, "why": self.ends_without_result})
             return
+        job["started"] += 1
+        self.emit(job, {"event": "started", "task": place})
         with tempfile.TemporaryDirectory() as directory:
             for name, cid in task["inputs"].items():
+                Path(directory, name).parent.mkdir(parents=True, exist_ok=True)
                 Path(directory, name).write_bytes(self.files[cid])
-            environment = {"PATH": os.environ["PATH"], **task.get("parameters", {})}
-            command = [sys.executable, "-S", *arguments]
+            variables = {**request["environment"], **task.get("parameters", {})}
+            environment = {"PATH": os.environ["PATH"], "OPENBLAS_NUM_THREADS": "1", **variables}
+            flags = [] if self.has_packages else ["-S"]
+            command = [sys.executable, *flags, *request["arguments"]]
             done = subprocess.run(command, cwd=directory, env=environment, capture_output=True)
-            result = Path(directory, "result")
             outputs = []
-            if result.exists():
-                content = result.read_bytes()
-                if self.wrong_results:
-                    self.wrong_results, content = self.wrong_results - 1, b'{"os.system":"ls"}'
-                cid = self.store(content)
-                outputs = [{"path": "result", "cid": cid, "size_bytes": len(content)}]
+            for file in sorted(Path(directory).rglob("*")):
+                path = str(file.relative_to(directory))
+                if file.is_file() and path not in task["inputs"]:
+                    content = file.read_bytes()
+                    if self.wrong_results and path == "_polity_result":
+                        content = self.wrong_results.pop(0)
+                    cid = self.store(content)
+                    outputs.append({"path": path, "cid": cid, "size_bytes": len(content)})
         outcome = {
             "task": place,
             "end": {"exit": done.returncode},
@@ -158,6 +170,11 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_PUT(self):
         self.server.close_job(self.path.split("/")[3])
+        self.answer(None)
+
+    def do_DELETE(self):
+        job = self.server.jobs[self.path.split("/")[3]]
+        job["open"], job["cancelled"] = False, True
         self.answer(None)
 
     def do_GET(self):

@@ -11,7 +11,7 @@ import functions_of_caller as caller
 import pytest
 
 import polity
-from polity import _executor, _node
+from polity import _dispatch, _executor, _node
 
 
 @pytest.fixture
@@ -33,8 +33,8 @@ def test_calls_that_are_ready_together_travel_together(node):
         assert sum(pool.map(abs, range(-30, 0))) == 465
     # The first one compiles what runs the calls.
     assert node.requests["tasks"] == 2
-    # Six programs, their code and the function.
-    assert node.requests["files"] == 8
+    # The modules, two programs, their code and the function.
+    assert node.requests["files"] == len(_dispatch.TRAVELLING_MODULES) + 4
 
 
 def test_an_error_is_raised_with_the_traceback_of_the_other_machine(node):
@@ -69,7 +69,7 @@ def test_files_are_beside_every_call(node, tmp_path):
 def test_a_result_that_is_no_value_is_refused(node):
     with polity.Executor() as pool:
         assert pool.submit(abs, -1).result() == 1
-        node.wrong_results = 1
+        node.wrong_results = [b'{"os.system":"ls"}']
         with pytest.raises(polity.PolityError, match="cannot be read"):
             pool.submit(abs, 1).result()
 

@@ -27,9 +27,15 @@ def answer(tmp_path):
         shutil.copy(PACKAGE / f"{name}.py", tmp_path / f"_polity{name}.py")
 
     def run(function, *args, **kwargs):
-        (tmp_path / _call.FUNCTION).write_bytes(_functions.write(function, "f"))
-        calls = _functions.write([[list(args), kwargs]], "an argument")
-        (tmp_path / _call.CALLS).write_bytes(calls)
+        messages = {
+            _call.FUNCTION: _functions.write(function, "f"),
+            _call.CALLS: _functions.write([[list(args), kwargs]], "an argument"),
+        }
+        for name, message in messages.items():
+            (tmp_path / name).write_bytes(message.content)
+            for path, file in message.files.items():
+                (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(file, tmp_path / path)
         command = [sys.executable, "-S", "-c", "import _polity_call; _polity_call.main()"]
         subprocess.run(command, cwd=tmp_path, env={"PATH": os.environ["PATH"]}, check=True)
         (answer,) = _values.decode((tmp_path / _call.RESULT).read_bytes())

@@ -1,5 +1,6 @@
 """joblib runs its calls with an executor."""
 
+import os
 import threading
 import time
 
@@ -38,12 +39,24 @@ def test_an_error_ends_the_other_calls(stand_in, monkeypatch, tmp_path):
     with pytest.raises(ZeroDivisionError):
         joblib.Parallel()(calls)
     assert len(taken) < 100
-    # The error came before the end of the calls that were sent.
-    waiting = [thread for thread in threading.enumerate() if thread.name == "polity-calls"]
-    assert waiting
+    # The calls that were sent are still waiting, and their job is cancelled.
+    for thread in threading.enumerate():
+        if thread.name == "polity-calls":
+            thread.join()
+    assert stand_in.jobs["job0"]["cancelled"]
     end.touch()
-    for thread in waiting:
-        thread.join()
+
+
+def test_one_job_runs_on_the_network_too(stand_in):
+    (process,) = joblib.Parallel(n_jobs=1)([joblib.delayed(os.getpid)()])
+    assert process != os.getpid()
+
+
+def test_each_parallel_has_other_random_numbers(stand_in):
+    for _ in range(2):
+        joblib.Parallel()([joblib.delayed(abs)(1)])
+    first, second = (job["added"][-1]["parameters"] for job in stand_in.jobs.values())
+    assert first["TASK"] != second["TASK"]
 
 
 def test_what_cannot_travel_is_named(stand_in):

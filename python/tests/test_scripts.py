@@ -11,7 +11,9 @@ import sys
 from pathlib import Path
 
 import functions_of_caller as caller
+import own_package
 import pytest
+import second_module
 
 import polity
 from polity import _node, _standing
@@ -67,6 +69,38 @@ def test_functions_run_in_a_pool(node):
         assert list(pool.map(caller.fib, range(20), chunksize=10))[-1] == 4181
         assert type(pool.submit(caller.fails, 0).exception()) is ZeroDivisionError
     assert pool.job.verify().pinned
+
+
+def test_an_error_cancels_the_rest_of_a_map_and_the_job_verifies(node):
+    def work(number):
+        return sum(1 / number for _ in range(100_000))
+
+    with polity.Executor() as pool:
+        results = pool.map(work, [1, 0, *range(1, 300)])
+        assert next(results) == 100_000
+        with pytest.raises(ZeroDivisionError):
+            next(results)
+    # The first task compiles what runs the calls.
+    tasks = pool.job.results()
+    assert all(task.ok for task in tasks[:3])
+    assert sum(task.why == "it was cancelled" for task in tasks) > 200
+    assert pool.job.verify().pinned
+
+
+def test_calls_have_their_options_modules_and_files(node, tmp_path, monkeypatch):
+    def work():
+        Path("parts").mkdir()
+        Path("parts/a.txt").write_text(os.environ["GIVEN"] + os.getenv("FORGOTTEN", ""))
+        return own_package.half(4), Path.cwd().name
+
+    monkeypatch.setenv("FORGOTTEN", "x")
+    monkeypatch.setattr(second_module, "FACTOR", 5)
+    with polity.Executor() as earlier:
+        earlier.submit(abs, 1)
+    options = {"env": {"GIVEN": "{a}"}, "output": tmp_path, "after": earlier.job}
+    with pytest.warns(RuntimeWarning, match="FORGOTTEN"), polity.Executor(**options) as pool:
+        assert pool.submit(work).result() == (5, "")
+    assert (tmp_path / "parts/a.txt").read_text() == "{a}"
 
 
 def test_equal_calls_have_different_random_numbers(node):

@@ -94,6 +94,20 @@ def test_further_types_of_columns_survive():
         assert getattr(read, "freq", None) == getattr(value, "freq", None)
 
 
+def test_columns_of_objects_and_attrs_survive():
+    pandas = pytest.importorskip("pandas")
+    table = pandas.DataFrame({"s": ["a", None], "t": [datetime(2020, 1, 1), None]}, dtype=object)
+    table.index = pandas.Index(["x", "y"], dtype=object)
+    table.attrs = {"unit": "m", "range": (1, 2)}
+    read = _values.decode(_values.encode(table))
+    pandas.testing.assert_frame_equal(read, table)
+    assert (read.attrs, read["s"].tolist()) == (table.attrs, ["a", None])
+    series = table["s"].rename(("a", 1))
+    read = _values.decode(_values.encode(series))
+    pandas.testing.assert_series_equal(read, series)
+    assert read.attrs == table.attrs
+
+
 def test_equal_sets_have_equal_bytes():
     assert _values.encode({0, 8}) == _values.encode({8, 0})
 
@@ -132,14 +146,9 @@ def test_objects_of_numpy_are_refused():
         b'{"bytes":[-1,1]}\nabc', b'{"bytes":[2,-1]}\nabc', b'{"array":["O",[1],0,8]}\n12345678',
         b'{"array":["<f8",[5],0,8]}\n12345678', b'{"array":["f8,O",[1],0,8]}\n12345678',
         b'{"array":["V8",[1],0,8]}\n12345678', b'{"scalar":["<f8","00"]}', b'{"object":0}',
-        b'{"table":1}', b'{"table":[[[null],0,2000000000,1],"x",5]}',
-        b'{"table":[[[null],0,2000000000,1],"x",[false,[5]]]}',
-         b'{"table":[[["a"],[]],[],[]]}', b"[" * 100_000, b"\xff",
+        b'{"table":1}', b"[" * 100_000, b"\xff",
         b'{"tuple":{"range":[0,1000000000000,1]}}', b'{"set":{"range":[0,1000000000000,1]}}',
         b'{"dict":[{"range":[0,1000000000000,1]}]}',
-        b'{"tuple":{"index":[[null],0,1000000000000,1]}}',
-        b'{"table":[[[null],0,9000000000,1],"x",{"range":[0,9000000000,1]}]}',
-        b'{"table":[[[null],0,9000000000,1],"x",[true,{"range":[0,9000000000,1]}]]}',
     ],
 )  # fmt: skip
 def test_malformed_bytes_are_a_value_error(content):

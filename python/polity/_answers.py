@@ -1,0 +1,207 @@
+"""Reads what a task of calls gave: results and errors, and what it printed, wrote and noted."""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import errno
+import os
+import sys
+import threading
+import warnings
+from collections.abc import Callable
+from concurrent.futures.process import BrokenProcessPool
+from pathlib import Path
+from typing import Any
+
+from . import _call, _instances, _values
+from ._environment import Environment
+from ._errors import PolityError, TaskError, UsageError
+from ._parts import NONE, checked, fields, items
+from ._result import Result
+
+# How many names of files a warning has.
+_NAMED_FILES = 5
+# How many notes, paths and seeds an executor remembers. It can stay open for days.
+_MAX_REMEMBERED = 100_000
+
+
+class RemoteError(Exception):
+    """The traceback of an error on another machine."""
+
+    def __init__(self, traceback: str) -> None:
+        super().__init__(traceback)
+        self.traceback = traceback
+
+    def __str__(self) -> str:
+        return f"\n{self.traceback}"
+
+
+class AnswerReader:
+    """Reads the tasks of one executor, and says once where they differ from local processes."""
+
+    def __init__(
+        self,
+        environment: Environment,
+        output: Path | None,
+        on_broken: Callable[[BrokenProcessPool], None],
+    ) -> None:
+        """`output` gets the files that calls write. `on_broken` hears of a failed initializer."""
+        self._environment = environment
+        self._output = output
+        self._on_broken = on_broken
+        self._lock = threading.Lock()
+        self._seen: set[tuple[str, str]] = set()
+        # Each order has a thread that reads, and two tasks can have files with the same name.
+        self._saving = threading.Lock()
+
+    def read(self, result: Result, count: int) -> list[Any]:
+        """The answers of the calls in a task: a tuple with the value, or an error."""
+        file = result.check().files.get(_call.RESULT)
+        if file is None:
+            raise TaskError(f"{result.name} ended before its function returned")
+        try:
+            answers = self._answers(file.read(), count)
+            notes = _notes(result)
+        except (ValueError, TypeError, AttributeError) as error:
+            message = f"{result.name} has an answer that cannot be read: {error}"
+            raise PolityError(message) from error
+        except ImportError as error:
+            message = f"the result of {result.name} needs the module {error.name}"
+            raise UsageError(message, "install it here, or return plain values") from error
+        if len(answers) != count:
+            raise TaskError(f"{result.name} has the answers of other calls")
+        self._print(result)
+        self._save(result)
+        for kind, text in notes:
+            self._note(kind, text)
+        if isinstance(answers[0], BrokenProcessPool):
+            self._on_broken(answers[0])
+        return answers
+
+    def _answers(self, content: bytes, count: int) -> list[Any]:
+        def read(tag: str, parts: Any) -> Any:
+            return _instances.read(tag, parts, self._environment.find_class)
+
+        answers: list[Any] = []
+        for kind, *parts in items(_values.decode(content, read), list):
+            if checked(kind, str) == "result":
+                answers.append(tuple(fields(parts, object)))
+                continue
+            error = self._error(*fields(parts, str, list, str, (list, NONE)))
+            if kind == "broken":
+                broken = BrokenProcessPool(f"the initializer failed with {type(error).__name__}")
+                broken.__cause__ = error
+                return [broken] * count
+            if kind == "unprepared":
+                return [error] * count
+            answers.append(error)
+        return answers
+
+    def _error(self, name: str, arguments: list[Any], traceback: str, parts: Any) -> Exception:
+        """The error of a function, with its traceback as the cause.
+
+        `parts` are those of an error that is not built in, if its class may be here.
+        """
+        kind, find_class = vars(builtins).get(name), self._environment.find_class
+        if not (isinstance(kind, type) and issubclass(kind, Exception)):
+            raise ValueError(f"{name} is no error")
+        own = parts is not None and find_class(*fields(parts, str, str, list, dict)[:2])
+        given = parts[2] if own else arguments
+        code = given[0] if given and type(given[0]) is str else None
+        if issubclass(kind, OSError) and code in errno.errorcode.values():
+            given[0] = getattr(errno, str(code))
+        _instances.check_error_arguments(kind, given)
+        try:
+            made = _instances.make(find_class, *parts) if own else kind(*given)
+        except (TypeError, LookupError, ArithmeticError):
+            made = None
+        if not isinstance(made, Exception) or isinstance(made, BrokenProcessPool):
+            texts = [argument for argument in arguments if type(argument) is str]
+            made = RuntimeError(": ".join([name, *texts]))
+        made.__cause__ = RemoteError(traceback)
+        if isinstance(made, FileNotFoundError):
+            advice = "A call finds only the files of polity.Executor(inputs=…), by their names."
+            vars(made).setdefault("__notes__", [advice])
+        return made
+
+    def _print(self, result: Result) -> None:
+        """Functions print here, as in a pool of local processes."""
+        # Every task repeats the notes of the interpreter.
+        lines = [
+            line
+            for line in result.stderr.splitlines(keepends=True)
+            if not line.startswith("polity: ") or self._is_new("line", line)
+        ]
+        # A closed stream loses no result.
+        with contextlib.suppress(OSError, ValueError):
+            sys.stdout.write(result.stdout)
+            sys.stderr.write("".join(lines))
+
+    def _save(self, result: Result) -> None:
+        """Saves the files that calls wrote. Strangers choose their names, so only on request."""
+        names = [name for name in result.files if name not in (_call.RESULT, _call.NOTES)]
+        if self._output is None:
+            if names:
+                more = " and more" if len(names) > _NAMED_FILES else ""
+                self._warn(
+                    "files",
+                    f"a call wrote {', '.join(names[:_NAMED_FILES])}{more}. Such files stay in "
+                    "the job: get them with pool.job.save(DIRECTORY) after the shutdown, or at "
+                    "once with polity.Executor(output=DIRECTORY)",
+                )
+            return
+        for name in names:
+            with self._saving:
+                result.files[name].save(self._output)
+            if not self._is_new("file", name):
+                self._warn(
+                    "replaced",
+                    f"several tasks wrote {name}, and {self._output} has only the last one. Give "
+                    "each call its own file, or get all with pool.job.save(DIRECTORY)",
+                )
+
+    def _note(self, kind: str, text: str) -> None:
+        if kind == "attribute":
+            self._warn(text, text)
+        elif kind == "seed":
+            if not self._is_new(kind, text):
+                self._warn(
+                    kind,
+                    f"the initializer gives {text.partition(' ')[0]} the same seed in every task, "
+                    "so all tasks draw the same numbers. Use polity.Executor(seed=…) instead",
+                )
+        elif text == _call.ALL_VARIABLES:
+            self._warn(
+                text,
+                "a call read its whole environment, which has none of your variables. Name those "
+                "that calls need and that others may read: polity.Executor(env={…})",
+            )
+        elif text.isprintable() and text in os.environ and text not in self._environment.variables:
+            self._warn(
+                f"${text}",
+                f"a call read the environment variable {text}, and did not get your value. If "
+                f"others may read it: polity.Executor(env={{'{text}': os.environ['{text}']}}). "
+                f"To leave it unset: env={{'{text}': None}}",
+            )
+
+    def _warn(self, subject: str, text: str) -> None:
+        if ("warning", subject) not in self._seen:
+            # If warnings are errors, each task that has this one fails with it.
+            warnings.warn(text, RuntimeWarning, stacklevel=1)
+            self._is_new("warning", subject)
+
+    def _is_new(self, kind: str, text: str) -> bool:
+        with self._lock:
+            if (kind, text) in self._seen:
+                return False
+            if len(self._seen) >= _MAX_REMEMBERED:
+                self._seen.clear()
+            self._seen.add((kind, text))
+            return True
+
+
+def _notes(result: Result) -> list[list[str]]:
+    file = result.files.get(_call.NOTES)
+    notes = [] if file is None else _values.decode(file.read())
+    return [fields(note, str, str) for note in items(notes, list)]
