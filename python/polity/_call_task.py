@@ -19,7 +19,7 @@ _numbers = itertools.count()
 
 
 class TaskFutures:
-    """The futures of the calls in one task. They can be cancelled until a node starts the task."""
+    """The futures of the calls in one task. They can be cancelled until they count as running."""
 
     def __init__(self, count: int, on_end: Callable[[TaskFutures], None]) -> None:
         """`on_end` is called once, when all futures are done."""
@@ -90,10 +90,6 @@ class CallTask:
         self.futures = futures
         self.number = next(_numbers)
         self._reader = reader
-
-    def start(self) -> None:
-        """Notes that a node has started the task."""
-        self.futures.start()
 
     def complete(self, result: Result) -> None:
         """Gives each future its result or error."""

@@ -15,7 +15,7 @@ from ._errors import NodeError, UsageError
 from ._node import Node
 from ._order import warn_if_nobody_can_run
 from ._result import Result
-from ._standing import StandingOrder
+from ._standing import OnResult, StandingOrder
 
 # Longer calls travel as files. All parameters of a task have at most 64 KiB.
 SHORT_BYTES = 16 << 10
@@ -37,19 +37,6 @@ _PROGRAM, _CODE = "_polity_start.py", "_polity_code"
 _TAKES_NO_TASKS = ("refused", "duplicate", "not_found")
 # How many functions, and how many versions of own files, are remembered as stored.
 _MAX_FUNCTIONS, _MAX_OWN_FILES = 64, 100_000
-
-
-class _Compilation:
-    """Waits for the task that compiles."""
-
-    def __init__(self) -> None:
-        self.result: Future[Result] = Future()
-
-    def start(self) -> None:
-        """Only the result matters."""
-
-    def complete(self, result: Result) -> None:
-        self.result.set_result(result)
 
 
 class Dispatcher:
@@ -88,15 +75,17 @@ class Dispatcher:
         """Compiles the files that run calls, with the interpreter that runs them."""
         if self._code:
             return
-        compiled = _Compilation()
+        compiled: Future[Result] = Future()
         names = [f"_polity{name}" for name in TRAVELLING_MODULES]
         sources = b"".join(self._sources[f"{name}.py"].read_bytes() for name in sorted(names))
         version = hashlib.sha256(sources).hexdigest()
         files = self._store(self._sources)
-        self._open_order().add(["_polity_compile.py", version, *names], files, [({}, compiled)])
+        self._open_order().add(
+            ["_polity_compile.py", version, *names], files, [({}, compiled.set_result)]
+        )
         if "needs" in self._settings:
             warn_if_nobody_can_run(self._node, self.orders[-1].job)
-        code = compiled.result.result().check().files[_call.RESULT].read()
+        code = compiled.result().check().files[_call.RESULT].read()
         self._inputs[_CODE] = self._node.store(code)
         self._code = code
         # Those jobs have succeeded, and the node may forget them before the next order.
@@ -156,9 +145,9 @@ class Dispatcher:
                 latest.close()
         return self.orders[-1]
 
-    def _described(self, tasks: list[CallTask]) -> list[tuple[dict[str, Any], CallTask]]:
+    def _described(self, tasks: list[CallTask]) -> list[tuple[dict[str, Any], OnResult]]:
         """The tasks as an order takes them."""
-        described: list[tuple[dict[str, Any], CallTask]] = []
+        described: list[tuple[dict[str, Any], OnResult]] = []
         for task in tasks:
             if task.function not in self._functions:
                 if len(self._functions) >= _MAX_FUNCTIONS:
@@ -172,7 +161,7 @@ class Dispatcher:
                 parameters = {}
                 inputs[_call.CALLS] = self._node.store(task.calls)
             parameters[_call.NUMBER] = str(task.number)
-            described.append(({"inputs": inputs, "parameters": parameters}, task))
+            described.append(({"inputs": inputs, "parameters": parameters}, task.complete))
         return described
 
     def _store_again(self) -> None:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import atexit
 import contextlib
 import itertools
+import os
 import sys
 import threading
 import time
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent import futures
 from concurrent.futures import Future
@@ -75,8 +76,9 @@ class Executor(futures.Executor):
     ) -> None:
         """Opens a standing order. The options are those of `ProcessPoolExecutor` and `polity.run`.
 
-        max_workers, mp_context, max_tasks_per_child: they change nothing. The nodes decide how many
-            calls run at once, and each task has an interpreter of its own.
+        max_workers: how many of the oldest tasks count as running, and cannot be cancelled. The
+            nodes decide how many really run at once.
+        mp_context, max_tasks_per_child: without effect, since each task has its own interpreter.
         initializer: runs with `initargs` at the start of each task.
         inputs: files that every call finds in its working directory.
         env: the variables of every call's environment, which others can read. Calls get none of
@@ -132,6 +134,11 @@ class Executor(futures.Executor):
         self._pending: deque[CallTask] = deque()
         # All tasks for which somebody waits, in the order of their submission.
         self._open: dict[TaskFutures, None] = {}
+        # Nodes take many tasks ahead, so nobody knows which ones run. As in a process pool, the
+        # oldest ones count as running, and the others can be cancelled although they were sent.
+        self._max_running = max_workers or os.cpu_count() or 1
+        self._running: set[TaskFutures] = set()
+        self._sent: dict[TaskFutures, None] = OrderedDict()
         # Tasks whose futures ended before them. The sender cancels their jobs when it can.
         self._unwanted: list[TaskFutures] = []
         self._has_job_to_cancel = False
@@ -175,7 +182,7 @@ class Executor(futures.Executor):
 
         `chunksize` calls run in one task, which pays for calls that take less than a second.
         With `buffersize`, only that many tasks are sent ahead of the results that were taken. An
-        error, a timeout or the end of the iterator cancels the calls that have not started.
+        error, a timeout or the end of the iterator cancels the calls that are not running.
         """
         if chunksize < 1:
             raise ValueError("chunksize must be >= 1.")
@@ -204,13 +211,13 @@ class Executor(futures.Executor):
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Takes no further calls. Waits for the results of the others, if `wait` is true.
 
-        `cancel_futures` cancels the calls that no node has started.
+        `cancel_futures` cancels the calls that are not running.
         """
         with self._changed:
             self._closed = True
             waiting = list(self._open) if cancel_futures else []
             self._wake()
-        # The last ones first, because nodes go on to start the first ones.
+        # The last ones first, so that no further ones begin to count as running.
         for futures_of_task in reversed(waiting):
             futures_of_task.cancel()
         if wait:
@@ -271,6 +278,9 @@ class Executor(futures.Executor):
         """Notes that all futures of a task are done."""
         with self._changed:
             del self._open[ended]
+            self._sent.pop(ended, None)
+            self._running.discard(ended)
+            self._start_oldest()
             self._ended += len(ended.all)
             self._progress.update(self._ended, self._submitted, 0)
             if not ended.has_result:
@@ -278,6 +288,13 @@ class Executor(futures.Executor):
                 self._has_job_to_cancel = True
             if self._has_job_to_cancel or (self._closed and not self._open):
                 self._wake()
+
+    def _start_oldest(self) -> None:
+        while self._sent and len(self._running) < self._max_running:
+            oldest = next(iter(self._sent))
+            del self._sent[oldest]
+            self._running.add(oldest)
+            oldest.start()
 
     def _break(self, error: BrokenProcessPool) -> None:
         """Fails all calls, as a process pool does when its initializer has failed."""
@@ -304,6 +321,8 @@ class Executor(futures.Executor):
                 self._has_news = False
                 is_last = self._closed and not self._open
                 batch = self._next_batch()
+                self._sent.update((task.futures, None) for task in batch)
+                self._start_oldest()
                 unwanted, self._unwanted = self._unwanted, []
             if (unwanted or cancels_later) and not self._has_left:
                 cancels_later = self._dispatcher.abandon(unwanted)

@@ -87,7 +87,7 @@ class Node:
         self._token = ""
         self._address = ""
         # In a cycle of references, `__del__` could run after the sockets' own, which warn.
-        weakref.finalize(self, _close_all, self._idle).atexit = False
+        weakref.finalize(self, _close_all, self._idle).atexit = False  # type: ignore[misc]
 
     def request(self, method: str, path: str, body: Any = None) -> Any:
         """Sends a request, and returns its answer: JSON, or else bytes.

@@ -5,8 +5,8 @@ from __future__ import annotations
 import threading
 import time
 import uuid
-from collections.abc import Sequence
-from typing import Any, Protocol
+from collections.abc import Callable
+from typing import Any
 
 from ._errors import NodeError, PolityError
 from ._node import LineStream, Node
@@ -18,15 +18,7 @@ _PAUSE_SECONDS = 1
 # The part of its life in which an order takes tasks. They have the rest to end.
 _OPEN_SHARE = 0.5
 
-
-class Listener(Protocol):
-    """Waits for one task."""
-
-    def start(self) -> None:
-        """A node has started the task. This can happen several times."""
-
-    def complete(self, result: Result) -> None:
-        """Enough replicas agree on the task, or it has no result."""
+OnResult = Callable[[Result], None]
 
 
 class StandingOrder:
@@ -41,7 +33,7 @@ class StandingOrder:
         life_seconds = ordered["expires"] / 1000 - time.time()
         self._open_until = time.monotonic() + life_seconds * _OPEN_SHARE
         self._lock = threading.Lock()
-        self._waiting: dict[int, Listener] = {}
+        self._waiting: dict[int, OnResult] = {}
         # The tasks that have not ended, and whose results nobody needs.
         self._abandoned: set[int] = set()
         self._added = 0
@@ -63,7 +55,7 @@ class StandingOrder:
         self,
         arguments: list[str],
         inputs: dict[str, str],
-        tasks: Sequence[tuple[dict[str, Any], Listener]],
+        tasks: list[tuple[dict[str, Any], OnResult]],
         environment: dict[str, str] | None = None,
     ) -> int:
         """Adds tasks that have some arguments and files in common. Returns the first one's index.
@@ -135,8 +127,8 @@ class StandingOrder:
                 self.is_usable = False
                 lost, self._waiting = self._waiting, {}
                 self._abandoned.clear()
-            for task, listener in lost.items():
-                listener.complete(Result(self._node, task, f"task {task}", None, why))
+            for task, done in lost.items():
+                done(Result(self._node, task, f"task {task}", None, why))
 
     def _read_events(self) -> str:
         """Handles events until the order has ended. Returns why they stopped before."""
@@ -166,11 +158,7 @@ class StandingOrder:
 
     def _handle(self, event: dict[str, Any]) -> None:
         kind = event["event"]
-        if kind == "started":
-            listener = self._waiting.get(event["task"])
-            if listener is not None:
-                listener.start()
-        elif kind == "agreed":
+        if kind == "agreed":
             self._end(event["outcome"]["task"], event["outcome"], "")
         elif kind == "unsettled":
             self._end(event["task"], None, reason_text(event["why"]))
@@ -180,8 +168,8 @@ class StandingOrder:
 
     def _end(self, task: int, outcome: dict[str, Any] | None, why: str) -> None:
         with self._lock:
-            listener = self._waiting.pop(task, None)
+            done = self._waiting.pop(task, None)
             self._abandoned.discard(task)
         # After a new start the stream repeats earlier events.
-        if listener is not None:
-            listener.complete(Result(self._node, task, f"task {task}", outcome, why))
+        if done is not None:
+            done(Result(self._node, task, f"task {task}", outcome, why))

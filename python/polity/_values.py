@@ -230,7 +230,11 @@ class _Reader:
 
     def dictionary(self, pairs: Any) -> dict[Any, Any]:
         """The dictionary of a list of pairs."""
-        keys = [key for key, _ in check.checked(pairs, list)]
+        # Most dictionaries have only texts as keys, whose hashes nobody else knows.
+        made = {key: value for key, value in check.checked(pairs, list) if type(key) is str}
+        if len(made) == len(pairs):
+            return made
+        keys = [key for key, _ in pairs]
         return self._hashing.dictionary(keys, [value for _, value in pairs])
 
     def set_of(self, items: Any) -> set[Any]:

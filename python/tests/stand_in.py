@@ -60,7 +60,7 @@ class StandIn(ThreadingHTTPServer):
         job = f"job{len(self.jobs)}"
         events = [{"event": "admitted", "job": job, "tasks": 0}]
         self.jobs[job] = {"events": events, "added": [], "open": True, "order": order}
-        self.jobs[job] |= {"cancelled": False, "started": 0}
+        self.jobs[job]["cancelled"] = False
         return {"job": job, "tasks": 0, "expires": (time.time() + self.life_seconds) * 1000}
 
     def add(self, job, request):
@@ -86,8 +86,6 @@ class StandIn(ThreadingHTTPServer):
         if self.ends_without_result:
             self.emit(job, {"event": "unsettled", "task": place, "why": self.ends_without_result})
             return
-        job["started"] += 1
-        self.emit(job, {"event": "started", "task": place})
         with tempfile.TemporaryDirectory() as directory:
             for name, cid in task["inputs"].items():
                 Path(directory, name).parent.mkdir(parents=True, exist_ok=True)

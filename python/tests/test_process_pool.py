@@ -94,11 +94,9 @@ def test_a_running_call_is_not_cancelled_but_can_be_terminated(stand_in, tmp_pat
         (tmp_path / "started").write_text("")
         return works(1, tmp_path)
 
-    with polity.Executor() as pool:
+    with polity.Executor(1) as pool:
         running = pool.submit(starts)
         (tmp_path / "started").read_text()
-        # Events come in their order, so that of the start has arrived after this.
-        pool.submit(abs, 1).result()
         assert not running.cancel()
         *_, waiting = [pool.submit(works, 2, tmp_path) for _ in range(3)]
         assert waiting.cancel()

@@ -73,17 +73,17 @@ def test_functions_run_in_a_pool(node):
 
 def test_an_error_cancels_the_rest_of_a_map_and_the_job_verifies(node):
     def work(number):
-        return sum(1 / number for _ in range(100_000))
+        return sum(1 / number for _ in range(100))
 
-    with polity.Executor() as pool:
-        results = pool.map(work, [1, 0, *range(1, 300)])
-        assert next(results) == 100_000
+    with polity.Executor(1) as pool:
+        results = pool.map(work, [1, 0, *range(1, 200)])
+        assert next(results) == 100
         with pytest.raises(ZeroDivisionError):
             next(results)
     # The first task compiles what runs the calls.
     tasks = pool.job.results()
     assert all(task.ok for task in tasks[:3])
-    assert sum(task.why == "it was cancelled" for task in tasks) > 200
+    assert sum(task.why == "it was cancelled" for task in tasks) > 100
     assert pool.job.verify().pinned
 
 
