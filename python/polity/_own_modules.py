@@ -121,7 +121,7 @@ def _locations(root: str, module: types.ModuleType | None) -> list[Path]:
         return [path.parent if path.name == "__init__.py" else path]
     # Any directory counts as a package without `__init__.py`, also one that only has data.
     directories = map(Path, (spec and spec.submodule_search_locations) or ())
-    return [directory for directory in directories if any(directory.glob("*.py"))]
+    return [directory for directory in directories if any(directory.rglob("*.py"))]
 
 
 @functools.lru_cache(maxsize=1024)

@@ -97,10 +97,10 @@ def test_graphs_survive_with_the_order_of_their_neighbours(kind):
     assert [*read.degree] == [("a", 0)]
 
 
-def uses_everything(matrix, graph, frozen, several, table):
+def uses_everything(*values):
     from mpl_toolkits import mplot3d  # noqa: F401
 
-    return describe(matrix, graph, frozen, several, table)
+    return describe(*values), results_of_scipy(), values[:3]
 
 
 def describe(matrix, graph, frozen, several, table):
@@ -131,12 +131,10 @@ def test_arguments_can_hold_any_object_that_travels(stand_in):
 @pytest.mark.scientific
 def test_they_travel_between_versions(node):
     with polity.Executor() as pool:
-        described = pool.submit(uses_everything, *ARGUMENTS)
-        results = pool.submit(results_of_scipy)
-        returned = pool.submit(lambda *values: values, *ARGUMENTS[:3])
-    assert described.result() == describe(*ARGUMENTS)
-    assert numbers_of(results.result()) == pytest.approx(numbers_of(results_of_scipy()), rel=1e-5)
-    matrix, graph, frozen = returned.result()
+        described, results, returned = pool.submit(uses_everything, *ARGUMENTS).result()
+    assert described == describe(*ARGUMENTS)
+    assert numbers_of(results) == pytest.approx(numbers_of(results_of_scipy()), rel=1e-5)
+    matrix, graph, frozen = returned
     assert (matrix.toarray() == DENSE).all()
     assert networkx.utils.graphs_equal(graph, ARGUMENTS[1])
     assert frozen.mean() == 2

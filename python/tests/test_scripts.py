@@ -185,8 +185,9 @@ def test_a_script_draws_figures(node, tmp_path, monkeypatch):
 
 
 @pytest.mark.scientific
-def test_the_examples_of_the_documentation_run(node, tmp_path):
-    page = (Path(__file__).parents[2] / "docs/python.md").read_text()
+@pytest.mark.parametrize(("name", "count"), [("python.md", 4), ("functions.md", 2)])
+def test_the_examples_of_the_documentation_run(node, tmp_path, name, count):
+    page = (Path(__file__).parents[2] / "docs" / name).read_text()
     (tmp_path / "data").mkdir()
     (tmp_path / "data/a.csv").write_text("x,y\n1,2\n3,4\n")
     environment = {**os.environ, "PYTHONPATH": str(Path(polity.__file__).parents[1])}
@@ -198,4 +199,4 @@ def test_the_examples_of_the_documentation_run(node, tmp_path):
         if not named:
             command = [sys.executable, file.name]
             subprocess.run(command, cwd=tmp_path, env=environment, check=True, timeout=300)
-    assert len(blocks) == 4
+    assert len(blocks) == count
