@@ -193,4 +193,9 @@ class _Handler(BaseHTTPRequestHandler):
                 self.server.cut_events -= 1
                 self.close_connection = True
                 return None
-            self.wfile.write(b"%x\r\n%s\r\n" % (len(line), line))
+            try:
+                self.wfile.write(b"%x\r\n%s\r\n" % (len(line), line))
+            except ConnectionError:
+                # A client that has cancelled its job does not wait for the last events.
+                self.close_connection = True
+                return None
