@@ -148,12 +148,7 @@ def _column(parts: Any) -> Any:
         dtype = pandas.Series([""]).dtype if kind == "str" else kind
         return pandas.Series(texts, dtype=dtype).values
     if kind == "category":
-        codes, inner, ordered = check.fields(rest, object, object, bool)
-        categories = _labels(inner)
-        # The constructor hashes the categories, which a stranger can make take quadratic time.
-        dtype = pandas.CategoricalDtype._from_fastpath(categories, ordered)
-        codes = check.positions(codes, -1, len(categories))
-        return pandas.Categorical.from_codes(codes, dtype=dtype)
+        return _categorical(*check.fields(rest, object, object, bool))
     if kind == "zone":
         zone, times = check.fields(rest, str, object)
         return _in_zone(pandas.DatetimeIndex(_vector(times, "M")), zone).array
@@ -169,6 +164,20 @@ def _column(parts: Any) -> Any:
     column = pandas.array(_vector(content, "biuf"), dtype=kind)
     column[_vector(missing, "b")] = pandas.NA
     return column
+
+
+def _categorical(codes: Any, labels: Any, ordered: bool) -> Any:
+    """The public constructors hash the categories, and a stranger can make that take long."""
+    import pandas
+
+    categories = _labels(labels)
+    count = len(categories)
+    made = pandas.Categorical.from_codes(
+        check.positions(codes, -1, count), pandas.RangeIndex(count)
+    )
+    dtype = pandas.CategoricalDtype._from_fastpath(categories, ordered)
+    pandas._libs.arrays.NDArrayBacked.__init__(made, made.codes.copy(), dtype)
+    return made
 
 
 def _type_of(column: Any) -> Any:
