@@ -34,6 +34,8 @@ class StandingOrder:
         self._open_until = time.monotonic() + life_seconds * _OPEN_SHARE
         self._lock = threading.Lock()
         self._waiting: dict[int, OnResult] = {}
+        # The tasks that have not ended, and whose results nobody needs.
+        self._abandoned: set[int] = set()
         self._added = 0
         self.is_usable = True
         """Whether its tasks are those that were added here. After a lost answer nobody knows."""
@@ -45,16 +47,18 @@ class StandingOrder:
         self._follower.start()
 
     def takes_tasks(self) -> bool:
-        """Whether tasks that are added now have enough time."""
-        return self.is_usable and time.monotonic() < self._open_until
+        """Whether tasks that are added now have enough time, and wait for few useless ones."""
+        is_useful = len(self._abandoned) <= len(self._waiting)
+        return self.is_usable and is_useful and time.monotonic() < self._open_until
 
     def add(
         self,
         arguments: list[str],
         inputs: dict[str, str],
         tasks: list[tuple[dict[str, Any], OnResult]],
-    ) -> None:
-        """Adds tasks that have some arguments and files in common.
+        environment: dict[str, str] | None = None,
+    ) -> int:
+        """Adds tasks that have some arguments and files in common. Returns the first one's index.
 
         Only one thread may call this at a time.
         """
@@ -65,6 +69,7 @@ class StandingOrder:
         request = {
             "arguments": arguments,
             "inputs": inputs,
+            "environment": environment or {},
             "first": first,
             "tasks": [task for task, _ in tasks],
         }
@@ -78,6 +83,24 @@ class StandingOrder:
                     self._waiting.pop(first + place, None)
             raise
         self._added += len(tasks)
+        return first
+
+    def abandon(self, task: int) -> None:
+        """Stops waiting for a task. The API can only cancel a whole job."""
+        with self._lock:
+            if self._waiting.pop(task, None) is not None:
+                self._abandoned.add(task)
+
+    def cancel_if_abandoned(self) -> bool:
+        """Cancels the job if only abandoned tasks are left. Returns whether it has such tasks."""
+        with self._lock:
+            if self._waiting or not self._abandoned:
+                return bool(self._abandoned)
+            self._abandoned.clear()
+            self.is_usable = False
+        # Tasks on which the nodes have agreed stay in the receipt.
+        self._node.request("DELETE", f"/v1/jobs/{self.job}")
+        return False
 
     def close(self) -> None:
         """Lets the job finish once its tasks have ended."""
@@ -103,6 +126,7 @@ class StandingOrder:
             with self._lock:
                 self.is_usable = False
                 lost, self._waiting = self._waiting, {}
+                self._abandoned.clear()
             for task, done in lost.items():
                 done(Result(self._node, task, f"task {task}", None, why))
 
@@ -145,6 +169,7 @@ class StandingOrder:
     def _end(self, task: int, outcome: dict[str, Any] | None, why: str) -> None:
         with self._lock:
             done = self._waiting.pop(task, None)
+            self._abandoned.discard(task)
         # After a new start the stream repeats earlier events.
         if done is not None:
             done(Result(self._node, task, f"task {task}", outcome, why))

@@ -36,7 +36,7 @@ def run(suite: Suite, cases: int | None, minutes: float, jobs: int) -> None:
 
 
 def report(suites: list[Suite]) -> bool:
-    """Prints the counts, and the differences that are not listed. Returns whether there are none."""
+    """Prints the counts, and the unlisted differences. Returns whether there are none."""
     known, unknown = listed(), {}
     print("| library | files | passed | skipped | fail in both | listed | not listed |")
     print("| --- " * 7 + "|")

@@ -151,7 +151,7 @@ def main() -> None:
         module = AbsentModule(f"numpy._core._{name}_tests")
         sys.modules[module.__name__] = module
         setattr(importlib.import_module("numpy._core"), f"_{name}_tests", module)
-    # Pytest puts the directory of the tests first on the path, where the library is an empty package.
+    # In the directory of the tests, the library is an empty package.
     sys.path[:] = [entry for entry in sys.path if entry != str(SUITE)]
     importlib.import_module(library)
     os.chdir("/tmp")

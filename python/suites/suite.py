@@ -114,7 +114,7 @@ class Suite:
     def run(
         self, interpreter: Interpreter, files: list[str], only: list[str] | None, cases: int | None
     ) -> Outcomes:
-        """Starts the interpreter until every test has an outcome. Each start settles at least one."""
+        """Starts the interpreter until every test has an outcome, or no start brings one."""
         outcomes: Outcomes = {}
         while files:
             before = (len(outcomes), len(files))

@@ -11,7 +11,9 @@ import sys
 from pathlib import Path
 
 import functions_of_caller as caller
+import own_package
 import pytest
+import second_module
 
 import polity
 from polity import _node, _standing
@@ -67,6 +69,38 @@ def test_functions_run_in_a_pool(node):
         assert list(pool.map(caller.fib, range(20), chunksize=10))[-1] == 4181
         assert type(pool.submit(caller.fails, 0).exception()) is ZeroDivisionError
     assert pool.job.verify().pinned
+
+
+def test_an_error_cancels_the_rest_of_a_map_and_the_job_verifies(node):
+    def work(number):
+        return sum(1 / number for _ in range(100))
+
+    with polity.Executor(1) as pool:
+        results = pool.map(work, [1, 0, *range(1, 200)])
+        assert next(results) == 100
+        with pytest.raises(ZeroDivisionError):
+            next(results)
+    # The first task compiles what runs the calls.
+    tasks = pool.job.results()
+    assert all(task.ok for task in tasks[:3])
+    assert sum(task.why == "it was cancelled" for task in tasks) > 100
+    assert pool.job.verify().pinned
+
+
+def test_calls_have_their_options_modules_and_files(node, tmp_path, monkeypatch):
+    def work():
+        Path("parts").mkdir()
+        Path("parts/a.txt").write_text(os.environ["GIVEN"] + os.getenv("FORGOTTEN", ""))
+        return own_package.half(4), Path.cwd().name
+
+    monkeypatch.setenv("FORGOTTEN", "x")
+    monkeypatch.setattr(second_module, "FACTOR", 5)
+    with polity.Executor() as earlier:
+        earlier.submit(abs, 1)
+    options = {"env": {"GIVEN": "{a}"}, "output": tmp_path, "after": earlier.job}
+    with pytest.warns(RuntimeWarning, match="FORGOTTEN"), polity.Executor(**options) as pool:
+        assert pool.submit(work).result() == (5, "")
+    assert (tmp_path / "parts/a.txt").read_text() == "{a}"
 
 
 def test_equal_calls_have_different_random_numbers(node):
@@ -151,8 +185,9 @@ def test_a_script_draws_figures(node, tmp_path, monkeypatch):
 
 
 @pytest.mark.scientific
-def test_the_examples_of_the_documentation_run(node, tmp_path):
-    page = (Path(__file__).parents[2] / "docs/python.md").read_text()
+@pytest.mark.parametrize(("name", "count"), [("python.md", 2), ("functions.md", 2)])
+def test_the_examples_of_the_documentation_run(node, tmp_path, name, count):
+    page = (Path(__file__).parents[2] / "docs" / name).read_text()
     (tmp_path / "data").mkdir()
     (tmp_path / "data/a.csv").write_text("x,y\n1,2\n3,4\n")
     environment = {**os.environ, "PYTHONPATH": str(Path(polity.__file__).parents[1])}
@@ -164,7 +199,7 @@ def test_the_examples_of_the_documentation_run(node, tmp_path):
         if not named:
             command = [sys.executable, file.name]
             subprocess.run(command, cwd=tmp_path, env=environment, check=True, timeout=300)
-    assert len(blocks) == 4
+    assert len(blocks) == count
 
 
 def write_notebook(path, *sources, outputs=()):

@@ -10,9 +10,13 @@ use std::{fs, io, path::Path};
 /// What the interpreter does before its memory is stored.
 const START: &str = include_str!("../../../../python/interpreter/start.py");
 /// The modules that run calls of an executor, as `python/polity/_dispatch.py` names them.
-const CALL_MODULES: [(&str, &str); 4] = [
+const CALL_MODULES: [(&str, &str); 8] = [
+    ("_polity_attributes.py", include_str!("../../../../python/polity/_attributes.py")),
     ("_polity_call.py", include_str!("../../../../python/polity/_call.py")),
     ("_polity_instances.py", include_str!("../../../../python/polity/_instances.py")),
+    ("_polity_objects.py", include_str!("../../../../python/polity/_objects.py")),
+    ("_polity_parts.py", include_str!("../../../../python/polity/_parts.py")),
+    ("_polity_scientific.py", include_str!("../../../../python/polity/_scientific.py")),
     ("_polity_tables.py", include_str!("../../../../python/polity/_tables.py")),
     ("_polity_values.py", include_str!("../../../../python/polity/_values.py")),
 ];

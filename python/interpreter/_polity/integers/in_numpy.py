@@ -6,24 +6,22 @@ from collections.abc import Callable
 from typing import Any
 
 import numpy
-from numpy.lib._iotools import StringConverter
 
 from _polity.builtin_types import replace_field
 
 from .convert import POSITION_MAX, widen
 
 
-def _name_default_integer() -> None:
-    signed, unsigned = numpy.int64, numpy.uint64
-    for module in (numpy, numpy._core, numpy._core.numeric, numpy._core.numerictypes):
+def _name_default_integer(package: Any) -> None:
+    signed, unsigned, core = numpy.int64, numpy.uint64, package._core
+    for module in (package, core, core.numeric, core.numerictypes):
         module.int_, module.uint = signed, unsigned
-    numpy._core.numerictypes.sctypeDict.update(int=signed, int_=signed, uint=unsigned)
+    core.numerictypes.sctypeDict.update(int=signed, int_=signed, uint=unsigned)
     # Arrays of this type are printed without it.
-    numpy._core.arrayprint._typelessdata[0] = signed
+    core.arrayprint._typelessdata[0] = signed
     # `genfromtxt` would try 32 bits first.
-    StringConverter._mapper[:] = [
-        row for row in StringConverter._mapper if row[0] is not numpy.intp
-    ]
+    types = package.lib._iotools.StringConverter._mapper
+    types[:] = [row for row in types if row[0] is not numpy.intp]
 
 
 def _around(function: Any) -> Callable[[Any], None]:
@@ -86,4 +84,4 @@ def _is_large(shape: Any) -> bool:
     return POSITION_MAX < math.prod(map(int, shape)) < 2**63
 
 
-_name_default_integer()
+_name_default_integer(numpy)
