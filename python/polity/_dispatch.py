@@ -11,6 +11,7 @@ from typing import Any
 
 from . import _call
 from ._call_task import CallTask, TaskFutures
+from ._compilation import reporting_compilation
 from ._errors import NodeError, UsageError
 from ._node import Node
 from ._order import warn_if_nobody_can_run
@@ -85,7 +86,11 @@ class Dispatcher:
         )
         if "needs" in self._settings:
             warn_if_nobody_can_run(self._node, self.orders[-1].job)
-        code = compiled.result().check().files[_call.RESULT].read()
+        # This first task waits for the nodes that lack the compiled interpreter.
+        with reporting_compilation(
+            self._node, self.orders[-1].job, lambda line: print(line, file=sys.stderr, flush=True)
+        ):
+            code = compiled.result().check().files[_call.RESULT].read()
         self._inputs[_CODE] = self._node.store(code)
         self._code = code
         # Those jobs have succeeded, and the node may forget them before the next order.

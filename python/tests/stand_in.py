@@ -176,6 +176,8 @@ class _Handler(BaseHTTPRequestHandler):
         self.answer(None)
 
     def do_GET(self):
+        if self.path.startswith("/v1/compilations?"):
+            return self.answer([])
         _, _, kind, name, *_ = self.path.split("/")
         if kind == "files":
             return self.answer(self.server.files[name])
