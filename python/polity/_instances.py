@@ -28,6 +28,8 @@ _CONTENTS = (tuple, list, dict, set, frozenset, int, float, complex, str, bytes)
 _FACTORIES = {kind.__name__: kind for kind in (bool, bytearray, *_CONTENTS)}
 # A flag with more bits than this and than all of its members takes long to get its name.
 _MAX_FLAG_BITS = 128
+# A traceback has a mark for each column up to the end of a syntax error.
+_MAX_COLUMN = 10_000_000
 ZONE_NAME = r"(?!dateutil/)[A-Za-z][\w+:-]{0,31}(/[\w+-]{1,32}){0,3}"
 """Time zones are found as files, and pandas takes any path after `dateutil/`."""
 
@@ -121,10 +123,18 @@ def make(find_class: FindClass, module: str, name: str, content: Any, attributes
 
 
 def check_error_arguments(kind: type, arguments: list[Any]) -> None:
-    """Checks the arguments of the built-in errors that copy a sequence, which could be a range."""
-    copies = {"SyntaxError", "BaseExceptionGroup"} & {base.__name__ for base in kind.__mro__}
-    if copies and len(arguments) == 2:
+    """Checks the arguments of the built-in errors that copy a sequence or trust a position."""
+    names = {base.__name__ for base in kind.__mro__}
+    if names & {"SyntaxError", "BaseExceptionGroup"} and len(arguments) == 2:
         check.checked(arguments[1], tuple, list)
+    if "SyntaxError" in names and len(arguments) == 2:
+        columns = check.items([*arguments[1][2::3]], int, check.NONE)
+        if any(abs(column or 0) > _MAX_COLUMN for column in columns):
+            raise ValueError("the position of an error is out of range")
+    # Some versions of Python read the byte at the start for the message, wherever that is.
+    has_start = "UnicodeDecodeError" in names and len(arguments) == 5
+    if has_start and check.checked(arguments[2], int) < 0:
+        raise ValueError("the position of an error is out of range")
 
 
 def _base(kind: type) -> type:

@@ -32,7 +32,8 @@ NotPlainError = check.NotPlainError
 _LARGE = 1 << 1024
 # Division and conversion to decimal digits take quadratic time, which shows above this size.
 _HUGE_BITS = 4096
-_LONG_RANGE = 10_000
+# The length of a long range, and that of all ranges in a result which count as much together.
+_LONG_RANGE, _LONG_RANGES = 10_000, 1_000_000
 _MAX_DIGITS = 1000
 # Deeper nesting overflows the stack in a program that has raised Python's limit of recursion.
 _MAX_DEPTH = 2000
@@ -131,6 +132,10 @@ class Writer:
         """A point to which `forget` can return."""
         return len(self._buffers)
 
+    def kept_since(self, mark: int) -> list[bytes]:
+        """The content of the arrays and byte strings that were kept after a mark."""
+        return self._buffers[mark:]
+
     def forget(self, mark: int) -> None:
         """Drops the arrays and byte strings that were kept after a mark."""
         self._size -= sum(map(len, self._buffers[mark:]))
@@ -204,6 +209,7 @@ class _Reader:
         self._other = other
         self._is_trusted = size_bytes is None
         self._hashing = check.Hashing(size_bytes)
+        self._items_of_ranges = 0
 
     def tagged(self, tag: dict[str, Any]) -> Any:
         """The value of an object in the JSON."""
@@ -232,10 +238,14 @@ class _Reader:
         """The dictionary of a list of pairs."""
         # Most dictionaries have only texts as keys, whose hashes nobody else knows.
         made = {key: value for key, value in check.checked(pairs, list) if type(key) is str}
-        if len(made) == len(pairs):
-            return made
-        keys = [key for key, _ in pairs]
-        return self._hashing.dictionary(keys, [value for _, value in pairs])
+        if len(made) != len(pairs):
+            keys = [key for key, _ in pairs]
+            made = self._hashing.dictionary(keys, [value for _, value in pairs])
+        # numpy reads any address that an object names in its `__array_interface__`, also as
+        # pointers to objects. A label of a Series is enough to give it that attribute.
+        if "typestr" in made and ("data" in made or "shape" in made) and not self._is_trusted:
+            raise ValueError("a dictionary describes memory to numpy; rename its key 'typestr'")
+        return made
 
     def set_of(self, items: Any) -> set[Any]:
         """The set of a list."""
@@ -252,7 +262,9 @@ class _Reader:
         if any(part.bit_length() > _HUGE_BITS for part in check.fields(parts, int, int, int)):
             raise ValueError("the numbers of a range are too large")
         made = range(*parts)
-        self._hashing.has_huge_values |= bool(made[_LONG_RANGE:])
+        self._items_of_ranges += len(made[:_LONG_RANGE])
+        is_long = bool(made[_LONG_RANGE:]) or self._items_of_ranges > _LONG_RANGES
+        self._hashing.has_huge_values |= is_long
         return made
 
     def array(self, parts: Any) -> Any:

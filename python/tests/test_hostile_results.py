@@ -55,7 +55,19 @@ def csr(indices, starts, shape=(2, 2), name="csr_array"):
 
 ONE, TIME = numpy.ones(1), "2020-01-01T00:00:00"
 DECIMAL = Tag("decimal.Decimal", "1e999999999")
+MEMORY = {"typestr": "|O", "shape": (1,), "data": (8, False)}
 REFUSED = {
+    "an address in an attribute": (
+        Tag("types.SimpleNamespace", {"__array_interface__": MEMORY}), "describes memory"),
+    "an address under a label": (
+        pandas.Series({"__array_interface__": MEMORY}), "describes memory"),
+    "an address under texts of numpy": (
+        {numpy.str_(key): MEMORY[key] for key in MEMORY}, "describes memory"),
+    "a byte outside": (
+        Tag("instance", ["builtins", "UnicodeDecodeError", ["a", b"a", -9, -8, "b"], {}]), "range"),
+    "endless marks": (
+        Tag("instance", ["builtins", "SyntaxError", ["a", ("b", 1, 1, "c", 1, 10**10)], {}]),
+        "out of range"),
     "a fraction as text": (Tag("fractions.Fraction", ["1e999999999", 1]), "a str where a int"),
     "a fraction of decimals": (Tag("fractions.Fraction", [DECIMAL, 1]), "a Decimal where"),
     "a decimal of a range": (Tag("decimal.Decimal", [0, RANGE, 0]), "a list where a str"),
@@ -133,6 +145,21 @@ def test_a_range_is_not_compared_with_a_number_of_numpy():
     long = next(one for one in ranges if 0 < hash(one) < MODULUS)
     with pytest.raises(ValueError, match="similar hashes"):
         read(written(Tag("set", [long, numpy.int64(hash(long))])))
+
+
+def test_many_short_ranges_count_as_a_long_one():
+    tuples = ((range(9000 + n),) * 200 for n in range(1000))
+    ranges = next(one for one in tuples if 0 < hash(one) < MODULUS)
+    with pytest.raises(ValueError, match="similar hashes"):
+        read(written(Tag("set", [ranges, numpy.int64(hash(ranges))])))
+
+
+def test_honest_errors_keep_their_positions():
+    for action in (lambda: b"a\xff".decode(), lambda: compile("a b", "c", "exec")):
+        with pytest.raises((UnicodeDecodeError, SyntaxError)) as raised:
+            action()
+        parts = ["builtins", raised.typename, [*raised.value.args], {}]
+        assert str(read(written(Tag("instance", parts)))) == str(raised.value)
 
 
 def test_honest_keys_with_one_hash_are_read():
