@@ -11,7 +11,7 @@ import threading
 import warnings
 from collections.abc import Callable
 from concurrent.futures.process import BrokenProcessPool
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 from . import _call, _instances, _values
@@ -22,6 +22,8 @@ from ._result import Result
 
 # How many names of files a warning has.
 _NAMED_FILES = 5
+# The endings of files that Python runs when it starts or imports a module.
+_CODE = (".py", ".pyc", ".pyw", ".pyd", ".so", ".pth")
 # How many notes, paths and seeds an executor remembers. It can stay open for days.
 _MAX_REMEMBERED = 100_000
 
@@ -44,9 +46,11 @@ class AnswerReader:
         self,
         environment: Environment,
         output: Path | None,
-        on_broken: Callable[[BrokenProcessPool], None],
+        on_broken: Callable[[BrokenProcessPool], None] | None,
     ) -> None:
-        """`output` gets the files that calls write. `on_broken` hears of a failed initializer."""
+        """`output` gets the files that calls write. With an initializer, `on_broken` hears that it
+        failed.
+        """
         self._environment = environment
         self._output = output
         self._on_broken = on_broken
@@ -70,12 +74,12 @@ class AnswerReader:
             message = f"the result of {result.name} needs the module {error.name}"
             raise UsageError(message, "install it here, or return plain values") from error
         if len(answers) != count:
-            raise TaskError(f"{result.name} has the answers of other calls")
+            raise TaskError(f"{result.name} returned the wrong number of results")
         self._print(result)
         self._save(result)
         for kind, text in notes:
             self._note(kind, text)
-        if isinstance(answers[0], BrokenProcessPool):
+        if self._on_broken and isinstance(answers[0], BrokenProcessPool):
             self._on_broken(answers[0])
         return answers
 
@@ -89,7 +93,7 @@ class AnswerReader:
                 answers.append(tuple(fields(parts, object)))
                 continue
             error = self._error(*fields(parts, str, list, str, (list, NONE)))
-            if kind == "broken":
+            if kind == "broken" and self._on_broken:
                 broken = BrokenProcessPool(f"the initializer failed with {type(error).__name__}")
                 broken.__cause__ = error
                 return [broken] * count
@@ -105,7 +109,7 @@ class AnswerReader:
         """
         kind, find_class = vars(builtins).get(name), self._environment.find_class
         if not (isinstance(kind, type) and issubclass(kind, Exception)):
-            raise ValueError(f"{name} is no error")
+            raise ValueError(f"{name} is not an exception class")
         own = parts is not None and find_class(*fields(parts, str, str, list, dict)[:2])
         given = parts[2] if own else arguments
         code = given[0] if given and type(given[0]) is str else None
@@ -152,6 +156,13 @@ class AnswerReader:
                 )
             return
         for name in names:
+            if _may_run(name):
+                self._warn(
+                    "code",
+                    f"a call wrote {name!r}. Modules and hidden files of other machines could run "
+                    "here, so they stay in the job: get them with pool.job.save(DIRECTORY)",
+                )
+                continue
             with self._saving:
                 result.files[name].save(self._output)
             if not self._is_new("file", name):
@@ -199,6 +210,12 @@ class AnswerReader:
                 self._seen.clear()
             self._seen.add((kind, text))
             return True
+
+
+def _may_run(name: str) -> bool:
+    """Whether a program could run a file unasked, such as `numpy.py` or `.bashrc`."""
+    is_hidden = any(part.startswith(".") for part in PurePosixPath(name).parts)
+    return is_hidden or PurePosixPath(name).suffix.lower() in _CODE
 
 
 def _notes(result: Result) -> list[list[str]]:

@@ -18,7 +18,7 @@ _STATELESS = (
 )
 
 WARNINGS: list[str] = []
-"""The values that did not arrive, and for which calls get what the source gives."""
+"""Warnings about values that could not be sent, for which calls use the source's value."""
 # The attributes that have been set. The first message with a value for one decides.
 _claimed: dict[tuple[int, Any], Any] = {}
 
@@ -41,7 +41,7 @@ class _Absent:
 
 
 def claim(owner: Any, name: Any) -> bool:
-    """Whether an attribute has still to be set. The next question gets the answer no."""
+    """Returns true only on the first call for an attribute, so that it is set once."""
     key = (id(owner), name)
     is_first = key not in _claimed
     # An object that is gone could leave its id to another one.
@@ -102,7 +102,7 @@ def is_special(name: str) -> bool:
 
 
 def _holder(target: Any, path: list[Any]) -> tuple[Any, Any]:
-    """The object that has the end of a path, and the name, key or place of the default in it."""
+    """The object that holds a path's last step, and that step: a name, key or default's index."""
     *steps, name = path
     for step in steps[:-1] if type(name) is int else steps:
         target = target[step] if type(target) is dict else getattr(target, step)

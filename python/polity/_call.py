@@ -45,7 +45,7 @@ _set_variables: set[str] = set()
 
 
 class _WatchedEnvironment(os._Environ):  # type: ignore[type-arg]
-    """Notes which variables the caller's own code reads, because the caller's stay at home."""
+    """Records the variables that user code reads, to warn about those that were not sent."""
 
     def __getitem__(self, name: str) -> Any:
         _note_read(name)

@@ -51,7 +51,7 @@ class Environment:
         }
 
     def marker(self, value: object, *, add: bool) -> int | None:
-        """The number by which all messages refer to an object that is only known by identity."""
+        """The number by which all messages refer to a sentinel, such as `MISSING = object()`."""
         if add:
             self._markers.setdefault(id(value), (len(self._markers), value))
         return self._markers.get(id(value), (None,))[0]

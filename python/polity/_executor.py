@@ -83,7 +83,7 @@ class Executor(futures.Executor):
         inputs: files that every call finds in its working directory.
         env: the variables of every call's environment, which others can read. Calls get none of
             yours otherwise. None leaves a variable unset without a warning.
-        timeout: seconds that every call has at least. The default is half a day.
+        timeout: the minimum seconds a call gets to finish. The default is half a day.
         output: a directory for the files that calls write.
         """
         _check_pool_options(max_workers, initializer, max_tasks_per_child)
@@ -127,7 +127,8 @@ class Executor(futures.Executor):
         self._dispatcher = Dispatcher(
             self._node, settings, files, given, None if start is None else start.content
         )
-        self._reader = AnswerReader(self._environment, directory, self._break)
+        on_broken = None if initializer is None else self._break
+        self._reader = AnswerReader(self._environment, directory, on_broken)
         self._progress = Progress("calls", shown=progress)
         self._changed = threading.Condition()
         # The tasks that were not sent yet.
@@ -139,7 +140,7 @@ class Executor(futures.Executor):
         self._max_running = max_workers or os.cpu_count() or 1
         self._running: set[TaskFutures] = set()
         self._sent: dict[TaskFutures, None] = OrderedDict()
-        # Tasks whose futures ended before them. The sender cancels their jobs when it can.
+        # Unfinished tasks whose futures are done. The sender cancels their jobs when it can.
         self._unwanted: list[TaskFutures] = []
         self._has_job_to_cancel = False
         self._has_news = False
@@ -389,7 +390,7 @@ def _variables(env: Mapping[str, object] | None) -> dict[str, str | None]:
         if name in (_call.VARIABLE, _call.NUMBER):
             raise UsageError(f"an executor uses the variable {name} itself", "choose another name")
         if not (isinstance(name, str) and name.isascii() and name.isidentifier()):
-            raise UsageError(f"{name!r} is not a name of a variable", "use letters, digits and _")
+            raise UsageError(f"{name!r} is not a valid variable name", "use letters, digits and _")
     return {name: None if value is None else str(value) for name, value in (env or {}).items()}
 
 

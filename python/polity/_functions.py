@@ -8,6 +8,7 @@ import copyreg
 import functools
 import importlib.util
 import itertools
+import os
 import sys
 import types
 import warnings
@@ -25,8 +26,13 @@ from ._values import Writer
 # Instances of other packages have a form that differs between versions.
 _STABLE = sys.stdlib_module_names | {"numpy"}
 _ADVICE = "functions and plain values can: numbers, texts, lists, dictionaries, arrays, tables"
-# The global generators of random numbers. Each task has its own.
-_GLOBAL_GENERATORS = (("random", "_inst"), ("numpy.random.mtrand", "_rand"))
+# The global generators of random numbers, and the environment. Each task has its own.
+_OF_EACH_TASK = (
+    ("random", "_inst"),
+    ("numpy.random.mtrand", "_rand"),
+    ("os", "environ"),
+    ("os", "environb"),
+)
 _GENERATORS = ("Random", "RandomState", "Generator")
 # The attributes from which scipy makes a distribution of several variables again.
 _MULTIVARIATE = {
@@ -34,7 +40,7 @@ _MULTIVARIATE = {
     "multinomial": ("n", "p"),
     "multivariate_normal": ("mean", "cov", "allow_singular"),
 }
-# The variables that a module has there by itself.
+# Variables that Python sets in every module, so they are not sent.
 _OF_MODULE = ("__name__", "__doc__", "__package__", "__spec__", "__loader__")
 # Names by which a function finds the files of its package.
 _FINDS_FILES = {"resources", "pkgutil", "__file__", "__package__", "__spec__"}
@@ -54,9 +60,9 @@ def write(
 ) -> Message:
     """The message with a value, in which functions and classes may occur.
 
-    `what` names the value in the error about something that cannot travel. The environment where
-    the message will be read gets to know the classes in it. Many tasks get a message that
-    `is_shared`.
+    `what` names the value in a `CannotTravelError`. The classes in the message are registered with
+    `environment`, so that results may contain them. `is_shared` means that many tasks get this
+    same message.
     """
     return _Message(what, environment or Environment(), is_shared=is_shared).write(value)
 
@@ -69,9 +75,9 @@ class _Place:
     """Its name in errors."""
     is_variable: bool = False
     module: str = ""
-    """The module that has it. Paths beside that module lead to the working directory there."""
+    """The module that holds it. Paths beside that module map to the task's working directory."""
     is_setting: bool = False
-    """The caller has not named it, so it may not be needed and must not bring secrets along."""
+    """True for a value sent implicitly, like a class attribute. It is checked for secrets."""
 
 
 class _Message:
@@ -126,14 +132,18 @@ class _Message:
     def _secrets(self) -> dict[str, str]:
         return self._environment.secrets()
 
-    def _text(self, text: str) -> Any:
-        """The JSON of a text in a variable."""
-        for name, secret in self._secrets.items() if self._place.is_setting else ():
-            if secret in text:
+    def _refuse_secrets(self, content: str | bytes) -> None:
+        for name, secret in self._secrets.items():
+            if secret in content if isinstance(content, str) else os.fsencode(secret) in content:
                 raise CannotTravelError(
                     f"{self._place.owner} holds the value of your environment variable {name}",
                     f"if others may read it, give the executor env={{'{name}': …}}",
                 )
+
+    def _text(self, text: str) -> Any:
+        """The JSON of a text in a variable."""
+        if self._place.is_setting:
+            self._refuse_secrets(text)
         module = self._place.module
         path = _own_modules.path_there(text, module) if text.startswith("/") else None
         if path is None:
@@ -208,7 +218,10 @@ class _Message:
             with self._at(
                 owner=_attributes.label(of, path), is_variable=True, module=module, is_setting=True
             ):
-                return [path, type(value).__name__, self._shared(value), None]
+                written = self._shared(value)
+                for content in self._writer.kept_since(kept):
+                    self._refuse_secrets(content)
+                return [path, type(value).__name__, written, None]
         except CannotTravelError as error:
             advice = "" if error.next == _ADVICE else f"; {error.next}"
             reason = f"{error.message}{advice}"
@@ -445,8 +458,8 @@ class _Message:
 
 
 def _global_object(value: Any) -> tuple[str, str] | None:
-    """The module and name of an object that exists there, too, but does not know its own name."""
-    for module, name in _GLOBAL_GENERATORS:
+    """The module and name of a library singleton without `__name__`, which a task can import."""
+    for module, name in _OF_EACH_TASK:
         if module in sys.modules and vars(sys.modules[module]).get(name) is value:
             return module, name
     if type(value).__module__.startswith("scipy.stats."):

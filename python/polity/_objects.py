@@ -29,7 +29,7 @@ else:
     import _polity_parts as check  # type: ignore[no-redef]
     import _polity_values as values  # type: ignore[no-redef]
 
-# The ending of the names that the caller's modules have here, if only their functions arrived.
+# The name suffix of a stand-in module, for a module whose functions were sent without its file.
 _OF_CALLER = "_of_caller"
 
 # The caller's own modules and packages that arrived as files.
@@ -49,7 +49,7 @@ def read(messages: list[bytes]) -> list[Any]:
     decoded = [_decode(message) for message in messages]
     _OWN.update(name for (_, own, _, _), _ in decoded for name in own)
     if _OWN:
-        # A package with the name of a directory that every task has is only among the inputs.
+        # A package named like a task's own directory, such as `out`, exists only under /in.
         sys.path.append("/in")
     results = []
     for (value, _, definitions, variables), has_references in decoded:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import functools
 import importlib.metadata
 import importlib.util
+import re
 import sys
 import types
+import warnings
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -14,6 +16,13 @@ from typing import Any
 from . import _script
 from ._environment import INSTALLED_MODULES
 from ._errors import CannotTravelError
+
+# The usual names of files with keys and passwords. Every member can read what travels.
+_SECRET_FILE = re.compile(
+    r".*\.(pem|key|p12|pfx|env)|id_(rsa|ecdsa|ed25519)|token(\.\w+)?"
+    r"|(.*[-_.])?(secrets?|credentials?|passwords?|api[-_]?keys?|service[-_]account)(\.\w+)?",
+    re.IGNORECASE,
+)
 
 
 class OwnModules:
@@ -67,7 +76,7 @@ class OwnModules:
         module: types.ModuleType | None = None,
         optional: bool = False,
     ) -> None:
-        """Makes sure that a module can be imported there. `owner` needs it, for errors."""
+        """Makes a module importable in the task. Errors name `owner` as the code that needs it."""
         root = name.partition(".")[0]
         if root in self._available or root in self.roots or root == "__main__":
             return
@@ -86,6 +95,11 @@ class OwnModules:
             # A package travels whole.
             found = _script.tree(path) if path.is_dir() else {f"{root}.py": path}
             for there, file in found.items():
+                if file.suffix != ".py" and _SECRET_FILE.fullmatch(file.name):
+                    advice = "If others may read it, name its package among the executor's inputs"
+                    text = f"{file} does not travel, because it may hold a secret. {advice}"
+                    warnings.warn(text, RuntimeWarning, stacklevel=1)
+                    continue
                 _, slash, below = there.partition("/")
                 files[f"{root}/{below}" if slash else there] = file
         for file in (file for file in files.values() if file.suffix == ".py"):
@@ -97,7 +111,7 @@ class OwnModules:
 
 
 def path_there(path: str, module: str) -> str | None:
-    """Where a path beside an own module or its package leads there, from the working directory."""
+    """Maps a path beside a user's module to one relative to the task's working directory."""
     root = sys.modules.get(module.partition(".")[0]) if module != "__main__" else None
     variables = getattr(root, "__dict__", {})
     location = next(iter(variables.get("__path__", ())), variables.get("__file__"))
@@ -142,5 +156,5 @@ def _lacking(root: str, owner: str) -> CannotTravelError:
     return CannotTravelError(
         f"{owner} needs the module {root}, which the interpreter lacks",
         f"a package in pure Python can travel: polity.Executor(requirements=['{package}'])"
-        f"\n  always there are the standard library and {have}",
+        f"\n  always available: the standard library and {have}",
     )

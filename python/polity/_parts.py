@@ -85,7 +85,7 @@ def positions(array: Any, start: int, end: int) -> Any:
 class Hashing:
     """Builds the dictionaries and sets of one result within a limit of processor time.
 
-    Anybody can choose numbers that meet in a hash table, which then takes quadratic time.
+    An attacker can choose numbers whose hashes collide, which makes insertion take quadratic time.
     """
 
     def __init__(self, size_bytes: int | None) -> None:
@@ -111,7 +111,7 @@ class Hashing:
     def _add(self, keys: list[Any], add: Callable[[slice], None]) -> None:
         kinds = {*map(type, keys)}
         is_quick = kinds <= {str, int, float} and not self.has_huge_values
-        # Nobody else knows the hashes of texts.
+        # String hashes are randomised per process, so an attacker cannot make them collide.
         if not self._is_limited or kinds <= {str} or (is_quick and len(keys) <= _FEW_NUMBERS):
             add(slice(None))
             return

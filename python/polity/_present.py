@@ -1,4 +1,4 @@
-"""Lists the present values of classes and functions, which their source text does not say.
+"""Lists the current attribute values of classes and functions, which may differ from the source.
 
 Each value has the path of attributes that leads to it. `_attributes.py` sets them on the other
 machine.
@@ -109,7 +109,7 @@ def code_in(value: Any, libraries: frozenset[str]) -> list[Any]:
 
 
 def closure(function: Any) -> dict[str, Any]:
-    """The variables that a function has of the functions around it."""
+    """The variables that a function captures from enclosing functions."""
     found = {}
     if isinstance(function, types.FunctionType):
         for name, cell in zip(

@@ -83,7 +83,7 @@ def run(
     of_notebook = None
     if is_script:
         if "{" in path.name:
-            raise UsageError(f"{path}: a script's name has no braces", "rename the file")
+            raise UsageError(f"{path}: a script's name must not contain braces", "rename the file")
         if path.suffix == ".ipynb":
             of_notebook, modules = _notebook.script(path)
             modules[path.name] = path

@@ -1,7 +1,7 @@
 """Sparse matrices, results and distributions of scipy, and graphs, as plain values.
 
-This file also travels. No object is made from its private state but the results of scipy, whose
-classes only hold values.
+This file also travels. Only scipy's result objects are rebuilt from their private state, because
+their classes only hold values.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _GRAPHS = ("Graph", "DiGraph", "MultiGraph", "MultiDiGraph")
 # The parts of scipy that a result may make this side import.
 _WITH_RESULTS = ("integrate", "optimize", "stats")
 _RESULT_ENDINGS = ("Result", "Results", "Bunch", "ConfidenceInterval")
-# How many more items than they have the parameters of a distribution may be broadcast to.
+# The maximum number of items that broadcasting may add to a distribution's parameters.
 _MAX_BROADCAST = 100_000
 
 
@@ -61,7 +61,7 @@ def _sparse_arrays(matrix: Any) -> list[Any]:
         return [matrix.data, *(getattr(matrix, "coords", None) or (matrix.row, matrix.col))]
     if matrix.format == "dia":
         return [matrix.data, matrix.offsets]
-    # A matrix of lists has two for each row, and this form has a number for each.
+    # LIL stores two lists per row, whereas CSR needs only one number per row.
     matrix = matrix.tocsr() if matrix.format == "lil" else matrix
     used = int(matrix.indptr[-1])
     return [matrix.data[:used], matrix.indices[:used], matrix.indptr]
@@ -132,7 +132,7 @@ def _is_result(kind: type) -> bool:
 
 
 def _result_parts(result: Any) -> tuple[str, Any] | None:
-    """Those of an object, and the names of attributes that hold numpy as a namespace of arrays."""
+    """The parts of a scipy result, and the names of its array-namespace attributes (`xp`)."""
     parts = instances.parts_of(result, lambda kind: (kind.__module__, kind.__name__))
     if parts is None:
         return None

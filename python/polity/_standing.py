@@ -47,7 +47,7 @@ class StandingOrder:
         self._follower.start()
 
     def takes_tasks(self) -> bool:
-        """Whether tasks that are added now have enough time, and wait for few useless ones."""
+        """Whether new tasks have enough time left, and at most half the backlog is abandoned."""
         is_useful = len(self._abandoned) <= len(self._waiting)
         return self.is_usable and is_useful and time.monotonic() < self._open_until
 

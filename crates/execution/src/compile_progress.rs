@@ -20,7 +20,7 @@ use std::{
 use tokio::sync::watch;
 use wasmparser::{Parser, Payload};
 
-/// The part of a program, in bytes, for which another processor is worth a thread.
+/// The compiler gets one more thread for each share of this size in the program.
 const SHARE_BYTES: usize = 256 << 10;
 /// Time between two reports of [`with_progress`].
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);

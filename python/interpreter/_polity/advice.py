@@ -1,4 +1,4 @@
-"""Adds the way out to the traceback of an error that comes from a limit of the interpreter."""
+"""Adds a workaround to the traceback of an error caused by a limit of the interpreter."""
 
 import errno
 import functools
@@ -74,7 +74,7 @@ def _without_guess(text: str, module: str) -> str:
     """Replaces CPython's guess about site-packages. `polity run` knows more, and adds its own."""
     text, guess, _ = text.partition(_WRONG_GUESS)
     if guess and "." not in module and module not in _ABSENT_PACKAGES:
-        return f"{text}. Other packages come with --requirements, your own modules with --input"
+        return f"{text}. Add packages with --requirements, and your own modules with --input"
     return text
 
 

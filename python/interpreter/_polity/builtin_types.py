@@ -13,7 +13,7 @@ _BASE = 1 << 10
 _TYPE_OFFSET = 4
 _FLAGS_OFFSET = 84
 
-# Objects that memory refers to without counting the reference.
+# Keeps objects alive whose addresses were written to memory without a reference count.
 _kept: list[object] = []
 
 

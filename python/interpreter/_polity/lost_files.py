@@ -30,8 +30,8 @@ def report() -> None:
         )
     if os.listdir("/out") and (lost := list(_hidden_by_out())):  # noqa: PTH208
         note(
-            "files in out/ become results without 'out/', and replace these of the same name: "
-            f"{list_names(lost)}; rename them, or give the directory another name than 'out'"
+            "files in out/ become results without 'out/', and replace these files: "
+            f"{list_names(lost)}; rename them, or use a directory other than 'out'"
         )
 
 

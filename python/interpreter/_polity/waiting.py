@@ -38,7 +38,7 @@ class Deferred:
     run: Callable[[], None]
     is_daemon: bool
     due: float = 0
-    """A sleep that lasts until this time of `time.monotonic` runs it."""
+    """The `time.monotonic` time at which it is due. A wait that lasts until then runs it."""
     pauses: int = 0
 
 

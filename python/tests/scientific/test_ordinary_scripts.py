@@ -124,7 +124,7 @@ def test_files_that_are_not_results_are_named(run):
     (result,) = run(script, inputs=["given.csv", "changed.csv"])
     in_tmp, hidden = notes(result.check())
     assert "are not results: tmp/clean.csv, tmp/deep/home.csv; " in in_tmp
-    assert "of the same name: a/b.csv, c, changed.csv, s.csv; " in hidden
+    assert "replace these files: a/b.csv, c, changed.csv, s.csv; " in hidden
     assert sorted(result.files) == ["a", "c/d.csv", "changed.csv", "given.csv", "kept.csv", "s.csv"]
 
 
@@ -149,7 +149,7 @@ def test_a_package_reads_its_data_files_from_its_wheel(run):
 DEADLOCK = "cannot wait for each other in turns; fill queues first"
 # Statements, the exit code, and a part of the last line that each prints as an error.
 LIMITS = [
-    ("import xarray", 1, "named 'xarray'. Other packages come with --requirements"),
+    ("import xarray", 1, "named 'xarray'. Add packages with --requirements"),
     ("import h5py", 1, "name pyfive in --requirements"),
     ("pd.read_parquet('a.parquet')", 1, "Parquet, Feather and Arrow need compiled"),
     ("pd.DataFrame().to_feather('a')", 1, "Parquet, Feather and Arrow need compiled"),

@@ -103,7 +103,7 @@ fn make(name: &str, parts: &Path, context: &Context<'_>) -> Result<Vec<u8>, Stri
     let display = StepDisplay::new(context.out);
     let on_progress = |permille| match permille {
         ..1_000 => display.show("making the interpreter", Some(permille)),
-        _ => display.show("making the interpreter: its first start", None),
+        _ => display.show("making the interpreter: initialising it", None),
     };
     context.launch.make_python(name, parts, &on_progress).map_err(|error| format!("{error:#}"))
 }

@@ -15,7 +15,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Whether there are arguments, and none has the name of the task's file.
+    /// Whether the user gave arguments, and none of them contains `{}` or `{each}`.
     pub(crate) fn omit_file_name(args: &[Argument]) -> bool {
         let names_file = |arg: &Argument| match arg {
             Argument::Template(text) => {

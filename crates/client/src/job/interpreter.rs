@@ -13,7 +13,7 @@ use std::{
 
 /// The directory of the installed interpreters, as seen from the one above that of `polity`.
 const BESIDE: &str = "share/polity";
-/// The directory of the user's own interpreters in the XDG data home, where `polity` is that of a node.
+/// The user's interpreter directory in the XDG data home. A node's data uses the name `polity`.
 const OF_USER: &str = "polity-interpreters";
 /// The maximum number of files in such a directory that a command looks at.
 const ENTRIES: usize = 256;
@@ -180,8 +180,8 @@ impl Interpreter {
         env::var_os(self.variable).filter(|path| !path.is_empty()).map(PathBuf::from)
     }
 
-    /// The first file of this name that is not an earlier version. Its size tells that, because reading
-    /// it would slow every job down.
+    /// The first file of this name that is not an earlier version. Earlier versions are recognised
+    /// by their size, because hashing the file would slow every job down.
     fn file_in(&self, directories: &[PathBuf]) -> Option<PathBuf> {
         let is_earlier = |size_bytes| {
             let mut earlier = self.earlier.iter();

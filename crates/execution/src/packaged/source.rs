@@ -20,7 +20,7 @@ const STICKY: u32 = 0o1000;
 
 /// A place for compiled programs.
 pub(super) enum Source {
-    /// Beside this program. Only those who could replace it may be able to write there.
+    /// Beside this executable. Only users who can replace the executable may have write access.
     Program(PathBuf),
     /// A directory of the user of this process. Only that user and root may be able to write there.
     User(PathBuf),
@@ -33,7 +33,7 @@ pub(super) struct TrustedDirectory {
     pub(super) writers: Writers,
 }
 
-/// Those who can make this process run their code anyway.
+/// Users trusted to write compiled programs: they can already make this process run their code.
 pub(super) struct Writers {
     owners: Vec<u32>,
     group: Option<u32>,

@@ -42,8 +42,8 @@
   (import "env" "gentype_lshift" (func $ufunc_shift (param i32 i32) (result i32)))
   (import "env" "gentype_power" (func $ufunc_power (param i32 i32 i32) (result i32)))
 
-  ;; CPython gets 1 MiB of its stack instead of 128 KiB, which end a recursion through
-  ;; `functools.cache` after 200 levels. The engine's own stack must be 64 times as large.
+  ;; Raises CPython's stack limit from 128 KiB to 1 MiB. With 128 KiB, a recursion through
+  ;; `functools.cache` fails after 200 levels. The engine's own stack must be 64 times as large.
   (func (export "PyUnstable_ThreadState_SetStackProtection")
     (param $thread i32) (param $start i32) (param $bytes i32) (result i32)
     (call $protect_stack (local.get $thread)
@@ -225,7 +225,7 @@
     (call $release (local.get $with_ufunc))
     (local.get $result))
 
-  ;; Single numbers. An operation that overflows takes the way of arrays.
+  ;; Scalars. An operation that overflows is repeated through the array ufunc.
 
   ;; `integers.rs` makes the six operations below report an overflow without a name.
   (func (export "PyUFunc_GiveFloatingpointErrors") (param $name i32) (param $flags i32) (result i32)

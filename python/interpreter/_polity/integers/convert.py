@@ -19,7 +19,7 @@ def widen(value: Any) -> Any:
 
 
 def narrow(value: Any) -> Any:
-    """Integers as positions. Anything else stays as it is."""
+    """Converts integers to the 32-bit index type `intp`. Anything else stays as it is."""
     is_numpy = isinstance(value, numpy.ndarray | numpy.generic)
     if not is_numpy and not isinstance(value, int | list | tuple | range):
         return value

@@ -99,7 +99,7 @@ impl Installer<'_> {
         &self,
         check: &dyn Fn(&Path) -> io::Result<()>,
     ) -> Result<LockedDirectory, Failure> {
-        let mut message = "no directory can take the interpreter:".to_string();
+        let mut message = "the interpreter cannot be installed in any directory:".to_string();
         for path in &self.directories {
             // Nodes do not load compiled programs from a directory that a group can write.
             let created = DirBuilder::new().recursive(true).mode(0o755).create(path);
@@ -113,7 +113,7 @@ impl Installer<'_> {
             }
         }
         Err(Failure::usage(message)
-            .next("set XDG_DATA_HOME to a directory that you can write, and no other user"))
+            .next("set XDG_DATA_HOME to a directory that only you can write to"))
     }
 
     fn is_current(&self) -> bool {
@@ -151,7 +151,7 @@ impl Installer<'_> {
             return Ok(());
         };
         let (other, name) = (text::path(&other), self.version.name);
-        Err(Failure::usage(format!("{other} is another program, and you cannot replace it"))
+        Err(Failure::usage(format!("{other} is a different version that you cannot replace"))
             .next(format!("ask its owner to type: polity install {name}")))
     }
 
@@ -167,7 +167,7 @@ impl Installer<'_> {
         let (made, expected) = (cid_of(&draft)?, self.cid());
         if made != expected {
             return Err(Failure::internal(format!(
-                "the interpreter that was made here is {made}, and that of others is {expected}"
+                "the interpreter built here has the CID {made}, but should have {expected}"
             ))
             .next("install the package polity-python instead, and report both CIDs"));
         }

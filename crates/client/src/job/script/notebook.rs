@@ -10,7 +10,7 @@ use std::{
 use tempfile::TempDir;
 
 /// The runner of new jobs, and after it those of earlier releases. `polity verify --rerun` must make
-/// the script of an old job again, byte for byte, so a changed runner is a further file here.
+/// the script of an old job again, byte for byte, so never edit a released runner: add one.
 const RUNNERS: [&str; 1] = [include_str!("../../../../../python/tools/run_notebook.py")];
 const ENDING: &str = "ipynb";
 /// The largest notebook. Stored pictures make up most of it.
