@@ -194,3 +194,25 @@ def test_secrets_stay_at_home(run, stand_in, monkeypatch):
     )
     assert b"from-the-environment" not in sent(stand_in)
     assert b"never-read" not in sent(stand_in)
+
+
+def test_secrets_in_bytes_and_files_stay_at_home(run, stand_in, monkeypatch, tmp_path):
+    monkeypatch.setenv("SERVICE_TOKEN", "from-the-environment")
+    for name in ("credentials.json", "server.pem"):
+        (tmp_path / "project/tables" / name).write_text("from-a-file")
+    printed, warnings = run("""
+        import os, tables
+        from os import environ
+        class Service:
+            key = None
+        Service.key = os.environ["SERVICE_TOKEN"].encode()
+        with polity.Executor(env={"MODE": "fast"}) as pool:
+            print(pool.submit(lambda: len(Service.key)).exception())
+            print(pool.submit(lambda: environ["MODE"]).result())
+            print(pool.submit(tables.by_path).exception())
+    """)
+    assert "Service.key holds the value of your environment variable SERVICE_TOKEN" in printed[0]
+    assert printed[1:] == ["fast", "None"]
+    assert "credentials.json does not travel" in warnings
+    assert b"from-the-environment" not in sent(stand_in)
+    assert b"from-a-file" not in sent(stand_in)

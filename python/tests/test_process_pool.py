@@ -168,6 +168,23 @@ def test_files_of_calls_come_back_or_are_named(stand_in, tmp_path, monkeypatch):
     assert sorted(path.name for path in Path("back").iterdir()) == ["parts", "result"]
 
 
+@pytest.mark.parametrize("name", ["fractions.py", "numpy/__init__.pyc", ".git/config"])
+def test_files_that_could_run_stay_in_the_job(stand_in, tmp_path, name):
+    with polity.Executor(output=tmp_path / "back") as pool:
+        with pytest.warns(RuntimeWarning, match="could run here"):
+            pool.submit(write, name).result()
+        assert not (tmp_path / "back").exists()
+
+
+def test_no_result_breaks_a_pool_without_an_initializer(stand_in):
+    with polity.Executor() as pool:
+        assert pool.submit(abs, -1).result() == 1
+        stand_in.wrong_results = [b'[["broken","KeyError",[],"",null]]']
+        with pytest.raises(KeyError):
+            pool.submit(abs, 1).result()
+        assert pool.submit(abs, -2).result() == 2
+
+
 def test_a_note_of_the_interpreter_is_printed_once(stand_in, capsys):
     with polity.Executor() as pool:
         list(pool.map(os.write, [2, 2], [b"polity: a note\nown\n"] * 2))
