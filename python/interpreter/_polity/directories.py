@@ -5,6 +5,8 @@ import functools
 import os
 from typing import Any
 
+from .builtin_functions import set_functions
+
 _mkdir = os.mkdir
 _rmdir = os.rmdir
 # Those that the script has not made yet, or has removed.
@@ -43,9 +45,4 @@ def _fixed_directory(path: Any, dir_fd: int | None) -> str | None:
     return next(same, None)
 
 
-for _original, _replacement in ((_mkdir, _make_directory), (_rmdir, _remove_directory)):
-    # Pickle finds a function by these names.
-    _replacement.__module__ = "os"
-    setattr(os, _original.__name__, _replacement)
-    if _original in os.supports_dir_fd:
-        os.supports_dir_fd.add(_replacement)
+set_functions(os, mkdir=_make_directory, rmdir=_remove_directory)

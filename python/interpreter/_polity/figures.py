@@ -1,5 +1,6 @@
 """Lets matplotlib find its fonts, and saves the figures that a script shows."""
 
+import functools
 import importlib.machinery
 import io
 import itertools
@@ -9,6 +10,7 @@ import weakref
 from pathlib import Path
 from typing import Any
 
+from .callers import called_by_script
 from .imports import after_import
 from .notes import list_names, note
 
@@ -18,6 +20,8 @@ _pictures: list[bytes] = []
 _open_figures: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
 # False if the script has chosen a backend such as Agg, with which `show` leaves figures open.
 _expects_windows = True
+# The figure that was the current one when `show` last closed the figures.
+_closed_figure: Any = None
 
 
 class _MatplotlibFinder:
@@ -57,8 +61,12 @@ def _show_figure(manager: Any) -> None:
 
 def _close_windows() -> None:
     """Does what the user does to end a blocking `show`."""
+    global _closed_figure
     if _expects_windows:
-        sys.modules["matplotlib._pylab_helpers"].Gcf.destroy_all()
+        windows = sys.modules["matplotlib._pylab_helpers"].Gcf
+        if manager := windows.get_active():
+            _closed_figure = manager.canvas.figure
+        windows.destroy_all()
     _open_figures.clear()
 
 
@@ -68,19 +76,58 @@ def _save_shown_figures(module: Any) -> None:
     module._Backend.mainloop = staticmethod(_close_windows)
 
 
+def _choose_backend(backend: str) -> str:
+    """Notes what the script expects of `show`, and returns a backend that works here."""
+    global _expects_windows
+    backends = importlib.import_module("matplotlib.backends")
+    windows = backends.backend_registry.list_builtin(backends.BackendFilter.INTERACTIVE)
+    _expects_windows = str(backend).lower() in windows
+    return "agg" if _expects_windows else backend
+
+
 @after_import("matplotlib")
 def _replace_window_backends(module: Any) -> None:
     use = module.use
 
+    @functools.wraps(use)
     def use_without_windows(backend: str, *, force: bool = True) -> None:
-        global _expects_windows
-        backends = importlib.import_module("matplotlib.backends")
-        windows = backends.backend_registry.list_builtin(backends.BackendFilter.INTERACTIVE)
-        _expects_windows = str(backend).lower() in windows
-        use("agg" if _expects_windows else backend, force=force)
+        use(_choose_backend(backend), force=force)
 
-    use_without_windows.__doc__ = use.__doc__
     module.use = use_without_windows
+    if chosen := os.environ.get("MPLBACKEND"):
+        module.use(chosen)
+
+
+@after_import("matplotlib.pyplot")
+def _follow_pyplot(module: Any) -> None:
+    switch_backend, savefig = module.switch_backend, module.savefig
+
+    @functools.wraps(switch_backend)
+    def switch_without_windows(newbackend: str) -> None:
+        switch_backend(_choose_backend(newbackend) if called_by_script() else newbackend)
+
+    @functools.wraps(savefig)
+    def save_after_show(*args: Any, **options: Any) -> Any:
+        """Without a screen `show` closes nothing, so scripts from there save after it."""
+        # An empty figure has one child, its background.
+        if _closed_figure and not (module.get_fignums() and module.gcf().get_children()[1:]):
+            return _closed_figure.savefig(*args, **options)
+        return savefig(*args, **options)
+
+    module.switch_backend, module.savefig = switch_without_windows, save_after_show
+    module.close, module.clf = _forgetting(module.close), _forgetting(module.clf)
+
+
+def _forgetting(function: Any) -> Any:
+    """After this function, an empty figure no longer stands for the one that was shown."""
+
+    @functools.wraps(function)
+    def forget(*args: Any, **options: Any) -> Any:
+        global _closed_figure
+        _closed_figure = None
+        return function(*args, **options)
+
+    return forget
 
 
 @after_import("PIL.ImageShow")

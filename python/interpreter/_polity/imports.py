@@ -46,7 +46,8 @@ class _ChangingFinder:
         if name not in _changes:
             return None
         for finder in sys.meta_path[sys.meta_path.index(cls) + 1 :]:
-            spec = finder.find_spec(name, path, target)
+            # Python skips finders of old packages, which lack this method.
+            spec = finder.find_spec(name, path, target) if hasattr(finder, "find_spec") else None
             if spec is not None:
                 spec.loader = _ChangingLoader(spec.loader)  # type: ignore[assignment]
                 return spec

@@ -6,6 +6,7 @@ import os
 import subprocess
 from typing import Any
 
+from .builtin_functions import set_functions
 from .imports import after_import
 
 _USER_NAME = "polity"
@@ -50,7 +51,8 @@ def _name_user(module: Any) -> None:
 
 
 # `os.fork` stays absent, because libraries look for it before they choose another way.
-vars(os).update(
+set_functions(
+    os,
     getuid=_user_id,
     geteuid=_user_id,
     getgid=_user_id,

@@ -13,6 +13,7 @@ import os
 import sys
 import threading
 from pathlib import Path
+from typing import Any
 
 import _reactor
 import numpy
@@ -33,14 +34,28 @@ def _start(argv: list[str], environ: dict[str, str]) -> int:
     code = scripts.finish_threads(_run(argv, environ))
     threading._shutdown()  # type: ignore[attr-defined]
     atexit._run_exitfuncs()
+    streams = [sys.stdout, sys.stderr]
+    for stream in streams:
+        if not _flush(stream):
+            code = code or 120
+    # A script may have put its own files in their place, which are about to be closed.
+    sys.stdout, sys.stderr = sys.__stdout__, sys.__stderr__
+    _flush(sys.stdout)
     _close_files()
     code = scripts.finish_files(code)
-    for stream in (sys.stdout, sys.stderr):
-        try:
-            stream.flush()
-        except (OSError, ValueError, AttributeError):
-            code = code or 120
+    _flush(sys.stdout)
+    _flush(sys.stderr)
     os._exit(code)
+
+
+def _flush(stream: Any) -> bool:
+    """Returns false if that fails. Like CPython, it skips a stream that is absent or closed."""
+    try:
+        if stream is not None and not getattr(stream, "closed", False):
+            stream.flush()
+    except Exception:
+        return False
+    return True
 
 
 def _seed_numpy() -> None:
@@ -69,12 +84,20 @@ def _close_files() -> None:
     """Writes what a script left in the buffers of open files, as the end of CPython does."""
     # The abstract class in `io` takes ten times as long for each object.
     files = [item for item in gc.get_objects() if isinstance(item, _io._IOBase)]
-    standard = [sys.stdin, sys.stdout, sys.stderr]
-    standard += [getattr(stream, "buffer", None) for stream in standard]
     for file in sorted(files, key=_rank):
-        if not any(file is stream for stream in standard):
-            with contextlib.suppress(Exception):
+        with contextlib.suppress(Exception):
+            if _is_standard(file):
+                file.flush()
+            else:
                 file.close()
+
+
+def _is_standard(file: Any) -> bool:
+    """Whether closing it would close a standard stream, to which others may still write."""
+    try:
+        return type(file).__module__ == "_io" and file.fileno() <= 2
+    except (OSError, AttributeError):
+        return False
 
 
 _reactor.run = _start

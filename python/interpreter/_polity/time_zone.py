@@ -12,6 +12,7 @@ import zoneinfo
 from datetime import date, datetime, timedelta, timezone, tzinfo
 from typing import Any
 
+from .builtin_functions import set_functions
 from .builtin_types import set_attribute
 
 _EPOCH = datetime(1970, 1, 1)
@@ -52,6 +53,9 @@ def use(zone: tzinfo | None) -> None:
         altzone=-_offset(summer),
         daylight=int(_offset(winter) != _offset(summer)),
         tzname=(winter.tzname(), summer.tzname()),
+    )
+    set_functions(
+        time,
         localtime=_localtime,
         mktime=_mktime,
         ctime=lambda seconds=None: _asctime(_localtime(seconds)),

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from .builtin_functions import set_functions
 from .notes import note
 
 # A thread that sleeps or times out this often is taken to wait for its starter in a loop.
@@ -138,4 +139,4 @@ def _pause(seconds: float) -> None:
     _sleep(seconds)
 
 
-time.sleep = _sleep_or_run
+set_functions(time, sleep=_sleep_or_run)

@@ -9,6 +9,7 @@ import stat
 import sys
 from typing import Any
 
+from .builtin_functions import set_functions
 from .imports import after_import
 
 _open = io.open
@@ -67,7 +68,7 @@ def _notice_wheel(path: str) -> Any:
     if path.endswith(".whl"):
         # Unlike a function, a static method is not bound when a class stores it.
         vars(io)["open"] = vars(builtins)["open"] = staticmethod(_open_in_wheels)
-        vars(os)["stat"] = _stat_in_wheels
+        set_functions(os, stat=_stat_in_wheels)
     raise ImportError
 
 

@@ -104,6 +104,57 @@ def test_shown_figures_are_saved_beside_those_of_the_script(run):
     )
 
 
+def test_a_figure_can_be_saved_after_it_was_shown(run):
+    script = """
+        import matplotlib.pyplot as plt
+
+        plt.figure(figsize=(2, 1)).gca()
+        plt.show()
+        print(plt.get_fignums())
+        plt.tight_layout()
+        plt.savefig("late.png")
+        plt.figure(figsize=(3, 1)).gca()
+        plt.savefig("next.png")
+        plt.close("all")
+        plt.savefig("empty.png")
+        plt.switch_backend("agg")
+        plt.show()
+        print(plt.get_fignums())
+    """
+    for backend, still_open in [("", "[]"), ("TkAgg", "[]"), ("Agg", "[1]")]:
+        (result,) = run(script, env={"MPLBACKEND": backend})
+        assert result.check().stdout.splitlines() == [still_open, "[1]"]
+        widths = [width(result.files[f"{name}.png"]) for name in ("late", "next", "empty")]
+        assert widths == [200, 300, 640]
+
+
+def test_nothing_is_lost_when_a_script_replaces_its_output(run):
+    (result,) = run("""
+        import atexit, sys
+
+        print("before")
+        sys.stdout = open("log.txt", "w")
+        sys.stderr = None
+        print("after")
+        atexit.register(print, "last")
+    """)
+    assert result.check().stdout == "before\n"
+    assert result.files["log.txt"].read() == b"after\nlast\n"
+
+
+def test_replaced_functions_can_be_stored_in_classes_and_pickles(run):
+    (result,) = run("""
+        import os, pickle, time
+
+        class Tools:
+            sleep, mkdir, cpu_count = time.sleep, os.mkdir, os.cpu_count
+
+        print(Tools().sleep(0), Tools().mkdir("made"), Tools().cpu_count())
+        print(pickle.loads(pickle.dumps(time.sleep)) is time.sleep, os.mkdir in os.supports_dir_fd)
+    """)
+    assert result.check().stdout == "None None 1\nTrue True\n"
+
+
 def test_files_that_are_not_results_are_named(run):
     Path("given.csv").write_text("1")
     Path("changed.csv").write_text("1")
