@@ -86,7 +86,7 @@ class Executor(futures.Executor):
         timeout: the minimum seconds a call gets to finish. The default is half a day.
         output: a directory for the files that calls write.
         """
-        _check_pool_options(max_workers, initializer, max_tasks_per_child)
+        _check_pool_options(initializer, max_tasks_per_child)
         if placement == "sealed":
             message = "the calls of an executor cannot have sealed placement"
             raise UsageError(message, "run a script with polity.run(placement='sealed')")
@@ -137,7 +137,8 @@ class Executor(futures.Executor):
         self._open: dict[TaskFutures, None] = {}
         # Nodes take many tasks ahead, so nobody knows which ones run. As in a process pool, the
         # oldest ones count as running, and the others can be cancelled although they were sent.
-        self._max_running = max_workers or os.cpu_count() or 1
+        # Released versions accept any number, such as the 0 of `cpu_count() - 1`.
+        self._max_running = max(max_workers or 0, 0) or os.cpu_count() or 1
         self._running: set[TaskFutures] = set()
         self._sent: dict[TaskFutures, None] = OrderedDict()
         # Unfinished tasks whose futures are done. The sender cancels their jobs when it can.
@@ -372,15 +373,14 @@ def _results(
             task.cancel()
 
 
-def _check_pool_options(max_workers: Any, initializer: Any, max_tasks_per_child: Any) -> None:
+def _check_pool_options(initializer: Any, max_tasks_per_child: Any) -> None:
     """Refuses what `ProcessPoolExecutor` refuses, with the same classes of errors."""
     if initializer is not None and not callable(initializer):
         raise TypeError(f"initializer={initializer!r} is not a function")
     if max_tasks_per_child is not None and not isinstance(max_tasks_per_child, int):
         raise TypeError(f"max_tasks_per_child={max_tasks_per_child!r} is not an integer")
-    for name, count in (("max_workers", max_workers), ("max_tasks_per_child", max_tasks_per_child)):
-        if count is not None and count < 1:
-            raise UsageError(f"{name}={count!r} is less than 1", "leave it out")
+    if max_tasks_per_child is not None and max_tasks_per_child < 1:
+        raise UsageError(f"max_tasks_per_child={max_tasks_per_child} is below 1", "leave it out")
 
 
 def _variables(env: Mapping[str, object] | None) -> dict[str, str | None]:

@@ -60,7 +60,15 @@ class AbsentModule(types.ModuleType):
             raise AttributeError(name)
         if name == "get_fpu_mode":
             return lambda: None
-        return lambda *_, **__: pytest.skip(f"{self.__name__} is not in the interpreter")
+        return Absent
+
+
+class Absent:
+    """A function or type of such a module. A file can use it at its import, also as a dtype."""
+
+    def __init__(self, *_: Any, **__: Any) -> None:
+        if "PYTEST_CURRENT_TEST" in os.environ:
+            pytest.skip("the interpreter lacks the compiled modules of numpy's tests")
 
 
 class Reporter:
@@ -82,6 +90,10 @@ class Reporter:
         elif cases is not None:
             items[:] = spread(items, cases)
         items[:] = [item for item in items if item.nodeid not in done]
+        for item in items:
+            # These fixtures need `os.dup`. Their failure would make all later tests fail.
+            if {"capfd", "capfdbinary"}.intersection(getattr(item, "fixturenames", ())):
+                item.add_marker(pytest.mark.skip(reason="WASI cannot duplicate a descriptor"))
         self.left.update(item.nodeid.partition("::")[0] for item in items)
         for file in self.plan["files"]:
             if not self.left[file]:

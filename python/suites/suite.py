@@ -14,8 +14,8 @@ EVERYDAY = {
     "scipy": "stats optimize interpolate integrate signal spatial cluster special ndimage sparse",
     "sklearn": "preprocessing metrics model_selection linear_model tree cluster neighbors ensemble",
 }
-# These test compilers, type annotations and the packaging.
-NOT_RUN = ("numpy/f2py/", "numpy/typing/", "numpy/_pyinstaller/")
+# These test compilers, type annotations, the packaging, and a package that is absent.
+NOT_RUN = ("numpy/f2py/", "numpy/typing/", "numpy/_pyinstaller/", "pandas/tests/io/pytables/")
 # One run of an interpreter gets files up to this size in all, because its start takes seconds.
 BATCH_BYTES = 400_000
 
@@ -90,7 +90,9 @@ class Suite:
         results = {file: FileResult(cases) for file in files}
         for name, (kind, reason) in outcomes.items():
             result = results[file_of(name)]
-            if kind == "failed" and published.get(name, ("absent",))[0] == "passed":
+            # Without an outcome of its own there, a test has that of the import of its file.
+            there, _ = published.get(name) or published.get(file_of(name), ("passed", ""))
+            if kind == "failed" and there == "passed":
                 result.differences[name] = reason
             elif kind == "failed":
                 result.failed_in_both += 1

@@ -60,10 +60,16 @@ def test_an_initializer_that_fails_breaks_the_pool(open_pool):
 
 @pytest.mark.parametrize("kind", [ProcessPoolExecutor, polity.Executor])
 def test_wrong_options_are_refused_alike(kind):
-    with pytest.raises(ValueError, match="max_workers"):
-        kind(0)
+    with pytest.raises(ValueError, match="max_tasks_per_child"):
+        kind(max_tasks_per_child=0)
     with pytest.raises(TypeError, match="initializer"):
         kind(initializer=5)
+
+
+@pytest.mark.parametrize("max_workers", [0, -1])
+def test_any_number_of_workers_is_accepted_as_in_released_versions(stand_in, max_workers):
+    with polity.Executor(max_workers, progress=False) as pool:
+        assert pool.submit(abs, -1).result() == 1
 
 
 def test_an_error_stops_a_map(open_pool, tmp_path):

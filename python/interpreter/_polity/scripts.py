@@ -15,6 +15,7 @@ from . import (  # noqa: F401 (they act when they are imported)
     lost_files,
     system,
     threads,
+    unique_strings,
     waiting,
     wheels,
 )

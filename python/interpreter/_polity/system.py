@@ -4,6 +4,7 @@ import _socket
 import errno
 import os
 import subprocess
+import threading
 from typing import Any
 
 from .builtin_functions import set_functions
@@ -66,6 +67,8 @@ set_functions(
     umask=_umask,
     system=_no_programs,
 )
+# `scipy.fft.set_backend` needs it.
+threading.get_native_id = threading.get_ident
 # The library has no such function, and everything that connects begins with it.
 _socket.getaddrinfo = _no_network
 subprocess.Popen.__init__ = _no_programs  # type: ignore[method-assign]

@@ -123,6 +123,7 @@ IDIOMS = {
     "strings": lambda: table()["site"].str.upper().str.split("T").explode(),
     "duplicates": lambda: table().drop_duplicates("site", keep="last").nlargest(1, "double"),
     "sample": lambda: table().sample(3, random_state=1)["count"],
+    "broken text": lambda: pd.Series(["\ud83d", "a", "\ud83d"], dtype=object).nunique(),
     "to_csv": lambda: table().to_csv(),
     # numpy's integers
     "sum": lambda: (np.arange(100_000).sum(), np.square(70_000), np.array([True]) + 2**40),
@@ -137,6 +138,7 @@ IDIOMS = {
     "positions below": lambda: -positions() - (2**31 - 9),
     "one position": lambda: [(p := positions()[0]) * p, p**3, p + (2**31 - 9), -p - (2**31 - 9)],
     "product of positions": lambda: (positions()[None] - 59_990) @ (positions()[:, None] - 59_000),
+    "large products": lambda: (positions() @ positions(), np.outer(positions(), positions())),
     "positions from a list": lambda: np.repeat([1, 2], np.array([1, 2])),
     "large shape": lambda: np.unravel_index([2**33, 5], (100_000, 100_000)),
     "large index": lambda: np.ravel_multi_index(([99_999], [7]), (100_000, 100_000)),
@@ -159,6 +161,7 @@ IDIOMS = {
     "polyfit": lambda: np.polyfit(X[:, 0], X[:, 2], 2),
     "eigenvalues": lambda: np.linalg.eigvalsh(np.cov(X.T)),
     "fft": lambda: np.abs(np.fft.rfft(X[:8, 0])),
+    "find": lambda: np.strings.find(np.array(["ab", "b"], "T"), "b"),
     "masked": lambda: np.ma.masked_greater(X, 5).mean(axis=0).filled(0),
     # scipy
     "t test": lambda: tuple(stats.ttest_ind(X[:50, 0], X[50:100, 0])),

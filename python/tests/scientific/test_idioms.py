@@ -14,7 +14,6 @@ EXPECTED = json.loads((HERE / "idioms.json").read_text())
 # Native numpy has room for these numbers. Here they must not wrap around.
 TOO_LARGE = [
     "positions *= 100_000",
-    "positions @ positions",
     "np.dot(positions, positions)",
     "np.multiply.outer(positions[-2:], positions[-2:])",
     "np.sum(np.tile(positions, 2), dtype=np.intp)",

@@ -115,19 +115,29 @@ fn unreadable(path: &Path, error: &io::Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use super::{CALL_MODULES, START};
+    use super::{CALL_MODULES, CALL_MODULES_F90A517, OVERRIDES, PACKAGE, START, START_F90A517};
     use identity::Digest;
 
-    /// Making the interpreter takes minutes, so no other test notices that its CID is outdated.
+    fn digest(texts: &[&[u8]], files: &[(&str, &str)]) -> String {
+        let files = files.iter().flat_map(|(name, text)| [name.as_bytes(), text.as_bytes()]);
+        let parts: Vec<&[u8]> = texts.iter().copied().chain(files).collect();
+        Digest::of("python", &parts).to_string()
+    }
+
+    /// The other tests keep an interpreter for as long as its CID is the pinned one.
     #[test]
     fn the_cid_of_the_interpreter_belongs_to_these_texts() {
-        let cid = include_str!("../../../../python/interpreter/python.cid");
-        let texts = CALL_MODULES.map(|(_, text)| text).join(START) + cid;
+        let cid = include_bytes!("../../../../python/interpreter/python.cid");
         assert_eq!(
-            Digest::of("python", &[texts.as_bytes()]).to_string(),
-            "bh2y3gse73lqgn4vgne3svxwmog6li4wis5pqhsb52uylimo6qqq",
+            digest(&[cid, START.as_bytes(), OVERRIDES], &[&CALL_MODULES, PACKAGE].concat()),
+            "DIGEST1",
             "type 'cargo xtask python', and write the new CID into python/interpreter/python.cid and \
              this digest here"
         );
+    }
+
+    #[test]
+    fn the_texts_of_the_released_interpreter_never_change() {
+        assert_eq!(digest(&[START_F90A517.as_bytes()], &CALL_MODULES_F90A517), "DIGEST2");
     }
 }

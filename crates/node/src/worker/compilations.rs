@@ -79,7 +79,9 @@ impl Compilations {
         nodes: &[PublicKey],
         program: Cid,
     ) -> Vec<(PublicKey, u16)> {
-        let _asking = self.0.asking.lock().await;
+        // Without this limit, requests would queue behind a silent node.
+        let turn = tokio::time::timeout(REQUEST_TIMEOUT, self.0.asking.lock());
+        let Ok(_asking) = turn.await else { return Vec::new() };
         let requests = nodes.iter().map(|&node| async move {
             let reply = tokio::time::timeout(REQUEST_TIMEOUT, ask(streams, node, program)).await;
             let reply = reply.unwrap_or_else(|timeout| Err(timeout.into()));

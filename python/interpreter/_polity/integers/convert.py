@@ -1,8 +1,5 @@
 """Converts integers between the 64 bits of scripts and the 32 bits of compiled code."""
 
-import functools
-import inspect
-from collections.abc import Callable
 from typing import Any
 
 import numpy
@@ -30,20 +27,6 @@ def narrow(value: Any) -> Any:
     if (positions != array).any():
         raise OverflowError(MESSAGE)
     return positions
-
-
-def with_positions(function: Callable[..., Any], *names: str) -> Callable[..., Any]:
-    """The function, which gets the arguments with these names as positions."""
-    places = list(inspect.signature(function).parameters)
-    indices = {places.index(name) for name in names}
-
-    @functools.wraps(function)
-    def converting(*args: Any, **options: Any) -> Any:
-        converted = [narrow(it) if index in indices else it for index, it in enumerate(args)]
-        options.update({name: narrow(options[name]) for name in names if name in options})
-        return function(*converted, **options)
-
-    return converting
 
 
 class NumpyWithPositions:

@@ -8,6 +8,7 @@ from typing import Any
 import numpy
 
 from _polity.builtin_types import replace_field
+from _polity.imports import after_import
 
 from .convert import POSITION_MAX, widen
 
@@ -19,6 +20,14 @@ def _name_default_integer(package: Any) -> None:
     core.numerictypes.sctypeDict.update(int=signed, int_=signed, uint=unsigned)
     # Arrays of this type are printed without it.
     core.arrayprint._typelessdata[0] = signed
+    # This class names the default to libraries that use the array API.
+    info = package.__array_namespace_info__
+    defaults = info.default_dtypes
+
+    def default_dtypes(self: Any, *, device: Any = None) -> dict[str, Any]:
+        return {**defaults(self, device=device), "integral": numpy.dtype(signed)}
+
+    info.default_dtypes = default_dtypes
     # `genfromtxt` would try 32 bits first.
     types = package.lib._iotools.StringConverter._mapper
     types[:] = [row for row in types if row[0] is not numpy.intp]
@@ -82,6 +91,26 @@ def _is_large(shape: Any) -> bool:
     if not all(isinstance(length, int | numpy.integer) and length > 0 for length in shape):
         return False
     return POSITION_MAX < math.prod(map(int, shape)) < 2**63
+
+
+def _search(ufunc: Any, a: Any, sub: Any, start: Any, end: Any) -> Any:
+    """For `StringDType`, numpy finds the loop only if every operand has exactly its type."""
+    dtypes = (getattr(text, "dtype", None) for text in (a, sub))
+    dtype = next((it for it in dtypes if isinstance(it, numpy.dtypes.StringDType)), None)
+    if dtype is None:
+        return ufunc(a, sub, start, end)
+    texts = (numpy.asanyarray(text) for text in (a, sub))
+    limits = (numpy.asarray(it).astype(numpy.int64, casting="same_kind") for it in (start, end))
+    return ufunc(
+        *(text.astype(dtype) if text.dtype.kind == "U" else text for text in texts), *limits
+    )
+
+
+@after_import("numpy._core.strings")
+def _search_strings(module: Any) -> None:
+    for name in ("count", "find", "index", "rfind", "rindex"):
+        ufunc = getattr(module, f"_{name}_ufunc")
+        setattr(module, f"_{name}_ufunc", functools.partial(_search, ufunc))
 
 
 _name_default_integer(numpy)

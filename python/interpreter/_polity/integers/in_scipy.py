@@ -45,6 +45,9 @@ def _accept_orders(module: Any) -> None:
 def _accept_peaks(module: Any) -> None:
     check = module._arg_peaks_as_expected
     module._arg_peaks_as_expected = lambda value: check(narrow(numpy.asarray(value)))
+    widths = module._peak_widths
+    # The last two arguments are the bases of the peaks.
+    module._peak_widths = lambda *args: widths(*args[:-2], *map(narrow, args[-2:]))
 
 
 @after_import("scipy.spatial._ckdtree")

@@ -20,7 +20,8 @@ _FIXED_TYPE = ("out", "dtype", "signature")
 
 
 def _repeat(error: OverflowError, ufunc: Any, *operands: Any, **options: Any) -> Any:
-    is_fixed = len(operands) > ufunc.nin or any(options.get(key) is not None for key in _FIXED_TYPE)
+    choices = [*operands[ufunc.nin :], *map(options.get, _FIXED_TYPE)]
+    is_fixed = any(choice is not None for choice in choices)
     narrow = [
         isinstance(it, numpy.ndarray | numpy.generic) and it.dtype.char in "il" for it in operands
     ]
