@@ -130,7 +130,7 @@ mod tests {
         let cid = include_bytes!("../../../../python/interpreter/python.cid");
         assert_eq!(
             digest(&[cid, START.as_bytes(), OVERRIDES], &[&CALL_MODULES, PACKAGE].concat()),
-            "DIGEST1",
+            "ie7pvtzjguwsj4zydh6z7xvfvek5pulgx2tbddpgmgd26cwthy2a",
             "type 'cargo xtask python', and write the new CID into python/interpreter/python.cid and \
              this digest here"
         );
@@ -138,6 +138,9 @@ mod tests {
 
     #[test]
     fn the_texts_of_the_released_interpreter_never_change() {
-        assert_eq!(digest(&[START_F90A517.as_bytes()], &CALL_MODULES_F90A517), "DIGEST2");
+        assert_eq!(
+            digest(&[START_F90A517.as_bytes()], &CALL_MODULES_F90A517),
+            "an3kfqvew3xbquo3tzzjc2tj4bcr3wgsotlinodl3iugyeg3ohya"
+        );
     }
 }
