@@ -35,9 +35,9 @@ pub trait Request: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 
     /// How the answer travels.
     type Format: Format<Self::Answer>;
     const METHOD: &'static str;
-    /// The path in two parts: a constant of [`crate::path`], and what follows it. `{field}` stands
-    /// for a field of the request, which is one of the first in a POST. The other fields are in the
-    /// query, or in the body of a POST.
+    /// The path in two parts: a literal or a constant of [`crate::path`], and what follows it.
+    /// `{field}` stands for a field of the request, which is one of the first in a POST. The other
+    /// fields are in the query, or in the body of a POST.
     const PATH: [&'static str; 2];
     /// The names of all fields.
     const FIELDS: &'static [&'static str];
@@ -58,6 +58,9 @@ pub trait Request: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 
     }
 
     fn into_any(self) -> AnyRequest;
+
+    /// `None` if the request has another type.
+    fn from_any(request: AnyRequest) -> Option<Self>;
 
     /// The JSON schemas of the request and its answer, whose parts the generator keeps.
     #[cfg(feature = "schema")]

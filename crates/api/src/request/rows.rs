@@ -5,7 +5,7 @@ macro_rules! requests {
         $(#[$meta:meta])*
         $name:ident { $( $(#[$field_meta:meta])* $field:ident: $type:ty ),* $(,)? }
             -> $answer:ty as $format:ident,
-            $scope:ident, $method:literal, $base:ident $rest:literal
+            $scope:ident, $method:literal, $base:tt $rest:literal
             $(, check $check:ident)? $(, check_answer $check_answer:ident)? $(, body_bytes $body_bytes:ident)?;
     )+) => {
         $(
@@ -29,6 +29,9 @@ macro_rules! requests {
                     checks::$check_answer(self, answer)
                 } )?
                 fn into_any(self) -> AnyRequest { AnyRequest::$name(self) }
+                fn from_any(request: AnyRequest) -> Option<Self> {
+                    if let AnyRequest::$name(request) = request { Some(request) } else { None }
+                }
                 #[cfg(feature = "schema")]
                 fn schemas(generator: &mut schemars::SchemaGenerator) -> RequestSchemas {
                     RequestSchemas {
@@ -44,6 +47,11 @@ macro_rules! requests {
         pub enum AnyRequest { $( $name($name), )+ }
 
         impl AnyRequest {
+            /// Its [`Request::NAME`].
+            pub fn name(&self) -> &'static str {
+                match self { $( Self::$name(_) => $name::NAME, )+ }
+            }
+
             pub fn encode(&self) -> Result<HttpRequest, ApiError> {
                 match self { $( Self::$name(request) => HttpRequest::encode(request), )+ }
             }
