@@ -1,9 +1,9 @@
 //! Tells all nodes about new records at once. Reconciliation finds those that gossip loses.
 
-use super::CatalogService;
-use ::catalog::CheckedRecord;
+use crate::CatalogService;
 use anyhow::bail;
 use bytes::Bytes;
+use catalog::CheckedRecord;
 use futures::StreamExt;
 use identity::canonical;
 use protocol::{
@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 const RECORDS: Topic = Topic("polity/catalog/1");
 /// Records that wait for gossip.
-pub(super) const QUEUE_RECORDS: usize = 4_096;
+pub(crate) const QUEUE_RECORDS: usize = 4_096;
 /// A message takes no further record beyond this. With that record it stays within 64 KiB.
 const MESSAGE_BYTES: usize = 24 << 10;
 /// The pause after each message, in which further records gather. It leaves most of a node's rate of
@@ -27,13 +27,13 @@ const MESSAGES_AT_ONCE: usize = 64;
 const NEWS_MS: u64 = 86_400_000;
 
 impl CatalogService {
-    pub(super) fn publish(&self, record: Bytes) {
+    pub(crate) fn publish(&self, record: Bytes) {
         if self.to_publish.try_send(record).is_err() {
             self.unpublished.notify_one();
         }
     }
 
-    pub(super) async fn gossip(
+    pub(crate) async fn gossip(
         self,
         gossip: Arc<dyn Gossip>,
         records: mpsc::Receiver<Bytes>,
@@ -55,10 +55,10 @@ impl CatalogService {
             }
             match gossip.publish(RECORDS, canonical::encode(&batch).into()) {
                 Ok(()) => {}
-                Err(GossipError::NoPeers) if self.streams.peers().is_empty() => {}
+                Err(GossipError::NoPeers) if self.context.objects.streams.peers().is_empty() => {}
                 Err(_) => self.unpublished.notify_one(),
             }
-            self.clock.pause(PAUSE_MS).await;
+            self.home().clock.pause(PAUSE_MS).await;
         }
     }
 
@@ -66,7 +66,7 @@ impl CatalogService {
         let mut batches = gossip.subscribe(RECORDS).ready_chunks(MESSAGES_AT_ONCE);
         while let Some(messages) = batches.next().await {
             let (mut sources, mut records) = (Vec::new(), Vec::new());
-            let is_admitted = self.chain.is_admitted();
+            let is_admitted = self.home().chain.is_admitted();
             for Message { source, bytes } in
                 messages.into_iter().filter(|it| is_admitted(&it.source))
             {
@@ -76,7 +76,7 @@ impl CatalogService {
                 }
                 sources.resize(records.len(), source);
             }
-            let now = self.clock.now();
+            let now = self.home().clock.now();
             let is_news = |record: &CheckedRecord| now.since_ms(record.number.time()) < NEWS_MS;
             let results = self.merge_all(records, is_news).await?;
             sources.into_iter().zip(results).for_each(|(source, it)| self.note_merged(source, &it));

@@ -1,9 +1,9 @@
 //! The records of the catalog on disk, in the order in which they were merged.
 
-use ::catalog::{Catalog, CheckedRecord, Config, SyncState};
 use anyhow::Context;
 use api::{ApiError, Code};
 use bytes::Bytes;
+use catalog::{Catalog, CheckedRecord, Config, SyncState};
 use identity::{PublicKey, canonical};
 use protocol::{
     Time,
@@ -20,13 +20,13 @@ const SPARE_RECORDS: u64 = 10_000;
 /// How far the stored state may lag behind. It only matters after months.
 const STATE_LAG_MS: u64 = 3_600_000;
 
-pub(super) struct RecordJournal {
+pub(crate) struct RecordJournal {
     log: Journal,
     stored: SyncState,
 }
 
 impl RecordJournal {
-    pub(super) async fn open(
+    pub(crate) async fn open(
         dir: PathBuf,
         config: Config,
         now: Time,
@@ -54,7 +54,7 @@ impl RecordJournal {
         Ok((Self { log, stored }, catalog))
     }
 
-    pub(super) async fn append(
+    pub(crate) async fn append(
         &mut self,
         records: &[impl std::borrow::Borrow<CheckedRecord>],
     ) -> Result<(), ApiError> {
@@ -67,13 +67,13 @@ impl RecordJournal {
     }
 
     /// Whether most records of the journal are superfluous.
-    pub(super) fn is_wasteful(&self, live_records: usize) -> bool {
+    pub(crate) fn is_wasteful(&self, live_records: usize) -> bool {
         let all = self.log.range();
         all.end - all.start > 2 * live_records as u64 + SPARE_RECORDS
     }
 
     /// Replaces all records. After a crash in the middle some are there twice, which does no harm.
-    pub(super) async fn rewrite(
+    pub(crate) async fn rewrite(
         &mut self,
         records: &[Arc<CheckedRecord>],
         sync_state: SyncState,
@@ -85,7 +85,7 @@ impl RecordJournal {
     }
 
     /// Stores the state if it has moved on. The next start finds the clock in the records.
-    pub(super) async fn update(
+    pub(crate) async fn update(
         &mut self,
         sync_state: SyncState,
         me: &PublicKey,

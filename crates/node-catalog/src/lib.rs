@@ -1,46 +1,45 @@
-//! This node's replica of the catalog: it stores records, writes the owner's, and exchanges them with
-//! peers.
+//! Keeps this node's replica of the catalog, answers requests about names, and takes scheduled
+//! snapshots.
 //!
 //! Nothing here needs a quorum. The ledger only says which nodes write for which owner.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod gossip;
 mod journal;
 mod peers;
 mod releases;
+mod requests;
 mod resolver;
+mod schedules;
 mod serve;
 mod sync;
 mod write;
 
-pub(crate) use resolver::NameResolver;
-pub(crate) use write::PendingWrite;
+pub use write::PendingWrite;
 
-use crate::{
-    api_service::internal, chain::Chain, durability::Members, startup::StartupContext,
-    task_set::TaskSet,
-};
-use ::catalog::{Catalog, CheckedRecord, Config, Refusal};
-use api::{ApiError, Code};
+use api::{ApiError, Code, NodeApi, Reply};
 use bytes::Bytes;
-use client::data::DataDir;
-use identity::{PublicKey, SecretKey};
+use catalog::{Catalog, CheckedRecord, Config, Refusal};
+use futures::FutureExt;
+use identity::PublicKey;
 use journal::RecordJournal;
+use node_core::{Capability, NodeContext, Routes, TaskSet, errors::internal, home::Home};
 use objects::Cid;
 use peers::Peers;
-use protocol::port::{Clock, Gossip, Streams};
+use resolver::NameResolver;
 use std::{
     collections::BTreeSet,
     ops::Deref,
     sync::{Arc, Mutex, MutexGuard},
 };
-use storage::{Store, erasure::ShardManager};
 use tokio::sync::{Notify, OwnedMutexGuard, mpsc};
 
-/// The replica. A cheap copy.
+/// The capability. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct CatalogService(Arc<Shared>);
+pub struct CatalogService(Arc<Shared>);
 
-pub(crate) struct Shared {
+pub struct Shared {
     catalog: Mutex<Catalog>,
     /// Whoever changes the catalog holds this until the change is durable and merged.
     journal: Arc<tokio::sync::Mutex<RecordJournal>>,
@@ -51,11 +50,7 @@ pub(crate) struct Shared {
     /// Signals a record that releases a protected object.
     released: Notify,
     config: Config,
-    key: SecretKey,
-    chain: Chain,
-    clock: Arc<dyn Clock>,
-    streams: Arc<dyn Streams>,
-    data: DataDir,
+    context: NodeContext,
 }
 
 impl Deref for CatalogService {
@@ -69,18 +64,36 @@ impl Deref for CatalogService {
 /// What became of a record from elsewhere: whether it was new, or why it was refused.
 type Merged = Result<bool, Refusal>;
 
+impl Capability for CatalogService {
+    fn routes(self: Arc<Self>, routes: &mut Routes) {
+        requests::routes(&mut routes.to(self));
+    }
+
+    fn spawn(self: Arc<Self>, api: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
+        let (data, clock) = (self.context.data.clone(), self.home().clock.clone());
+        tasks.spawn("the scheduled snapshots", schedules::run(api.clone(), data, clock));
+        Ok(())
+    }
+
+    fn gc_roots(&self) -> Reply<'_, Vec<Cid>> {
+        self.context.objects.only_stored(self.named_content()).boxed()
+    }
+
+    fn is_busy(&self) -> Reply<'_, bool> {
+        async { Ok(snapshot::schedule::exists(&self.context.data)) }.boxed()
+    }
+}
+
 impl CatalogService {
-    /// Reads the stored records, and starts all tasks.
-    pub(crate) async fn start(
-        startup: &StartupContext,
-        (Members { chain, peers: streams, .. }, gossip): (Members, Arc<dyn Gossip>),
-        (store, shard_manager): (Store, ShardManager),
+    /// Reads the stored records, and starts to exchange them with peers.
+    pub async fn start(
+        context: NodeContext,
+        config: Config,
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
-        let data = startup.options.data.clone();
-        let config = startup.config.catalog;
-        let (journal, catalog) =
-            RecordJournal::open(data.root().join("catalog"), config, startup.clock.now()).await?;
+        let (dir, now) = (context.data.root().join("catalog"), context.home.clock.now());
+        let (journal, catalog) = RecordJournal::open(dir, config, now).await?;
+        let (gossip, objects) = (Arc::new(context.network.clone()), context.objects.clone());
         let (to_publish, published) = mpsc::channel(gossip::QUEUE_RECORDS);
         let replica = Self(Arc::new(Shared {
             catalog: Mutex::new(catalog),
@@ -90,27 +103,34 @@ impl CatalogService {
             unpublished: Notify::new(),
             released: Notify::new(),
             config,
-            key: startup.key.clone(),
-            chain,
-            clock: startup.clock.clone(),
-            streams,
-            data,
+            context,
         }));
         tasks.spawn("the catalog for other nodes", replica.clone().serve()?);
         tasks.spawn("the news of the catalog", replica.clone().gossip(gossip, published));
         tasks.spawn("the repair of the catalog", replica.clone().reconcile_regularly());
+        let (store, shard_manager) = (objects.store, objects.shard_manager);
         let releasing = replica.clone().drop_released_shards(store, shard_manager);
         tasks.spawn("the release of protected content", releasing);
         Ok(replica)
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Catalog> {
+    fn home(&self) -> &Home {
+        &self.context.home
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, Catalog> {
         self.catalog.lock().expect("no change of the catalog panics")
     }
 
     /// The owner of this node.
-    pub(crate) fn owner(&self) -> Result<PublicKey, ApiError> {
-        let owner = self.chain.ledger().roster().node(&self.key.public()).map(|node| node.owner);
+    pub fn owner(&self) -> Result<PublicKey, ApiError> {
+        let owner = self
+            .home()
+            .chain
+            .ledger()
+            .roster()
+            .node(&self.home().key.public())
+            .map(|node| node.owner);
         owner.ok_or_else(|| {
             ApiError::new(Code::NotAdmitted, "this node is not admitted to its network")
                 .next("see why with: polity status")
@@ -118,11 +138,11 @@ impl CatalogService {
     }
 
     /// The content that this node keeps if it has it: what its owner has named.
-    pub(crate) fn named_content(&self) -> Vec<Cid> {
+    fn named_content(&self) -> Vec<Cid> {
         let owner = self.owner().ok();
-        let ledger = self.chain.ledger();
+        let ledger = self.home().chain.ledger();
         // Any node can name this owner as a holder. That counts only if the owner holds a grant of it.
-        let grantors = self.data.grants().map(|all| {
+        let grantors = self.context.data.grants().map(|all| {
             all.iter().map(|chain| ledger.principal(&chain.root_key())).collect::<BTreeSet<_>>()
         });
         // If the grants cannot be read, the content stays.
@@ -130,7 +150,7 @@ impl CatalogService {
             |other: &PublicKey| grantors.as_ref().map_or(true, |all| all.contains(other));
         let catalog = self.lock();
         let is_own = |record: &&Arc<CheckedRecord>| {
-            record.writer == self.key.public()
+            record.writer == self.home().key.public()
                 || owner == Some(record.key.owner)
                 || (owner.is_some() && owner == record.holder && is_grantor(&record.key.owner))
         };
@@ -146,12 +166,12 @@ impl CatalogService {
         records: Vec<Bytes>,
         wanted: impl Fn(&CheckedRecord) -> bool,
     ) -> Result<Vec<Merged>, ApiError> {
-        let network = self.chain.network();
+        let network = self.home().chain.network();
         let read = tokio::task::spawn_blocking(move || CheckedRecord::read_all(&records, network));
         let read = read.await.map_err(internal)?;
         let journal = self.journal.clone().lock_owned().await;
-        let ledger = self.chain.ledger();
-        let now = self.clock.now();
+        let ledger = self.home().chain.ledger();
+        let now = self.home().clock.now();
         let mut new = Vec::new();
         let admit = |record: Result<CheckedRecord, Refusal>| {
             let record = record?;
@@ -167,7 +187,7 @@ impl CatalogService {
 
     /// Merges a record that a client brings, and passes it on.
     pub(crate) async fn merge_from_client(&self, record: Bytes) -> Result<bool, ApiError> {
-        let now = self.clock.now();
+        let now = self.home().clock.now();
         let state = self.lock().sync_state().clone();
         let wanted =
             |record: &CheckedRecord| !record.may_be_deleted((&state.clock, state.began), now);
@@ -191,7 +211,7 @@ impl CatalogService {
             let has_release = records.iter().any(releases::is_release);
             let mut catalog = replica.lock();
             records.into_iter().for_each(|record| catalog.merge(record));
-            catalog.expire(replica.clock.now());
+            catalog.expire(replica.home().clock.now());
             if has_release {
                 replica.released.notify_one();
             }

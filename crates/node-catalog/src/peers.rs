@@ -1,8 +1,8 @@
 //! What this node has found out about the replicas of its peers.
 
-use super::{CatalogService, Merged};
-use ::catalog::Refusal;
+use crate::{CatalogService, Merged};
 use api::{CatalogStatus, ReplicaAgreement, ReplicaInfo};
+use catalog::Refusal;
 use identity::PublicKey;
 use protocol::port::Offence;
 use std::{
@@ -12,10 +12,10 @@ use std::{
 
 /// Has an entry for admitted nodes only.
 #[derive(Default)]
-pub(super) struct Peers(Mutex<BTreeMap<PublicKey, ReplicaInfo>>);
+pub(crate) struct Peers(Mutex<BTreeMap<PublicKey, ReplicaInfo>>);
 
 impl Peers {
-    pub(super) fn change(&self, node: PublicKey, change: impl FnOnce(&mut ReplicaInfo)) {
+    pub(crate) fn change(&self, node: PublicKey, change: impl FnOnce(&mut ReplicaInfo)) {
         let unknown = || ReplicaInfo {
             node,
             owner_name: String::new(),
@@ -35,19 +35,19 @@ impl Peers {
         );
     }
 
-    pub(super) fn note_problem(&self, node: PublicKey, problem: String) {
+    pub(crate) fn note_problem(&self, node: PublicKey, problem: String) {
         self.change(node, |info| info.problem = Some(protocol::printable(&problem, 300)));
     }
 }
 
 impl CatalogService {
     /// Counts a refused record against the peer that brought it.
-    pub(super) fn note_merged(&self, peer: PublicKey, merged: &Merged) {
+    pub(crate) fn note_merged(&self, peer: PublicKey, merged: &Merged) {
         let Err(refusal) = merged else { return };
         // Honest nodes differ in their clocks, ledgers and versions, but never pass on a forgery.
         let is_forged = matches!(refusal, Refusal::Forged(_));
         if is_forged {
-            self.streams.penalise(peer, Offence::BadSignature);
+            self.context.objects.streams.penalise(peer, Offence::BadSignature);
         }
         self.peers.change(peer, |info| {
             info.refused += 1;
@@ -58,20 +58,20 @@ impl CatalogService {
 
     /// Makes the replica current if most admitted nodes have had its root. Otherwise a network that was
     /// switched off for 90 days would stay outdated for good.
-    pub(super) fn confirm_by_majority(&self) {
-        let nodes = self.chain.ledger().roster().nodes().count();
+    pub(crate) fn confirm_by_majority(&self) {
+        let nodes = self.home().chain.ledger().roster().nodes().count();
         let root = self.lock().root();
         let peers = self.peers.0.lock().unwrap_or_else(PoisonError::into_inner);
         let equal = 1 + peers.values().filter(|peer| peer.root == Some(root)).count();
         drop(peers);
         if 2 * equal > nodes {
-            self.lock().confirm(self.clock.now());
+            self.lock().confirm(self.home().clock.now());
         }
     }
 
     pub(crate) fn status(&self) -> CatalogStatus {
-        let ledger = self.chain.ledger();
-        let connected = self.streams.peers();
+        let ledger = self.home().chain.ledger();
+        let connected = self.context.objects.streams.peers();
         let with_name = |info: &ReplicaInfo| {
             let owner = ledger.roster().owner(&ledger.roster().node(&info.node)?.owner)?;
             let state = match info.state {
@@ -87,11 +87,11 @@ impl CatalogService {
         let clock = catalog.sync_state().clock.0.iter();
         CatalogStatus {
             vector_clock: clock.map(|(writer, number)| (writer.to_string(), *number)).collect(),
-            node: self.key.public(),
+            node: self.home().key.public(),
             root: catalog.root(),
             records: catalog.record_count() as u64,
             deletions: catalog.deletion_count() as u64,
-            outdated: catalog.is_outdated(self.clock.now()),
+            outdated: catalog.is_outdated(self.home().clock.now()),
             equivocators: catalog.equivocators().iter().copied().collect(),
             peers,
         }

@@ -3,9 +3,9 @@
 //! A release is the deletion of the name `.released/CID`. It reaches the holders of shards as any
 //! record does, also those that are away for weeks, and leaves the catalog after 90 days.
 
-use super::{CatalogService, PendingWrite};
-use ::catalog::{CheckedRecord, EntryKey};
+use crate::{CatalogService, PendingWrite};
 use api::{ApiError, USER_LABEL};
+use catalog::{CheckedRecord, EntryKey};
 use identity::PublicKey;
 use objects::Cid;
 use storage::{Store, erasure::ShardManager};
@@ -14,7 +14,7 @@ const PREFIX: &str = ".released/";
 /// A node can learn of a manifest after its release.
 const CHECK_MS: u64 = 3_600_000;
 
-pub(super) fn is_release(record: &CheckedRecord) -> bool {
+pub(crate) fn is_release(record: &CheckedRecord) -> bool {
     record.key.name.as_str().starts_with(PREFIX)
 }
 
@@ -24,14 +24,14 @@ fn key_of(owner: PublicKey, object: Cid) -> EntryKey {
 }
 
 impl CatalogService {
-    pub(crate) async fn release(&self, objects: Vec<Cid>) -> Result<(), ApiError> {
+    pub async fn release(&self, objects: Vec<Cid>) -> Result<(), ApiError> {
         let owner = self.owner()?;
         let deletions =
             objects.into_iter().map(|object| PendingWrite::new(key_of(owner, object), None));
         self.write_all(deletions.collect()).await.map(drop)
     }
 
-    pub(super) async fn drop_released_shards(
+    pub(crate) async fn drop_released_shards(
         self,
         store: Store,
         shard_manager: ShardManager,
@@ -42,7 +42,7 @@ impl CatalogService {
             }
             tokio::select! {
                 () = self.released.notified() => {}
-                () = self.clock.pause(CHECK_MS) => {}
+                () = self.home().clock.pause(CHECK_MS) => {}
             }
         }
     }
@@ -53,7 +53,7 @@ impl CatalogService {
         shard_manager: &ShardManager,
     ) -> anyhow::Result<()> {
         for (cid, manifest) in shard_manager.manifests() {
-            let Some((owner, _)) = self.chain.ledger().catalog_writer(&manifest.by) else {
+            let Some((owner, _)) = self.home().chain.ledger().catalog_writer(&manifest.by) else {
                 continue;
             };
             let root = manifest.payload.root;
@@ -61,7 +61,7 @@ impl CatalogService {
             let release = self.lock().records_of(&key_of(owner, root)).last().map(|it| it.number);
             // An object can be protected again after its release.
             if release.is_some_and(|number| number.time() > created) {
-                if manifest.by == self.key.public() {
+                if manifest.by == self.home().key.public() {
                     store.unpin(USER_LABEL.to_string().try_into()?, root).await?;
                 }
                 shard_manager.forget(cid).await?;

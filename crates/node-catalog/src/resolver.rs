@@ -1,7 +1,7 @@
 //! Turns the names that users type into keys of the catalog, and records into what users see.
 
-use ::catalog::{Catalog, CheckedRecord, EntryKey};
 use api::{ApiError, Code, EntryInfo};
+use catalog::{Catalog, CheckedRecord, EntryKey};
 use identity::PublicKey;
 use ledger::Ledger;
 use protocol::{

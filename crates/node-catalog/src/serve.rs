@@ -1,12 +1,12 @@
 //! Answers the peers that reconcile their catalogs with this one, or that forward a write.
 
-use super::{
+use crate::{
     CatalogService,
     sync::{CATALOG, Connection, SESSION_TIMEOUT},
 };
-use crate::stream_permits::{StreamLimits, StreamPermits};
 use anyhow::ensure;
 use identity::PublicKey;
+use node_core::stream_permits::{StreamLimits, StreamPermits};
 use protocol::{
     catalog::sync::{REQUEST_ITEMS, SyncReply, SyncRequest},
     port::{Incoming, StreamError},
@@ -16,10 +16,13 @@ use protocol::{
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 256, strangers: 0, per_peer: 64 };
 
 impl CatalogService {
-    pub(super) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let incoming = self.streams.accept(CATALOG)?;
-        let permits =
-            StreamPermits::new(self.streams.clone(), self.chain.is_admitted(), STREAM_LIMITS);
+    pub(crate) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
+        let incoming = self.context.objects.streams.accept(CATALOG)?;
+        let permits = StreamPermits::new(
+            self.context.objects.streams.clone(),
+            self.home().chain.is_admitted(),
+            STREAM_LIMITS,
+        );
         let handle = move |Incoming { peer, stream }, permit| {
             let replica = self.clone();
             async move {
@@ -47,7 +50,7 @@ impl CatalogService {
                     results.iter().for_each(|merged| self.note_merged(peer, merged));
                     SyncReply::Merged(results.iter().filter(|it| **it == Ok(true)).count() as u32)
                 }
-                request => self.lock().answer(&request, self.clock.now())?,
+                request => self.lock().answer(&request, self.home().clock.now())?,
             };
             connection.send(&reply).await?;
         }

@@ -1,9 +1,9 @@
 //! Writes records: signs those of this node's owner, and forwards the others to a node of theirs.
 
-use super::{CatalogService, refused, sync::Connection};
-use ::catalog::{CheckedRecord, EntryKey};
+use crate::{CatalogService, refused, sync::Connection};
 use api::{ApiError, Code};
 use bytes::Bytes;
+use catalog::{CheckedRecord, EntryKey};
 use identity::PublicKey;
 use protocol::{
     catalog::{
@@ -19,7 +19,7 @@ use std::sync::Arc;
 const FORWARD_ATTEMPTS: usize = 3;
 
 /// A write before it has a number.
-pub(crate) struct PendingWrite {
+pub struct PendingWrite {
     pub(crate) key: EntryKey,
     /// A deletion has none.
     pub(crate) entry: Option<Entry>,
@@ -29,14 +29,14 @@ pub(crate) struct PendingWrite {
 
 impl PendingWrite {
     /// A write of the owner itself.
-    pub(crate) fn new(key: EntryKey, entry: Option<Entry>) -> Self {
+    pub fn new(key: EntryKey, entry: Option<Entry>) -> Self {
         Self { key, entry, holder: None, only_if_absent: false }
     }
 }
 
 impl CatalogService {
     /// Writes one record, here or on a node of its owner.
-    pub(crate) async fn write(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
+    pub async fn write(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
         if change.key.owner == self.owner()? {
             return Ok(self.write_all(vec![change]).await?.remove(0));
         }
@@ -44,7 +44,7 @@ impl CatalogService {
     }
 
     /// Signs and stores records of this node's owner: all of them, or none.
-    pub(super) async fn write_all(
+    pub(crate) async fn write_all(
         &self,
         changes: Vec<PendingWrite>,
     ) -> Result<Vec<CheckedRecord>, ApiError> {
@@ -66,9 +66,9 @@ impl CatalogService {
     }
 
     fn sign(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
-        let me = self.key.public();
-        let now = self.clock.now();
-        let ledger = self.chain.ledger();
+        let me = self.home().key.public();
+        let now = self.home().clock.now();
+        let ledger = self.home().chain.ledger();
         let mut catalog = self.lock();
         if change.only_if_absent && catalog.entry(&change.key).is_some() {
             return Err(exists(&change.key));
@@ -76,7 +76,8 @@ impl CatalogService {
         let number = catalog.next_number(&me, &change.key, now);
         let PendingWrite { key: EntryKey { owner, name, version }, entry, holder, .. } = change;
         let record = Record { owner, name, version, number, holder, entry };
-        let record = CheckedRecord::sign(record, ledger.network(), &self.key).map_err(refused)?;
+        let record =
+            CheckedRecord::sign(record, ledger.network(), &self.home().key).map_err(refused)?;
         catalog.admits(&record, ledger.catalog_writer(&me), now).map_err(refused)?;
         Ok(record)
     }
@@ -88,12 +89,14 @@ impl CatalogService {
         let version = key.version.clone();
         let write = ForwardedWrite { grant, name, version, entry, only_if_absent };
         let request = SyncRequest::Write(Box::new(write));
-        let ledger = self.chain.ledger();
-        let mut nodes = self.streams.peers();
+        let ledger = self.home().chain.ledger();
+        let mut nodes = self.context.objects.streams.peers();
         nodes.retain(|node| ledger.roster().node(node).is_some_and(|it| it.owner == key.owner));
         let mut problem = "none is connected".to_string();
         for node in nodes.into_iter().take(FORWARD_ATTEMPTS) {
-            let asked = async { Connection::open(&*self.streams, node).await?.ask(&request).await };
+            let asked = async {
+                Connection::open(&*self.context.objects.streams, node).await?.ask(&request).await
+            };
             match asked.await {
                 Ok(SyncReply::Written(bytes)) => return self.take_written(bytes, &key).await,
                 Ok(SyncReply::Exists) => return Err(exists(&key)),
@@ -122,7 +125,7 @@ impl CatalogService {
 
     /// A grant in this node's directory with which its owner may write a name of another one.
     fn held_grant(&self, key: &EntryKey) -> Result<GrantChain, ApiError> {
-        let grants = self.data.grants().map_err(crate::api_service::internal)?;
+        let grants = self.context.data.grants().map_err(node_core::errors::internal)?;
         let me = self.owner()?;
         let mut problem = format!("you hold no grant to write {}", key.name);
         for chain in grants.into_iter().rev() {
@@ -147,24 +150,24 @@ impl CatalogService {
         holder: PublicKey,
         key: &EntryKey,
     ) -> Result<bool, ledger::Refusal> {
-        let ledger = self.chain.ledger();
+        let ledger = self.home().chain.ledger();
         let grant = &chain.last().payload;
         let is_meant = ledger.principal(&chain.root_key()) == key.owner
             && ledger.principal(&grant.holder) == holder
             && grant.allows(&Permission::Write(key.name.clone()));
         if is_meant {
             chain.check(ledger.network())?;
-            ledger.check_grants(chain, ledger.next_time(self.clock.now()))?;
+            ledger.check_grants(chain, ledger.next_time(self.home().clock.now()))?;
         }
         Ok(is_meant)
     }
 
     /// Writes for the owner of a peer, if its grant holds now.
-    pub(super) async fn write_for(&self, peer: PublicKey, write: ForwardedWrite) -> SyncReply {
+    pub(crate) async fn write_for(&self, peer: PublicKey, write: ForwardedWrite) -> SyncReply {
         let written = async {
             let ForwardedWrite { grant, name, version, entry, only_if_absent } = write;
             let key = EntryKey { owner: self.owner()?, name, version };
-            let holder = self.chain.ledger().roster().node(&peer).map(|node| node.owner);
+            let holder = self.home().chain.ledger().roster().node(&peer).map(|node| node.owner);
             let allowed = holder.map_or(Ok(false), |holder| self.check_grant(&grant, holder, &key));
             let refuse = |reason: String| ApiError::new(Code::Refused, reason);
             if !allowed.map_err(|refusal| refuse(refusal.to_string()))? {
@@ -183,7 +186,7 @@ impl CatalogService {
     }
 
     /// Writes records of this node again, with new numbers.
-    pub(super) async fn write_anew(
+    pub(crate) async fn write_anew(
         &self,
         records: Vec<Arc<CheckedRecord>>,
     ) -> Result<(), ApiError> {

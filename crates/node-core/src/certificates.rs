@@ -7,6 +7,7 @@ use client::{
     tls::{self, Authority, CERTIFICATE_LIFETIME_MS},
 };
 use gateway::TlsConfig;
+use network::Network;
 use protocol::{Time, port::Clock};
 use rustls::{
     ServerConfig,
@@ -46,7 +47,7 @@ struct Current {
 ///
 /// # Errors
 /// If there can be no certificate now.
-pub(crate) fn server_config(
+pub fn server_config(
     config: TlsConfig,
     data: DataDir,
     clock: Arc<dyn Clock>,
@@ -139,6 +140,13 @@ impl fmt::Debug for Certificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Certificates").finish_non_exhaustive()
     }
+}
+
+/// The IP addresses at which other nodes reach this one, without those of its relays.
+pub fn ip_addresses(network: &Network) -> Vec<String> {
+    let all = network.addresses().into_iter().map(|address| address.to_string());
+    let direct = all.filter(|text| text.starts_with("/ip") && !text.contains("/p2p-circuit"));
+    direct.filter_map(|text| text.split('/').nth(2).map(String::from)).collect()
 }
 
 #[cfg(test)]

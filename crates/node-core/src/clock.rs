@@ -13,13 +13,13 @@ const MAX_PAUSE_MS: u64 = 30_000;
 
 /// The system clock, for moments that other nodes know or that outlive this process. It may jump,
 /// also backwards.
-pub(crate) struct SystemClock {
+pub struct SystemClock {
     read: fn() -> Time,
     max_pause_ms: u64,
 }
 
 impl SystemClock {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self { read: machine_time, max_pause_ms: MAX_PAUSE_MS }
     }
 }
@@ -53,13 +53,13 @@ impl Clock for SystemClock {
 
 /// A clock for durations: the time that passes while the machine is awake, counted from the system
 /// time at the start. It never jumps.
-pub(crate) struct SteadyClock {
+pub struct SteadyClock {
     started: Instant,
     at_start: Time,
 }
 
 impl SteadyClock {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self { started: Instant::now(), at_start: machine_time() }
     }
 }

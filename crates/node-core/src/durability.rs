@@ -25,9 +25,9 @@ const MAX_PARALLEL_PINS: usize = 64;
 const PAGE_PINS: usize = 1_000;
 
 /// Keeps the blocks of protected objects, as pins of the store.
-pub(crate) struct Pins {
-    pub(crate) store: Store,
-    pub(crate) clock: Arc<dyn Clock>,
+pub struct Pins {
+    pub store: Store,
+    pub clock: Arc<dyn Clock>,
 }
 
 impl Pins {
@@ -127,16 +127,16 @@ fn blob_error(error: storage::Error) -> BlobError {
 /// The nodes of the roster, as candidates to hold shards and as peers for which this node holds
 /// some.
 #[derive(Clone)]
-pub(crate) struct Members {
-    pub(crate) chain: Chain,
-    pub(crate) peers: Arc<dyn Streams>,
+pub struct Members {
+    pub chain: Chain,
+    pub peers: Arc<dyn Streams>,
     /// Bytes that every node is assumed to lend until it refuses.
-    pub(crate) lend_bytes: u64,
+    pub lend_bytes: u64,
 }
 
 impl Members {
     /// The party of a node: nodes of one party fail together.
-    pub(crate) fn owner_of(&self, node: &PublicKey) -> PublicKey {
+    pub fn owner_of(&self, node: &PublicKey) -> PublicKey {
         self.chain.ledger().roster().party_of_node(node).unwrap_or(*node)
     }
 }
@@ -165,7 +165,7 @@ impl LendingQuota for Members {
 }
 
 /// The background services. They end when this value is dropped.
-pub(crate) struct Services {
+pub struct Services {
     _server: Server,
     _repairer: Repairer,
 }
@@ -174,7 +174,7 @@ pub(crate) struct Services {
 ///
 /// # Errors
 /// If the protocol is already served, or the network is closed.
-pub(crate) fn start(
+pub fn start(
     shard_manager: &ShardManager,
     members: &Members,
     gate: Arc<dyn storage::exchange::Serve>,

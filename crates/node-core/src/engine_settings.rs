@@ -4,7 +4,7 @@ use execution::{Config, Engine};
 use identity::Digest;
 
 /// Lets the engine load the compiled programs that are installed with the running one, or for its user.
-pub(crate) fn with_packaged_programs(config: Config) -> Config {
+pub fn with_packaged_programs(config: Config) -> Config {
     let executable = std::env::current_exe()
         .inspect_err(|error| tracing::debug!(%error, "this program has no known path"));
     let user_programs = client::job::interpreter::user_directory();

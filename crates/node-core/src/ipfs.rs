@@ -3,7 +3,7 @@
 //! This is off unless the node's owner enables it. When it is on, an IPFS peer gets the same blocks
 //! as a member: everything that this node stores, except outputs before their reveal.
 
-use crate::{task_set::TaskSet, worker::UnrevealedOutputs};
+use crate::{TaskSet, worker::UnrevealedOutputs};
 use bytes::Bytes;
 use identity::PublicKey;
 use network::{Address, DhtNetwork, Network};
@@ -47,18 +47,18 @@ impl Default for Config {
 
 impl Config {
     /// The hash table that this node takes part in.
-    pub(crate) fn table(&self) -> DhtNetwork {
+    pub fn table(&self) -> DhtNetwork {
         if self.enabled { self.dht } else { DhtNetwork::Off }
     }
 }
 
 /// A client for IPFS peers.
 #[derive(Clone, Debug)]
-pub(crate) struct Ipfs {
+pub struct Ipfs {
     /// Fetches objects and whole graphs from given peers.
     pub(crate) bitswap: bitswap::Bitswap,
     /// Connects to peers that were given by address ([`Network::know_guest`]).
-    pub(crate) network: Network,
+    pub network: Network,
     peers: Vec<PublicKey>,
 }
 
@@ -67,7 +67,7 @@ impl Ipfs {
     ///
     /// # Errors
     /// If the network is closed.
-    pub(crate) fn start(
+    pub fn start(
         config: &Config,
         steady: Arc<dyn Clock>,
         store: &Store,
@@ -98,7 +98,7 @@ impl Ipfs {
     ///
     /// # Errors
     /// As [`bitswap::Bitswap::fetch`].
-    pub(crate) async fn fetch(&self, cid: Cid) -> Result<Bytes, FetchError> {
+    pub async fn fetch(&self, cid: Cid) -> Result<Bytes, FetchError> {
         let mut known = self.peers.clone();
         known.extend(self.network.guests());
         let fetched = self.bitswap.fetch(cid, &known).await;
@@ -112,7 +112,7 @@ impl Ipfs {
     ///
     /// # Errors
     /// [`network::Error::Address`] for a text that is not the address of a peer.
-    pub(crate) fn know(&self, addresses: &[String]) -> Result<Vec<PublicKey>, network::Error> {
+    pub fn know(&self, addresses: &[String]) -> Result<Vec<PublicKey>, network::Error> {
         let parsed: Result<Vec<Address>, _> = addresses.iter().map(|text| text.parse()).collect();
         let know = |address: Address| self.network.know_guest(&address).map(|()| address.peer);
         parsed?.into_iter().map(know).collect()
@@ -124,7 +124,7 @@ impl Ipfs {
     ///
     /// # Errors
     /// As [`bitswap::Bitswap::fetch_all`].
-    pub(crate) async fn fetch_all(
+    pub async fn fetch_all(
         &self,
         roots: &[Cid],
         extent: bitswap::Extent,
@@ -148,7 +148,7 @@ impl Ipfs {
     }
 
     /// Announces in the hash table that this node has an object, with everything below it.
-    pub(crate) async fn announce(&self, root: Cid) {
+    pub async fn announce(&self, root: Cid) {
         match self.network.provide(root).await {
             Ok(()) | Err(ProvideError::Off) => {}
             Err(error) => {
@@ -161,7 +161,7 @@ impl Ipfs {
     }
 
     /// Ends the announcement of an object.
-    pub(crate) fn withdraw(&self, root: Cid) {
+    pub fn withdraw(&self, root: Cid) {
         self.network.withdraw(root);
     }
 }

@@ -16,7 +16,7 @@ const MAX_ENDED: usize = 256;
 
 /// The events of all jobs of this home.
 #[derive(Default)]
-pub(crate) struct JobEventBus {
+pub struct JobEventBus {
     logs: Mutex<Logs>,
     /// Whether the events from before the start of this process are in place.
     restored: watch::Sender<bool>,
@@ -30,11 +30,11 @@ struct Logs {
 
 /// All events of a job. The stream ends after `Finished`, or with an error if this node missed the
 /// rest.
-pub(crate) type JobEventStream = BoxStream<'static, Result<JobEvent, Missed>>;
+pub type JobEventStream = BoxStream<'static, Result<JobEvent, Missed>>;
 
 /// This machine was behind while the job ended. The receipt has the events that it missed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Missed;
+pub struct Missed;
 
 struct Log {
     events: Mutex<Vec<JobEvent>>,
@@ -134,20 +134,20 @@ impl JobEventBus {
     }
 
     /// Waits until the events from before the start of this process are complete.
-    pub(crate) async fn restored(&self) {
+    pub async fn restored(&self) {
         let mut restored = self.restored.subscribe();
         // This cannot fail, because `self` holds the sender.
         drop(restored.wait_for(|restored| *restored).await);
     }
 
     /// The events of a job that is running, even if the first one has not arrived here yet.
-    pub(crate) fn follow(&self, job: &JobId) -> JobEventStream {
+    pub fn follow(&self, job: &JobId) -> JobEventStream {
         let mut logs = self.logs.lock().expect("no thread panics while it holds the logs");
         stream_of(logs.by_job.entry(*job).or_insert_with(Log::new).clone())
     }
 
     /// The events of a job; `None` if this node knows none.
-    pub(crate) fn subscribe(&self, job: &JobId) -> Option<JobEventStream> {
+    pub fn subscribe(&self, job: &JobId) -> Option<JobEventStream> {
         let logs = self.logs.lock().expect("no thread panics while it holds the logs");
         logs.by_job.get(job).cloned().map(stream_of)
     }

@@ -20,7 +20,7 @@ const OWN_INVITATION_MS: u64 = 3_600_000;
 const MAX_PEERS: usize = 4;
 
 /// Makes an invitation with a fresh one-time key.
-pub(crate) fn invite(
+pub fn invite(
     chain: &Chain,
     sponsor: &SecretKey,
     one_time: SecretKey,
@@ -41,7 +41,7 @@ pub(crate) fn invite(
 ///
 /// # Errors
 /// If this node has all blocks, and none names the key.
-pub(crate) async fn wait_for_owner(
+pub async fn wait_for_owner(
     chain: &Chain,
     streams: &dyn Streams,
     key: PublicKey,
@@ -63,11 +63,7 @@ pub(crate) async fn wait_for_owner(
 ///
 /// # Errors
 /// If the system gives no randomness.
-pub(crate) fn invite_own(
-    chain: &Chain,
-    clock: &dyn Clock,
-    owner: &SecretKey,
-) -> anyhow::Result<JoinLine> {
+pub fn invite_own(chain: &Chain, clock: &dyn Clock, owner: &SecretKey) -> anyhow::Result<JoinLine> {
     let ledger = chain.ledger();
     let lifetime_ms = ledger.params().invitation_lifetime_ms.min(OWN_INVITATION_MS);
     let expires = ledger.next_time(clock.now()).after_ms(lifetime_ms);
@@ -78,7 +74,7 @@ pub(crate) fn invite_own(
 }
 
 /// The signed request of a new node to be admitted, made with its invitation.
-pub(crate) fn admission(
+pub fn admission(
     line: &JoinLine,
     owner: Option<&SecretKey>,
     node: &SecretKey,
@@ -107,7 +103,7 @@ pub(crate) fn admission(
 
 /// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum JoinError {
+pub enum JoinError {
     #[error("the polity does not admit this node: {0}")]
     Refused(Refusal),
     #[error(
@@ -131,7 +127,7 @@ pub(crate) enum JoinError {
 
 impl JoinError {
     /// Whether another try with the same invitation would end in the same way.
-    pub(crate) fn is_final(&self) -> bool {
+    pub fn is_final(&self) -> bool {
         !matches!(self, Self::FrozenClock)
     }
 }
@@ -140,7 +136,7 @@ impl JoinError {
 ///
 /// # Errors
 /// If the ledger can never admit the node.
-pub(crate) async fn join(
+pub async fn join(
     chain: &Chain,
     clock: &dyn Clock,
     streams: &Arc<dyn Streams>,
@@ -247,7 +243,7 @@ async fn has_all_blocks(chain: &Chain, streams: &dyn Streams) -> bool {
 }
 
 /// Logs whether a node without an invitation is admitted, as soon as its ledger shows that.
-pub(crate) async fn log_whether_admitted(chain: &Chain, streams: &dyn Streams, node: PublicKey) {
+pub async fn log_whether_admitted(chain: &Chain, streams: &dyn Streams, node: PublicKey) {
     if chain.admits(&node) {
         return;
     }

@@ -1,8 +1,6 @@
 //! Counts and measures the work of this node, and renders the metrics in the text format of
 //! Prometheus (exposition format, version 0.0.4).
 
-pub(crate) mod flows;
-
 use crate::chain::Chain;
 use protocol::{JobEvent, NotAgreed, Priority, StoreStats, Time, ToWorker, Totals, port::Clock};
 use std::{
@@ -121,46 +119,62 @@ impl Metrics {
     /// All metrics with their current values.
     pub(crate) fn render(
         &self,
-        (totals, copies): (&Totals, u64),
+        totals: &Totals,
+        copies: u64,
         store: Option<StoreStats>,
-        (chain, now): (&Chain, Time),
+        chain: &Chain,
+        now: Time,
         peers: usize,
     ) -> String {
         let tip = chain.ledger().tip().clone();
         let mut text = MetricsText::default();
         self.render_queue(&mut text, totals, copies);
         text.histogram(
-            ("polity_decision_seconds", "What the scheduler took for what gave replicas out"),
+            "polity_decision_seconds",
+            "What the scheduler took for what gave replicas out",
             &self.decision,
         );
         text.histogram(
-            ("polity_commit_seconds", "From proposing to the queue's log to its effect there"),
+            "polity_commit_seconds",
+            "From proposing to the queue's log to its effect there",
             &self.commit,
         );
-        text.gauge(("polity_ledger_height", "Height of the last final block"), tip.height.0);
+        text.gauge("polity_ledger_height", "Height of the last final block", tip.height.0);
         let age_ms = now.since_ms(tip.time);
-        let age = ("polity_ledger_age_seconds", "Time since the last final block was proposed");
-        text.gauge(age, seconds(age_ms * 1_000));
+        text.gauge(
+            "polity_ledger_age_seconds",
+            "Time since the last final block was proposed",
+            seconds(age_ms * 1_000),
+        );
         let sync = chain.peer_heights().sync_status(&BTreeSet::new());
-        let behind =
-            ("polity_ledger_behind_blocks", "Final blocks that others have and this node lacks");
-        text.gauge(behind, sync.tip.0.saturating_sub(tip.height.0));
-        let waiting = (
+        text.gauge(
+            "polity_ledger_behind_blocks",
+            "Final blocks that others have and this node lacks",
+            sync.tip.0.saturating_sub(tip.height.0),
+        );
+        text.gauge(
             "polity_ledger_waiting_seconds",
             "For how long no block came although others have more; 0 if none is missing",
+            seconds(sync.waiting_ms.saturating_mul(1_000)),
         );
-        text.gauge(waiting, seconds(sync.waiting_ms.saturating_mul(1_000)));
         text.histogram(
-            ("polity_finality_seconds", "From proposing a block to its finality here"),
+            "polity_finality_seconds",
+            "From proposing a block to its finality here",
             &self.finality,
         );
-        text.gauge(("polity_peers", "Nodes of the polity that are connected"), peers);
+        text.gauge("polity_peers", "Nodes of the polity that are connected", peers);
         if let Some(store) = store {
-            text.gauge(("polity_store_bytes", "Bytes of blobs in the store"), store.bytes);
-            let packs = ("polity_store_pack_bytes", "Bytes of the files that hold them");
-            text.gauge(packs, store.pack_bytes);
-            let free = ("polity_store_free_bytes", "Free bytes on the disk of the store");
-            text.gauge(free, store.free_bytes);
+            text.gauge("polity_store_bytes", "Bytes of blobs in the store", store.bytes);
+            text.gauge(
+                "polity_store_pack_bytes",
+                "Bytes of the files that hold them",
+                store.pack_bytes,
+            );
+            text.gauge(
+                "polity_store_free_bytes",
+                "Free bytes on the disk of the store",
+                store.free_bytes,
+            );
         }
         render_process(&mut text);
         text.0
@@ -174,9 +188,12 @@ impl Metrics {
         for (priority, count) in Priority::ALL.iter().zip(totals.queued) {
             text.line("polity_tasks_queued", &[("priority", &priority.to_string())], count);
         }
-        text.gauge(("polity_tasks_running", "Tasks that are worked on"), totals.running);
-        let agreed = ("polity_tasks_agreed", "Tasks that were agreed on, and wait for the ledger");
-        text.gauge(agreed, totals.agreed);
+        text.gauge("polity_tasks_running", "Tasks that are worked on", totals.running);
+        text.gauge(
+            "polity_tasks_agreed",
+            "Tasks that were agreed on, and wait for the ledger",
+            totals.agreed,
+        );
         let done = "polity_tasks_done_total";
         text.header(done, "Tasks that ended since this node started, by result", "counter");
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -219,34 +236,38 @@ fn render_process(text: &mut MetricsText) {
     let resident = pages.as_deref().and_then(|text| text.split(' ').nth(1)?.parse::<u64>().ok());
     if let Some(pages) = resident {
         let help = "Memory of this process that is in use";
-        text.gauge(("process_resident_memory_bytes", help), pages * PAGE_BYTES);
+        text.gauge("process_resident_memory_bytes", help, pages * PAGE_BYTES);
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        text.gauge(("process_open_fds", "Files and connections that are open"), open.count());
+        text.gauge("process_open_fds", "Files and connections that are open", open.count());
     }
 }
 
 /// Microseconds as seconds, exactly.
-fn seconds(us: u64) -> String {
+pub fn seconds(us: u64) -> String {
     let text = format!("{}.{:06}", us / 1_000_000, us % 1_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_string()
 }
 
 /// Metrics in the text format. Labels and values come from this file and need no escaping.
 #[derive(Default)]
-struct MetricsText(String);
+pub struct MetricsText(String);
 
 impl MetricsText {
+    pub fn into_string(self) -> String {
+        self.0
+    }
+
     fn push(&mut self, line: std::fmt::Arguments<'_>) {
         self.0.write_fmt(line).expect("writing to a string cannot fail");
         self.0.push('\n');
     }
 
-    fn header(&mut self, name: &str, help: &str, kind: &str) {
+    pub fn header(&mut self, name: &str, help: &str, kind: &str) {
         self.push(format_args!("# HELP {name} {help}\n# TYPE {name} {kind}"));
     }
 
-    fn line(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
+    pub fn line(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
         let labels: Vec<_> =
             labels.iter().map(|(name, value)| format!("{name}=\"{value}\"")).collect();
         match labels.as_slice() {
@@ -255,12 +276,12 @@ impl MetricsText {
         }
     }
 
-    fn gauge(&mut self, (name, help): (&str, &str), value: impl Display) {
+    fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
         self.header(name, help, "gauge");
         self.line(name, &[], value);
     }
 
-    fn histogram(&mut self, (name, help): (&str, &str), histogram: &Histogram) {
+    fn histogram(&mut self, name: &str, help: &str, histogram: &Histogram) {
         self.header(name, help, "histogram");
         let (bucket, mut count) = (format!("{name}_bucket"), 0);
         for (index, counter) in histogram.buckets.iter().enumerate() {
@@ -286,7 +307,7 @@ mod tests {
             histogram.observe(Duration::from_micros(us));
         }
         let mut text = MetricsText::default();
-        text.histogram(("x_seconds", "How long"), &histogram);
+        text.histogram("x_seconds", "How long", &histogram);
         let lines: Vec<_> = text.0.lines().collect();
         assert_eq!(lines[..2], ["# HELP x_seconds How long", "# TYPE x_seconds histogram"]);
         assert_eq!(lines[2], "x_seconds_bucket{le=\"0.00005\"} 2");

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 /// The last information of each peer, for as long as the peer is connected.
 #[derive(Clone, Default)]
-pub(crate) struct PeerInfoCache(Arc<Inner>);
+pub struct PeerInfoCache(Arc<Inner>);
 
 #[derive(Default)]
 struct Inner {
@@ -22,12 +22,12 @@ struct Inner {
 
 /// The information that a peer gave about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CachedPeerInfo {
-    pub(crate) about: PeerStatusInfo,
+pub struct CachedPeerInfo {
+    pub about: PeerStatusInfo,
     /// The performance that the peer measured; no other node has checked it.
-    pub(crate) profile: Option<Profile>,
+    pub profile: Option<Profile>,
     /// Round trip time, in milliseconds.
-    pub(crate) rtt_ms: u64,
+    pub rtt_ms: u64,
 }
 
 impl CachedPeerInfo {
@@ -42,28 +42,28 @@ impl PeerInfoCache {
     }
 
     /// Replaces the information of a peer.
-    pub(crate) fn insert(&self, peer: PublicKey, info: CachedPeerInfo) {
+    pub fn insert(&self, peer: PublicKey, info: CachedPeerInfo) {
         let before = self.lock().insert(peer, info.clone());
         if info.profile.is_some() && before.is_none_or(|before| before.profile != info.profile) {
             self.0.updates.send_replace(());
         }
     }
 
-    pub(crate) fn remove(&self, peer: &PublicKey) {
+    pub fn remove(&self, peer: &PublicKey) {
         self.lock().remove(peer);
     }
 
     /// Whether the information of a peer includes measurements.
-    pub(crate) fn is_measured(&self, peer: &PublicKey) -> bool {
+    pub fn is_measured(&self, peer: &PublicKey) -> bool {
         self.lock().get(peer).is_some_and(CachedPeerInfo::is_measured)
     }
 
-    pub(crate) fn of(&self, peer: &PublicKey) -> Option<CachedPeerInfo> {
+    pub fn of(&self, peer: &PublicKey) -> Option<CachedPeerInfo> {
         self.lock().get(peer).cloned()
     }
 
     /// Peers with a profile, and their round trip times in milliseconds.
-    pub(crate) fn profiles(&self) -> Vec<(PublicKey, Profile, u64)> {
+    pub fn profiles(&self) -> Vec<(PublicKey, Profile, u64)> {
         let peers = self.lock();
         let known = peers
             .iter()
@@ -72,7 +72,7 @@ impl PeerInfoCache {
     }
 
     /// Notifies when [`Self::profiles`] has a new profile.
-    pub(crate) fn updates(&self) -> watch::Receiver<()> {
+    pub fn updates(&self) -> watch::Receiver<()> {
         self.0.updates.subscribe()
     }
 }

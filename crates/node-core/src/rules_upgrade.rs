@@ -33,9 +33,9 @@ const FILE: &str = "outdated-nodes";
 /// Bytes of that file.
 const FILE_BYTES: usize = 1 << 20;
 
-/// A cheap copy.
+/// Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct RulesUpgrade(Arc<Inner>);
+pub struct RulesUpgrade(Arc<Inner>);
 
 struct Inner {
     key: SecretKey,
@@ -58,16 +58,16 @@ struct State {
 
 /// What a peer tells about rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RulesAnswer {
+pub struct RulesAnswer {
     /// The newest that it can follow.
-    pub(crate) rules: u32,
-    pub(crate) in_force: u32,
-    pub(crate) vote: Option<Signed<RulesVote>>,
+    pub rules: u32,
+    pub in_force: u32,
+    pub vote: Option<Signed<RulesVote>>,
 }
 
 impl RulesAnswer {
     /// The answer of versions that know the first rules only, and do not speak of rules.
-    pub(crate) const FIRST: Self = Self { rules: 1, in_force: 1, vote: None };
+    pub const FIRST: Self = Self { rules: 1, in_force: 1, vote: None };
 }
 
 /// The last answer of a node that cannot follow the newest rules.
@@ -79,7 +79,7 @@ struct LastAnswer {
 
 impl RulesUpgrade {
     /// Reads which nodes were outdated before this process started.
-    pub(crate) fn open(
+    pub fn open(
         dir: &Path,
         key: SecretKey,
         chain: Chain,
@@ -107,7 +107,7 @@ impl RulesUpgrade {
     }
 
     /// Records what a peer told about the rules that it can follow and those in force.
-    pub(crate) fn record_answer(&self, peer: PublicKey, answer: RulesAnswer) {
+    pub fn record_answer(&self, peer: PublicKey, answer: RulesAnswer) {
         let RulesAnswer { rules, in_force, vote } = answer;
         let at = self.0.clock.now();
         let mut state = self.lock();
@@ -162,7 +162,7 @@ impl RulesUpgrade {
     }
 
     /// This validator's vote for the newest rules, if it is time for them.
-    pub(crate) fn vote(&self) -> Option<Signed<RulesVote>> {
+    pub fn vote(&self) -> Option<Signed<RulesVote>> {
         let (now, ledger) = (self.0.clock.now(), self.0.chain.ledger());
         let (me, validators) = (self.0.key.public(), ledger.validators());
         let adopted = ledger.next_rules().map_or(ledger.rules(), |(rules, _)| rules);
@@ -230,7 +230,7 @@ impl RulesUpgrade {
     ///
     /// # Errors
     /// If the ledger follows rules that this version does not know.
-    pub(crate) async fn run(self, submit: Submit) -> anyhow::Result<()> {
+    pub async fn run(self, submit: Submit) -> anyhow::Result<()> {
         loop {
             self.0.clock.pause(LOOK_MS).await;
             // So many validators cannot all be lying.

@@ -6,8 +6,9 @@ use identity::{Digest, PublicKey};
 
 /// At most `limit` of the connected peers: those in `first`, then nodes of this node's owner, then
 /// other nodes in random order.
-pub(crate) fn sources(
-    (chain, me): (&Chain, PublicKey),
+pub fn sources(
+    chain: &Chain,
+    me: PublicKey,
     connected: Vec<PublicKey>,
     first: &[PublicKey],
     limit: usize,
@@ -65,7 +66,7 @@ mod tests {
         let mut connected: Vec<_> = strangers.chain((101..=107).map(node)).collect();
         connected.sort();
         let ask = |first: &[PublicKey], limit| {
-            sources((&chain, node(101)), connected.clone(), first, limit)
+            sources(&chain, node(101), connected.clone(), first, limit)
         };
         let all: BTreeSet<_> = ask(&[], 100).into_iter().collect();
         assert_eq!(all, (102..=107).map(node).collect());

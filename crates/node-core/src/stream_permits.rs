@@ -15,17 +15,17 @@ pub(crate) type IsAdmitted = Arc<dyn Fn(&PublicKey) -> bool + Send + Sync>;
 
 /// How many streams are served at the same time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct StreamLimits {
+pub struct StreamLimits {
     /// Streams of all peers. Further ones are closed; the peer may try again later.
-    pub(crate) streams: usize,
+    pub streams: usize,
     /// Streams of peers that are not in the roster, out of `streams`.
-    pub(crate) strangers: usize,
+    pub strangers: usize,
     /// Streams of one peer. Opening more is an offence.
-    pub(crate) per_peer: usize,
+    pub per_peer: usize,
 }
 
 /// Hands out the permits for the streams of one protocol.
-pub(crate) struct StreamPermits {
+pub struct StreamPermits {
     streams: Arc<dyn Streams>,
     is_admitted: IsAdmitted,
     limits: StreamLimits,
@@ -40,7 +40,7 @@ struct InUse {
 }
 
 /// The permission for one stream of a peer. Dropping it makes room for another stream.
-pub(crate) struct StreamPermit {
+pub struct StreamPermit {
     in_use: Arc<Mutex<InUse>>,
     peer: PublicKey,
     is_stranger: bool,
@@ -48,17 +48,13 @@ pub(crate) struct StreamPermit {
 
 impl StreamPermits {
     /// Without any stream in use.
-    pub(crate) fn new(
-        streams: Arc<dyn Streams>,
-        is_admitted: IsAdmitted,
-        limits: StreamLimits,
-    ) -> Self {
+    pub fn new(streams: Arc<dyn Streams>, is_admitted: IsAdmitted, limits: StreamLimits) -> Self {
         Self { streams, is_admitted, limits, in_use: Arc::default() }
     }
 
     /// Handles every incoming stream in a task of its own, until the network closes. `peer_of` names
     /// the peer, and `handle` keeps the permit as long as the stream counts.
-    pub(crate) async fn serve<S, F: Future<Output = ()> + Send + 'static>(
+    pub async fn serve<S, F: Future<Output = ()> + Send + 'static>(
         &self,
         mut incoming: Events<S>,
         peer_of: impl Fn(&S) -> PublicKey,
@@ -80,7 +76,7 @@ impl StreamPermits {
 
     /// A permit for a stream of this peer; `None` if a limit is reached. Only a peer that exceeds
     /// its own limit is penalised.
-    pub(crate) fn take(&self, peer: PublicKey) -> Option<StreamPermit> {
+    pub fn take(&self, peer: PublicKey) -> Option<StreamPermit> {
         let is_stranger = !(self.is_admitted)(&peer);
         let mut in_use = lock(&self.in_use);
         if in_use.by_peer.get(&peer).is_some_and(|of_peer| *of_peer >= self.limits.per_peer) {

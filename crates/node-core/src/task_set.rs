@@ -6,14 +6,14 @@ use tokio::task::{Id, JoinSet};
 
 /// Background tasks that run as long as the node does. If one ends, the node cannot go on.
 #[derive(Default)]
-pub(crate) struct TaskSet {
+pub struct TaskSet {
     tasks: JoinSet<anyhow::Result<()>>,
     names: HashMap<Id, &'static str>,
 }
 
 impl TaskSet {
     /// Starts a task under a name.
-    pub(crate) fn spawn(
+    pub fn spawn(
         &mut self,
         name: &'static str,
         part: impl Future<Output = anyhow::Result<()>> + Send + 'static,
@@ -23,7 +23,7 @@ impl TaskSet {
     }
 
     /// Waits until a task ends. The error names the task and gives the reason, if there is one.
-    pub(crate) async fn ended(&mut self) -> anyhow::Error {
+    pub async fn ended(&mut self) -> anyhow::Error {
         let Some(ended) = self.tasks.join_next_with_id().await else {
             return std::future::pending().await;
         };
@@ -37,7 +37,7 @@ impl TaskSet {
     }
 
     /// Aborts all tasks and waits for their end.
-    pub(crate) async fn shutdown(&mut self) {
+    pub async fn shutdown(&mut self) {
         self.tasks.shutdown().await;
     }
 }

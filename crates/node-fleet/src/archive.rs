@@ -1,15 +1,15 @@
 //! Keeps the receipts and outputs of the commands whose home this node is, after the ledger drops them.
 
-use super::{
+use crate::{
     Fleet, has_ended,
     job_files::{read_files, remove_file, write_file},
     objects_of, summary_of,
 };
-use crate::{api_service::internal, home::blob_error};
 use api::{ApiError, Code, CommandSummary};
 use bytes::Bytes;
 use identity::canonical;
 use ledger::{Ledger, LedgerCommand};
+use node_core::errors::{blob_error, internal};
 use objects::{Block, Cid, Codec};
 use protocol::{JobId, fleet::CommandStatus, limits, port::Blobs};
 use serde::{Deserialize, Serialize};
@@ -30,15 +30,15 @@ const RETRY_PAUSE: Duration = Duration::from_secs(60);
 const OUTPUTS_INTERVAL: Duration = Duration::from_secs(600);
 
 /// A small file for each command, which names the large parts in the store.
-pub(super) struct Archive {
+pub(crate) struct Archive {
     dir: PathBuf,
     entries: Mutex<BTreeMap<JobId, ArchivedCommand>>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ArchivedCommand {
-    pub(super) summary: CommandSummary,
+pub(crate) struct ArchivedCommand {
+    pub(crate) summary: CommandSummary,
     /// As on the ledger.
     sequence: u64,
     /// A file with the canonical bytes of its [`CommandStatus`].
@@ -51,7 +51,7 @@ pub(super) struct ArchivedCommand {
 }
 
 impl Archive {
-    pub(super) fn open(dir: PathBuf) -> anyhow::Result<Self> {
+    pub(crate) fn open(dir: PathBuf) -> anyhow::Result<Self> {
         Ok(Self { entries: Mutex::new(read_files(&dir)?), dir })
     }
 
@@ -59,24 +59,24 @@ impl Archive {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn get(&self, job: &JobId) -> Option<ArchivedCommand> {
+    pub(crate) fn get(&self, job: &JobId) -> Option<ArchivedCommand> {
         self.entries().get(job).cloned()
     }
 
-    pub(super) fn latest_first(&self) -> Vec<ArchivedCommand> {
+    pub(crate) fn latest_first(&self) -> Vec<ArchivedCommand> {
         let mut all: Vec<_> = self.entries().values().cloned().collect();
         all.sort_by_key(|entry| std::cmp::Reverse(entry.sequence));
         all
     }
 
-    pub(super) fn roots(&self) -> Vec<Cid> {
+    pub(crate) fn roots(&self) -> Vec<Cid> {
         self.entries().values().flat_map(|it| [it.status, it.receipt, it.objects]).collect()
     }
 }
 
 impl Fleet {
-    pub(super) async fn archive_ended_commands(self) -> anyhow::Result<()> {
-        let (mut head, me) = (self.home.chain.head(), self.home.key.public());
+    pub(crate) async fn archive_ended_commands(self) -> anyhow::Result<()> {
+        let (mut head, me) = (self.home().chain.head(), self.home().key.public());
         let mut asked_at = Instant::now();
         loop {
             head.borrow_and_update();
@@ -84,7 +84,7 @@ impl Fleet {
             if asks_again {
                 asked_at = Instant::now();
             }
-            let (ledger, mut pause) = (self.home.chain.ledger(), PAUSE);
+            let (ledger, mut pause) = (self.home().chain.ledger(), PAUSE);
             let is_due = |record: &&LedgerCommand| {
                 let is_current = |it: ArchivedCommand| {
                     it.summary.rollout.version == record.rollout.version
@@ -115,7 +115,8 @@ impl Fleet {
         let has_outputs = self.fetch_outputs(ledger, &status).await;
         let (receipt, mut blocks) = objects::file(&self.make_receipt(ledger, &status).await?);
         let (status_file, more) = objects::file(&canonical::encode(&status).into());
-        let objects = canonical::encode(&self.stored(objects_of(&status)).await?);
+        let objects =
+            canonical::encode(&self.context.objects.only_stored(objects_of(&status)).await?);
         let objects = Block::of(Codec::DagCbor, objects);
         let entry = ArchivedCommand {
             summary: summary_of(record, ledger),
@@ -127,7 +128,7 @@ impl Fleet {
         };
         blocks.extend(more.into_iter().chain([objects]));
         let blocks = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
-        self.home.store.put(blocks).await.map_err(blob_error)?;
+        self.home().store.put(blocks).await.map_err(blob_error)?;
         let archive = &self.archive;
         write_file(&archive.dir, &record.job, canonical::encode(&entry)).await.map_err(internal)?;
         archive.entries().insert(record.job, entry);
@@ -139,12 +140,12 @@ impl Fleet {
         Ok(())
     }
 
-    pub(super) async fn archived_status(&self, job: &JobId) -> Result<CommandStatus, ApiError> {
+    pub(crate) async fn archived_status(&self, job: &JobId) -> Result<CommandStatus, ApiError> {
         let bytes = self.read_archived(job, |entry| entry.status).await?;
         canonical::decode(&bytes, limits::RECEIPT_BYTES).map_err(internal)
     }
 
-    pub(super) async fn archived_receipt(&self, job: &JobId) -> Result<Bytes, ApiError> {
+    pub(crate) async fn archived_receipt(&self, job: &JobId) -> Result<Bytes, ApiError> {
         self.read_archived(job, |entry| entry.receipt).await
     }
 
@@ -157,7 +158,7 @@ impl Fleet {
             ApiError::new(Code::NotFound, format!("this node knows no command {job}"))
                 .next("see which there are with: polity job list")
         })?;
-        let read = self.home.fetcher.read_file(part(&entry), &[], limits::RECEIPT_BYTES as u64);
+        let read = self.home().fetcher.read_file(part(&entry), &[], limits::RECEIPT_BYTES as u64);
         read.await.map_err(internal)
     }
 }

@@ -2,17 +2,17 @@
 //!
 //! Only the time of blocks counts here, so the clock of the device may be wrong.
 
-use super::{
+use crate::{
     Fleet,
     journal::{Journal, JournalState},
     program::NotLoaded,
     resender::Resender,
 };
-use crate::worker::Executor;
 use anyhow::Context;
 use identity::{SecretKey, Signed};
 use ledger::{Ledger, LedgerCommand};
 use native::AccessRules;
+use node_core::worker::Executor;
 use protocol::{
     JobId,
     fleet::{DeviceEnd, DeviceRecord, DeviceStep, FleetTx, JournalEntry, Labels, Start},
@@ -27,14 +27,14 @@ use tokio::time::Instant;
 /// The first and the longest pause after a failure that may pass, such as a file that no peer has.
 const RETRY: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 
-pub(super) struct Device {
-    pub(super) fleet: Fleet,
-    pub(super) key: SecretKey,
-    pub(super) labels: Labels,
+pub(crate) struct Device {
+    pub(crate) fleet: Fleet,
+    pub(crate) key: SecretKey,
+    pub(crate) labels: Labels,
     /// `None` for the further executors of a process.
-    pub(super) access_rules: Option<AccessRules>,
-    pub(super) executor: Arc<Executor>,
-    pub(super) journal: Arc<Journal>,
+    pub(crate) access_rules: Option<AccessRules>,
+    pub(crate) executor: Arc<Executor>,
+    pub(crate) journal: Arc<Journal>,
 }
 
 /// When the device tries a command again, and how long it has paused.
@@ -51,7 +51,7 @@ enum Step {
 }
 
 impl Device {
-    pub(super) async fn run(self) -> anyhow::Result<()> {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
         tokio::select! {
             ended = self.send_statements() => ended,
             ended = self.run_programs() => ended,
@@ -81,7 +81,7 @@ impl Device {
     }
 
     async fn send_statements(&self) -> anyhow::Result<()> {
-        let home = &self.fleet.home;
+        let home = self.fleet.home();
         let (mut head, mut journal) = (home.chain.head(), self.journal.watch());
         let (mut resender, network) = (Resender::new(home.submit.clone()), home.chain.network());
         let sign = |(_, step)| match step {
@@ -103,7 +103,7 @@ impl Device {
     }
 
     async fn run_programs(&self) -> anyhow::Result<()> {
-        let chain = &self.fleet.home.chain;
+        let chain = &self.fleet.home().chain;
         let (mut head, journal, mut retries) = (chain.head(), self.journal.watch(), Retries::new());
         let first_height = *head.borrow();
         let inherited: BTreeSet<_> = journal.borrow().jobs().collect();
@@ -168,7 +168,7 @@ impl Device {
             Ok(program) => {
                 self.write(record, JournalEntry::Running(start)).await?;
                 tracing::info!(%job, by = %record.order.by.short(), "running a command");
-                let Some(result) = program.run(job, &self.fleet.home.store).await else {
+                let Some(result) = program.run(job, &self.fleet.home().store).await else {
                     self.write(record, JournalEntry::Asked(start)).await?;
                     anyhow::bail!("the node is running too many programs");
                 };

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, io, path::Path};
 const FILE_BYTES: usize = 64 << 10;
 
 /// Reads the files of a directory that are named after jobs. A damaged file counts as missing.
-pub(super) fn read_files<T: serde::Serialize + serde::de::DeserializeOwned>(
+pub(crate) fn read_files<T: serde::Serialize + serde::de::DeserializeOwned>(
     dir: &Path,
 ) -> anyhow::Result<BTreeMap<JobId, T>> {
     let names = match RealDisk.names(dir) {
@@ -29,7 +29,7 @@ pub(super) fn read_files<T: serde::Serialize + serde::de::DeserializeOwned>(
 }
 
 /// Replaces the file of a job durably.
-pub(super) async fn write_file(dir: &Path, job: &JobId, content: Vec<u8>) -> io::Result<()> {
+pub(crate) async fn write_file(dir: &Path, job: &JobId, content: Vec<u8>) -> io::Result<()> {
     let (dir, name) = (dir.to_path_buf(), job.to_string());
     let write = move || {
         if !RealDisk.is_dir(&dir) {
@@ -40,7 +40,7 @@ pub(super) async fn write_file(dir: &Path, job: &JobId, content: Vec<u8>) -> io:
     tokio::task::spawn_blocking(write).await?
 }
 
-pub(super) async fn remove_file(dir: &Path, job: &JobId) {
+pub(crate) async fn remove_file(dir: &Path, job: &JobId) {
     match tokio::fs::remove_file(dir.join(job.to_string())).await {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             tracing::warn!(%error, %job, "the file of an old command cannot be removed");

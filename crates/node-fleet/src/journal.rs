@@ -1,6 +1,6 @@
 //! What one device has done about each command: a file for each, and a copy in memory.
 
-use super::job_files::{read_files, remove_file, write_file};
+use crate::job_files::{read_files, remove_file, write_file};
 use identity::canonical;
 use ledger::Ledger;
 use objects::Cid;
@@ -8,37 +8,37 @@ use protocol::{JobId, Time, fleet::JournalEntry};
 use std::{collections::BTreeMap, io, path::PathBuf};
 use tokio::sync::watch;
 
-pub(super) struct Journal {
+pub(crate) struct Journal {
     dir: PathBuf,
     state: watch::Sender<JournalState>,
 }
 
 #[derive(Default)]
-pub(super) struct JournalState {
+pub(crate) struct JournalState {
     /// With the expiry of the command.
     entries: BTreeMap<JobId, (Time, JournalEntry)>,
     /// The command whose program runs in this process.
-    pub(super) running: Option<JobId>,
+    pub(crate) running: Option<JobId>,
 }
 
 impl JournalState {
-    pub(super) fn entry(&self, job: &JobId) -> Option<&JournalEntry> {
+    pub(crate) fn entry(&self, job: &JobId) -> Option<&JournalEntry> {
         self.entries.get(job).map(|(_, entry)| entry)
     }
 
-    pub(super) fn jobs(&self) -> impl Iterator<Item = JobId> {
+    pub(crate) fn jobs(&self) -> impl Iterator<Item = JobId> {
         self.entries.keys().copied()
     }
 }
 
 impl Journal {
-    pub(super) fn open(dir: PathBuf) -> anyhow::Result<Self> {
+    pub(crate) fn open(dir: PathBuf) -> anyhow::Result<Self> {
         let state = JournalState { entries: read_files(&dir)?, running: None };
         Ok(Self { dir, state: watch::Sender::new(state) })
     }
 
     /// The entries, now and after each change.
-    pub(super) fn watch(&self) -> watch::Receiver<JournalState> {
+    pub(crate) fn watch(&self) -> watch::Receiver<JournalState> {
         self.state.subscribe()
     }
 
@@ -46,7 +46,7 @@ impl Journal {
     ///
     /// # Errors
     /// If the disk fails. Only [`JournalEntry::Finished`] counts then, until the node stops.
-    pub(super) async fn write(
+    pub(crate) async fn write(
         &self,
         job: JobId,
         expires: Time,
@@ -65,7 +65,7 @@ impl Journal {
     }
 
     /// Removes the entries of commands that have expired and left the ledger.
-    pub(super) async fn prune(&self, ledger: &Ledger) {
+    pub(crate) async fn prune(&self, ledger: &Ledger) {
         let is_over = |(job, (expires, _)): (&JobId, &(Time, JournalEntry))| {
             (*expires < ledger.tip().time && ledger.command(job).is_none()).then_some(*job)
         };
@@ -77,7 +77,7 @@ impl Journal {
     }
 
     /// The outputs of finished runs.
-    pub(super) fn objects(&self) -> Vec<Cid> {
+    pub(crate) fn objects(&self) -> Vec<Cid> {
         let objects = |(_, entry): &(Time, JournalEntry)| match entry {
             JournalEntry::Finished(_, record) => Some(record.objects()),
             JournalEntry::Asked(_) | JournalEntry::Running(_) => None,

@@ -1,11 +1,11 @@
 //! Keeps the labels on the ledger equal to those in the node's settings.
 
-use super::resender::Resender;
-use crate::home::Home;
+use crate::resender::Resender;
 use identity::{SecretKey, Signed};
+use node_core::home::Home;
 use protocol::fleet::{FLEET_RULES, FleetTx, Labels, NodeLabels};
 
-pub(super) async fn publish(home: Home, key: SecretKey, labels: Labels) -> anyhow::Result<()> {
+pub(crate) async fn publish(home: Home, key: SecretKey, labels: Labels) -> anyhow::Result<()> {
     let (mut head, mut resender) = (home.chain.head(), Resender::new(home.submit.clone()));
     loop {
         head.borrow_and_update();

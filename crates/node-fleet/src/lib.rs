@@ -1,127 +1,156 @@
-//! Commands to devices on this node: it runs those that name it, leads those whose home it is, and
-//! relays for its edge devices.
+//! Runs the commands that name this node, leads those whose home it is, and relays for its edge
+//! devices.
 //!
 //! All shared state is on the ledger. Nothing here needs the owner's cluster, of whose machines most
 //! may be away.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 mod archive;
 mod config;
 mod device;
-pub(crate) mod edge;
+mod edge;
 mod job_files;
 mod journal;
 mod labels;
 mod outputs;
 mod program;
 mod receipt;
+mod requests;
 mod resender;
 mod rollouts;
 
-pub(crate) use config::Config;
-pub(crate) use rollouts::sign_control;
+pub use config::Config;
+pub use edge::Config as EdgeConfig;
 
-use crate::{
-    home::{Home, blob_error},
-    sources::sources,
-    startup::StartupContext,
-    task_set::TaskSet,
-    worker::Executor,
-};
-use api::{ApiError, CommandInfo, CommandSummary};
+use api::{ApiError, CommandInfo, CommandSummary, NodeApi, Reply};
 use archive::Archive;
-use client::data::DataDir;
 use device::Device;
+use futures::FutureExt;
 use identity::{PublicKey, SecretKey};
 use journal::Journal;
 use ledger::{Ledger, LedgerCommand};
 use native::AccessRules;
-use network::Network;
+use node_core::{Capability, NodeContext, Routes, TaskSet, home::Home, sources::sources};
 use objects::Cid;
 use protocol::{
     Job, JobId, Time,
-    fleet::{CommandStatus, DeviceInfo},
-    port::{Blobs, Streams},
+    fleet::{CommandStatus, DeviceInfo, Labels},
+    port::Streams,
 };
 use std::{
     collections::BTreeSet,
+    future::ready,
     sync::{Arc, Mutex, PoisonError},
 };
 
 /// Peers that are asked for the files of a command.
 const SOURCES: usize = 16;
 
-/// The parts of the node that commands use. A cheap copy.
+/// The capability. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Fleet {
-    pub(crate) home: Home,
+pub struct Fleet {
+    context: NodeContext,
     /// The edge devices of this node that are connected to its broker.
-    pub(crate) edges_online: Arc<Mutex<BTreeSet<PublicKey>>>,
-    network: Network,
-    data: DataDir,
+    edges_online: Arc<Mutex<BTreeSet<PublicKey>>>,
     archive: Arc<Archive>,
     /// Of the node, and of each further executor.
     journals: Arc<[Arc<Journal>]>,
 }
 
+impl Capability for Fleet {
+    fn routes(self: Arc<Self>, routes: &mut Routes) {
+        requests::routes(&mut routes.to(self));
+    }
+
+    /// No task needs the API, so [`Self::start`] has started them all.
+    fn spawn(self: Arc<Self>, _: &Arc<dyn NodeApi>, _: &mut TaskSet) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    fn gc_roots(&self) -> Reply<'_, Vec<Cid>> {
+        self.context.objects.only_stored(self.needed_objects()).boxed()
+    }
+
+    fn is_busy(&self) -> Reply<'_, bool> {
+        let ledger = self.home().chain.ledger();
+        let is_running = |it: &LedgerCommand| it.rollout.halt.is_none() && !has_ended(it, &ledger);
+        ready(Ok(ledger.commands().any(is_running))).boxed()
+    }
+}
+
 impl Fleet {
     /// Reads journals and archive, and starts all tasks.
-    pub(crate) fn start(
-        startup: &StartupContext,
-        (home, network, executor): (Home, Network, Arc<Executor>),
+    ///
+    /// `executors` are the keys of the further executors in this process.
+    pub fn start(
+        context: NodeContext,
+        config: &Config,
+        labels: &Labels,
+        executors: &[SecretKey],
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
-        let (data, config) = (startup.options.data.clone(), &startup.config);
+        let data = context.data.clone();
         let dir = data.root().join("fleet");
-        let keys: Vec<_> = std::iter::once(&startup.key).chain(&startup.executors).collect();
+        let keys: Vec<_> = std::iter::once(&context.home.key).chain(executors).collect();
         let open =
             |key: &&SecretKey| Journal::open(dir.join(key.public().to_string())).map(Arc::new);
         let fleet = Self {
-            home,
+            context: context.clone(),
             edges_online: Arc::default(),
-            network,
             archive: Arc::new(Archive::open(dir.join("archive"))?),
             journals: keys.iter().map(open).collect::<anyhow::Result<_>>()?,
-            data: data.clone(),
         };
         // Further executors get nothing, or a command would change this machine several times.
-        let mut access_rules = Some(AccessRules::new(&config.fleet.access, data.root())?);
+        let mut access_rules = Some(AccessRules::new(&config.access, data.root())?);
         for (key, journal) in keys.into_iter().zip(fleet.journals.iter()) {
-            let publishing =
-                labels::publish(fleet.home.clone(), key.clone(), config.labels.clone());
+            let publishing = labels::publish(fleet.home().clone(), key.clone(), labels.clone());
             tasks.spawn("the labels of this node", publishing);
             let device = Device {
                 fleet: fleet.clone(),
                 key: key.clone(),
-                labels: config.labels.clone(),
+                labels: labels.clone(),
                 access_rules: access_rules.take(),
-                executor: executor.clone(),
+                executor: context.executor.clone(),
                 journal: journal.clone(),
             };
             tasks.spawn("the commands to this node", device.run());
         }
         tasks.spawn("the waves of commands", fleet.clone().open_waves());
         tasks.spawn("the archive of commands", fleet.clone().archive_ended_commands());
-        if let Some(mqtt) = config.fleet.mqtt.clone() {
+        if let Some(mqtt) = config.mqtt.clone() {
             tasks.spawn("the edge devices", edge::run(fleet.clone(), mqtt, data));
         }
         Ok(fleet)
     }
 
+    fn home(&self) -> &Home {
+        &self.context.home
+    }
+
     /// Connected peers that may have a file, `first` before all others.
     pub(crate) fn sources(&self, first: PublicKey) -> Vec<PublicKey> {
-        sources((&self.home.chain, self.home.key.public()), self.network.peers(), &[first], SOURCES)
+        sources(
+            &self.home().chain,
+            self.home().key.public(),
+            self.context.network.peers(),
+            &[first],
+            SOURCES,
+        )
     }
 
     /// Whether this node is in touch with each device. It cannot know that of another node's edge
     /// devices, of a node whose address it has never learned, or of more nodes than it dials.
     pub(crate) fn presence(&self) -> impl Fn(&DeviceInfo) -> Option<bool> + use<'_> {
-        let me = self.home.key.public();
-        let connected: BTreeSet<_> = self.home.streams.peers().into_iter().chain([me]).collect();
+        let me = self.home().key.public();
+        let connected: BTreeSet<_> = self.home().streams.peers().into_iter().chain([me]).collect();
         let edges = self.edges_online.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let dials_all = self.network.dials_all_peers();
+        let dials_all = self.context.network.dials_all_peers();
         let of_node = move |node: &PublicKey| match connected.contains(node) {
             true => Some(true),
-            false => (dials_all && !self.network.addresses_of(node).is_empty()).then_some(false),
+            false => {
+                (dials_all && !self.context.network.addresses_of(node).is_empty()).then_some(false)
+            }
         };
         move |info| match info.via {
             None => of_node(&info.device),
@@ -139,14 +168,15 @@ impl Fleet {
         status
     }
 
-    pub(crate) fn knows(&self, job: &JobId) -> bool {
-        self.home.chain.ledger().command(job).is_some() || self.archive.get(job).is_some()
+    /// Whether a job is a command, on the ledger or in the archive.
+    pub fn knows(&self, job: &JobId) -> bool {
+        self.home().chain.ledger().command(job).is_some() || self.archive.get(job).is_some()
     }
 
     /// A command on the ledger or in the archive.
     pub(crate) async fn describe(&self, job: &JobId) -> Result<CommandInfo, ApiError> {
-        let ledger = self.home.chain.ledger();
-        let time = ledger.next_time(self.home.clock.now());
+        let ledger = self.home().chain.ledger();
+        let time = ledger.next_time(self.home().clock.now());
         let status = match ledger.command(job) {
             Some(record) => self.status(&ledger, record, time),
             None => self.archived_status(job).await?,
@@ -177,21 +207,15 @@ impl Fleet {
         live.into_iter().map(summary).chain(archived).collect()
     }
 
-    /// The programs, tables and outputs of commands, as far as this node has them.
-    pub(crate) async fn gc_roots(&self) -> Result<Vec<Cid>, ApiError> {
-        let ledger = self.home.chain.ledger();
+    /// The programs, tables and outputs of commands.
+    fn needed_objects(&self) -> BTreeSet<Cid> {
+        let ledger = self.home().chain.ledger();
         let mut roots: BTreeSet<Cid> = self.archive.roots().into_iter().collect();
         roots.extend(self.journals.iter().flat_map(|journal| journal.objects()));
         for record in ledger.commands() {
             roots.extend(objects_of(&ledger.command_status(record, ledger.tip().time)));
         }
-        self.stored(roots).await
-    }
-
-    async fn stored(&self, roots: BTreeSet<Cid>) -> Result<Vec<Cid>, ApiError> {
-        let all = roots.iter().copied().collect();
-        let is_here = self.home.store.has(all).await.map_err(blob_error)?;
-        Ok(roots.into_iter().zip(is_here).filter_map(|(cid, here)| here.then_some(cid)).collect())
+        roots
     }
 }
 

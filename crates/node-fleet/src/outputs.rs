@@ -1,6 +1,6 @@
 //! Fetches what devices have printed and written.
 
-use super::Fleet;
+use crate::Fleet;
 use futures::{StreamExt, stream};
 use identity::{PublicKey, canonical};
 use ledger::Ledger;
@@ -27,7 +27,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Fleet {
     /// Fetches the outputs of all devices that can be reached, and returns whether this node has all.
-    pub(super) async fn fetch_outputs(&self, ledger: &Ledger, status: &CommandStatus) -> bool {
+    pub(crate) async fn fetch_outputs(&self, ledger: &Ledger, status: &CommandStatus) -> bool {
         let mut by_node: BTreeMap<PublicKey, Vec<Arc<DeviceRecord>>> = BTreeMap::new();
         let is_online = self.presence();
         for device in &status.devices {
@@ -56,7 +56,7 @@ impl Fleet {
         limit_bytes: u64,
     ) -> bool {
         let mut from = self.sources(node);
-        if node != self.home.key.public() && !from.contains(&node) {
+        if node != self.home().key.public() && !from.contains(&node) {
             // The request dials it.
             from.insert(0, node);
         }
@@ -64,9 +64,9 @@ impl Fleet {
             (records.iter().flat_map(|it| it.objects()).collect(), None);
         // Most outputs are one block, and one request fetches many of them.
         for roots in roots.chunks(ROOTS_AT_ONCE) {
-            failure = self.home.fetcher.fetch_all(roots, &from).await.err().or(failure);
+            failure = self.home().fetcher.fetch_all(roots, &from).await.err().or(failure);
         }
-        let is_here = self.stored(roots.into_iter().collect()).await;
+        let is_here = self.context.objects.only_stored(roots).await;
         let is_here: BTreeSet<_> = is_here.into_iter().flatten().collect();
         let arrived = records.iter().filter(|it| it.objects().all(|cid| is_here.contains(&cid)));
         let mut whole = 0;
@@ -91,15 +91,15 @@ impl Fleet {
         let files = self.file_list(record.files).await.unwrap_or_default();
         let files = files.iter().map(|file| file.cid);
         for root in record.stdout.into_iter().chain(record.stderr).chain(files) {
-            let size_bytes = self.home.fetcher.fetch_file(root, from, left_bytes).await?;
+            let size_bytes = self.home().fetcher.fetch_file(root, from, left_bytes).await?;
             left_bytes = left_bytes.saturating_sub(size_bytes);
         }
         Ok(())
     }
 
     /// The list of result files, if this node has it and it is valid. It comes from a device.
-    pub(super) async fn file_list(&self, list: Option<Cid>) -> Option<Vec<Output>> {
-        let bytes = self.home.store.get(list?).await.ok()??;
+    pub(crate) async fn file_list(&self, list: Option<Cid>) -> Option<Vec<Output>> {
+        let bytes = self.home().store.get(list?).await.ok()??;
         let files: Vec<Output> = canonical::decode(&bytes, limits::BLOB_BYTES).ok()?;
         Output::check_all(&files).ok().map(|()| files)
     }

@@ -1,11 +1,11 @@
 //! Loads and runs the program of one command, and makes its record.
 
-use super::device::Device;
-use crate::worker::{LoadedTask, describe};
+use crate::device::Device;
 use bytes::Bytes;
 use identity::{Digest, canonical};
 use ledger::LedgerCommand;
 use native::{AccessRules, Allowed, NativeCall, Submitter};
+use node_core::worker::{LoadedTask, describe};
 use objects::{Block, Codec};
 use protocol::{
     End, Job, JobId, NoResult, TaskIndex,
@@ -19,14 +19,14 @@ use storage::Store;
 const DEVICE_VARIABLE: &str = "POLITY_DEVICE";
 
 /// A program that the operator allows, with its input.
-pub(super) struct LoadedProgram<'a> {
+pub(crate) struct LoadedProgram<'a> {
     allowed: Allowed,
     /// `None` for a native program.
     wasm: Option<PreparedProgram>,
     task: LoadedTask<'a>,
 }
 
-pub(super) enum NotLoaded {
+pub(crate) enum NotLoaded {
     /// Another try may succeed.
     Later(String),
     Refused(String),
@@ -46,7 +46,7 @@ impl From<NoResult> for NotLoaded {
 impl Device {
     /// Checks the order against this node's settings, and fetches its files by their CIDs. The ledger of
     /// this node has checked signature and rights.
-    pub(super) async fn load(
+    pub(crate) async fn load(
         &self,
         record: &LedgerCommand,
     ) -> Result<LoadedProgram<'_>, NotLoaded> {
@@ -55,14 +55,14 @@ impl Device {
             return Err(NotLoaded::Refused("the labels of this node have changed".into()));
         }
         let from = self.fleet.sources(job.home);
-        let table = self.executor.fetch_table((record.job, job), &from).await?;
+        let table = self.executor.fetch_table(record.job, job, &from).await?;
         let spec = table.task(0).ok_or(NoResult::Refused)?;
         let args = table.args_of(&spec);
         let call = match &command.launch {
             Launch::Native(path) => Some(NativeCall { path, args: &args }),
             Launch::Wasm | Launch::Script(_) => None,
         };
-        let (key, ledger) = (Job::submitter(&record.order), self.fleet.home.chain.ledger());
+        let (key, ledger) = (Job::submitter(&record.order), self.fleet.home().chain.ledger());
         let is_owner = ledger.roster().node(&self.key.public()).is_some_and(|it| it.owner == key);
         let is_native = call.is_some();
         let submitter = Submitter { key, is_owner };
@@ -71,7 +71,7 @@ impl Device {
                 rules.allow(submitter, &command.access, call).map_err(|it| it.to_string())
             }
             None => AccessRules::default().allow(submitter, &command.access, call).map_err(|_| {
-                let node = self.fleet.home.key.public().short();
+                let node = self.fleet.home().key.public().short();
                 format!("only the first executor of a process gets access; use --node {node}")
             }),
         };
@@ -80,7 +80,7 @@ impl Device {
             true => None,
             false => Some(self.executor.program(job.program, &from).await?),
         };
-        let mut task = self.executor.load_task(job, (&table, &spec), &from).await?;
+        let mut task = self.executor.load_task(job, &table, &spec, &from).await?;
         // No other node repeats the run, and a program may make keys from its random numbers.
         let seed = client::machine::nonce().map_err(|failure| NotLoaded::Later(failure.message))?;
         task.request.seed = seed;
@@ -94,7 +94,7 @@ impl Device {
 
 impl LoadedProgram<'_> {
     /// Runs the program and stores its outputs. `None` if the engine is too busy to begin.
-    pub(super) async fn run(self, job: JobId, store: &Store) -> Option<DeviceRecord> {
+    pub(crate) async fn run(self, job: JobId, store: &Store) -> Option<DeviceRecord> {
         let Self { allowed, wasm, task: LoadedTask { request, _memory } } = self;
         let program_sha256 = allowed.program_sha256().map(Digest);
         let result = match wasm {

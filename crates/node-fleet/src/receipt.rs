@@ -1,11 +1,11 @@
 //! Makes the receipt of a command from the blocks of this node.
 
-use super::Fleet;
-use crate::{api_service::internal, chain::Chain};
+use crate::Fleet;
 use api::{ApiError, Code};
 use bytes::Bytes;
 use identity::PublicKey;
 use ledger::Ledger;
+use node_core::{chain::Chain, errors::internal};
 use protocol::{
     Finality, Height, JobId, TaskTable, Tx,
     fleet::{CommandReceipt, CommandStatus, FleetTx, ProvenBlock},
@@ -20,8 +20,8 @@ const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Fleet {
     /// The receipt with the records so far. This node then has the outputs that it could get.
-    pub(crate) async fn receipt(&self, job: &JobId) -> Result<Bytes, ApiError> {
-        let ledger = self.home.chain.ledger();
+    pub async fn receipt(&self, job: &JobId) -> Result<Bytes, ApiError> {
+        let ledger = self.home().chain.ledger();
         match ledger.command(job) {
             Some(record) => {
                 let status = ledger.command_status(record, ledger.tip().time);
@@ -33,14 +33,14 @@ impl Fleet {
         }
     }
 
-    pub(super) async fn make_receipt(
+    pub(crate) async fn make_receipt(
         &self,
         ledger: &Ledger,
         status: &CommandStatus,
     ) -> Result<Bytes, ApiError> {
-        let (chain, order) = (&self.home.chain, &status.order);
+        let (chain, order) = (&self.home().chain, &status.order);
         let from = self.sources(order.payload.home);
-        let table = self.home.fetcher.fetch(order.payload.table, &from).await;
+        let table = self.home().fetcher.fetch(order.payload.table, &from).await;
         let table = table.map_err(|error| {
             ApiError::new(Code::ObjectUnavailable, format!("the command's list of files: {error}"))
                 .next("ask the node to which the command was submitted")

@@ -1,8 +1,8 @@
 //! Sends transactions to the validators again and again, until their sender no longer asks for it.
 
-use crate::chain::Submit;
 use futures::{StreamExt, stream};
 use identity::Digest;
+use node_core::chain::Submit;
 use protocol::{Tx, fleet::FleetTx};
 use std::{
     collections::HashMap,

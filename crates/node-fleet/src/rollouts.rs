@@ -1,6 +1,6 @@
 //! Opens the waves of the commands whose home this node is.
 
-use super::{Fleet, has_ended, resender::Resender};
+use crate::{Fleet, has_ended, resender::Resender};
 use identity::{SecretKey, Signed};
 use ledger::{Ledger, LedgerCommand};
 use protocol::fleet::{Action, Control, FleetTx};
@@ -12,9 +12,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const CONNECT_TIME: Duration = Duration::from_secs(10);
 
 impl Fleet {
-    pub(super) async fn open_waves(self) -> anyhow::Result<()> {
-        let (chain, started) = (&self.home.chain, Instant::now());
-        let (mut head, mut resender) = (chain.head(), Resender::new(self.home.submit.clone()));
+    pub(crate) async fn open_waves(self) -> anyhow::Result<()> {
+        let (chain, started) = (&self.home().chain, Instant::now());
+        let (mut head, mut resender) = (chain.head(), Resender::new(self.home().submit.clone()));
         loop {
             head.borrow_and_update();
             let ledger = chain.ledger();
@@ -43,13 +43,13 @@ impl Fleet {
     ) -> Option<FleetTx> {
         let home = record.order.payload.home;
         // Another machine with the owner's key stands in while the home is away.
-        if home != self.home.key.public()
-            && (is_connecting || self.home.streams.peers().contains(&home))
+        if home != self.home().key.public()
+            && (is_connecting || self.home().streams.peers().contains(&home))
         {
             return None;
         }
         let key = self.control_key(ledger, record)?;
-        let time = ledger.next_time(self.home.clock.now());
+        let time = ledger.next_time(self.home().clock.now());
         let mut status = self.status(ledger, record, time);
         if is_connecting {
             status.devices.iter_mut().for_each(|device| device.online = Some(true));
@@ -60,13 +60,13 @@ impl Fleet {
     /// The key with which this node can steer a command: its own if it is the home, or else that of the
     /// home's owner. Requests that need the owner's key say why it cannot be read.
     pub(crate) fn control_key(&self, ledger: &Ledger, record: &LedgerCommand) -> Option<SecretKey> {
-        let (home, me) = (record.order.payload.home, self.home.key.public());
+        let (home, me) = (record.order.payload.home, self.home().key.public());
         if home == me {
-            return Some(self.home.key.clone());
+            return Some(self.home().key.clone());
         }
         let owner = ledger.roster().node(&home).or(ledger.roster().removed_node(&home))?.owner;
         ledger.roster().node(&me).filter(|node| node.owner == owner)?;
-        self.data.owner_key().ok()?.filter(|key| ledger.present_key(&owner) == key.public())
+        self.context.data.owner_key().ok()?.filter(|key| ledger.present_key(&owner) == key.public())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Takes the lines that clients send to a source.
 
-use super::{Fault, FlowHandle, content::blocking, no_part, source::room_bytes};
+use crate::{Fault, FlowHandle, content::blocking, no_part, source::room_bytes};
 use api::{ApiError, AppendedLines, Code, request::list::AppendLines};
 use dataflow::{Chunk, decode_message};
 use protocol::flow::{Format, SourceAddress};
@@ -66,7 +66,7 @@ impl FlowHandle {
                 return Err(self.no_room()?);
             };
             let _permit = permit?;
-            match self.try_append((&source, format), bytes.clone(), &sequence, end).await {
+            match self.try_append(&source, format, bytes.clone(), &sequence, end).await {
                 Err(Fault::Outdated) => self.catch_up().await?,
                 done => {
                     done?;
@@ -81,7 +81,8 @@ impl FlowHandle {
 
     async fn try_append(
         &self,
-        (source, format): (&str, Format),
+        source: &str,
+        format: Format,
         bytes: bytes::Bytes,
         sequence: &Option<(String, u64)>,
         ended: bool,

@@ -1,7 +1,8 @@
 //! Changes a flow for its owner: whether it runs, its limits, and the code and rules of its stages.
 
-use super::{Fault, FlowHandle, describe, no_part, stage::failure_text, start::refused};
+use crate::{Fault, FlowHandle, describe, no_part, stage::failure_text};
 use api::{ApiError, Code, FlowChange, FlowInfo};
+use node_core::errors::refused;
 use objects::Cid;
 use protocol::{
     Limits,
@@ -10,12 +11,12 @@ use protocol::{
 use work::flow::{Flow, FlowUpdate, RunState};
 
 /// A stage as it runs now.
-pub(super) struct RunningStage {
-    pub(super) version: u32,
-    pub(super) code: StageCode,
-    pub(super) limits: Limits,
+pub(crate) struct RunningStage {
+    pub(crate) version: u32,
+    pub(crate) code: StageCode,
+    pub(crate) limits: Limits,
     /// That of some shard.
-    pub(super) state: Option<StateFile>,
+    pub(crate) state: Option<StateFile>,
 }
 
 impl FlowHandle {
@@ -28,7 +29,7 @@ impl FlowHandle {
         Ok(self.update(FlowUpdate::Remove).await?)
     }
 
-    pub(super) async fn tune(&self, spec: FlowSpec) -> Result<(), ApiError> {
+    pub(crate) async fn tune(&self, spec: FlowSpec) -> Result<(), ApiError> {
         let name = &self.name;
         if let Some(conflict) = self.read(|flow| flow.conflict_with(&spec))? {
             let message = format!("the flow named {name} differs from this one: {conflict}");
@@ -96,7 +97,7 @@ impl FlowHandle {
         Ok(FlowUpdate::SetCode { stage, version, code: Box::new(code) })
     }
 
-    pub(super) fn running_stage(&self, name: &str) -> Result<RunningStage, ApiError> {
+    pub(crate) fn running_stage(&self, name: &str) -> Result<RunningStage, ApiError> {
         self.read(|flow: &Flow| {
             let stages = &flow.spec.stages;
             let spec = stages.get(name).ok_or_else(|| no_part("stage", name, stages.keys()))?;

@@ -1,10 +1,10 @@
 //! Stores and reads the files of flows: batches, states and segments.
 
-use super::{Fault, Flows};
-use crate::{home::blob_error, sources::sources};
+use crate::{Fault, Flows};
 use bytes::Bytes;
 use dataflow::count_lines;
 use identity::PublicKey;
+use node_core::{errors::blob_error, sources::sources};
 use objects::{Checked, Cid};
 use protocol::{flow::Offset, limits, port::Blobs};
 use work::flow::Content;
@@ -14,18 +14,18 @@ const PEERS: usize = 16;
 
 impl Flows {
     /// Stores files on this machine, and returns their CIDs.
-    pub(super) async fn store(&self, files: Vec<Bytes>) -> Result<Vec<Cid>, Fault> {
+    pub(crate) async fn store(&self, files: Vec<Bytes>) -> Result<Vec<Cid>, Fault> {
         let build = move || {
             let (roots, blocks): (Vec<_>, Vec<_>) = files.iter().map(Checked::file).unzip();
             (roots.iter().map(|root| root.cid).collect(), blocks.concat())
         };
         let (roots, blocks) = blocking(build).await?;
-        self.home.store.put_checked(blocks).await.map_err(blob_error)?;
+        self.home().store.put_checked(blocks).await.map_err(blob_error)?;
         Ok(roots)
     }
 
     /// Stores texts of whole lines on this machine.
-    pub(super) async fn store_lines<const N: usize>(
+    pub(crate) async fn store_lines<const N: usize>(
         &self,
         texts: [Bytes; N],
     ) -> Result<[Content; N], Fault> {
@@ -34,51 +34,49 @@ impl Flows {
     }
 
     /// Copies files of this machine to a majority of the cluster, so that they outlive any minority.
-    pub(super) async fn replicate(&self, files: &[Cid]) -> Result<(), Fault> {
-        Ok(self.home.copy_to_majority(files).await?)
+    pub(crate) async fn replicate(&self, files: &[Cid]) -> Result<(), Fault> {
+        Ok(self.home().copy_to_majority(files).await?)
     }
 
     /// Reads a file of the cluster, from another machine if this one lacks it.
-    pub(super) async fn load(&self, file: Cid) -> Result<Bytes, Fault> {
+    pub(crate) async fn load(&self, file: Cid) -> Result<Bytes, Fault> {
         self.load_from(file, &[], limits::TASK_OUTPUT_BYTES).await
     }
 
     /// Reads a file that `holders` have written, and that may have so many bytes.
-    pub(super) async fn load_from(
+    pub(crate) async fn load_from(
         &self,
         file: Cid,
         holders: &[PublicKey],
         most_bytes: u64,
     ) -> Result<Bytes, Fault> {
-        let read = self.home.fetcher.read_file(file, &self.peers(holders), most_bytes).await;
+        let read = self.home().fetcher.read_file(file, &self.peers(holders), most_bytes).await;
         read.map_err(|error| missing(file, error))
     }
 
     /// Makes sure that this machine has a file, and returns its size.
-    pub(super) async fn fetch(&self, file: Cid) -> Result<u64, Fault> {
+    pub(crate) async fn fetch(&self, file: Cid) -> Result<u64, Fault> {
         let peers = self.peers(&[]);
         let size =
-            self.home.fetcher.fetch_file_unchecked(file, &peers, limits::TASK_OUTPUT_BYTES).await;
+            self.home().fetcher.fetch_file_unchecked(file, &peers, limits::TASK_OUTPUT_BYTES).await;
         size.map_err(|error| missing(file, error))
     }
 
     /// As [`Self::fetch`], and checks a file that `holders` have written.
-    pub(super) async fn fetch_from(
+    pub(crate) async fn fetch_from(
         &self,
         file: Cid,
         holders: &[PublicKey],
         most_bytes: u64,
     ) -> Result<u64, Fault> {
-        let size = self.home.fetcher.fetch_file(file, &self.peers(holders), most_bytes).await;
+        let size = self.home().fetcher.fetch_file(file, &self.peers(holders), most_bytes).await;
         size.map_err(|error| missing(file, error))
     }
 
     fn peers(&self, first: &[PublicKey]) -> Vec<PublicKey> {
-        let home = &self.home;
+        let home = self.home();
         // Executors of this process share this node's store.
-        let others = home.streams.peers().into_iter();
-        let others = others.filter(|peer| !home.workers.messenger.is_local(peer)).collect();
-        sources((&home.chain, home.key.public()), others, first, PEERS)
+        sources(&home.chain, home.key.public(), self.context.peers(), first, PEERS)
     }
 }
 
@@ -88,12 +86,12 @@ fn missing(file: Cid, error: impl std::fmt::Display) -> Fault {
 }
 
 /// The size of a text of whole lines.
-pub(super) fn measure(text: &[u8]) -> Offset {
+pub(crate) fn measure(text: &[u8]) -> Offset {
     Offset { lines: count_lines(text), bytes: text.len() as u64 }
 }
 
 /// Runs a computation whose time grows with a batch on a thread where it delays no other task.
-pub(super) async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Fault> {
     tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {

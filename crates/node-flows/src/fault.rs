@@ -17,16 +17,16 @@ pub(crate) enum Fault {
 
 impl Fault {
     /// A problem that may go away by itself.
-    pub(super) fn retrying(message: impl Into<String>) -> Self {
+    pub(crate) fn retrying(message: impl Into<String>) -> Self {
         ApiError::new(Code::Unavailable, message).into()
     }
 
     /// A problem that stays until the owner changes something.
-    pub(super) fn failed(message: impl Into<String>) -> Self {
+    pub(crate) fn failed(message: impl Into<String>) -> Self {
         Self::new(ApiError::new(Code::Refused, message), true)
     }
 
-    pub(super) fn next(mut self, advice: impl Into<String>) -> Self {
+    pub(crate) fn next(mut self, advice: impl Into<String>) -> Self {
         if let Self::Problem(_, problem) = &mut self {
             problem.next = Some(advice.into());
         }

@@ -1,8 +1,8 @@
 //! Reads and changes one flow in the cluster's state.
 
-use super::{Fault, Flows, Shared, id_text};
-use crate::home::{Home, unavailable};
+use crate::{Fault, Flows, Shared, id_text};
 use api::{ApiError, Code};
+use node_core::{errors::unavailable, home::Home};
 use std::{path::PathBuf, sync::Arc};
 use work::{
     Input, Work,
@@ -14,26 +14,26 @@ const RETRY_MS: (u64, u64) = (100, 5_000);
 /// The pause after a problem that the owner has to solve, which may happen outside of Polity.
 const FAILED_RETRY_MS: u64 = 30_000;
 
-/// One flow; a later one of the same name is another. A cheap copy.
+/// One flow; a later one of the same name is another. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct FlowHandle {
-    pub(super) flows: Flows,
-    pub(super) name: Arc<str>,
-    pub(super) id: u64,
-    pub(super) shared: Arc<Shared>,
+    pub(crate) flows: Flows,
+    pub(crate) name: Arc<str>,
+    pub(crate) id: u64,
+    pub(crate) shared: Arc<Shared>,
 }
 
 impl FlowHandle {
-    pub(super) fn home(&self) -> &Home {
-        &self.flows.home
+    pub(crate) fn home(&self) -> &Home {
+        self.flows.home()
     }
 
     /// Reads this machine's copy of the flow, which may be behind.
-    pub(super) fn read<T>(&self, read: impl FnOnce(&Flow) -> T) -> Result<T, Fault> {
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Flow) -> T) -> Result<T, Fault> {
         self.read_with_jobs(|flow, _| read(flow))
     }
 
-    pub(super) fn read_with_jobs<T>(
+    pub(crate) fn read_with_jobs<T>(
         &self,
         read: impl FnOnce(&Flow, &Work) -> T,
     ) -> Result<T, Fault> {
@@ -44,16 +44,16 @@ impl FlowHandle {
     }
 
     /// Waits until this machine's copy has every change that any machine has acknowledged.
-    pub(super) async fn catch_up(&self) -> Result<(), Fault> {
+    pub(crate) async fn catch_up(&self) -> Result<(), Fault> {
         Ok(self.home().cluster.read(|_| ()).await.map_err(unavailable)?)
     }
 
     /// Waits until `probe` finds something in the flow.
-    pub(super) async fn until<T>(
+    pub(crate) async fn until<T>(
         &self,
         mut probe: impl FnMut(&Flow) -> Option<T>,
     ) -> Result<T, Fault> {
-        let mut changes = self.home().changes.flows.subscribe();
+        let mut changes = self.home().watch_flows();
         loop {
             if let Some(found) = self.read(&mut probe)? {
                 return Ok(found);
@@ -62,12 +62,12 @@ impl FlowHandle {
         }
     }
 
-    pub(super) async fn until_running(&self) -> Result<(), Fault> {
+    pub(crate) async fn until_running(&self) -> Result<(), Fault> {
         self.until(|flow| (flow.state == RunState::Running).then_some(())).await
     }
 
     /// Has the cluster apply an update, durably.
-    pub(super) async fn update(&self, update: FlowUpdate) -> Result<(), Fault> {
+    pub(crate) async fn update(&self, update: FlowUpdate) -> Result<(), Fault> {
         let request = random_number()?;
         let input = FlowInput { request, name: self.name.to_string(), id: self.id, update };
         self.home().submit_input_with_timeout(Input::Flow(input)).await.map_err(unavailable)?;
@@ -78,7 +78,7 @@ impl FlowHandle {
     }
 
     /// Shows the owner why a part does not work, or that it works again.
-    pub(super) async fn report(&self, part: &str, problem: Option<Problem>) -> Result<(), Fault> {
+    pub(crate) async fn report(&self, part: &str, problem: Option<Problem>) -> Result<(), Fault> {
         if self.read(|flow| flow.problems.get(part) == problem.as_ref())? {
             return Ok(());
         }
@@ -92,7 +92,7 @@ impl FlowHandle {
 
     /// Runs the work of a part until it is done. After a fault it reports the problem, pauses, and runs
     /// the work again.
-    pub(super) async fn keep_trying<F>(&self, part: &str, mut work: impl FnMut() -> F)
+    pub(crate) async fn keep_trying<F>(&self, part: &str, mut work: impl FnMut() -> F)
     where
         F: Future<Output = Result<(), Fault>>,
     {
@@ -123,9 +123,10 @@ impl FlowHandle {
     }
 
     /// What the connector of a source or a sink needs on this machine.
-    pub(super) fn part(&self, name: &str, secret: Option<&str>) -> Result<dataflow::Part, Fault> {
+    pub(crate) fn part(&self, name: &str, secret: Option<&str>) -> Result<dataflow::Part, Fault> {
         let value = |secret: &str| {
-            let value = self.flows.data.secret(secret).map_err(|e| Fault::failed(e.to_string()))?;
+            let value =
+                self.flows.context.data.secret(secret).map_err(|e| Fault::failed(e.to_string()))?;
             value.ok_or_else(|| {
                 let node = self.home().key.public().short();
                 Fault::retrying(format!("the node {node} does not have the secret {secret}")).next(
@@ -145,12 +146,12 @@ impl FlowHandle {
 
 impl Flows {
     /// Has a directory for each flow whose connectors keep something on this machine.
-    pub(super) fn directory(&self) -> PathBuf {
-        self.data.root().join("flows")
+    pub(crate) fn directory(&self) -> PathBuf {
+        self.context.data.root().join("flows")
     }
 }
 
-pub(super) fn random_number() -> Result<u64, ApiError> {
+pub(crate) fn random_number() -> Result<u64, ApiError> {
     getrandom::u64()
         .map_err(|error| ApiError::new(Code::Internal, format!("no randomness: {error}")))
 }

@@ -1,6 +1,6 @@
 //! Finds the batches of a stream, recent ones and those in segments, and reads their lines.
 
-use super::{Fault, FlowHandle, Flows, content::measure};
+use crate::{Fault, FlowHandle, Flows, content::measure};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use identity::canonical;
@@ -19,7 +19,7 @@ const FILES_AT_ONCE: usize = 8;
 
 /// The first batch that a reader wants.
 #[derive(Clone, Copy)]
-pub(super) enum Seek {
+pub(crate) enum Seek {
     /// The one with the line after so many lines.
     After(u64),
     Number(u64),
@@ -42,12 +42,12 @@ impl Seek {
 }
 
 /// Lines of one batch.
-pub(super) struct Piece {
-    pub(super) span: Span,
-    pub(super) text: Bytes,
-    pub(super) time: Time,
+pub(crate) struct Piece {
+    pub(crate) span: Span,
+    pub(crate) text: Bytes,
+    pub(crate) time: Time,
     /// The file, if it has just these lines.
-    pub(super) file: Option<Cid>,
+    pub(crate) file: Option<Cid>,
 }
 
 /// The batches that begin with a wanted one, or the segment that has them.
@@ -71,7 +71,7 @@ fn find(stream: &Stream, seek: Seek, most: usize) -> Found {
 
 impl FlowHandle {
     /// Reads a stream of the flow. A trial's streams can go at any time.
-    pub(super) fn read_stream<T>(
+    pub(crate) fn read_stream<T>(
         &self,
         name: &str,
         read: impl FnOnce(&Stream) -> T,
@@ -81,7 +81,7 @@ impl FlowHandle {
 
     /// Up to `most` batches in a row, from the wanted one or the first that the cluster keeps. Empty
     /// only if there is none.
-    pub(super) async fn batches(
+    pub(crate) async fn batches(
         &self,
         name: &str,
         seek: Seek,
@@ -97,16 +97,17 @@ impl FlowHandle {
         }
     }
 
-    pub(super) async fn batch(&self, name: &str, seek: Seek) -> Result<Option<Batch>, Fault> {
+    pub(crate) async fn batch(&self, name: &str, seek: Seek) -> Result<Option<Batch>, Fault> {
         Ok(self.batches(name, seek, 1).await?.pop())
     }
 
     /// The lines of a stream after the first `after`, up to line `until`. Stops after the batch with
     /// which they have `most_bytes`. Empty only if the stream has none of them.
-    pub(super) async fn lines(
+    pub(crate) async fn lines(
         &self,
         name: &str,
-        (after, until): (u64, u64),
+        after: u64,
+        until: u64,
         most_bytes: u64,
     ) -> Result<Vec<Piece>, Fault> {
         let (mut wanted, mut next, mut bytes) = (Vec::new(), after, 0);
@@ -127,21 +128,22 @@ impl FlowHandle {
                 wanted.push((batch, lines));
             }
         }
-        let pieces = stream::iter(wanted).map(|(batch, lines)| self.flows.piece(batch, lines));
+        let pieces = stream::iter(wanted)
+            .map(|(batch, (after, until))| self.flows.piece(batch, after, until));
         pieces.buffered(FILES_AT_ONCE).try_collect().await
     }
 
     /// The place after so many lines of a stream.
-    pub(super) async fn offset_after(&self, name: &str, lines: u64) -> Result<Offset, Fault> {
+    pub(crate) async fn offset_after(&self, name: &str, lines: u64) -> Result<Offset, Fault> {
         match self.batch(name, Seek::After(lines)).await? {
             None => self.read_stream(name, |stream| stream.end),
             Some(batch) if batch.span.start.lines >= lines => Ok(batch.span.start),
-            Some(batch) => Ok(self.flows.piece(batch, (lines, lines)).await?.span.start),
+            Some(batch) => Ok(self.flows.piece(batch, lines, lines).await?.span.start),
         }
     }
 
     /// Moves the oldest recent batches of a stream into a segment.
-    pub(super) async fn seal(&self, name: &str) -> Result<(), Fault> {
+    pub(crate) async fn seal(&self, name: &str) -> Result<(), Fault> {
         let oldest = |stream: &Stream| {
             let batches: Vec<_> = stream.recent.iter().take(SEGMENT_BATCHES).cloned().collect();
             (batches, stream.corrections)
@@ -157,18 +159,14 @@ impl FlowHandle {
 }
 
 impl Flows {
-    pub(super) async fn load_segment(&self, cid: Cid) -> Result<Vec<Batch>, Fault> {
+    pub(crate) async fn load_segment(&self, cid: Cid) -> Result<Vec<Batch>, Fault> {
         let bytes = self.load(cid).await?;
         canonical::decode(&bytes, limits::TASK_OUTPUT_BYTES as usize)
             .map_err(|error| Fault::failed(format!("{cid} is no list of batches: {error}")))
     }
 
     /// The lines of a batch after line `after` of its stream, up to line `until`.
-    pub(super) async fn piece(
-        &self,
-        batch: Batch,
-        (after, until): (u64, u64),
-    ) -> Result<Piece, Fault> {
+    pub(crate) async fn piece(&self, batch: Batch, after: u64, until: u64) -> Result<Piece, Fault> {
         let whole = self.load(batch.content).await?;
         let place = |lines: u64| match lines {
             _ if lines == batch.span.end.lines => batch.span.end,

@@ -1,6 +1,6 @@
 //! Describes a flow for its owner.
 
-use super::{id_text, notices::notices};
+use crate::{id_text, notices::notices};
 use api::{FlowInfo, FlowState, SinkInfo, StageInfo, StreamInfo};
 use protocol::{
     Time, Verification,
@@ -87,7 +87,7 @@ fn watermark(stage: &Stage) -> Option<i64> {
 }
 
 /// The lines that a reader lacks, and how long the oldest of them has waited.
-pub(super) fn lag(stream: &Stream, cursor: Offset, now: Time) -> (u64, u64) {
+pub(crate) fn lag(stream: &Stream, cursor: Offset, now: Time) -> (u64, u64) {
     let waited_ms = stream.time_after(cursor.lines).map_or(0, |came| now.since_ms(came));
     (stream.end.since(cursor).lines, waited_ms)
 }

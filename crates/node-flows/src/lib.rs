@@ -5,6 +5,8 @@
 //! started a flow runs those for its files and programs, and any machine with the owner's key renews
 //! the standing orders.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 mod api_source;
 mod change;
 mod content;
@@ -12,10 +14,12 @@ mod fault;
 mod handle;
 mod history;
 mod info;
+mod metrics;
 mod notices;
 mod orders;
 mod probe;
 mod read;
+mod requests;
 mod roots;
 mod sink;
 mod source;
@@ -26,14 +30,13 @@ mod supervisor;
 mod trace;
 mod trial;
 
-pub(crate) use info::describe;
-pub(crate) use start::refused;
-
-use crate::home::{Home, unavailable};
-use api::{ApiError, Code, FlowInfo};
-use client::data::DataDir;
+use api::{ApiError, Code, FlowInfo, NodeApi, Reply};
 use fault::Fault;
+use futures::{FutureExt, TryFutureExt};
 use handle::FlowHandle;
+use info::describe;
+use node_core::{Capability, NodeContext, Routes, TaskSet, errors::unavailable, home::Home};
+use objects::Cid;
 use protocol::port::Runtime;
 use std::{
     collections::BTreeMap,
@@ -41,12 +44,12 @@ use std::{
     time::Instant,
 };
 use tokio::sync::Semaphore;
+use work::Work;
 
-/// The parts of the node that flows use. A cheap copy.
+/// The capability. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Flows {
-    home: Home,
-    data: DataDir,
+pub struct Flows {
+    context: NodeContext,
     runtime: Arc<dyn Runtime>,
     /// By the id of the flow.
     shared: Arc<Mutex<BTreeMap<u64, Arc<Shared>>>>,
@@ -61,22 +64,52 @@ struct Shared {
     last_request: Mutex<Instant>,
 }
 
+impl Capability for Flows {
+    fn routes(self: Arc<Self>, routes: &mut Routes) {
+        requests::routes(&mut routes.to(self));
+    }
+
+    fn spawn(self: Arc<Self>, api: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
+        tasks.spawn("the flows", Self::clone(&self).run(api.clone()));
+        Ok(())
+    }
+
+    fn gc_roots(&self) -> Reply<'_, Vec<Cid>> {
+        self.needed_objects().boxed()
+    }
+
+    fn is_busy(&self) -> Reply<'_, bool> {
+        let is_active = |work: &Work| work.flows().any(|(_, flow)| flow.is_active());
+        self.home().cluster.read(is_active).map_err(unavailable).boxed()
+    }
+
+    fn metrics(&self) -> String {
+        let (flows, _) = self.home().cluster.read_local(|work| self.describe_all(work));
+        metrics::render(&flows)
+    }
+}
+
 impl Flows {
-    pub(crate) fn new(home: Home, data: DataDir, runtime: Arc<dyn Runtime>) -> Self {
-        Self { home, data, runtime, shared: Arc::default() }
+    pub fn new(context: NodeContext, runtime: Arc<dyn Runtime>) -> Self {
+        Self { context, runtime, shared: Arc::default() }
+    }
+
+    fn home(&self) -> &Home {
+        &self.context.home
     }
 
     pub(crate) async fn list(&self) -> Result<Vec<FlowInfo>, ApiError> {
-        let now = self.home.clock.now();
-        let all = |work: &work::Work| {
-            work.flows().map(|(name, flow)| describe(work, name, flow, now)).collect()
-        };
-        self.home.cluster.read(all).await.map_err(unavailable)
+        self.home().cluster.read(|work| self.describe_all(work)).await.map_err(unavailable)
+    }
+
+    fn describe_all(&self, work: &Work) -> Vec<FlowInfo> {
+        let now = self.home().clock.now();
+        work.flows().map(|(name, flow)| describe(work, name, flow, now)).collect()
     }
 
     /// The flow that a client asks about, with every change that any machine has acknowledged.
     pub(crate) async fn find(&self, name: &str) -> Result<FlowHandle, ApiError> {
-        let id = self.home.cluster.read(|work| work.flow(name).map(|flow| flow.id));
+        let id = self.home().cluster.read(|work| work.flow(name).map(|flow| flow.id));
         let id = id.await.map_err(unavailable)?.ok_or_else(|| no_flow(name))?;
         let handle = self.handle(name, id);
         *handle.shared.last_request.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();

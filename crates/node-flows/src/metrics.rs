@@ -1,7 +1,7 @@
 //! The metrics of flows.
 
-use super::{MetricsText, seconds};
 use api::{FlowInfo, FlowState, NoticeLevel, SinkInfo, StageInfo, StreamInfo};
+use node_core::metrics::{MetricsText, seconds};
 
 /// A metric: its name, its help, its type, and its value for one part of a flow.
 type Metric<T> = (&'static str, &'static str, &'static str, fn(&T) -> Option<String>);
@@ -71,7 +71,7 @@ const LEVELS: [(NoticeLevel, &str); 3] = [
 pub(crate) fn render(flows: &[FlowInfo]) -> String {
     let mut text = MetricsText::default();
     if flows.is_empty() {
-        return text.0;
+        return text.into_string();
     }
     text.header("polity_flow_running", "1 unless a flow is paused, stopped or finished", "gauge");
     for flow in flows {
@@ -83,16 +83,17 @@ pub(crate) fn render(flows: &[FlowInfo]) -> String {
         let count = flow.notices.iter().filter(|notice| notice.level == level).count();
         text.line("polity_flow_notices", &[("flow", &flow.name), ("level", label)], count);
     }
-    render_parts(&mut text, flows, ("stream", &STREAMS), |flow| &flow.streams, |part| &part.name);
-    render_parts(&mut text, flows, ("stage", &STAGES), |flow| &flow.stages, |part| &part.name);
-    render_parts(&mut text, flows, ("sink", &SINKS), |flow| &flow.sinks, |part| &part.name);
-    text.0
+    render_parts(&mut text, flows, "stream", &STREAMS, |flow| &flow.streams, |part| &part.name);
+    render_parts(&mut text, flows, "stage", &STAGES, |flow| &flow.stages, |part| &part.name);
+    render_parts(&mut text, flows, "sink", &SINKS, |flow| &flow.sinks, |part| &part.name);
+    text.into_string()
 }
 
 fn render_parts<T>(
     text: &mut MetricsText,
     flows: &[FlowInfo],
-    (label, metrics): (&str, &[Metric<T>]),
+    label: &str,
+    metrics: &[Metric<T>],
     parts_of: fn(&FlowInfo) -> &Vec<T>,
     name_of: fn(&T) -> &String,
 ) {

@@ -1,6 +1,6 @@
 //! Says why the parts of a flow wait or have failed, and what will go wrong.
 
-use super::{info::lag, orders::ORDER_TASKS, stage::EARLY_STEPS};
+use crate::{info::lag, orders::ORDER_TASKS, stage::EARLY_STEPS};
 use api::{FlowNotice, NoticeLevel};
 use client::text::{format_duration, format_number, format_size, format_time};
 use protocol::{
@@ -23,9 +23,9 @@ const SILENT_SOURCE_MS: u64 = 3_000;
 /// Likewise a shard that is so far behind another one, in the time of the lines.
 const QUIET_SHARD_MS: i64 = 300_000;
 
-pub(super) const RENEWAL_ADVICE: &str = "start a machine of this cluster that has owner.key in its data \
+pub(crate) const RENEWAL_ADVICE: &str = "start a machine of this cluster that has owner.key in its data \
     directory, with: polity up. The flow then renews the order by itself";
-pub(super) const STATE_ADVICE: &str =
+pub(crate) const STATE_ADVICE: &str =
     "let the program forget old keys, or raise 'state' in the flow's file and run that again";
 
 /// The notices of one flow.
@@ -36,7 +36,7 @@ struct Notices<'a> {
     all: Vec<FlowNotice>,
 }
 
-pub(super) fn notices(work: &Work, name: &str, flow: &Flow, now: Time) -> Vec<FlowNotice> {
+pub(crate) fn notices(work: &Work, name: &str, flow: &Flow, now: Time) -> Vec<FlowNotice> {
     let mut notices = Notices { name, flow, now, all: Vec::new() };
     if flow.state == RunState::Running {
         notices.problems();

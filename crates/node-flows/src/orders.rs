@@ -1,6 +1,6 @@
 //! Opens the standing orders of a flow, and renews them before they are full or expire.
 
-use super::{Fault, FlowHandle, id_text};
+use crate::{Fault, FlowHandle, id_text};
 use api::{
     Code, FlowOrderInfo, JobOrder, LimitsOrder, NodeApi,
     request::{call, list::OrderJob},
@@ -15,18 +15,18 @@ use work::{
 
 /// Tasks after which an order is renewed, because the home has them all in memory until its end. While
 /// no machine has the owner's key it goes on, up to [`protocol::limits::ADDITIONS`] steps.
-pub(super) const ORDER_TASKS: u32 = 4_096;
+pub(crate) const ORDER_TASKS: u32 = 4_096;
 /// The pause between two looks at the age of the orders.
 const LOOK: Duration = Duration::from_secs(1);
 
 impl FlowHandle {
     /// Keeps orders open for as long as the flow exists, whenever this machine has the owner's key.
-    pub(super) async fn renew_orders(&self, node: &dyn NodeApi) -> Result<(), Fault> {
-        let mut changes = self.home().changes.flows.subscribe();
+    pub(crate) async fn renew_orders(&self, node: &dyn NodeApi) -> Result<(), Fault> {
+        let mut changes = self.home().watch_flows();
         loop {
             let due = self.read_with_jobs(|flow, work| self.due_terms(flow, work))?;
             // A machine without the key leaves the orders to others. If none has it, the notices say so.
-            match due.filter(|_| !matches!(self.flows.data.owner_key(), Ok(None))) {
+            match due.filter(|_| !matches!(self.flows.context.data.owner_key(), Ok(None))) {
                 Some(terms) => self.open_order(node, terms).await?,
                 None => drop(tokio::time::timeout(LOOK, changes.changed()).await),
             }

@@ -1,6 +1,6 @@
 //! Runs the code of a stage on this machine without any line, to see whether it can run at all.
 
-use super::{Fault, Flows, stage::ShardRun};
+use crate::{Fault, Flows, stage::ShardRun};
 use bytes::Bytes;
 use identity::Digest;
 use protocol::{
@@ -13,7 +13,7 @@ use protocol::{
 const FUEL: u64 = 50_000_000_000;
 
 impl Flows {
-    pub(super) async fn run_without_lines(
+    pub(crate) async fn run_without_lines(
         &self,
         code: &StageCode,
         limits: Limits,
@@ -21,7 +21,7 @@ impl Flows {
     ) -> Result<RunOutput, Fault> {
         let stdin = self.store(vec![Bytes::new()]).await?[0];
         let run = ShardRun { step: 0, shard: 0, stdin, state };
-        let table = self.table(("check", code), &[run], false).await?;
+        let table = self.table("check", code, &[run], false).await?;
         let task = table.task(0).expect("the table has the one run");
         let mut inputs = Vec::new();
         for input in &task.inputs {
@@ -43,7 +43,7 @@ impl Flows {
             None => {
                 request.bytes = self.load(code.program).await?;
                 let (compilations, content) =
-                    (&self.home.workers.compilations, request.bytes.clone());
+                    (self.context.executor.compilations(), request.bytes.clone());
                 match compilations.prepare(&*self.runtime, code.program, content).await {
                     Ok(()) => self.runtime.run(request).await,
                     Err(reason) => RunResult::NoResult(reason),

@@ -1,6 +1,6 @@
 //! Gives the lines of a stream to clients.
 
-use super::{Fault, FlowHandle, history::Seek, no_part};
+use crate::{Fault, FlowHandle, history::Seek, no_part};
 use api::{ApiError, StreamLines, StreamPage, path::STREAM_WAIT_MS, request::list::ReadStream};
 use protocol::flow::Wait;
 use std::time::Duration;
@@ -23,7 +23,7 @@ struct Offer {
 
 impl Offer {
     /// `after` and `corrections` say what the reader has had.
-    fn of(flow: &Flow, name: &str, wait: Wait, (after, corrections): (u64, u64)) -> Option<Self> {
+    fn of(flow: &Flow, name: &str, wait: Wait, after: u64, corrections: u64) -> Option<Self> {
         let stream = flow.streams.get(name)?;
         let kept_lines = stream.kept_since(corrections).filter(|kept| *kept < after);
         Some(Self {
@@ -42,7 +42,7 @@ impl Offer {
 }
 
 impl FlowHandle {
-    pub(super) fn require_stream(&self, name: &str) -> Result<(), ApiError> {
+    pub(crate) fn require_stream(&self, name: &str) -> Result<(), ApiError> {
         self.read(|flow| match flow.streams.contains_key(name) {
             true => Ok(()),
             false => Err(no_part("stream", name, flow.streams.keys())),
@@ -62,16 +62,19 @@ impl FlowHandle {
                 .map_or(end, |batch| batch.span.start.lines),
             (None, None) => 0,
         };
-        let had = (after, request.corrections.unwrap_or(corrections));
+        let corrections = request.corrections.unwrap_or(corrections);
         let wait = Wait { agreed: request.agreed, depth: request.depth.unwrap_or(0) };
         let news = self.until(|flow| {
-            Offer::of(flow, name, wait, had).is_none_or(|o| o.has_news()).then_some(())
+            Offer::of(flow, name, wait, after, corrections)
+                .is_none_or(|o| o.has_news())
+                .then_some(())
         });
         let longest = Duration::from_millis(request.wait_ms.unwrap_or(0).min(STREAM_WAIT_MS));
         tokio::time::timeout(longest, news).await.unwrap_or(Ok(()))?;
         for _ in 0..TRIES {
-            let offer =
-                self.read(|flow| Offer::of(flow, name, wait, had))?.ok_or(Fault::Outdated)?;
+            let offer = self
+                .read(|flow| Offer::of(flow, name, wait, after, corrections))?
+                .ok_or(Fault::Outdated)?;
             let page = self.page(name, &offer).await?;
             if self.read_stream(name, |stream| stream.corrections)? == offer.corrections {
                 return Ok(page);
@@ -81,7 +84,7 @@ impl FlowHandle {
     }
 
     async fn page(&self, name: &str, offer: &Offer) -> Result<StreamPage, Fault> {
-        let pieces = self.lines(name, (offer.after, offer.until), PAGE_BYTES).await?;
+        let pieces = self.lines(name, offer.after, offer.until, PAGE_BYTES).await?;
         let after = pieces.last().map_or(offer.after, |last| last.span.end.lines);
         let batches = pieces.into_iter().map(|piece| StreamLines {
             first_line: piece.span.start.lines + 1,

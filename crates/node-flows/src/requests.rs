@@ -1,26 +1,66 @@
-//! The requests about flows that need the owner's key or the check of programs.
+//! The requests about flows.
 
-use super::{ApiService, order_job::missing};
-use crate::home::blob_error;
-use api::{ApiError, Code, FlowChange, FlowInfo, Totals, defaults};
+use crate::Flows;
+use api::{
+    ApiError, Code, FlowChange, FlowInfo, NodeApi, defaults,
+    request::list::{
+        AppendLines, ChangeFlow, CompareTrial, GetFlow, ListFlowOrders, ListFlows, ReadStream,
+        RemoveFlow, StartFlow, TraceLine,
+    },
+};
+use futures::FutureExt;
+use node_core::{
+    RoutesTo,
+    errors::{blob_error, missing},
+};
 use objects::Cid;
 use protocol::{
     flow::{FlowSpec, StageCode},
     port::Blobs,
 };
 
-impl ApiService {
-    pub(super) async fn start_flow(
+pub(crate) fn routes(routes: &mut RoutesTo<'_, Flows>) {
+    routes.on(|flows, StartFlow { flow, spec }, call| {
+        flows.start_flow(flow, *spec, call.node).boxed()
+    });
+    routes.on(|flows, ListFlows {}, _| flows.list().boxed());
+    routes.on(|flows, GetFlow { flow }, _| {
+        async move { flows.find(&flow).await?.describe() }.boxed()
+    });
+    routes.on(|flows, ChangeFlow { flow, change }, _| flows.change_flow(flow, change).boxed());
+    routes.on(|flows, RemoveFlow { flow }, _| {
+        async move { flows.find(&flow).await?.remove().await }.boxed()
+    });
+    routes.on(|flows, request: AppendLines, _| {
+        async { flows.find(&request.flow).await?.append_lines(request).await }.boxed()
+    });
+    routes.on(|flows, request: ReadStream, _| {
+        async { flows.find(&request.flow).await?.read_page(request).await }.boxed()
+    });
+    routes.on(|flows, request: TraceLine, _| {
+        async { flows.find(&request.flow).await?.trace(request).await }.boxed()
+    });
+    routes.on(|flows, CompareTrial { flow, stage }, _| {
+        async move { flows.find(&flow).await?.compare_trial(&stage).await }.boxed()
+    });
+    routes.on(|flows, ListFlowOrders { flow }, _| {
+        async move { flows.find(&flow).await?.orders() }.boxed()
+    });
+}
+
+impl Flows {
+    async fn start_flow(
         &self,
         name: String,
         mut spec: FlowSpec,
+        node: &dyn NodeApi,
     ) -> Result<FlowInfo, ApiError> {
-        self.flows.check(&name, &spec)?;
-        let running = self.flows.spec_of(&name).await?;
+        self.check(&name, &spec)?;
+        let running = self.spec_of(&name).await?;
         if running.is_none() && !spec.stages.is_empty() {
-            self.owner_key()?;
+            self.context.owner_key()?;
         }
-        let status = self.current_status(Totals::default());
+        let status = node.status().await?;
         for (stage_name, stage) in &mut spec.stages {
             self.check_stage_files(&stage.code).await?;
             // A flow keeps its verification while owners are away.
@@ -37,15 +77,11 @@ impl ApiService {
             })?;
             stage.verify = Some(verification);
         }
-        self.flows.start(&name, spec).await
+        self.start(&name, spec).await
     }
 
-    pub(super) async fn change_flow(
-        &self,
-        name: String,
-        change: FlowChange,
-    ) -> Result<(), ApiError> {
-        let flow = self.flows.find(&name).await?;
+    async fn change_flow(&self, name: String, change: FlowChange) -> Result<(), ApiError> {
+        let flow = self.find(&name).await?;
         match &change {
             FlowChange::SetCode { code, .. } | FlowChange::Try { code, .. } => {
                 self.check_stage_files(code).await?;
@@ -60,11 +96,11 @@ impl ApiService {
         for cid in code.objects() {
             self.require_file(cid, &format!("a file of {}", code.label)).await?;
         }
-        self.check_program(code.program).await
+        self.context.check_program(code.program).await
     }
 
     async fn require_file(&self, cid: Cid, what: &str) -> Result<(), ApiError> {
-        let is_here = self.home.store.has(vec![cid]).await.map_err(blob_error)? == [true];
+        let is_here = self.home().store.has(vec![cid]).await.map_err(blob_error)? == [true];
         if is_here { Ok(()) } else { Err(missing(cid, what)) }
     }
 }

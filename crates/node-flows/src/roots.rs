@@ -1,8 +1,8 @@
 //! Lists the files that flows need, which a garbage collection must keep.
 
-use super::Flows;
-use crate::home::unavailable;
+use crate::Flows;
 use api::ApiError;
+use node_core::errors::unavailable;
 use objects::Cid;
 use protocol::flow::Batch;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use work::{Work, flow::Flow};
 
 impl Flows {
     /// Code, lines and receipts; and the states from which a step can run again or a trial can begin.
-    pub(crate) async fn gc_roots(&self) -> Result<BTreeSet<Cid>, ApiError> {
+    pub(crate) async fn needed_objects(&self) -> Result<Vec<Cid>, ApiError> {
         let of_flows = |work: &Work| {
             let flows = || work.flows().map(|(_, flow)| flow);
             let streams = flows().flat_map(|flow| flow.streams.values());
@@ -18,7 +18,8 @@ impl Flows {
                 streams.flat_map(|stream| stream.segments.iter().map(|sealed| sealed.cid));
             (flows().flat_map(recent_roots).collect::<BTreeSet<_>>(), segments.collect::<Vec<_>>())
         };
-        let (mut roots, segments) = self.home.cluster.read(of_flows).await.map_err(unavailable)?;
+        let (mut roots, segments) =
+            self.home().cluster.read(of_flows).await.map_err(unavailable)?;
         for cid in segments {
             roots.insert(cid);
             let batches = self.load_segment(cid).await?;
@@ -29,7 +30,7 @@ impl Flows {
             }
             roots.extend(first_states.into_values().flatten().map(|state| state.cid));
         }
-        Ok(roots)
+        Ok(roots.into_iter().collect())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Writes the lines of a stream to a sink, and takes back what was corrected.
 
-use super::{Fault, FlowHandle};
+use crate::{Fault, FlowHandle};
 use api::ApiError;
 use dataflow::{Delivery, open_sink};
 use protocol::flow::{SinkAddress, SinkSpec};
@@ -29,7 +29,7 @@ fn state_of(flow: &Flow, name: &str, spec: &SinkSpec) -> Option<Sink> {
 }
 
 /// The work for a sink that has so many lines, and its correction.
-fn next_work(flow: &Flow, (name, spec): (&str, &SinkSpec), lines: u64) -> Option<(SinkWork, u64)> {
+fn next_work(flow: &Flow, name: &str, spec: &SinkSpec, lines: u64) -> Option<(SinkWork, u64)> {
     let Some(sink) = state_of(flow, name, spec) else { return Some((SinkWork::Disconnect, 0)) };
     let until = flow.offered_lines(&spec.input, spec.wait);
     let work = match sink.take_back {
@@ -46,7 +46,7 @@ fn next_work(flow: &Flow, (name, spec): (&str, &SinkSpec), lines: u64) -> Option
 
 impl FlowHandle {
     /// Writes to a sink until its stream has ended.
-    pub(super) async fn run_sink(&self, name: &str) -> Result<(), Fault> {
+    pub(crate) async fn run_sink(&self, name: &str) -> Result<(), Fault> {
         self.until_running().await?;
         let spec = self.read(|flow| flow.spec.sinks.get(name).cloned())?.ok_or(Fault::Outdated)?;
         if self.sink_state(name, &spec)?.closed {
@@ -55,12 +55,11 @@ impl FlowHandle {
         let mut sink = open_sink(&spec.to, &self.part(name, spec.to.secret())?).await?;
         self.catch_up().await?;
         let mut lines = self.resume_after(name, &spec, sink.lines_held()).await?;
-        if self.read(|flow| next_work(flow, (name, &spec), lines).is_none())? {
+        if self.read(|flow| next_work(flow, name, &spec, lines).is_none())? {
             self.report(name, None).await?;
         }
         loop {
-            let (work, correction) =
-                self.until(|flow| next_work(flow, (name, &spec), lines)).await?;
+            let (work, correction) = self.until(|flow| next_work(flow, name, &spec, lines)).await?;
             let delivered = |offset, closed| FlowUpdate::Delivered {
                 sink: name.into(),
                 correction,
@@ -77,7 +76,7 @@ impl FlowHandle {
                 SinkWork::Write { until, agreed_lines } => {
                     // A delivery is either agreed or not.
                     let until = if lines < agreed_lines { until.min(agreed_lines) } else { until };
-                    let pieces = self.lines(&spec.input, (lines, until), WRITE_BYTES).await?;
+                    let pieces = self.lines(&spec.input, lines, until, WRITE_BYTES).await?;
                     let end = pieces.last().ok_or(Fault::Outdated)?.span.end;
                     // The pieces may be from before and after a correction.
                     if self.sink_state(name, &spec)?.correction != correction {
@@ -143,7 +142,7 @@ impl FlowHandle {
     }
 
     /// Records that a client has had so many lines of a sink.
-    pub(super) async fn acknowledge(
+    pub(crate) async fn acknowledge(
         &self,
         name: &str,
         lines: u64,
@@ -171,7 +170,7 @@ impl FlowHandle {
     }
 
     /// Closes a sink for clients that has had all lines before its stream ended.
-    pub(super) async fn close_api_sink(&self, name: &str) -> Result<(), Fault> {
+    pub(crate) async fn close_api_sink(&self, name: &str) -> Result<(), Fault> {
         let has_all = |flow: &Flow| {
             let (stream, sink) =
                 (&flow.streams[&flow.spec.sinks.get(name)?.input], *flow.sinks.get(name)?);

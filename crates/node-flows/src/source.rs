@@ -1,6 +1,6 @@
 //! Reads a source, and adds its lines to its stream.
 
-use super::{Fault, FlowHandle};
+use crate::{Fault, FlowHandle};
 use dataflow::{Chunk, DeadLine, open_source, split_undo};
 use protocol::flow::{Offset, POSITION_BYTES};
 use std::time::Instant;
@@ -17,7 +17,7 @@ const SMALL_BYTES: usize = 64 << 10;
 
 impl FlowHandle {
     /// Reads a source until it ends.
-    pub(super) async fn run_source(&self, name: &str) -> Result<(), Fault> {
+    pub(crate) async fn run_source(&self, name: &str) -> Result<(), Fault> {
         self.until_running().await?;
         self.update(FlowUpdate::Reopen { source: name.into() }).await?;
         let (spec, state, ended) = self.read(|flow| {
@@ -55,7 +55,7 @@ impl FlowHandle {
     }
 
     /// Adds a chunk to the stream of a source that has added `number` before.
-    pub(super) async fn append(&self, name: &str, number: u64, chunk: Chunk) -> Result<(), Fault> {
+    pub(crate) async fn append(&self, name: &str, number: u64, chunk: Chunk) -> Result<(), Fault> {
         let Chunk { content, position, origin, ended } = chunk;
         if position.len() > POSITION_BYTES {
             return Err(Fault::failed("the source needs more than 64 KiB to remember its place"));
@@ -88,7 +88,7 @@ impl FlowHandle {
 }
 
 /// How much a source may read now; `None` while its readers are too far behind.
-pub(super) fn room_bytes(flow: &Flow, source: &str) -> Option<usize> {
+pub(crate) fn room_bytes(flow: &Flow, source: &str) -> Option<usize> {
     let buffer_bytes =
         usize::try_from(flow.retention_of(source).buffer_bytes).unwrap_or(usize::MAX);
     flow.full_stream(source).is_none().then_some(CHUNK_BYTES.min(buffer_bytes))

@@ -3,7 +3,7 @@
 //! Steps stay on the nodes that have run their program. When such a node dies, another one would have
 //! to fetch and compile the program first, and the flow would stand still for seconds.
 
-use super::{Fault, FlowHandle};
+use crate::{Fault, FlowHandle};
 use objects::Cid;
 use std::collections::BTreeSet;
 use work::flow::Flow;
@@ -13,7 +13,7 @@ const RETRY_MS: u64 = 2_000;
 
 impl FlowHandle {
     /// Prepares each program of the flow once, if this machine votes. Ends with the flow.
-    pub(super) async fn prepare_programs(&self) {
+    pub(crate) async fn prepare_programs(&self) {
         let mut done = BTreeSet::new();
         loop {
             let next = |flow: &Flow| {
@@ -50,7 +50,7 @@ impl FlowHandle {
             return Ok(());
         }
         let content = self.flows.load(program).await?;
-        let compilations = &self.home().workers.compilations;
+        let compilations = self.flows.context.executor.compilations();
         if let Err(reason) = compilations.prepare(&**runtime, program, content).await {
             // A step that comes to this machine tries again, and reports its failure.
             tracing::debug!(%program, %reason, "a program cannot be prepared in advance");

@@ -1,8 +1,8 @@
 //! Checks and starts flows.
 
-use super::{Flows, handle::random_number, stage::failure_text};
-use crate::home::unavailable;
-use api::{ApiError, Code, FlowInfo};
+use crate::{Flows, handle::random_number, stage::failure_text};
+use api::{ApiError, FlowInfo};
+use node_core::errors::{refused, unavailable};
 use protocol::{
     End, Limits,
     flow::{FlowSpec, StageCode, StateFile, check_name},
@@ -11,10 +11,6 @@ use work::flow::FlowUpdate;
 
 /// The exit code with which programs refuse their arguments.
 const USAGE_EXIT: End = End::Exit(2);
-
-pub(crate) fn refused(error: impl ToString) -> ApiError {
-    ApiError::new(Code::Refused, error.to_string())
-}
 
 impl Flows {
     /// Checks what can be known of a flow without its files.
@@ -27,12 +23,12 @@ impl Flows {
             dataflow::check_sink(&sink.to).map_err(|e| refused(format!("sink {name}: {e}")))?;
         }
         for secret in spec.secrets() {
-            if self.data.secret(secret).map_err(refused)?.is_none() {
+            if self.context.data.secret(secret).map_err(refused)?.is_none() {
                 return Err(refused(format!("this node does not have the secret {secret}"))
                     .next(format!("store it with: polity secret set {secret}")));
             }
         }
-        let longest_ms = self.home.chain.ledger().params().job_lifetime_ms;
+        let longest_ms = self.home().chain.ledger().params().job_lifetime_ms;
         if spec.order_ms.is_some_and(|ms| ms > longest_ms) {
             let longest =
                 client::text::format_duration(std::time::Duration::from_millis(longest_ms));
@@ -44,13 +40,13 @@ impl Flows {
 
     /// The description that a flow of this name has now.
     pub(crate) async fn spec_of(&self, name: &str) -> Result<Option<FlowSpec>, ApiError> {
-        let spec = self.home.cluster.read(|work| work.flow(name).map(|flow| flow.spec.clone()));
+        let spec = self.home().cluster.read(|work| work.flow(name).map(|flow| flow.spec.clone()));
         spec.await.map_err(unavailable)
     }
 
     /// Starts a flow that has passed [`Self::check`], or lets the same one go on.
     pub(crate) async fn start(&self, name: &str, spec: FlowSpec) -> Result<FlowInfo, ApiError> {
-        self.home.wait_for_members().await?;
+        self.home().wait_for_members().await?;
         if self.spec_of(name).await?.is_some() {
             let flow = self.find(name).await?;
             flow.tune(spec).await?;
@@ -60,7 +56,7 @@ impl Flows {
             self.check_code(stage, &spec.code, spec.limits, None).await?;
         }
         let flow = self.handle(name, random_number()?);
-        let machine = self.home.key.public();
+        let machine = self.home().key.public();
         if let Err(fault) = flow.update(FlowUpdate::Start { spec: Box::new(spec), machine }).await {
             self.forget(flow.id);
             return Err(fault.into());
@@ -71,7 +67,7 @@ impl Flows {
 
     /// Refuses code that refuses its arguments, rules or state, and copies its files to the cluster.
     /// Other failures say nothing: a script may need at least one line.
-    pub(super) async fn check_code(
+    pub(crate) async fn check_code(
         &self,
         stage: &str,
         code: &StageCode,

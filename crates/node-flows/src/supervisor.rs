@@ -1,7 +1,7 @@
 //! Starts and ends the tasks that this machine runs for flows, as flows come and go and the leader
 //! changes.
 
-use super::{Fault, FlowHandle, Flows, id_text};
+use crate::{Fault, FlowHandle, Flows, id_text};
 use api::NodeApi;
 use cluster::Leading;
 use identity::PublicKey;
@@ -70,9 +70,8 @@ fn roles(flow: &Flow, me: PublicKey, leads: bool) -> Vec<Role> {
 impl Flows {
     /// Runs until the cluster ends. `node` takes the orders.
     pub(crate) async fn run(self, node: Arc<dyn NodeApi>) -> anyhow::Result<()> {
-        let (me, cluster) = (self.home.key.public(), &self.home.cluster);
-        let (mut leadership, mut changes) =
-            (cluster.watch_leadership(), self.home.changes.flows.subscribe());
+        let (me, cluster) = (self.home().key.public(), &self.home().cluster);
+        let (mut leadership, mut changes) = (cluster.watch_leadership(), self.home().watch_flows());
         let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<TaskKey, AbortHandle>::new());
         let mut known_ids = BTreeSet::new();
         loop {
@@ -112,7 +111,7 @@ impl Flows {
     }
 
     /// Removes what this machine has kept for a flow that is gone.
-    pub(super) fn forget(&self, id: u64) {
+    pub(crate) fn forget(&self, id: u64) {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         let directory = self.directory().join(id_text(id));
         match fs::remove_dir_all(&directory) {

@@ -1,6 +1,6 @@
 //! Follows a line back through the steps that made it, to the sources.
 
-use super::{Fault, FlowHandle, history::Seek};
+use crate::{Fault, FlowHandle, history::Seek};
 use api::{
     ApiError, Code, LineRange, LineTrace, TracedBatch, TracedStep, TracedTask, VersionStart,
     request::list::TraceLine,
@@ -46,7 +46,7 @@ impl FlowHandle {
             return Err(ApiError::new(Code::NotFound, message));
         }
         let first = self.batch(&stream, Seek::After(line - 1)).await?.ok_or(Fault::Outdated)?;
-        let piece = self.flows.piece(first.clone(), (line - 1, line)).await?;
+        let piece = self.flows.piece(first.clone(), line - 1, line).await?;
         let text = String::from_utf8_lossy(&piece.text).trim_end_matches('\n').into();
         let mut trace = LineTrace {
             stream: stream.clone(),
@@ -91,7 +91,7 @@ impl FlowHandle {
             let batches = self.batches(stream, Seek::Number(from), (until - from) as usize).await?;
             for batch in batches.into_iter().rev().filter(|batch| !batch.span.is_empty()) {
                 let Span { start, end: batch_end } = batch.span;
-                let piece = self.flows.piece(batch, (start.lines, batch_end.lines)).await?;
+                let piece = self.flows.piece(batch, start.lines, batch_end.lines).await?;
                 let lines = String::from_utf8_lossy(&piece.text);
                 if let Some(back) = lines.lines().rev().position(|line| line.contains(text)) {
                     return Ok(batch_end.lines - back as u64);

@@ -1,6 +1,6 @@
 //! Starts a trial beside a stage, and compares their outputs.
 
-use super::{Fault, FlowHandle, history::Seek};
+use crate::{Fault, FlowHandle, history::Seek};
 use api::{ApiError, Code, StepDifference, TrialComparison};
 use bytes::Bytes;
 use protocol::{
@@ -18,7 +18,7 @@ const SHOWN: usize = 5;
 const LINE_CHARS: usize = 1_000;
 
 impl FlowHandle {
-    pub(super) fn require_trial(&self, stage: &str) -> Result<(), ApiError> {
+    pub(crate) fn require_trial(&self, stage: &str) -> Result<(), ApiError> {
         self.running_stage(stage)?;
         if self.read(|flow| flow.trial_of(stage).is_some())? {
             return Ok(());
@@ -28,7 +28,7 @@ impl FlowHandle {
         Err(ApiError::new(Code::NotFound, format!("the stage {stage} has no trial")).next(next))
     }
 
-    pub(super) async fn start_trial(
+    pub(crate) async fn start_trial(
         &self,
         stage: String,
         code: StageCode,

@@ -1,18 +1,19 @@
 //! Checks a service with all its children against the settings of an order.
 
-use super::{Services, refused};
+use crate::Services;
 use api::{ApiError, Code};
+use node_core::errors::refused;
 use objects::Cid;
 use protocol::service::{Allowance, Component, Deployment, Service, Settings, TREE_INSTANCES};
 use std::collections::BTreeMap;
 
 /// A service or a child of any depth.
-pub(super) struct ResolvedComponent {
+pub(crate) struct ResolvedComponent {
     /// As `protocol::service::InstancePath::component`.
-    pub(super) name: String,
-    pub(super) cid: Cid,
-    pub(super) service: Service,
-    pub(super) allowance: Allowance,
+    pub(crate) name: String,
+    pub(crate) cid: Cid,
+    pub(crate) service: Service,
+    pub(crate) allowance: Allowance,
     count: u16,
 }
 
@@ -29,7 +30,7 @@ pub(crate) fn tree_size(deployment: &Deployment) -> usize {
 
 impl Services {
     /// A service and all below it, each parent before its children.
-    pub(super) async fn resolve(
+    pub(crate) async fn resolve(
         &self,
         cid: Cid,
         settings: &Settings,
@@ -75,7 +76,7 @@ impl Services {
         settings: &Settings,
     ) -> Result<BTreeMap<String, Component>, ApiError> {
         for secret in settings.secrets.values() {
-            if self.data.secret(secret).map_err(refused)?.is_none() {
+            if self.context.data.secret(secret).map_err(refused)?.is_none() {
                 return Err(refused(format!("this node does not have the secret {secret}"))
                     .next(format!("store it with: polity secret set {secret}")));
             }

@@ -7,9 +7,9 @@ use std::net::{IpAddr, Ipv4Addr};
 /// `config.example.toml` explains each field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct Config {
+pub struct Config {
     pub(crate) accept: Owners,
-    pub(crate) accept_boxes: Owners,
+    pub accept_boxes: Owners,
     pub(crate) deny: Vec<AddressRange>,
     pub(crate) deny_to_others: Vec<AddressRange>,
     pub(crate) disk_bytes_of_others: u64,
@@ -17,21 +17,21 @@ pub(crate) struct Config {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Owners {
+pub enum Owners {
     All,
     Own,
     None,
 }
 
 impl Owners {
-    pub(crate) fn includes(self, is_own: bool) -> bool {
+    pub fn includes(self, is_own: bool) -> bool {
         self == Self::All || (self == Self::Own && is_own)
     }
 }
 
 impl Config {
     /// Whether a box must not reach an address. One of this machine also counts as loopback.
-    pub(super) fn denies(&self, address: IpAddr, is_here: bool, is_own: bool) -> bool {
+    pub(crate) fn denies(&self, address: IpAddr, is_here: bool, is_own: bool) -> bool {
         let mut ranges = self.deny.iter().chain(self.deny_to_others.iter().filter(|_| !is_own));
         ranges.any(|range| {
             range.contains(address) || (is_here && range.contains(Ipv4Addr::LOCALHOST.into()))

@@ -1,6 +1,6 @@
 //! Describes services to their owner.
 
-use super::{Services, records::no_service};
+use crate::{Services, records::no_service};
 use api::{
     ApiError, Code, InstanceInfo, LogPage, ServiceInfo, SlotInfo, request::list::GetServiceLog,
 };

@@ -3,16 +3,16 @@
 //! A host's lease is renewed only with assignments from a round that has seen its report. So the leader
 //! never renews an instance that it has just given to another node.
 
-use super::{
+use crate::{
     Services, lock, propagate_panic,
     state_replication::{StateTask, due_tasks},
 };
-use crate::home::unavailable;
 use anyhow::{Context, anyhow};
 use api::{ApiError, Code};
 use cluster::Leading;
 use futures::future::try_join_all;
 use identity::{Digest, PublicKey, canonical};
+use node_core::errors::unavailable;
 use protocol::service::{
     InstancePath, ServiceRecord,
     message::{Assignments, HostReply, HostRequest, Poll, Report, ReportAck},
@@ -91,7 +91,7 @@ struct Leader {
 }
 
 impl Services {
-    pub(super) async fn lead_when_elected(self, node: Node) -> anyhow::Result<()> {
+    pub(crate) async fn lead_when_elected(self, node: Node) -> anyhow::Result<()> {
         let mut leadership = self.home().cluster.watch_leadership();
         loop {
             let leads = matches!(leadership.now(), Leading::Yes(_));
@@ -103,7 +103,7 @@ impl Services {
     }
 
     async fn lead(&self, node: &Node) -> anyhow::Result<()> {
-        let mut changes = self.home().changes.services.subscribe();
+        let mut changes = self.home().watch_services();
         let has_work = || {
             self.home()
                 .cluster
@@ -255,7 +255,7 @@ impl Leader {
         let mut secrets = BTreeMap::new();
         // The host reports a secret that cannot be read as a missing one.
         let read = |name: &String| {
-            self.services.data.secret(name).ok().flatten().map(|value| value.to_string())
+            self.services.context.data.secret(name).ok().flatten().map(|value| value.to_string())
         };
         let mut secret =
             |name: &str| secrets.entry(name.to_string()).or_insert_with_key(read).clone();
@@ -269,10 +269,9 @@ impl Leader {
     fn link_hosts<'a>(&mut self, records: impl Iterator<Item = &'a ServiceRecord>) {
         let services = &self.services;
         let me = self.services.me();
-        let mut peers = services.peers();
-        let rtt_ms = |peer: &PublicKey| {
-            services.parts.peer_info.of(peer).map_or(u64::MAX, |info| info.rtt_ms)
-        };
+        let mut peers = services.context.peers();
+        let rtt_ms =
+            |peer: &PublicKey| services.peer_info.of(peer).map_or(u64::MAX, |info| info.rtt_ms);
         peers.sort_by_cached_key(|peer| {
             (
                 !services.home().chain.has_same_owner(peer, &me),
@@ -322,7 +321,7 @@ impl Leader {
             owner: self.services.owner_of(node)?,
             is_home: home.chain.has_same_owner(node, &self.services.me()),
             silent_ms: client::text::as_ms(time.elapsed()),
-            rtt_ms: self.services.parts.peer_info.of(node).map_or(0, |info| info.rtt_ms),
+            rtt_ms: self.services.peer_info.of(node).map_or(0, |info| info.rtt_ms),
             is_excluded: barred_until.is_some_and(|until| until > home.clock.now())
                 || home.cluster.read_local(|work| work.is_cordoned(node)).0,
             capacity: report.as_ref().map(|report| report.capacity.clone()),

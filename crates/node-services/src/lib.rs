@@ -4,61 +4,69 @@
 //! moves the record on (`leader`), and every member routes connections by it (`routes`). `host` is the other
 //! side: it runs what leaders assign to this node.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod boxes;
 mod components;
 mod config;
-mod fetching;
 mod host;
 mod info;
 mod leader;
 mod listeners;
+mod orders;
 mod records;
+mod requests;
 mod routes;
 mod state_replication;
 mod wire;
 
-pub(crate) use components::tree_size;
-pub(crate) use config::Config;
-pub(crate) use fetching::{fetch_all, open_boxes};
-pub(crate) use info::no_slot;
+pub use boxes::OpenBoxes;
+pub use config::{Config, Owners};
 
-use crate::{
-    catalog::CatalogService, flows::refused, home::Home, peer_info_cache::PeerInfoCache,
-    startup::StartupContext, task_set::TaskSet, worker::Executor,
-};
-use api::{ApiError, Code, NodeApi};
-use client::data::DataDir;
+use api::{ApiError, Code, NodeApi, Reply};
 use containers::{Boxes, Fetch};
+use futures::{FutureExt, TryFutureExt};
 use identity::PublicKey;
+use node_catalog::CatalogService;
+use node_core::{
+    Capability, NodeContext, Routes, TaskSet,
+    errors::{refused, unavailable},
+    home::Home,
+    peer_info_cache::PeerInfoCache,
+};
 use objects::Cid;
-use protocol::{port::Blobs, service::Service};
+use protocol::{fleet::Labels, port::Blobs, service::Service};
 use std::{
     ops::Deref,
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
 };
+use work::Work;
 
-/// The parts of the node that services use.
-pub(crate) struct Parts {
-    pub(crate) home: Home,
-    pub(crate) catalog: CatalogService,
-    pub(crate) peer_info: PeerInfoCache,
-    /// What this node may use of the machine's memory.
-    pub(crate) memory_bytes: u64,
-    pub(crate) executor: Arc<Executor>,
-    pub(crate) boxes: Boxes,
-    pub(crate) fetch: Fetch,
-    /// The IP addresses of this machine.
-    pub(crate) addresses: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
+/// What services need besides the [`NodeContext`].
+pub struct Parts {
+    pub catalog: CatalogService,
+    pub peer_info: PeerInfoCache,
+    pub boxes: OpenBoxes,
+    /// The labels of this node.
+    pub labels: Labels,
+    /// The settings of the API's TLS. Published addresses use the same certificate.
+    pub tls: Option<gateway::TlsConfig>,
 }
 
-/// A cheap copy.
+/// The capability. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Services(Arc<Shared>);
+pub struct Services(Arc<Shared>);
 
-pub(crate) struct Shared {
-    parts: Parts,
+pub struct Shared {
+    context: NodeContext,
     config: Config,
+    catalog: CatalogService,
+    peer_info: PeerInfoCache,
+    boxes: Boxes,
+    fetch: Fetch,
+    /// What this node may use of the machine's memory.
+    memory_bytes: u64,
     tls: Option<gateway::TlsConfig>,
-    data: DataDir,
     host: host::Host,
     /// Counts connections, so that instances get them in turn.
     connections: AtomicUsize,
@@ -73,40 +81,58 @@ impl Deref for Services {
     }
 }
 
+impl Capability for Services {
+    fn routes(self: Arc<Self>, routes: &mut Routes) {
+        requests::routes(&mut routes.to(self));
+    }
+
+    /// The API takes and restores the snapshots.
+    fn spawn(self: Arc<Self>, api: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
+        let services = || Self::clone(&self);
+        tasks.spawn("the orders of services", services().renew_service_orders());
+        tasks.spawn("the requests about services", services().serve(wire::CONTROL)?);
+        tasks.spawn("the connections to services", services().serve(wire::CONNECTION)?);
+        tasks.spawn("the end of forgotten services", services().forget_silent_homes());
+        tasks.spawn("the instances of services", services().run_instances(api.clone()));
+        tasks.spawn("the placement of services", services().lead_when_elected(api.clone()));
+        tasks.spawn("the addresses of services", services().run_listeners());
+        Ok(())
+    }
+
+    fn gc_roots(&self) -> Reply<'_, Vec<Cid>> {
+        async { self.context.objects.only_stored(self.needed_objects().await?).await }.boxed()
+    }
+
+    fn is_busy(&self) -> Reply<'_, bool> {
+        let is_active = |work: &Work| work.services().any(|(_, service)| service.is_active());
+        self.home().cluster.read(is_active).map_err(unavailable).boxed()
+    }
+}
+
 impl Services {
-    pub(crate) fn start(startup: &StartupContext, parts: Parts) -> anyhow::Result<Self> {
-        let config = startup.config.services.clone();
-        let tls = startup.config.gateway.tls.clone();
-        let data = startup.options.data.clone();
-        let host = host::Host::new(startup.config.labels.clone())?;
+    pub fn new(context: NodeContext, config: Config, parts: Parts) -> anyhow::Result<Self> {
+        let Parts { catalog, peer_info, boxes: OpenBoxes { boxes, fetch }, labels, tls } = parts;
         Ok(Self(Arc::new(Shared {
-            parts,
+            context,
             config,
+            catalog,
+            peer_info,
+            boxes,
+            fetch,
+            memory_bytes: node_core::measure::memory_bytes(),
             tls,
-            data,
-            host,
+            host: host::Host::new(labels)?,
             connections: AtomicUsize::new(0),
             outgoing: wire::OutgoingStreams::default(),
         })))
     }
 
-    /// `node` takes and restores the snapshots.
-    pub(crate) fn spawn(&self, node: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
-        tasks.spawn("the requests about services", self.clone().serve(wire::CONTROL)?);
-        tasks.spawn("the connections to services", self.clone().serve(wire::CONNECTION)?);
-        tasks.spawn("the end of forgotten services", self.clone().forget_silent_homes());
-        tasks.spawn("the instances of services", self.clone().run_instances(node.clone()));
-        tasks.spawn("the placement of services", self.clone().lead_when_elected(node.clone()));
-        tasks.spawn("the addresses of services", self.clone().run_listeners());
-        Ok(())
-    }
-
     fn home(&self) -> &Home {
-        &self.parts.home
+        &self.context.home
     }
 
     fn me(&self) -> PublicKey {
-        self.home().key.public()
+        self.context.me()
     }
 
     fn owner_of(&self, node: &PublicKey) -> Option<PublicKey> {
@@ -117,13 +143,13 @@ impl Services {
     async fn read_service(&self, cid: Cid) -> Result<(Service, bytes::Bytes), ApiError> {
         let home = self.home();
         let unavailable = |reason| ApiError::new(Code::ObjectUnavailable, reason);
-        if !home.store.has(vec![cid]).await.map_err(crate::home::blob_error)?[0] {
+        if !home.store.has(vec![cid]).await.map_err(node_core::errors::blob_error)?[0] {
             home.fetcher
-                .fetch_all(&[cid], &self.peers())
+                .fetch_all(&[cid], &self.context.peers())
                 .await
                 .map_err(|error| unavailable(error.to_string()))?;
         }
-        let bytes = home.store.get(cid).await.map_err(crate::home::blob_error)?;
+        let bytes = home.store.get(cid).await.map_err(node_core::errors::blob_error)?;
         let bytes = bytes.ok_or_else(|| unavailable(format!("{cid} is not on this node")))?;
         let service = Service::decode(&bytes).map_err(|error| {
             refused(format!("{cid} is no service: {error}"))
@@ -132,16 +158,8 @@ impl Services {
         Ok((service, bytes))
     }
 
-    /// The admitted nodes that are connected, without the executors of this process.
-    fn peers(&self) -> Vec<PublicKey> {
-        let home = self.home();
-        let mut peers = home.streams.peers();
-        peers.retain(|peer| !home.workers.messenger.is_local(peer) && home.chain.admits(peer));
-        peers
-    }
-
     /// What the services of this cluster need, and the instances on this node.
-    pub(crate) async fn gc_roots(&self) -> Result<Vec<Cid>, ApiError> {
+    async fn needed_objects(&self) -> Result<Vec<Cid>, ApiError> {
         let mut roots = self.host.objects();
         for (_, record) in self.records().await? {
             roots.extend(
@@ -167,7 +185,7 @@ impl Services {
                 "its operator accepts none of this owner (accept_boxes in config.toml)".into()
             );
         }
-        self.parts.boxes.support().await
+        self.boxes.support().await
     }
 }
 

@@ -1,11 +1,11 @@
 //! Listens at the addresses at which the owner has published services on this node.
 
-use super::{
-    Services, refused,
+use crate::{
+    Services,
     wire::{accept_all, as_stream, carry},
 };
-use crate::certificates;
 use api::ApiError;
+use node_core::{certificates, errors::refused};
 use protocol::service::{Listener, ServiceRecord};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -53,12 +53,12 @@ impl Services {
         let acceptor = || {
             let own = gateway::TlsConfig { addr, names: Vec::new(), certificate: None, key: None };
             let config = gateway::TlsConfig { addr, ..self.tls.clone().unwrap_or(own) };
-            let addresses = self.parts.addresses.clone();
+            let network = self.context.network.clone();
             let mut server = certificates::server_config(
                 config,
-                self.data.clone(),
+                self.context.data.clone(),
                 self.home().clock.clone(),
-                Box::new(move || addresses()),
+                Box::new(move || certificates::ip_addresses(&network)),
             )?;
             // The service decides what is spoken.
             server.alpn_protocols.clear();
@@ -68,8 +68,8 @@ impl Services {
         Ok((TcpListener::bind(addr).await?, tls))
     }
 
-    pub(super) async fn run_listeners(self) -> anyhow::Result<()> {
-        let mut changes = self.home().changes.services.subscribe();
+    pub(crate) async fn run_listeners(self) -> anyhow::Result<()> {
+        let mut changes = self.home().watch_services();
         let me = self.me();
         let mut tasks = JoinSet::new();
         let mut running = BTreeMap::<_, AbortHandle>::new();

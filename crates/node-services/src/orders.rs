@@ -1,15 +1,18 @@
 //! Signs the orders of services, puts them on the ledger, and renews them.
 
-use super::{ApiService, internal};
-use crate::flows::refused;
+use crate::{Services, components::tree_size, info::no_slot};
 use api::{ApiError, Code, ServiceChange, ServiceInfo, ServiceOrder};
 use identity::{Digest, Signed};
+use node_core::{
+    engine_settings::engine_fingerprint,
+    errors::{internal, refused},
+};
 use objects::Cid;
 use protocol::{
     Job, Kind, Limits, NodeRequirements, Placement, Scheduling, Tx, Verification,
     service::{Deployment, Listener, SERVICE_RULES, ServiceRecord, Settings, check_name},
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 /// The most instances of one service, with their children.
 const INSTANCES: usize = 256;
@@ -17,20 +20,20 @@ const INSTANCES: usize = 256;
 const CHECKS_PER_LIFETIME: u64 = 16;
 const LONGEST_PAUSE_MS: u64 = 60_000;
 
-impl ApiService {
-    pub(super) async fn run_service(
+impl Services {
+    pub(crate) async fn run_service(
         &self,
         name: String,
         order: ServiceOrder,
     ) -> Result<ServiceInfo, ApiError> {
         let ServiceOrder { program, instances, settings, needs } = order;
         check_name(&name).and(settings.check()).map_err(refused)?;
-        let components = self.services.check(program, &settings).await?;
-        self.home.require_rules(SERVICE_RULES).await?;
-        if self.home.cluster.read_local(|work| work.services_revision()).0 == 0 {
-            self.home.wait_for_members().await?;
+        let components = self.check(program, &settings).await?;
+        self.home().require_rules(SERVICE_RULES).await?;
+        if self.home().cluster.read_local(|work| work.services_revision()).0 == 0 {
+            self.home().wait_for_members().await?;
         }
-        self.services.replicate(program).await?;
+        self.replicate(program).await?;
         let order = self.order_service(program, &settings, needs).await?;
         let deployment = Deployment {
             order,
@@ -52,16 +55,16 @@ impl ApiService {
             }
             set_instances(record, instances.unwrap_or(record.wanted.max(1)))
         };
-        self.services.change_or_create(&name, change).await?;
-        self.services.describe(&name).await
+        self.change_or_create(&name, change).await?;
+        self.describe(&name).await
     }
 
-    pub(super) async fn change_service(
+    pub(crate) async fn change_service(
         &self,
         name: String,
         change: ServiceChange,
     ) -> Result<ServiceInfo, ApiError> {
-        let present = self.services.describe(&name).await?;
+        let present = self.describe(&name).await?;
         match change {
             ServiceChange::Update { program } => {
                 let ServiceInfo { settings, needs, wanted, .. } = present;
@@ -76,17 +79,14 @@ impl ApiService {
                 if instances > 0 {
                     self.renew_if_old(&name).await?;
                 }
-                self.services.change(&name, |record| set_instances(record, instances)).await?;
+                self.change(&name, |record| set_instances(record, instances)).await?;
             }
             ServiceChange::Publish { address, slot, tls } => {
-                let slot = present
-                    .slot(slot.as_deref())
-                    .ok_or_else(|| crate::services::no_slot(&present))?
-                    .name
-                    .clone();
+                let slot =
+                    present.slot(slot.as_deref()).ok_or_else(|| no_slot(&present))?.name.clone();
                 let listener = Listener { node: self.me(), address, slot, tls };
                 if !present.listeners.contains(&listener) {
-                    self.services.publish(&name, listener).await?;
+                    self.publish(&name, listener).await?;
                 }
             }
             ServiceChange::Unpublish {} => {
@@ -94,10 +94,10 @@ impl ApiService {
                     record.listeners.clear();
                     Ok(())
                 };
-                self.services.change(&name, clear).await?;
+                self.change(&name, clear).await?;
             }
         }
-        self.services.describe(&name).await
+        self.describe(&name).await
     }
 
     /// Signs an order, and waits until it is on the ledger.
@@ -107,16 +107,16 @@ impl ApiService {
         settings: &Settings,
         needs: NodeRequirements,
     ) -> Result<Signed<Job>, ApiError> {
-        let (owner, key) = self.owner_key()?;
-        let ledger = self.home.chain.ledger();
-        let issued = self.home.clock.now();
+        let (owner, key) = self.context.owner_key()?;
+        let ledger = self.home().chain.ledger();
+        let issued = self.home().clock.now();
         let job = Job {
             network: ledger.network(),
             home: self.me(),
             program,
             table: Cid::of_value(settings),
             tasks: 1,
-            engine: self.fingerprint,
+            engine: engine_fingerprint(),
             seed: Digest::default(),
             limits: Limits::default(),
             placement: Placement::Fast,
@@ -133,15 +133,15 @@ impl ApiService {
         let order = Signed::new(job, ledger.network(), &key);
         Job::check(&order, ledger.network()).map_err(refused)?;
         let tx = Tx::Order(Box::new(order.clone()));
-        self.submit_until_final(&tx, |ledger| ledger.order_height(&id).is_some()).await?;
+        self.context.submit_until_final(&tx, |ledger| ledger.order_height(&id).is_some()).await?;
         Ok(order)
     }
 
     /// Keeps the orders of running services from expiring, whenever this machine has the owner's key.
-    pub(crate) async fn renew_service_orders(self: Arc<Self>) -> anyhow::Result<()> {
+    pub(crate) async fn renew_service_orders(self) -> anyhow::Result<()> {
         loop {
-            let lifetime_ms = self.home.chain.ledger().params().job_lifetime_ms;
-            self.home
+            let lifetime_ms = self.home().chain.ledger().params().job_lifetime_ms;
+            self.home()
                 .clock
                 .pause((lifetime_ms / CHECKS_PER_LIFETIME).clamp(1, LONGEST_PAUSE_MS))
                 .await;
@@ -151,9 +151,10 @@ impl ApiService {
                     .map(|(name, _)| name.clone())
                     .collect::<Vec<_>>()
             };
-            let (names, _) = self.home.cluster.read_local(running);
+            let (names, _) = self.home().cluster.read_local(running);
             // A machine without the key leaves the orders to others. If none has it, the notices say so.
-            for name in names.iter().filter(|_| !matches!(self.data.owner_key(), Ok(None))) {
+            for name in names.iter().filter(|_| !matches!(self.context.data.owner_key(), Ok(None)))
+            {
                 if let Err(error) = self.renew_if_old(name).await {
                     tracing::warn!(service = name, %error, "the order of a service was not renewed");
                 }
@@ -163,14 +164,14 @@ impl ApiService {
 
     async fn renew_if_old(&self, name: &str) -> Result<(), ApiError> {
         let (found, _) = self
-            .home
+            .home()
             .cluster
             .read_local(|work| work.service(name).map(|(_, it)| it.current.clone()));
         let Some(Deployment { order: old, settings, .. }) = found else { return Ok(()) };
         let job = &old.payload;
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         let is_young =
-            self.home.clock.now().since_ms(job.issued) < job.expires.since_ms(job.issued) / 2;
+            self.home().clock.now().since_ms(job.issued) < job.expires.since_ms(job.issued) / 2;
         if is_young && ledger.check_present_key(&Job::submitter(&old), &old.by).is_ok() {
             return Ok(());
         }
@@ -181,12 +182,12 @@ impl ApiService {
             }
             Ok(())
         };
-        self.services.change(name, replace).await
+        self.change(name, replace).await
     }
 }
 
 fn set_instances(record: &mut ServiceRecord, instances: u16) -> Result<(), ApiError> {
-    let each = record.deployments().map(crate::services::tree_size).max().unwrap_or(1);
+    let each = record.deployments().map(tree_size).max().unwrap_or(1);
     if usize::from(instances) * each > INSTANCES {
         let message = format!(
             "a service has at most {INSTANCES} instances with their children; each of these can be {each}"

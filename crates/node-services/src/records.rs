@@ -1,8 +1,8 @@
 //! Reads and changes the records of services in the cluster's state.
 
-use super::Services;
-use crate::{api_service::internal, home::unavailable};
+use crate::Services;
 use api::{ApiError, Code};
+use node_core::errors::{internal, unavailable};
 use protocol::service::ServiceRecord;
 use work::{
     Input, Work,
@@ -12,7 +12,7 @@ use work::{
 /// How often a change is made anew because another one came first.
 const ATTEMPTS: usize = 32;
 
-pub(super) fn no_service(name: &str) -> ApiError {
+pub(crate) fn no_service(name: &str) -> ApiError {
     ApiError::new(
         Code::NotFound,
         format!("there is no service named {}", protocol::printable(name, 80)),
@@ -22,13 +22,13 @@ pub(super) fn no_service(name: &str) -> ApiError {
 
 impl Services {
     /// All records, with every change that any machine has acknowledged.
-    pub(super) async fn records(&self) -> Result<Vec<(String, ServiceRecord)>, ApiError> {
+    pub(crate) async fn records(&self) -> Result<Vec<(String, ServiceRecord)>, ApiError> {
         let all =
             |work: &Work| work.services().map(|(name, it)| (name.clone(), it.clone())).collect();
         self.home().cluster.read(all).await.map_err(unavailable)
     }
 
-    pub(super) async fn record(&self, name: &str) -> Result<ServiceRecord, ApiError> {
+    pub(crate) async fn record(&self, name: &str) -> Result<ServiceRecord, ApiError> {
         let found = self.home().cluster.read(|work| work.service(name).map(|(_, it)| it.clone()));
         found.await.map_err(unavailable)?.ok_or_else(|| no_service(name))
     }
@@ -73,7 +73,7 @@ impl Services {
     }
 
     /// Returns whether the record still had the revision `from`.
-    pub(super) async fn replace(
+    pub(crate) async fn replace(
         &self,
         name: &str,
         from: Option<u64>,

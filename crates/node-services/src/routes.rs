@@ -1,6 +1,6 @@
 //! Connects the owner's callers to a running instance.
 
-use super::{Services, no_slot};
+use crate::{Services, info::no_slot};
 use api::{ApiError, Code};
 use identity::PublicKey;
 use protocol::{
@@ -14,14 +14,14 @@ use std::{sync::atomic::Ordering, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// How long a caller waits while a service starts, or moves to another node.
-pub(super) const CONNECT_WAIT: Duration = Duration::from_secs(30);
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const CONNECT_WAIT: Duration = Duration::from_secs(30);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Services {
     /// An empty `slot` is `http`, or the first.
-    pub(crate) async fn connect(&self, name: &str, slot: &str) -> Result<Stream, ApiError> {
+    pub async fn connect(&self, name: &str, slot: &str) -> Result<Stream, ApiError> {
         let deadline = Instant::now() + CONNECT_WAIT;
-        let mut changes = self.home().changes.services.subscribe();
+        let mut changes = self.home().watch_services();
         loop {
             let running = self.running_instances(name);
             let turn = self.connections.fetch_add(1, Ordering::Relaxed);

@@ -1,10 +1,10 @@
 //! Takes the snapshots of instances over from their hosts, and keeps them safe.
 
-use super::{Services, refused};
-use crate::home::other_voters;
+use crate::Services;
 use anyhow::Context;
-use api::{ApiError, Code, request::RequestHandler};
+use api::{ApiError, Code, NodeApi, request::RequestHandler};
 use futures::{StreamExt, stream::FuturesUnordered};
+use node_core::{errors::refused, home::other_voters};
 use objects::Cid;
 use protocol::service::{InstancePath, SavedState, ServiceRecord, message::HostRequest};
 use snapshot::Node;
@@ -19,24 +19,24 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(1_800);
 
 /// What the leader has to do for the state of one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StateTask {
+pub(crate) enum StateTask {
     /// The host of this epoch has a snapshot that the cluster lacks.
     Accept(u64, SavedState),
     Spread(SavedState),
 }
 
 impl StateTask {
-    pub(super) fn is_spread(self) -> bool {
+    pub(crate) fn is_spread(self) -> bool {
         matches!(self, Self::Spread(_))
     }
 }
 
 /// Snapshots share their data only within a series.
-pub(super) fn series(service: u64, path: &InstancePath) -> String {
+pub(crate) fn series(service: u64, path: &InstancePath) -> String {
     format!("service {service} {path}")
 }
 
-pub(super) fn due_tasks(record: &ServiceRecord) -> Vec<(InstancePath, StateTask)> {
+pub(crate) fn due_tasks(record: &ServiceRecord) -> Vec<(InstancePath, StateTask)> {
     let current = &record.current;
     let mut tasks = Vec::new();
     for (path, instance) in
@@ -66,7 +66,7 @@ pub(super) fn due_tasks(record: &ServiceRecord) -> Vec<(InstancePath, StateTask)
 }
 
 impl Services {
-    pub(super) async fn run_state_task(
+    pub(crate) async fn run_state_task(
         &self,
         node: &Node,
         name: &str,
@@ -116,14 +116,10 @@ impl Services {
         let Some(state) = record.spread.get(path) else { return Ok(()) };
         let objects =
             snapshot::objects_only_in(node, &series(record.id, path), state.root, others).await;
-        self.parts.catalog.release(objects.map_err(refused)?).await
+        self.catalog.release(objects.map_err(refused)?).await
     }
 
-    pub(crate) async fn remove(
-        &self,
-        node: &impl RequestHandler,
-        name: String,
-    ) -> Result<(), ApiError> {
+    pub(crate) async fn remove(&self, node: &dyn NodeApi, name: String) -> Result<(), ApiError> {
         let record = self.record(&name).await?;
         self.change_or_create(&name, |record| {
             record.take().map(drop).ok_or_else(|| super::records::no_service(&name))
@@ -139,7 +135,7 @@ impl Services {
 
     /// Brings an object with all below it to this node, and to a majority of its cluster.
     pub(crate) async fn replicate(&self, root: Cid) -> Result<(), ApiError> {
-        (self.parts.fetch)(root)
+        (self.fetch)(root)
             .await
             .map_err(|reason| ApiError::new(Code::ObjectUnavailable, reason))?;
         let (others, votes) = other_voters(&self.home().cluster, self.me());

@@ -1,9 +1,9 @@
 //! Carries requests to hosts, and the bytes of connections.
 
-use super::{Services, lock, propagate_panic};
-use crate::stream_permits::{StreamLimits, StreamPermits};
+use crate::{Services, lock, propagate_panic};
 use anyhow::{Context, bail};
 use identity::{PublicKey, canonical};
+use node_core::stream_permits::{StreamLimits, StreamPermits};
 use protocol::{
     port::{Incoming, Protocol, Stream, StreamError, read_frame, write_frame},
     printable,
@@ -27,8 +27,8 @@ use tokio::{
 use tokio_util::compat::{FuturesAsyncReadCompatExt, TokioAsyncReadCompatExt};
 
 /// Connections have a protocol of their own, so that they keep no poll from renewing a lease.
-pub(super) const CONTROL: Protocol = Protocol("/polity/service/1");
-pub(super) const CONNECTION: Protocol = Protocol("/polity/service-connection/1");
+pub(crate) const CONTROL: Protocol = Protocol("/polity/service/1");
+pub(crate) const CONNECTION: Protocol = Protocol("/polity/service-connection/1");
 /// Callers decide how many streams a node opens, so no number of them is an offence. The network has a
 /// limit for each peer.
 const STREAM_LIMITS: StreamLimits =
@@ -44,14 +44,14 @@ const LINGER: Duration = Duration::from_secs(5);
 const COPY_BYTES: usize = 32 << 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Open connections at one address. Further ones wait.
-pub(super) const CONNECTIONS: usize = 200;
+pub(crate) const CONNECTIONS: usize = 200;
 
 /// A reply, with the connection if it is [`HostReply::Connected`].
-pub(super) type Answer = (HostReply, Option<Stream>);
+pub(crate) type Answer = (HostReply, Option<Stream>);
 
 /// The permits for streams to each peer, by their number.
 #[derive(Default)]
-pub(super) struct OutgoingStreams(Mutex<BTreeMap<(PublicKey, usize), Weak<Semaphore>>>);
+pub(crate) struct OutgoingStreams(Mutex<BTreeMap<(PublicKey, usize), Weak<Semaphore>>>);
 
 /// A connection that holds a permit until it is dropped.
 struct Counted {
@@ -59,7 +59,7 @@ struct Counted {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-pub(super) fn counted(stream: Stream, permit: Option<OwnedSemaphorePermit>) -> Stream {
+pub(crate) fn counted(stream: Stream, permit: Option<OwnedSemaphorePermit>) -> Stream {
     Box::new(Counted { stream, _permit: permit })
 }
 
@@ -114,7 +114,7 @@ impl futures::AsyncWrite for Counted {
 impl Services {
     /// # Errors
     /// Also if the host refuses.
-    pub(super) async fn ask(
+    pub(crate) async fn ask(
         &self,
         node: PublicKey,
         request: HostRequest,
@@ -142,7 +142,7 @@ impl Services {
     }
 
     /// Sends a request for a connection, and returns that.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         &self,
         node: PublicKey,
         request: HostRequest,
@@ -151,7 +151,7 @@ impl Services {
         answer.context("the node did not answer in time")??.1.context("the node broke the protocol")
     }
 
-    pub(super) fn serve(
+    pub(crate) fn serve(
         self,
         protocol: Protocol,
     ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
@@ -189,12 +189,12 @@ impl Services {
     }
 }
 
-pub(super) fn as_stream(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Stream {
+pub(crate) fn as_stream(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Stream {
     Box::new(io.compat())
 }
 
 /// Copies bytes both ways until the server has ended, and the caller has, or has had its time for that.
-pub(super) async fn carry(caller: Stream, server: Stream) -> anyhow::Result<()> {
+pub(crate) async fn carry(caller: Stream, server: Stream) -> anyhow::Result<()> {
     let (from_caller, to_caller) = tokio::io::split(caller.compat());
     let (from_server, to_server) = tokio::io::split(server.compat());
     let mut request = pin!(copy_and_close(from_caller, to_server));
@@ -222,7 +222,7 @@ async fn copy_and_close(
 }
 
 /// Serves each connection in a task of its own, until this is dropped.
-pub(super) async fn accept_all<F>(listener: TcpListener, serve: impl Fn(TcpStream) -> F)
+pub(crate) async fn accept_all<F>(listener: TcpListener, serve: impl Fn(TcpStream) -> F)
 where
     F: Future<Output = anyhow::Result<()>> + Send + 'static,
 {

@@ -4,7 +4,7 @@
 //! The new log is written beside the old one and takes its place in one step of the file system. A
 //! process that is killed on the way therefore leaves one or the other. The old log is kept.
 
-use crate::{chain::Chain, clock::SystemClock, config::Config};
+use crate::config::Config;
 use anyhow::{Context, bail, ensure};
 use api::backup::{self, Backup};
 use client::{
@@ -14,6 +14,7 @@ use client::{
 use cluster::{ClusterId, ClusterSnapshot, OfflineState};
 use disk::{Disk, RealDisk};
 use identity::PublicKey;
+use node_core::{chain::Chain, clock::SystemClock};
 use protocol::{
     Genesis, Time,
     port::{Clock, Log},
@@ -164,7 +165,7 @@ impl StoppedNode {
     /// Refuses a backup that a node of another owner made.
     async fn check_owner(&self, by: PublicKey) -> anyhow::Result<()> {
         let log: Arc<dyn Log> = Arc::new(Journal::open(self.root.join("chain"))?);
-        let keep_all = crate::chain::Config { archive: Some(true), ..Default::default() };
+        let keep_all = node_core::chain::Config { archive: Some(true), ..Default::default() };
         let chain = Chain::open(self.genesis.clone(), log, &keep_all).await?;
         let ledger = chain.ledger();
         let owner = |node: &PublicKey| ledger.roster().node(node).map(|record| record.owner);

@@ -1,9 +1,9 @@
 //! Makes and compiles interpreters for `polity install`. Progress is in thousandths.
 
-use crate::engine_settings::with_packaged_programs;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use execution::{Config, with_progress};
+use node_core::engine_settings::with_packaged_programs;
 use objects::Cid;
 use std::{fs, io, path::Path};
 

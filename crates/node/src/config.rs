@@ -3,11 +3,12 @@
 //! No setting changes what nodes must agree on: that comes from the genesis.
 
 use crate::{
-    chain, fleet, home, maintenance,
+    maintenance,
     misbehave::{self, Misbehaviour},
 };
 use anyhow::{Context, anyhow, bail};
 use client::text_file;
+use node_core::{chain, home};
 use protocol::{Distinct, Genesis};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::Path};
@@ -56,17 +57,17 @@ pub struct Config {
     /// The exchange of objects with other nodes.
     pub exchange: storage::exchange::Config,
     /// Exchange with peers of IPFS.
-    pub ipfs: crate::ipfs::Config,
+    pub ipfs: node_core::ipfs::Config,
     /// The engine that runs programs.
     pub execution: execution::Config,
     /// Whose services this node runs, and what they may reach.
-    pub(crate) services: crate::services::Config,
+    pub(crate) services: node_services::Config,
     /// How it runs boxes.
     pub boxes: containers::Config,
     /// Commands to this node and its edge devices.
-    pub(crate) fleet: fleet::Config,
+    pub(crate) fleet: node_fleet::Config,
     /// Names for content.
-    pub catalog: ::catalog::Config,
+    pub catalog: catalog::Config,
     /// The local API.
     pub gateway: gateway::Config,
 }
@@ -89,12 +90,12 @@ impl Default for Config {
             maintenance: maintenance::Config::default(),
             durability: storage::erasure::Config::default(),
             exchange: storage::exchange::Config::default(),
-            ipfs: crate::ipfs::Config::default(),
+            ipfs: node_core::ipfs::Config::default(),
             execution: execution::Config::default(),
-            services: crate::services::Config::default(),
+            services: node_services::Config::default(),
             boxes: containers::Config::default(),
-            fleet: fleet::Config::default(),
-            catalog: ::catalog::Config::default(),
+            fleet: node_fleet::Config::default(),
+            catalog: catalog::Config::default(),
             gateway: gateway::Config::default(),
         }
     }
@@ -125,7 +126,7 @@ impl Config {
         self.storage.check()?;
         self.execution.check()?;
         native::AccessRules::new(&self.fleet.access, data_dir)?;
-        self.fleet.mqtt.iter().try_for_each(fleet::edge::Config::check)?;
+        self.fleet.mqtt.iter().try_for_each(node_fleet::EdgeConfig::check)?;
         if !self.gateway.addr.ip().is_loopback() {
             bail!(gateway::Error::NotLoopback(self.gateway.addr));
         }

@@ -4,14 +4,14 @@
 //! Each has its own key and signs its own statements, and every replica of each one really runs.
 //! They share engine, store and chain, and they use no network between each other.
 
-use crate::{
-    chain::{Chain, Submit},
-    join,
-};
 use anyhow::Context;
 use client::data::DataDir;
 use futures::{FutureExt, StreamExt, future, stream};
 use identity::{PublicKey, SecretKey};
+use node_core::{
+    chain::{Chain, Submit},
+    join,
+};
 use protocol::port::{
     Answer, Clock, Events, Incoming, Offence, PeerEvent, Protocol, Stream, StreamError, Streams,
 };
@@ -38,7 +38,8 @@ pub(crate) fn keys(data: &DataDir, executors: u8) -> anyhow::Result<Vec<SecretKe
 pub(crate) async fn admit(
     keys: &[SecretKey],
     owner: Option<&SecretKey>,
-    (chain, clock): (&Chain, &dyn Clock),
+    chain: &Chain,
+    clock: &dyn Clock,
     streams: &Arc<dyn Streams>,
     submit: &Submit,
 ) -> anyhow::Result<()> {
@@ -70,7 +71,7 @@ pub(crate) async fn admit(
 }
 
 /// The network as the home sees it: executors of this process are peers that are always connected.
-/// Messages to them go through [`crate::messenger::Messenger`].
+/// Messages to them go through [`node_core::messenger::Messenger`].
 pub(crate) struct LoopbackStreams {
     pub(crate) network: Arc<dyn Streams>,
     pub(crate) executors: Vec<PublicKey>,

@@ -1,9 +1,9 @@
 //! Stops a background node that has had no jobs and no requests for a while.
 
-use crate::{chain::Chain, fleet::has_ended};
 use client::data::DataDir;
 use cluster::Cluster;
-use std::{net::SocketAddr, time::Duration};
+use node_core::Capability;
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 use work::Work;
 
@@ -16,8 +16,8 @@ const GRACE: Duration = Duration::from_millis(250);
 pub(crate) struct IdleMonitor {
     pub(crate) data: DataDir,
     pub(crate) addr: SocketAddr,
-    pub(crate) chain: Chain,
     pub(crate) cluster: Cluster<Work>,
+    pub(crate) capabilities: Arc<[Arc<dyn Capability>]>,
     /// Open connections to the API.
     pub(crate) connections: watch::Receiver<usize>,
 }
@@ -45,21 +45,19 @@ impl IdleMonitor {
         }
     }
 
-    /// Whether the node got a request since the last check, or has a job, a command, a running flow
-    /// or service, or a schedule.
+    /// Whether the node got a request since the last check, or has a job or a busy capability.
     async fn was_used(&mut self) -> anyhow::Result<bool> {
         let connected = self.connections.has_changed()? || *self.connections.borrow() > 0;
         self.connections.borrow_and_update();
-        let has_work = |work: &Work| {
-            work.jobs().next().is_some()
-                || work.services().any(|(_, it)| it.is_active())
-                || work.flows().any(|(_, flow)| flow.is_active())
-        };
-        let ledger = self.chain.ledger();
-        let mut commands = ledger.commands();
-        let has_command = commands.any(|it| it.rollout.halt.is_none() && !has_ended(it, &ledger));
-        let has_schedule = snapshot::schedule::exists(&self.data);
-        Ok(connected || has_command || has_schedule || self.cluster.read(has_work).await?)
+        if connected || self.cluster.read(|work| work.jobs().next().is_some()).await? {
+            return Ok(true);
+        }
+        for capability in self.capabilities.iter() {
+            if capability.is_busy().await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Removes the address of the API from the data directory. If a client connects nevertheless,

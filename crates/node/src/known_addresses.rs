@@ -1,9 +1,9 @@
 //! Remembers where other nodes were, so that this one finds them again after a restart, also if the
 //! founders and the inviter are gone.
 
-use crate::chain::Chain;
 use client::whole_file::{read_bounded, replace};
 use network::{KnownAddresses, Network};
+use node_core::chain::Chain;
 use protocol::port::Streams;
 use std::{
     collections::BTreeSet,

@@ -1,14 +1,14 @@
 //! Runs tasks on this machine without a node or a network.
 
-use crate::{
-    engine_settings::{engine_fingerprint, with_packaged_programs},
-    worker::describe,
-};
 use anyhow::bail;
 use client::verify::RerunOrder;
 use execution::{Engine, GuestInterface, RunResult};
 use futures::StreamExt;
 use identity::Digest;
+use node_core::{
+    engine_settings::{engine_fingerprint, with_packaged_programs},
+    worker::describe,
+};
 use protocol::{
     Outcome,
     port::{Preparation, Runtime},

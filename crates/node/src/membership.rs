@@ -1,9 +1,10 @@
 //! Starts this node as a member of its owner's cluster, and hands leadership over before the node
 //! stops.
 
-use crate::{chain::Chain, startup::StartupContext};
+use crate::startup::StartupContext;
 use anyhow::Context;
 use cluster::{Cluster, Leading};
+use node_core::chain::Chain;
 use protocol::{
     InvitationKind,
     port::{Log, Streams},

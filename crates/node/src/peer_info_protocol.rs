@@ -1,16 +1,16 @@
 //! Nodes ask each other for information about themselves: version, engine, height and clock, which
 //! help people to find faults, and the measured performance, by which homes choose workers.
 
-use crate::{
+use api::PeerStatusInfo;
+use futures::{StreamExt, stream};
+use identity::{Digest, PublicKey, canonical};
+use node_core::{
     chain::Chain,
     measure::OwnProfiles,
     peer_info_cache::{CachedPeerInfo, PeerInfoCache},
     rules_upgrade::{RulesAnswer, RulesUpgrade},
     stream_permits::{StreamLimits, StreamPermits},
 };
-use api::PeerStatusInfo;
-use futures::{StreamExt, stream};
-use identity::{Digest, PublicKey, canonical};
 use protocol::{
     PeerInfo, PeerReport, PeerStatus, Profile, RULES, Time, limits,
     port::{
@@ -38,7 +38,7 @@ const REFRESH_MS: u64 = 60_000;
 /// started.
 const FIRST_RETRY_MS: u64 = 500;
 
-/// Answers the requests of peers and collects their answers. A cheap copy.
+/// Answers the requests of peers and collects their answers. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct PeerInfoProtocol {
     pub(crate) me: PublicKey,
@@ -288,7 +288,7 @@ mod tests {
         let founder = Signed::new(founder, NetworkId::FOUNDING, &key(1));
         let genesis =
             Genesis::found("about".into(), Time(1), vec![founder], 1, Params::default()).unwrap();
-        let chain = Chain::in_memory(genesis).await;
+        let chain = crate::test_chain::in_memory(genesis).await;
         let speed = Some(Speed { mflops: 5, memory_mib_s: 6, disk_mib_s: 7, fuel_ms: 8 });
         let profile = Profile { cores: u16::from(n), speed, ..Profile::default() };
         let clock = Arc::new(FixedClock(Time(clock)));

@@ -1,17 +1,16 @@
 //! Reads the data directory, settings, keys and genesis of a node before anything starts.
 
-use crate::{
-    clock::{SteadyClock, SystemClock},
-    config::Config,
-    executors,
-    join::JoinError,
-};
+use crate::{config::Config, executors};
 use anyhow::{Context, bail};
 use client::{
     data::DataDir,
     node::{NodeOptions, NodePlan},
 };
 use identity::SecretKey;
+use node_core::{
+    clock::{SteadyClock, SystemClock},
+    join::JoinError,
+};
 use protocol::{Genesis, Time, port::Clock};
 use std::sync::Arc;
 

@@ -1,10 +1,10 @@
 //! Decides whether this validator may vote: the same key must never vote from two journals.
 
-use crate::chain::{Chain, catch_up};
 use anyhow::{Context, bail};
 use disk::{Disk, RealDisk};
 use futures::StreamExt;
 use identity::PublicKey;
+use node_core::chain::{Chain, catch_up};
 use protocol::{Certificate, Height, port::Streams};
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 use tokio::time::MissedTickBehavior;
@@ -140,8 +140,8 @@ async fn has_trace(chain: &Chain, me: PublicKey) -> anyhow::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::{Submit, serve};
     use identity::{NetworkId, SecretKey, Signed};
+    use node_core::chain::{Submit, serve};
     use protocol::{Founder, Genesis, Params, Time, port::Protocol};
     use sim::streams::Mesh;
 
@@ -159,7 +159,7 @@ mod tests {
         let founders = vec![founder(1), founder(2)];
         let genesis =
             Genesis::found("vote".into(), Time(1), founders, 2, Params::default()).unwrap();
-        Chain::in_memory(genesis).await
+        crate::test_chain::in_memory(genesis).await
     }
 
     #[tokio::test]

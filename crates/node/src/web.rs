@@ -1,6 +1,6 @@
 //! Starts the server of `polity web`, for a real node or a simulated network.
 
-use crate::{Config, certificates, clock::SystemClock, simulate};
+use crate::{Config, simulate};
 use anyhow::anyhow;
 use api::client::Connect;
 use client::{
@@ -12,6 +12,7 @@ use gateway::{
     ServerHandle, TlsConfig,
     web::{Sessions, Upstream, View},
 };
+use node_core::{certificates, clock::SystemClock};
 use protocol::port::{Answer, Stream};
 use rustls::ServerConfig;
 use std::{io, net::SocketAddr, sync::Arc};

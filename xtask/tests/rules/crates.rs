@@ -17,12 +17,16 @@ pub(crate) enum Layer {
     Adapters,
     /// Translation between users and the API.
     Interfaces,
+    /// The parts of a node that every capability uses.
+    Core,
+    /// The node's side of one product each.
+    Capabilities,
     Node,
     Xtask,
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 24] = [
+pub(crate) const CRATES: [(&str, Layer); 29] = [
     ("disk", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
@@ -45,6 +49,11 @@ pub(crate) const CRATES: [(&str, Layer); 24] = [
     ("client", Layer::Interfaces),
     ("snapshot", Layer::Interfaces),
     ("cli", Layer::Interfaces),
+    ("node-core", Layer::Core),
+    ("node-catalog", Layer::Capabilities),
+    ("node-fleet", Layer::Capabilities),
+    ("node-flows", Layer::Capabilities),
+    ("node-services", Layer::Capabilities),
     ("polity", Layer::Node),
     ("xtask", Layer::Xtask),
 ];

@@ -1,5 +1,6 @@
-//! Which crate may depend on which: values ← state machines ← adapters ← node, and interfaces use
-//! values only. `sim`, adapters and interfaces may also use the base crate `disk`.
+//! Which crate may depend on which: values ← state machines ← adapters ← core ← capabilities ← node,
+//! and interfaces use values only.
+//! `sim`, adapters and interfaces may also use the base crate `disk`.
 
 use crate::{
     assert_rule,
@@ -28,6 +29,13 @@ fn may_depend(from: &str, to: &str) -> bool {
         Layer::Adapters => {
             other == Layer::Values || (other == Layer::StateMachines && from == "cluster")
         }
+        Layer::Core | Layer::Capabilities => match other {
+            // Services write names.
+            Layer::Capabilities => (from, to) == ("node-services", "node-catalog"),
+            Layer::Core => own == Layer::Capabilities,
+            Layer::Simulation | Layer::Node | Layer::Xtask => false,
+            _ => to != "cli",
+        },
         // The program shows a simulated network, too.
         Layer::Node => !matches!(other, Layer::Node | Layer::Xtask),
         Layer::Xtask => false,
@@ -42,6 +50,7 @@ fn tests_may_depend(from: &str, to: &str) -> bool {
         _ if other == Layer::Xtask => false,
         Layer::Node => true,
         _ if other == Layer::Simulation => true,
+        Layer::Core | Layer::Capabilities => may_depend(from, to),
         Layer::Interfaces => matches!(other, Layer::Base | Layer::Values | Layer::Interfaces),
         _ => position(to) < position(from) || other == own,
     }
@@ -65,8 +74,8 @@ fn crates_depend_only_on_lower_layers() {
         }
     }
     assert_rule(
-        "values <- state machines <- adapters <- node; interfaces use values only; crates of one \
-         layer do not use each other.\nMove the shared type down to `protocol`, or let `node` pass \
+        "values <- state machines <- adapters <- core <- capabilities <- node; interfaces use values \
+         only; crates of one layer do not use each other.\nMove the shared type down to `protocol`, or let `node` pass \
          the data between the two crates:",
         violations,
     );
@@ -101,6 +110,10 @@ fn the_rule_allows_the_dependencies_of_the_architecture_and_no_others() {
         ("storage", "disk"),
         ("cli", "disk"),
         ("cli", "client"),
+        ("node-flows", "node-core"),
+        ("node-fleet", "dataflow"),
+        ("node-services", "node-catalog"),
+        ("polity", "node-flows"),
     ] {
         assert!(may_depend(from, to), "{from} -> {to}");
     }
@@ -120,6 +133,12 @@ fn the_rule_allows_the_dependencies_of_the_architecture_and_no_others() {
         ("protocol", "disk"),
         ("work", "disk"),
         ("disk", "protocol"),
+        ("node-core", "node-catalog"),
+        ("node-flows", "node-fleet"),
+        ("node-catalog", "node-services"),
+        ("node-flows", "polity"),
+        ("node-fleet", "cli"),
+        ("storage", "node-core"),
     ] {
         assert!(!may_depend(from, to), "{from} -> {to}");
     }

@@ -20,15 +20,27 @@ const OWNERS: [(&str, &[&str]); 19] = [
     ("tokio-postgres", &["dataflow"]),
     ("landlock", &["native"]),
     ("axum", &["gateway"]),
-    // The node serves HTTP to boxes, and the client speaks it to services.
-    ("hyper", &["gateway", "client", "polity"]),
+    // Services serve HTTP to boxes, and the client speaks it to services.
+    ("hyper", &["gateway", "client", "node-services"]),
     ("tonic", &["gateway"]),
     ("clap", &["cli"]),
     ("indicatif", &["cli"]),
     ("ratatui", &["cli"]),
     ("ed25519-", &["identity"]),
     // Library crates return their own error enum. Untyped errors are for programs that print them.
-    ("anyhow", &["cli", "polity", "xtask"]),
+    (
+        "anyhow",
+        &[
+            "cli",
+            "node-core",
+            "node-catalog",
+            "node-fleet",
+            "node-flows",
+            "node-services",
+            "polity",
+            "xtask",
+        ],
+    ),
 ];
 
 /// Libraries that value crates and state machines must not use: clocks, randomness, async runtimes,

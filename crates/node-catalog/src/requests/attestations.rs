@@ -3,19 +3,21 @@
 //! The ledger knows a request for an hour, and the entry `.attested/ID` of the catalog for ever. That
 //! entry comes last, so a client that got no answer can repeat its request.
 
-use super::{ApiService, names::metadata_text};
-use crate::catalog::PendingWrite;
-use ::catalog::EntryKey;
+use super::names::metadata_text;
+use crate::{CatalogService, PendingWrite};
 use api::{
     ApiError, AttestedRequest, Code, JobOrder, Metadata,
     request::{
-        Caller, Request, Scope,
+        Caller, Request, Scope, call,
         list::{Attest, OrderJob},
     },
 };
+use catalog::EntryKey;
 use data_encoding::{BASE64, HEXLOWER_PERMISSIVE};
+use futures::FutureExt;
 use identity::{Digest, Signed};
 use ledger::{Attested, Ledger};
+use node_core::{Call, RoutesTo, errors::internal};
 use protocol::{
     Tx,
     catalog::{Attestation, AttestationType, CATALOG_RULES, Entry, EntryType},
@@ -30,17 +32,21 @@ enum Action {
     Order(Box<JobOrder>),
 }
 
-impl ApiService {
+pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogService>) {
+    routes.on(|catalog, request: Attest, call| catalog.attest(call, request).boxed());
+}
+
+impl CatalogService {
     pub(super) async fn attest(
         &self,
-        caller: Caller,
+        Call { caller, node }: Call<'_>,
         request: Attest,
     ) -> Result<AttestedRequest, ApiError> {
         let (attestation, signer) = self.check_signature(&request)?;
-        let id = attestation.request_id(self.home.chain.network());
+        let id = attestation.request_id(self.home().chain.network());
         let name = format!(".attested/{id}").parse().expect("a digest has only letters and digits");
-        let marker = EntryKey { owner: self.catalog.owner()?, name, version: None };
-        if let Some(done) = self.catalog.lock().entry(&marker).and_then(|it| it.decode().entry) {
+        let marker = EntryKey { owner: self.owner()?, name, version: None };
+        if let Some(done) = self.lock().entry(&marker).and_then(|it| it.decode().entry) {
             return Err(ApiError::new(
                 Code::Duplicate,
                 format!("this request was carried out before: {}", done.metadata),
@@ -48,10 +54,12 @@ impl ApiService {
             .next("to do it again, add a field \"nonce\" with a new value to the payload"));
         }
         let action = self.action_of(&caller, request, id)?;
-        self.home.require_rules(CATALOG_RULES).await?;
+        self.home().require_rules(CATALOG_RULES).await?;
         // The ledger must not show a job that the node has refused.
         let job = match &action {
-            Action::Order(order) => Some(self.order_job((**order).clone()).await?.job),
+            Action::Order(order) => {
+                Some(call(node, OrderJob { order: (**order).clone() }).await?.job)
+            }
             Action::Create(..) | Action::Delete(_) => None,
         };
         let Attested { tx, height, .. } = self.make_final(attestation, id).await?;
@@ -66,10 +74,10 @@ impl ApiService {
             Action::Order(_) => None,
         };
         if let Some(change) = change {
-            self.write_name(PendingWrite { holder: caller.holder(), ..change }).await?;
+            self.write_name(node, PendingWrite { holder: caller.holder(), ..change }).await?;
         }
         let entry = Entry { metadata: place.to_string(), ..Entry::default() };
-        self.write_name(PendingWrite::new(marker, Some(entry))).await?;
+        self.write_name(node, PendingWrite::new(marker, Some(entry))).await?;
         Ok(AttestedRequest { tx, height, key: signer, job })
     }
 
@@ -90,13 +98,13 @@ impl ApiService {
             Some(digits) => HEXLOWER_PERMISSIVE.decode(digits.as_bytes()),
             None => BASE64.decode(request.signature.as_bytes()),
         };
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         let attestation = Attestation {
             request_type: request.request_type,
             payload,
             key: Default::default(),
             signature: signature.as_ref().cloned().unwrap_or_default().into(),
-            issued: ledger.next_time(self.home.clock.now()),
+            issued: ledger.next_time(self.home().clock.now()),
         };
         let text = attestation.signed_text(ledger.network());
         let mut signers = self.signers()?.into_iter();
@@ -129,14 +137,13 @@ impl ApiService {
             return Err(malformed(format!("it needs the text \"{id_field}\"")));
         };
         let key = self.writable_key(caller, &name)?;
-        let present = self.catalog.lock().entry(&key).and_then(|it| it.decode().entry);
+        let present = self.lock().entry(&key).and_then(|it| it.decode().entry);
         if let Some(other) = present.as_ref().filter(|it| it.entry_type != entry_type) {
             let message = format!("{name} is an entry of the type {}", other.entry_type);
             return Err(ApiError::new(Code::Duplicate, message));
         }
         if request.request_type == AttestationType::SnapshotDelete {
-            let is_repeated =
-                self.home.chain.ledger().attested(&self.catalog.owner()?, &id).is_some();
+            let is_repeated = self.home().chain.ledger().attested(&self.owner()?, &id).is_some();
             return match present.is_some() || is_repeated {
                 true => Ok(Action::Delete(key)),
                 false => Err(ApiError::new(Code::NotFound, format!("there is no snapshot {name}"))),
@@ -148,7 +155,7 @@ impl ApiService {
         let mut largest = metadata.clone();
         largest.insert("transaction".into(), json!({ "tx_hash": id, "block_height": u64::MAX }));
         let entry = self.extended_entry(&key, entry_type, largest);
-        self.catalog.check(PendingWrite {
+        self.check(PendingWrite {
             holder: caller.holder(),
             ..PendingWrite::new(key.clone(), Some(entry))
         })?;
@@ -157,20 +164,19 @@ impl ApiService {
 
     /// The present entry of a key with further metadata, or a new one.
     fn extended_entry(&self, key: &EntryKey, entry_type: EntryType, more: Metadata) -> Entry {
-        let present =
-            self.catalog.lock().entry(key).and_then(|it| it.decode().entry).unwrap_or_default();
+        let present = self.lock().entry(key).and_then(|it| it.decode().entry).unwrap_or_default();
         let mut metadata: Metadata = serde_json::from_str(&present.metadata).unwrap_or_default();
         metadata.extend(more);
         Entry { entry_type, metadata: metadata_text(metadata), ..present }
     }
 
     async fn make_final(&self, attestation: Attestation, id: Digest) -> Result<Attested, ApiError> {
-        let owner = self.catalog.owner()?;
-        let chain = &self.home.chain;
-        let tx = Tx::Attest(Box::new(Signed::new(attestation, chain.network(), &self.home.key)));
+        let owner = self.owner()?;
+        let chain = &self.home().chain;
+        let tx = Tx::Attest(Box::new(Signed::new(attestation, chain.network(), &self.home().key)));
         let find = |ledger: &Ledger| ledger.attested(&owner, &id);
-        self.submit_until_final(&tx, |ledger| find(ledger).is_some()).await?;
-        find(&chain.ledger()).ok_or_else(|| super::internal("the request has left the ledger"))
+        self.context.submit_until_final(&tx, |ledger| find(ledger).is_some()).await?;
+        find(&chain.ledger()).ok_or_else(|| internal("the request has left the ledger"))
     }
 }
 

@@ -1,33 +1,49 @@
 //! The requests about names and the records of the catalog.
 
-use super::{ApiService, maintenance::incomplete};
-use crate::{
-    catalog::{NameResolver, PendingWrite, refused},
-    maintenance::FetchOptions,
-};
-use ::catalog::{CheckedRecord, EntryKey, Query, Refusal};
+use crate::{CatalogService, NameResolver, PendingWrite, refused};
 use api::{
-    ApiError, Code, EntryInfo, Metadata, NameInfo, NamePage, RecordPage, SignedRecord, path,
+    ApiError, Code, EntryInfo, Metadata, NameInfo, NamePage, NodeApi, RecordPage, SignedRecord,
+    path,
     request::{
         Caller, Scope,
-        list::{GetName, ListRecords, SearchNames, SetName},
+        list::{
+            CheckName, GetCatalog, GetName, ListRecords, MergeRecord, RemoveName, SearchNames,
+            SetName, SyncCatalog,
+        },
     },
 };
+use catalog::{CheckedRecord, EntryKey, Query, Refusal};
 use data_encoding::BASE64;
+use futures::FutureExt;
+use node_core::{Call, RoutesTo, errors::incomplete, fetch::FetchOptions};
 use protocol::catalog::{CATALOG_RULES, Entry, EntryType};
 
-const USUAL_PAGE: usize = 100;
+const DEFAULT_PAGE: usize = 100;
 /// The longest name with its owner, its version and a path below it.
 const TEXT_BYTES: usize = 4_096;
 
-impl ApiService {
+pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogService>) {
+    routes.on(|catalog, request: SetName, call| catalog.set_name(call, request).boxed());
+    routes.on(|catalog, RemoveName { name }, call| catalog.remove_name(call, name).boxed());
+    routes.on(|catalog, CheckName { name }, call| catalog.check_name(call.caller, name).boxed());
+    routes.on_sync(|catalog, request: GetName, _| catalog.find_name(&request));
+    routes.on_sync(|catalog, request: SearchNames, _| catalog.search_names(request));
+    routes.on_sync(|catalog, request: ListRecords, _| catalog.list_records(request));
+    routes.on(|catalog, MergeRecord { record }, _| catalog.merge_record(record).boxed());
+    routes.on_sync(|catalog, GetCatalog {}, _| Ok(catalog.status()));
+    routes.on(|catalog, SyncCatalog {}, _| {
+        catalog.reconcile_with_all().map(|_| Ok(catalog.status())).boxed()
+    });
+}
+
+impl CatalogService {
     pub(super) fn with_resolver<T>(
         &self,
         read: impl FnOnce(&NameResolver<'_>) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
-        let me = self.catalog.owner()?;
-        let ledger = self.home.chain.ledger();
-        read(&NameResolver { me, ledger: &ledger, catalog: &self.catalog.lock() })
+        let me = self.owner()?;
+        let ledger = self.home().chain.ledger();
+        read(&NameResolver { me, ledger: &ledger, catalog: &self.lock() })
     }
 
     /// The key of a name, if the caller may write it.
@@ -39,25 +55,33 @@ impl ApiService {
             return Err(ApiError::new(Code::Malformed, message));
         }
         // The grants in this node's directory are for its owner, and not for that owner's guests.
-        match key.owner == self.catalog.owner()? {
+        match key.owner == self.owner()? {
             true => caller.check_write(&key.name)?,
             false => caller.check(Scope::Submit)?,
         }
         Ok(key)
     }
 
-    pub(super) async fn write_name(&self, change: PendingWrite) -> Result<EntryInfo, ApiError> {
-        self.home.require_rules(CATALOG_RULES).await?;
-        let before = self.catalog.lock().entry(&change.key).cloned();
-        let record = self.catalog.write(change).await?;
+    pub(super) async fn write_name(
+        &self,
+        node: &dyn NodeApi,
+        change: PendingWrite,
+    ) -> Result<EntryInfo, ApiError> {
+        self.home().require_rules(CATALOG_RULES).await?;
+        let before = self.lock().entry(&change.key).cloned();
+        let record = self.write(change).await?;
         if let Some(before) = before {
-            self.release_segments(&before).await?;
+            self.release_segments(node, &before).await?;
         }
         self.with_resolver(|resolver| Ok(resolver.describe(&record)))
     }
 
     /// Lets other nodes drop the shards that only a snapshot needed which is gone now.
-    async fn release_segments(&self, gone: &CheckedRecord) -> Result<(), ApiError> {
+    async fn release_segments(
+        &self,
+        node: &dyn NodeApi,
+        gone: &CheckedRecord,
+    ) -> Result<(), ApiError> {
         let found = self.with_resolver(|resolver| {
             let protected_root =
                 |record: &CheckedRecord| snapshot::protected_root(&resolver.describe(record));
@@ -71,8 +95,8 @@ impl ApiService {
         })?;
         let Some((root, others)) = found else { return Ok(()) };
         let name = EntryKey { version: None, ..(*gone.key).clone() }.to_string();
-        match snapshot::objects_only_in(self, &name, root, others).await {
-            Ok(objects) => self.catalog.release(objects).await,
+        match snapshot::objects_only_in(node, &name, root, others).await {
+            Ok(objects) => self.release(objects).await,
             // A snapshot whose content is lost can be deleted nevertheless.
             Err(error) => {
                 tracing::warn!(%root, %error, "the shards of a deleted snapshot stay on other nodes");
@@ -83,24 +107,24 @@ impl ApiService {
 
     pub(super) async fn set_name(
         &self,
-        caller: Caller,
+        Call { caller, node }: Call<'_>,
         request: SetName,
     ) -> Result<EntryInfo, ApiError> {
         let SetName { name, entry_type, cid, tags, metadata, only_if_absent, fetch } = request;
         let key = self.writable_key(&caller, &name)?;
         self.check_hides_no_snapshots(&key)?;
         if let Some(root) = cid.filter(|_| fetch) {
-            let options = FetchOptions { below: true, first: &[] };
-            let fetched = self.maintenance.fetch(root, options, |_, _| {}).await;
+            let fetched = self.context.objects.fetch(root, FetchOptions::WHOLE, |_, _| {}).await;
             fetched.map_err(|gone| incomplete("the name is not set, content is missing", gone))?;
         }
         let entry = Some(Entry { entry_type, cid, tags, metadata: metadata_text(metadata) });
-        self.write_name(PendingWrite { key, entry, holder: caller.holder(), only_if_absent }).await
+        self.write_name(node, PendingWrite { key, entry, holder: caller.holder(), only_if_absent })
+            .await
     }
 
     /// An entry without a version goes before all versions of its name.
     pub(super) fn check_hides_no_snapshots(&self, key: &EntryKey) -> Result<(), ApiError> {
-        let catalog = self.catalog.lock();
+        let catalog = self.lock();
         let latest =
             catalog.versions(key.owner, &key.name).pop().filter(|it| it.key.version.is_some());
         let latest = latest.and_then(|record| record.decode().entry);
@@ -117,14 +141,14 @@ impl ApiService {
         name: String,
     ) -> Result<String, ApiError> {
         let key = self.writable_key(&caller, &name)?;
-        self.home.require_rules(CATALOG_RULES).await?;
-        self.catalog.check(PendingWrite::new(key.clone(), Some(Entry::default())))?;
+        self.home().require_rules(CATALOG_RULES).await?;
+        self.check(PendingWrite::new(key.clone(), Some(Entry::default())))?;
         Ok(key.to_string())
     }
 
     pub(super) async fn remove_name(
         &self,
-        caller: Caller,
+        Call { caller, node }: Call<'_>,
         name: String,
     ) -> Result<EntryInfo, ApiError> {
         let key = self.writable_key(&caller, &name)?;
@@ -137,8 +161,11 @@ impl ApiService {
             Err(ApiError::new(Code::NotFound, format!("{name} has only entries with versions"))
                 .next(format!("name one of them, such as {latest}")))
         })?;
-        self.write_name(PendingWrite { holder: caller.holder(), ..PendingWrite::new(key, None) })
-            .await
+        self.write_name(
+            node,
+            PendingWrite { holder: caller.holder(), ..PendingWrite::new(key, None) },
+        )
+        .await
     }
 
     pub(super) fn find_name(&self, request: &GetName) -> Result<NameInfo, ApiError> {
@@ -194,7 +221,7 @@ impl ApiService {
         let bytes = BASE64.decode(record.as_bytes());
         let bytes =
             bytes.map_err(|_| ApiError::new(Code::Malformed, "the record is not in Base64"))?;
-        self.catalog.merge_from_client(bytes.into()).await
+        self.merge_from_client(bytes.into()).await
     }
 }
 
@@ -214,7 +241,7 @@ fn bounded(text: &str) -> Result<&str, ApiError> {
 }
 
 fn page_size(limit: Option<u32>) -> Result<usize, ApiError> {
-    match limit.map_or(USUAL_PAGE, |limit| limit as usize) {
+    match limit.map_or(DEFAULT_PAGE, |limit| limit as usize) {
         0 => Err(ApiError::new(Code::Malformed, "the limit is at least 1")),
         limit => Ok(limit.min(path::ENTRIES)),
     }

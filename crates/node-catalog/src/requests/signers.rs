@@ -1,14 +1,19 @@
 //! The keys of programs for which the owner vouches. They are entries of the catalog, so that all of
 //! the owner's nodes know them.
 
-use super::{ApiService, names::metadata_text};
-use crate::catalog::PendingWrite;
-use ::catalog::EntryKey;
-use api::{ApiError, Code, Metadata, SIGNER_PREFIX, request::list::AddSigner};
+use super::names::metadata_text;
+use crate::{CatalogService, PendingWrite};
+use api::{
+    ApiError, Code, Metadata, NodeApi, SIGNER_PREFIX,
+    request::list::{AddSigner, RemoveSigner},
+};
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_FIXED, ED25519, UnparsedPublicKey,
 };
+use catalog::EntryKey;
 use data_encoding::{BASE64, HEXLOWER};
+use futures::FutureExt;
+use node_core::RoutesTo;
 use protocol::{catalog::Entry, flow::check_name};
 use rustls::pki_types::{SubjectPublicKeyInfoDer, pem::PemObject};
 
@@ -57,7 +62,13 @@ impl Signer {
     }
 }
 
-impl ApiService {
+pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogService>) {
+    routes.on(|catalog, request: AddSigner, call| catalog.add_signer(call.node, request).boxed());
+    routes
+        .on(|catalog, RemoveSigner { name }, call| catalog.remove_signer(call.node, name).boxed());
+}
+
+impl CatalogService {
     /// The owner's present key, and those for which it vouches.
     pub(super) fn signers(&self) -> Result<Vec<Signer>, ApiError> {
         self.with_resolver(|resolver| {
@@ -81,10 +92,14 @@ impl ApiService {
         let malformed = |error: protocol::Error| ApiError::new(Code::Malformed, error.to_string());
         check_name(name).map_err(|error| ApiError::new(Code::Malformed, error.to_string()))?;
         let name = format!("{SIGNER_PREFIX}{name}").parse().map_err(malformed)?;
-        Ok(EntryKey { owner: self.catalog.owner()?, name, version: None })
+        Ok(EntryKey { owner: self.owner()?, name, version: None })
     }
 
-    pub(super) async fn add_signer(&self, request: AddSigner) -> Result<(), ApiError> {
+    pub(super) async fn add_signer(
+        &self,
+        node: &dyn NodeApi,
+        request: AddSigner,
+    ) -> Result<(), ApiError> {
         let entry_key = self.signer_key(&request.name)?;
         let key = SubjectPublicKeyInfoDer::from_pem_slice(request.public_key.as_bytes()).ok();
         let found = key.as_ref().and_then(|key| Some((unwrap_key(key)?.0, key)));
@@ -102,10 +117,14 @@ impl ApiService {
         let metadata: Metadata =
             fields.into_iter().map(|(name, it)| (name.into(), it.into())).collect();
         let entry = Entry { metadata: metadata_text(metadata), ..Entry::default() };
-        self.write_name(PendingWrite::new(entry_key, Some(entry))).await.map(drop)
+        self.write_name(node, PendingWrite::new(entry_key, Some(entry))).await.map(drop)
     }
 
-    pub(super) async fn remove_signer(&self, name: String) -> Result<(), ApiError> {
+    pub(super) async fn remove_signer(
+        &self,
+        node: &dyn NodeApi,
+        name: String,
+    ) -> Result<(), ApiError> {
         let key = self.signer_key(&name)?;
         if name == OWNER || self.signers()?.iter().all(|signer| signer.name != name) {
             return Err(ApiError::new(
@@ -115,6 +134,6 @@ impl ApiService {
             .next("see which there are with: polity key vouch"));
         }
         // An entry without a key stays for good, and a deletion only for 90 days.
-        self.write_name(PendingWrite::new(key, Some(Entry::default()))).await.map(drop)
+        self.write_name(node, PendingWrite::new(key, Some(Entry::default()))).await.map(drop)
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// Behaviour of a validator that proposes blocks, where demonstration nodes can misbehave. The
 /// defaults are honest.
-pub(crate) trait Proposing: Send + Sync + 'static {
+pub trait Proposing: Send + Sync + 'static {
     /// Whether a waiting transaction may go into a proposal.
     fn considers(&self, _tx: &Tx) -> bool {
         true
@@ -26,12 +26,12 @@ pub(crate) trait Proposing: Send + Sync + 'static {
 }
 
 /// Proposes all transactions that apply, in the order in which they came.
-pub(crate) struct Fair;
+pub struct Fair;
 
 impl Proposing for Fair {}
 
 /// The ledger, as the application of one validator's consensus engine.
-pub(crate) struct Proposer {
+pub struct Proposer {
     chain: Chain,
     key: SecretKey,
     proposing: Arc<dyn Proposing>,
@@ -43,8 +43,9 @@ pub(crate) struct Proposer {
 }
 
 impl Proposer {
-    pub(crate) fn new(
-        (chain, epoch): (Chain, u64),
+    pub fn new(
+        chain: Chain,
+        epoch: u64,
         key: SecretKey,
         proposing: Arc<dyn Proposing>,
         clock: Arc<dyn Clock>,

@@ -33,7 +33,7 @@ enum Fetched {
 ///
 /// # Errors
 /// A [`ChainError`] that stops the node.
-pub(crate) async fn catch_up(
+pub async fn catch_up(
     chain: &Chain,
     streams: &dyn Streams,
     peer: PublicKey,

@@ -114,7 +114,9 @@ impl Chain {
     pub(super) async fn begin_at(
         &self,
         tip: &Header,
-        (ledger, history, checkpoint): (Ledger, History, StoredCheckpoint),
+        ledger: Ledger,
+        history: History,
+        checkpoint: StoredCheckpoint,
     ) -> Result<(), ChainError> {
         let _writing = self.0.writing.lock().await;
         if self.ledger().tip() != tip {

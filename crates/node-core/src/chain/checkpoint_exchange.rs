@@ -29,10 +29,7 @@ const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// If the protocol is in use already.
-pub(crate) async fn serve_checkpoints(
-    chain: Chain,
-    streams: Arc<dyn Streams>,
-) -> Result<(), StreamError> {
+pub async fn serve_checkpoints(chain: Chain, streams: Arc<dyn Streams>) -> Result<(), StreamError> {
     let incoming = streams.accept(CHECKPOINTS)?;
     let permits = StreamPermits::new(streams, chain.is_admitted(), STREAM_LIMITS);
     let handle = |Incoming { peer, stream }, permit| {
@@ -131,7 +128,10 @@ impl Offer {
     ) -> Result<bool, ChainError> {
         let (peer, tip, chain) = (self.peer, self.tip.clone(), chain.clone());
         match self.read_state().await {
-            Ok(state) => run_to_end(async move { chain.begin_at(&tip, state).await }).await?,
+            Ok((ledger, history, checkpoint)) => {
+                run_to_end(async move { chain.begin_at(&tip, ledger, history, checkpoint).await })
+                    .await?
+            }
             Err(unusable) => {
                 unusable.report(streams, peer);
                 return Ok(false);

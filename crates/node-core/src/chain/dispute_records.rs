@@ -11,7 +11,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn filings(
+    pub async fn filings(
         &self,
         record: &DisputeRecord,
     ) -> Result<Vec<Signed<Dispute>>, ChainError> {
@@ -31,7 +31,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn verdicts_on(
+    pub async fn verdicts_on(
         &self,
         records: &[DisputeRecord],
         all: bool,
@@ -74,7 +74,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn vouchers(
+    pub async fn vouchers(
         &self,
         nodes: &BTreeSet<PublicKey>,
         owners: &[PublicKey],

@@ -11,10 +11,12 @@ use tokio::sync::mpsc;
 ///
 /// # Errors
 /// A [`ChainError`] that stops the node.
-pub(crate) async fn handle_engine_events(
+pub async fn handle_engine_events(
     chain: Chain,
     streams: Arc<dyn Streams>,
-    (key, clock, submit): (SecretKey, Arc<dyn Clock>, Submit),
+    key: SecretKey,
+    clock: Arc<dyn Clock>,
+    submit: Submit,
     mut events: mpsc::Receiver<Event>,
 ) -> Result<(), ChainError> {
     let mut accuser = Accuser::new(chain.clone(), key, clock, submit);

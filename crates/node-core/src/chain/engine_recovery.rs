@@ -31,7 +31,7 @@ pub(crate) type Advance =
 ///
 /// # Errors
 /// Failures that stop the node: its journal fails, or blocks are lost that no other node has.
-pub(crate) async fn unblock_engine(
+pub async fn unblock_engine(
     chain: Chain,
     streams: Arc<dyn Streams>,
     progress: watch::Receiver<Progress>,

@@ -10,7 +10,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails, or lacks the end of the epoch before.
-    pub(crate) async fn consensus_settings(&self) -> Result<Settings, ChainError> {
+    pub async fn consensus_settings(&self) -> Result<Settings, ChainError> {
         let ledger = self.ledger();
         let past = ledger.past_epochs();
         let earlier = past
@@ -34,7 +34,7 @@ impl Chain {
     }
 
     /// The epoch of a block.
-    pub(crate) fn epoch_of(&self, height: Height) -> u64 {
+    pub fn epoch_of(&self, height: Height) -> u64 {
         self.ledger().past_epochs().partition_point(|epoch| epoch.last < height) as u64
     }
 
@@ -42,7 +42,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails, or lacks the end of an epoch.
-    pub(crate) async fn hand_overs(&self, epoch: u64) -> Result<Vec<HandOver>, ChainError> {
+    pub async fn hand_overs(&self, epoch: u64) -> Result<Vec<HandOver>, ChainError> {
         let ledger = self.ledger();
         let past = ledger.past_epochs();
         let sets = past.iter().skip(1).map(|epoch| epoch.validators.as_slice());

@@ -28,7 +28,7 @@ const MAX_STRANGER_REQUESTS: usize = 1;
 const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Announces every new head to peers until the chain closes.
-pub(crate) async fn announce(chain: Chain, gossip: Arc<dyn Gossip>) {
+pub async fn announce(chain: Chain, gossip: Arc<dyn Gossip>) {
     let mut head = chain.head();
     while head.changed().await.is_ok() {
         let height = *head.borrow_and_update();
@@ -44,7 +44,7 @@ pub(crate) async fn announce(chain: Chain, gossip: Arc<dyn Gossip>) {
 ///
 /// # Errors
 /// A [`ChainError`] that stops the node.
-pub(crate) async fn follow(
+pub async fn follow(
     chain: Chain,
     streams: Arc<dyn Streams>,
     gossip: Arc<dyn Gossip>,

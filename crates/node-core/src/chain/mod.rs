@@ -22,16 +22,17 @@ mod serve;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use application::{Fair, Proposer, Proposing};
-pub(crate) use catch_up::catch_up;
-pub(crate) use checkpoint_exchange::serve_checkpoints;
-pub(crate) use config::Config;
-pub(crate) use engine_events::handle_engine_events;
-pub(crate) use engine_recovery::unblock_engine;
-pub(crate) use follow::{announce, follow};
+pub use application::{Fair, Proposer, Proposing};
+pub use catch_up::catch_up;
+pub use checkpoint_exchange::serve_checkpoints;
+pub use config::Config;
+pub use engine_events::handle_engine_events;
+pub use engine_recovery::unblock_engine;
+pub use follow::{announce, follow};
 pub(crate) use network_height::network_height;
-pub(crate) use recovery_exchange::{OpenRecovery, RecoveryExchange};
-pub(crate) use serve::{Submit, ask, serve, submit_to_validators};
+pub use recovery_exchange::{OpenRecovery, RecoveryExchange};
+pub(crate) use serve::ask;
+pub use serve::{Submit, serve, submit_to_validators};
 
 use crate::stream_permits::IsAdmitted;
 use bytes::Bytes;
@@ -71,7 +72,7 @@ const ASKED_PEERS: usize = 256;
 const MAX_TX_HEIGHTS: usize = 100_000;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ChainError {
+pub enum ChainError {
     #[error("the journal of the chain: {0}")]
     Log(#[from] LogError),
     /// The journal does not hold a valid continuation of this chain.
@@ -99,7 +100,7 @@ impl ChainError {
 
 /// The chain. A cheap handle; clones share everything.
 #[derive(Clone)]
-pub(crate) struct Chain(Arc<Inner>);
+pub struct Chain(Arc<Inner>);
 
 struct Inner {
     genesis: Genesis,
@@ -142,7 +143,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal cannot be read, or is not of this genesis.
-    pub(crate) async fn open(
+    pub async fn open(
         genesis: Genesis,
         log: Arc<dyn Log>,
         config: &Config,
@@ -209,48 +210,44 @@ impl Chain {
         Ok(())
     }
 
-    pub(crate) fn genesis(&self) -> &Genesis {
+    pub fn genesis(&self) -> &Genesis {
         &self.0.genesis
     }
 
-    pub(crate) fn network(&self) -> NetworkId {
+    pub fn network(&self) -> NetworkId {
         self.0.network
     }
 
-    pub(crate) fn ledger(&self) -> Arc<Ledger> {
+    pub fn ledger(&self) -> Arc<Ledger> {
         self.state().ledger.clone()
     }
 
     /// Whether a node is in the roster.
-    pub(crate) fn admits(&self, node: &PublicKey) -> bool {
+    pub fn admits(&self, node: &PublicKey) -> bool {
         self.ledger().roster().node(node).is_some()
     }
 
     /// Whether two nodes are admitted and belong to one owner.
-    pub(crate) fn has_same_owner(&self, one: &PublicKey, other: &PublicKey) -> bool {
+    pub fn has_same_owner(&self, one: &PublicKey, other: &PublicKey) -> bool {
         self.has_same_owner_if_known(one, other) == Some(true)
     }
 
     /// Whether two nodes belong to one owner. `None` if one of them is not admitted, which may only
     /// mean that this node lacks blocks.
-    pub(crate) fn has_same_owner_if_known(
-        &self,
-        one: &PublicKey,
-        other: &PublicKey,
-    ) -> Option<bool> {
+    pub fn has_same_owner_if_known(&self, one: &PublicKey, other: &PublicKey) -> Option<bool> {
         let ledger = self.ledger();
         let owner = |node: &PublicKey| ledger.roster().node(node).map(|record| record.owner);
         Some(owner(one)? == owner(other)?)
     }
 
     /// [`Self::admits`] as a function, for callers that check many peers.
-    pub(crate) fn is_admitted(&self) -> IsAdmitted {
+    pub fn is_admitted(&self) -> IsAdmitted {
         let chain = self.clone();
         Arc::new(move |node| chain.admits(node))
     }
 
     /// The heights of the chain that other nodes report.
-    pub(crate) fn peer_heights(&self) -> &PeerHeights {
+    pub fn peer_heights(&self) -> &PeerHeights {
         &self.0.peer_heights
     }
 
@@ -265,7 +262,7 @@ impl Chain {
 
     /// Lets this node begin at the latest checkpoint if it has no blocks. Otherwise it takes all
     /// blocks that its peers have.
-    pub(crate) fn allow_checkpoints(&self) {
+    pub fn allow_checkpoints(&self) {
         self.0.takes_checkpoints.store(true, Ordering::Relaxed);
     }
 
@@ -274,7 +271,7 @@ impl Chain {
     }
 
     /// The height of the last final block, now and whenever it grows.
-    pub(crate) fn head(&self) -> watch::Receiver<Height> {
+    pub fn head(&self) -> watch::Receiver<Height> {
         self.0.head.subscribe()
     }
 
@@ -282,7 +279,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails or the block does not apply: then this node must stop.
-    pub(crate) async fn extend(
+    pub async fn extend(
         &self,
         block: &HashedBlock,
         certificate: Option<Certificate>,
@@ -365,7 +362,7 @@ impl Chain {
     }
 
     /// The first block that this node has, or will have.
-    pub(crate) fn first_block(&self) -> Height {
+    pub fn first_block(&self) -> Height {
         Height(self.0.log.range().start.max(1))
     }
 
@@ -374,7 +371,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn block(
+    pub async fn block(
         &self,
         height: Height,
     ) -> Result<Option<(Block, Option<Certificate>)>, ChainError> {
@@ -401,7 +398,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn find(&self, tx: &Digest) -> Result<Option<(Block, usize)>, ChainError> {
+    pub async fn find(&self, tx: &Digest) -> Result<Option<(Block, usize)>, ChainError> {
         let known = self.state().tx_heights.get(tx).copied();
         let heights = match known {
             Some(height) => height.0..height.0 + 1,
@@ -421,7 +418,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn prove(
+    pub async fn prove(
         &self,
         block: &Block,
         index: usize,
@@ -436,7 +433,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn finality(&self, block: Height) -> Result<Option<Finality>, ChainError> {
+    pub async fn finality(&self, block: Height) -> Result<Option<Finality>, ChainError> {
         let mut above: Vec<Header> = Vec::new();
         let mut height = block;
         loop {
@@ -455,7 +452,7 @@ impl Chain {
     ///
     /// # Errors
     /// The rule that the transaction breaks.
-    pub(crate) fn check(&self, tx: &Tx) -> Result<Arc<CheckedTx>, protocol::Error> {
+    pub fn check(&self, tx: &Tx) -> Result<Arc<CheckedTx>, protocol::Error> {
         let tx = Arc::new(HashedTx::new(tx.clone()));
         self.check_all(&[tx]).pop().expect("`check_all` returns one result for each transaction")
     }

@@ -11,7 +11,7 @@ use std::{
 };
 
 /// The heights of the last final blocks, as validators report them and certificates prove them.
-pub(crate) struct PeerHeights {
+pub struct PeerHeights {
     state: Mutex<State>,
 }
 
@@ -99,19 +99,19 @@ impl PeerHeights {
     }
 
     /// The height of the last final block of the polity, as far as this node knows.
-    pub(crate) fn tip(&self) -> Height {
+    pub fn tip(&self) -> Height {
         self.tip_in(&self.lock())
     }
 
     /// The validators that last reported fewer blocks than this node has, and how many they lack.
-    pub(crate) fn all_behind(&self) -> BTreeMap<PublicKey, u64> {
+    pub fn all_behind(&self) -> BTreeMap<PublicKey, u64> {
         let state = self.lock();
         let behind = state.reports.iter().filter(|(_, report)| report.height < state.head);
         behind.map(|(peer, report)| (*peer, state.head.0 - report.height.0)).collect()
     }
 
     /// The synchronisation status for users.
-    pub(crate) fn sync_status(&self, connected: &BTreeSet<PublicKey>) -> LedgerSync {
+    pub fn sync_status(&self, connected: &BTreeSet<PublicKey>) -> LedgerSync {
         let state = self.lock();
         let behind = |(peer, report): (&PublicKey, &Report)| {
             (report.lacked > LedgerSync::IN_TRANSIT_BLOCKS && connected.contains(peer))

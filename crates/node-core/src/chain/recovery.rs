@@ -14,7 +14,7 @@ pub(super) const AGREED: &str = "recovery";
 
 /// What this node knows about recoveries beyond its ledger.
 #[derive(Default)]
-pub(crate) struct RecoveryState {
+pub struct RecoveryState {
     /// The last one that the owner has agreed to with a command.
     pub(super) agreed: Option<Recovery>,
     /// The ids that the invitation or the options of this start name.
@@ -35,7 +35,7 @@ impl RecoveryState {
 
 impl Chain {
     /// Lets this node follow recoveries that other nodes have gone through.
-    pub(crate) fn accept_recoveries(&self, ids: impl IntoIterator<Item = Digest>) {
+    pub fn accept_recoveries(&self, ids: impl IntoIterator<Item = Digest>) {
         self.0.recovery.send_modify(|state| state.agreed_at_start.extend(ids));
     }
 
@@ -64,7 +64,7 @@ impl Chain {
     }
 
     /// A recovery that this node would follow, and that its ledger has not reached yet.
-    pub(crate) fn awaited_recovery(&self) -> Option<Digest> {
+    pub fn awaited_recovery(&self) -> Option<Digest> {
         self.agreed_recovery().map(|recovery| recovery.id()).or_else(|| {
             let done: BTreeSet<_> = self.ledger().recoveries().collect();
             self.0.recovery.borrow().agreed_at_start.difference(&done).next().copied()
@@ -72,7 +72,7 @@ impl Chain {
     }
 
     /// A recovery that the owner of this node should know about.
-    pub(crate) fn recovery_to_report(&self) -> Option<Digest> {
+    pub fn recovery_to_report(&self) -> Option<Digest> {
         let (ledger, reported) = (self.ledger(), self.0.recovery.borrow().reported);
         let is_open = |id: &Digest| ledger.recoveries().all(|done| done != *id);
         reported.filter(is_open).or_else(|| self.awaited_recovery())
@@ -97,7 +97,7 @@ impl Chain {
     }
 
     /// Records that a consensus engine starts. False if it must not, because of a recovery.
-    pub(crate) fn begin_voting(&self) -> bool {
+    pub fn begin_voting(&self) -> bool {
         // In this order, an agreement at the same time either is seen here or waits for the engine.
         self.0.recovery.send_modify(|state| state.is_voting = true);
         let may_vote = self.awaited_recovery().is_none();
@@ -108,12 +108,12 @@ impl Chain {
     }
 
     /// Records that no consensus engine runs.
-    pub(crate) fn end_voting(&self) {
+    pub fn end_voting(&self) {
         self.0.recovery.send_modify(|state| state.is_voting = false);
     }
 
     /// Changes with every update of [`RecoveryState`].
-    pub(crate) fn recovery_changes(&self) -> watch::Receiver<RecoveryState> {
+    pub fn recovery_changes(&self) -> watch::Receiver<RecoveryState> {
         self.0.recovery.subscribe()
     }
 }

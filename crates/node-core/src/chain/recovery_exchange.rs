@@ -23,28 +23,28 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A recovery that the ledger of this node has not gone through.
 #[derive(Clone)]
-pub(crate) struct OpenRecovery {
-    pub(crate) recovery: Recovery,
+pub struct OpenRecovery {
+    pub recovery: Recovery,
     /// The valid signatures of old validators.
-    pub(crate) signatures: BTreeMap<PublicKey, Signature>,
-    pub(crate) needed: usize,
+    pub signatures: BTreeMap<PublicKey, Signature>,
+    pub needed: usize,
 }
 
 impl OpenRecovery {
     /// A proposal to recover after the last block of a ledger.
-    pub(crate) fn unsigned(recovery: Recovery, ledger: &Ledger) -> Self {
+    pub fn unsigned(recovery: Recovery, ledger: &Ledger) -> Self {
         let needed = Recovery::threshold(ledger.validators().len());
         Self { recovery, signatures: BTreeMap::new(), needed }
     }
 
-    pub(crate) fn has_enough_signatures(&self) -> bool {
+    pub fn has_enough_signatures(&self) -> bool {
         self.signatures.len() >= self.needed
     }
 }
 
 /// A cheap handle; clones share everything.
 #[derive(Clone)]
-pub(crate) struct RecoveryExchange {
+pub struct RecoveryExchange {
     chain: Chain,
     streams: Arc<dyn Streams>,
     key: SecretKey,
@@ -53,7 +53,7 @@ pub(crate) struct RecoveryExchange {
 }
 
 impl RecoveryExchange {
-    pub(crate) fn new(chain: Chain, streams: Arc<dyn Streams>, key: SecretKey) -> Self {
+    pub fn new(chain: Chain, streams: Arc<dyn Streams>, key: SecretKey) -> Self {
         Self { chain, streams, key, survey_lock: Arc::default() }
     }
 
@@ -61,7 +61,7 @@ impl RecoveryExchange {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn run(self, clock: Arc<dyn Clock>) -> anyhow::Result<()> {
+    pub async fn run(self, clock: Arc<dyn Clock>) -> anyhow::Result<()> {
         tokio::select! {
             served = self.serve() => Ok(served?),
             error = self.watch(clock.as_ref()) => Err(error.into()),
@@ -73,7 +73,7 @@ impl RecoveryExchange {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn list(&self) -> Result<Vec<OpenRecovery>, ChainError> {
+    pub async fn list(&self) -> Result<Vec<OpenRecovery>, ChainError> {
         let _surveying = self.survey_lock.lock().await;
         self.fetch_blocks().await?;
         Ok(self.survey().await)
@@ -84,7 +84,7 @@ impl RecoveryExchange {
     ///
     /// # Errors
     /// If the journal fails.
-    pub(crate) async fn agree(&self, open: OpenRecovery) -> Result<OpenRecovery, ChainError> {
+    pub async fn agree(&self, open: OpenRecovery) -> Result<OpenRecovery, ChainError> {
         let _surveying = self.survey_lock.lock().await;
         self.chain.store_agreement(open.recovery.clone()).await?;
         let now_open = self.survey().await;
@@ -93,7 +93,7 @@ impl RecoveryExchange {
         Ok(now_open.into_iter().find(|other| other.recovery == open.recovery).unwrap_or(open))
     }
 
-    pub(crate) fn describe(&self, open: &OpenRecovery) -> RecoveryInfo {
+    pub fn describe(&self, open: &OpenRecovery) -> RecoveryInfo {
         let id = open.recovery.id();
         RecoveryInfo {
             id,
@@ -193,7 +193,9 @@ impl RecoveryExchange {
         let ledger = self.chain.ledger();
         let mut found = BTreeMap::<Digest, OpenRecovery>::new();
         for (node, report) in peers.into_iter().zip(reports).chain([(self.key.public(), own)]) {
-            let proposed = report.signed.and_then(|signed| proposed_by(node, signed, &ledger));
+            let proposed = report
+                .signed
+                .and_then(|(recovery, signature)| proposed_by(node, recovery, signature, &ledger));
             for open in self
                 .recovery_in_hand_overs(node, &report.hand_overs, &ledger)
                 .into_iter()
@@ -296,7 +298,8 @@ fn block_of(recovery: &Recovery, ledger: &Ledger) -> Option<Block> {
 /// The recovery that a node has signed, if the node is a validator and has the same last block.
 fn proposed_by(
     node: PublicKey,
-    (recovery, signature): (Recovery, Signature),
+    recovery: Recovery,
+    signature: Signature,
     ledger: &Ledger,
 ) -> Option<OpenRecovery> {
     let is_valid = ledger.validators().contains(&node)

@@ -36,9 +36,9 @@ const ENOUGH_BYTES: usize = 1 << 20;
 const REQUEST_BYTES: usize = limits::TX_BYTES + 1024;
 
 /// Submits a transaction: to the local engine on a validator, to validators on other nodes.
-pub(crate) type Submit = Arc<dyn Fn(Tx) -> Answer<'static, Result<(), String>> + Send + Sync>;
+pub type Submit = Arc<dyn Fn(Tx) -> Answer<'static, Result<(), String>> + Send + Sync>;
 
-pub(crate) async fn serve(
+pub async fn serve(
     chain: Chain,
     streams: Arc<dyn Streams>,
     submit: Submit,
@@ -178,7 +178,7 @@ pub(crate) enum AskError {
 }
 
 /// Submits the transactions of a node that does not vote: to any validator that accepts them.
-pub(crate) fn submit_to_validators(chain: &Chain, streams: &Arc<dyn Streams>) -> Submit {
+pub fn submit_to_validators(chain: &Chain, streams: &Arc<dyn Streams>) -> Submit {
     let (chain, streams) = (chain.clone(), streams.clone());
     let permits = Arc::new(Semaphore::new(MAX_SUBMISSIONS));
     Arc::new(move |tx| {

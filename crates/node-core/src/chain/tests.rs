@@ -16,7 +16,7 @@ use storage::{Journal, JournalConfig};
 
 impl Chain {
     /// A chain without blocks, whose journal is in memory.
-    pub(crate) async fn in_memory(genesis: Genesis) -> Self {
+    pub async fn in_memory(genesis: Genesis) -> Self {
         Self::open(genesis, Arc::new(MemoryLog::new()), &Config::default()).await.unwrap()
     }
 }

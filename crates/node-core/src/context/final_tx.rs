@@ -1,6 +1,7 @@
 //! Submits a transaction of this node, and waits until it is final.
 
-use super::{ApiService, internal};
+use super::NodeContext;
+use crate::errors::internal;
 use api::{ApiError, Code};
 use ledger::Ledger;
 use protocol::Tx;
@@ -11,12 +12,12 @@ const FINALITY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause before the transaction is submitted again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-impl ApiService {
+impl NodeContext {
     /// Submits a transaction until the ledger shows its effect.
     ///
     /// # Errors
     /// If the ledger refuses it, or takes too long.
-    pub(super) async fn submit_until_final(
+    pub async fn submit_until_final(
         &self,
         tx: &Tx,
         is_done: impl Fn(&Ledger) -> bool,

@@ -1,8 +1,11 @@
 //! Checks programs before anybody orders a job with them: whoever ordered a program that no node can
 //! run learns the reason at once.
 
-use super::{ApiService, internal, order_job::missing};
-use crate::{engine_settings::inspect, home::blob_error};
+use super::NodeContext;
+use crate::{
+    engine_settings::inspect,
+    errors::{blob_error, internal, missing},
+};
 use api::{ApiError, Code};
 use objects::{Cid, FileWalker};
 use protocol::{limits, port::Blobs};
@@ -11,12 +14,12 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// The most programs that are remembered.
+/// The maximum number of programs that are remembered.
 const PROGRAMS: usize = 256;
 
 /// Programs that this node has found runnable, latest last.
 #[derive(Default)]
-pub(crate) struct CheckedPrograms(Mutex<VecDeque<Cid>>);
+pub(super) struct CheckedPrograms(Mutex<VecDeque<Cid>>);
 
 impl CheckedPrograms {
     fn has(&self, program: &Cid) -> bool {
@@ -32,8 +35,10 @@ impl CheckedPrograms {
     }
 }
 
-impl ApiService {
-    pub(super) async fn check_program(&self, program: Cid) -> Result<(), ApiError> {
+impl NodeContext {
+    /// # Errors
+    /// If the store lacks the program, or no engine can run it.
+    pub async fn check_program(&self, program: Cid) -> Result<(), ApiError> {
         if self.checked_programs.has(&program) {
             return Ok(());
         }
@@ -43,18 +48,18 @@ impl ApiService {
             let block = self.home.store.get(cid).await.map_err(blob_error)?;
             let block = block.ok_or_else(|| missing(program, "the program"))?;
             let part = walker.give(cid, block);
-            bytes.extend_from_slice(&part.map_err(|error| refused(program, &error))?);
+            bytes.extend_from_slice(&part.map_err(|error| cannot_run(program, &error))?);
         }
         // Large programs take a second, for which no other request should wait.
         let checking = tokio::task::spawn_blocking(move || inspect(&bytes));
         let checked = checking.await.map_err(internal)?;
-        checked.map_err(|error| refused(program, &error))?;
+        checked.map_err(|error| cannot_run(program, &error))?;
         self.checked_programs.add(program);
         Ok(())
     }
 }
 
-fn refused(program: Cid, error: &dyn std::fmt::Display) -> ApiError {
+fn cannot_run(program: Cid, error: &dyn std::fmt::Display) -> ApiError {
     ApiError::new(Code::Refused, format!("the program {program} cannot run: {error}"))
         .next("compile it for WASI, such as with: rustc --target wasm32-wasip1")
 }

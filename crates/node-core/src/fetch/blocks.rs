@@ -1,7 +1,7 @@
 //! Fetches many blocks: from given IPFS peers, from members, from known IPFS peers, and at last
 //! block by block from any node that has it.
 
-use super::Maintenance;
+use super::ObjectFetcher;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use identity::PublicKey;
@@ -21,30 +21,34 @@ const MAX_AHEAD: usize = 16;
 pub(super) const MAX_BLOCKS: usize = 100_000_000;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct FetchOptions<'a> {
+pub struct FetchOptions<'a> {
     /// Whether to fetch the blocks below as well.
-    pub(crate) below: bool,
+    pub below: bool,
     /// IPFS peers that are asked before all others.
-    pub(crate) first: &'a [PublicKey],
+    pub first: &'a [PublicKey],
 }
 
 /// The peers that did not give a block, and their reasons.
 type Refusals = Vec<(PublicKey, Refusal)>;
 
 impl FetchOptions<'_> {
+    /// A root with all blocks below it.
+    pub const WHOLE: Self = Self { below: true, first: &[] };
+
     fn extent(self) -> Extent {
         let limits = DagLimits { blocks: MAX_BLOCKS, bytes: u64::MAX };
         if self.below { Extent::Below(limits) } else { Extent::Alone }
     }
 }
 
-impl Maintenance {
+impl ObjectFetcher {
     /// Fetches the blocks that the store lacks. If IPFS peers have them, the blocks
     /// below may come along. `report` gets the numbers of blocks and bytes that have arrived. If
     /// no peer has them all, this takes the object out of `whole` and recovers it from its shards.
     pub(super) async fn fetch_blocks(
         &self,
-        (cids, whole): (&[Cid], &mut Option<Cid>),
+        cids: &[Cid],
+        whole: &mut Option<Cid>,
         options: FetchOptions<'_>,
         mut report: impl FnMut(u64, u64) + Send,
     ) -> Result<(), FetchError> {
@@ -93,7 +97,7 @@ impl Maintenance {
                 return Ok(Ok(()));
             }
         }
-        let from_members = self.home.fetcher.fetch_all(cids, &self.peers()).await;
+        let from_members = self.exchange.fetch_all(cids, &self.peers()).await;
         if is_found(from_members, &mut refusals)? {
             return Ok(Ok(()));
         }
@@ -111,16 +115,16 @@ impl Maintenance {
     async fn fetch_one_by_one(&self, cids: &[Cid], refusals: Refusals) -> Result<(), FetchError> {
         if let [cid] = *cids {
             // The block itself may be here, and only a block below it missing.
-            let is_here = self.home.store.has(vec![cid]).await? == [true];
+            let is_here = self.store.has(vec![cid]).await? == [true];
             let found = is_here || self.recover_block(cid, &self.peers()).await?.is_some();
             return if found { Ok(()) } else { Err(FetchError::NotFound { cid, tried: refusals }) };
         }
         let fetch_single = |cid: Cid| {
-            let maintenance = self.clone();
+            let objects = self.clone();
             async move {
-                match maintenance.home.store.has(vec![cid]).await?[..] {
+                match objects.store.has(vec![cid]).await?[..] {
                     [true] => Ok(()),
-                    _ => maintenance.block(cid).await.map(drop),
+                    _ => objects.block(cid).await.map(drop),
                 }
             }
             .boxed()
@@ -131,7 +135,7 @@ impl Maintenance {
 
     /// Fetches the first of some blocks. The caller will need the others next, so some of them are
     /// fetched together with it.
-    pub(crate) async fn fetch_first(&self, cids: &[Cid]) -> Result<Bytes, FetchError> {
+    pub async fn fetch_first(&self, cids: &[Cid]) -> Result<Bytes, FetchError> {
         if cids.len() > 1 {
             let ahead = &cids[..cids.len().min(MAX_AHEAD)];
             // The result does not matter: the first block is requested below.

@@ -1,22 +1,21 @@
-//! Pins objects: first fetches all blocks below a root, then writes the pin.
+//! Fetches all blocks below a root.
 
 use super::{
-    Maintenance,
-    fetch::{FetchOptions, MAX_BLOCKS},
+    ObjectFetcher,
+    blocks::{FetchOptions, MAX_BLOCKS},
 };
 use bytes::Bytes;
-use identity::PublicKey;
 use objects::{Cid, Codec, links};
 use protocol::port::{BlobError, Blobs};
 use std::collections::HashSet;
-use storage::{Pin, PinMode, exchange::FetchError};
+use storage::exchange::FetchError;
 
 /// Blocks that are processed together.
 const MAX_BATCH: usize = 256;
 
 /// Why an object could not be fetched or pinned.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum PinError {
+pub enum ObjectError {
     /// No peer has some of the blocks.
     #[error(transparent)]
     Fetch(#[from] FetchError),
@@ -29,42 +28,24 @@ pub(crate) enum PinError {
     TooLarge(Cid),
 }
 
-impl From<BlobError> for PinError {
+impl From<BlobError> for ObjectError {
     fn from(error: BlobError) -> Self {
         Self::Store(error.into())
     }
 }
 
-impl Maintenance {
-    /// Fetches the missing blocks of an object, pins it, and returns its numbers of blocks and
-    /// bytes. The peers in `first` are asked before all others; `report` gets the progress.
-    pub(crate) async fn pin(
-        &self,
-        pin: Pin,
-        first: &[PublicKey],
-        report: impl FnMut(u64, u64) + Send,
-    ) -> Result<(u64, u64), PinError> {
-        let root = pin.root;
-        let options = FetchOptions { below: pin.mode == PinMode::Recursive, first };
-        let kept = self.fetch(root, options, report).await?;
-        self.home.store.pin(pin).await?;
-        if let Some(ipfs) = &self.ipfs {
-            ipfs.announce(root).await;
-        }
-        Ok(kept)
-    }
-
+impl ObjectFetcher {
     /// Fetches the missing blocks of an object, and returns its numbers of blocks and bytes. All
     /// its blocks count as just stored, so none of them is collected meanwhile.
-    pub(crate) async fn fetch(
+    pub async fn fetch(
         &self,
         root: Cid,
         options: FetchOptions<'_>,
         mut report: impl FnMut(u64, u64) + Send,
-    ) -> Result<(u64, u64), PinError> {
+    ) -> Result<(u64, u64), ObjectError> {
         let seen = HashSet::from([root]);
         let mut traversal = Traversal {
-            maintenance: self,
+            objects: self,
             options,
             unrecovered: options.below.then_some(root),
             seen,
@@ -84,7 +65,7 @@ impl Maintenance {
                 }
             }
             if traversal.seen.len() > MAX_BLOCKS {
-                return Err(PinError::TooLarge(root));
+                return Err(ObjectError::TooLarge(root));
             }
             report(traversal.blocks, traversal.bytes);
         }
@@ -93,7 +74,7 @@ impl Maintenance {
 }
 
 struct Traversal<'a> {
-    maintenance: &'a Maintenance,
+    objects: &'a ObjectFetcher,
     options: FetchOptions<'a>,
     /// The root, until its shards have been asked for.
     unrecovered: Option<Cid>,
@@ -108,8 +89,8 @@ impl Traversal<'_> {
         &mut self,
         cids: &[Cid],
         mut report: impl FnMut(u64, u64) + Send,
-    ) -> Result<Vec<Cid>, PinError> {
-        let store = &self.maintenance.home.store;
+    ) -> Result<Vec<Cid>, ObjectError> {
+        let store = &self.objects.store;
         let is_stored = store.touch(cids.to_vec()).await?;
         let missing: Vec<_> = cids
             .iter()
@@ -121,7 +102,7 @@ impl Traversal<'_> {
             let (blocks, bytes) = (self.blocks, self.bytes);
             let progress = |more, of_bytes| report(blocks + more, bytes + of_bytes);
             let whole = &mut self.unrecovered;
-            self.maintenance.fetch_blocks((&missing, whole), self.options, progress).await?;
+            self.objects.fetch_blocks(&missing, whole, self.options, progress).await?;
         }
         // Raw blocks have no links, so they need not be read.
         for bytes in store.sizes(cids.to_vec()).await? {
@@ -137,11 +118,11 @@ impl Traversal<'_> {
         Ok(linked)
     }
 
-    async fn read(&self, cid: Cid) -> Result<Bytes, PinError> {
-        match self.maintenance.home.store.get(cid).await {
+    async fn read(&self, cid: Cid) -> Result<Bytes, ObjectError> {
+        match self.objects.store.get(cid).await {
             Ok(Some(bytes)) => Ok(bytes),
             // The block is damaged, or was deleted just now.
-            Ok(None) | Err(BlobError::Corrupt(_)) => Ok(self.maintenance.block(cid).await?),
+            Ok(None) | Err(BlobError::Corrupt(_)) => Ok(self.objects.block(cid).await?),
             Err(error) => Err(error.into()),
         }
     }

@@ -1,7 +1,8 @@
 //! Adds tasks to a standing order: checks their table and files, and puts them into the replicated
 //! log.
 
-use super::{Home, admit::queue_refusal, blob_error, unavailable};
+use super::{Home, admit::queue_refusal};
+use crate::errors::{blob_error, unavailable};
 use api::{AddedTasks, ApiError, Code};
 use identity::PublicKey;
 use objects::Block;
@@ -17,7 +18,7 @@ const MEMBERS_LOOK_MS: u64 = 50;
 
 /// What the caller knows about the files of the tasks that it adds.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Files {
+pub enum Files {
     /// A client has named them.
     Unchecked,
     /// This node has all their blocks.
@@ -39,7 +40,7 @@ impl Home {
     ///
     /// # Errors
     /// If the order takes no more tasks, has others at `first`, or an object is missing.
-    pub(crate) async fn add_tasks(
+    pub async fn add_tasks(
         &self,
         job: JobId,
         first: Option<TaskIndex>,
@@ -128,7 +129,7 @@ impl Home {
     }
 
     /// As [`Self::check_members`], but gives a machine that has just joined or started time to answer.
-    pub(crate) async fn wait_for_members(&self) -> Result<(), ApiError> {
+    pub async fn wait_for_members(&self) -> Result<(), ApiError> {
         // The members have read a flow already, and one that is away must not hold up its next order.
         if self.check_members().is_err()
             && self.cluster.read(|work| work.flows().next().is_some()).await.is_ok_and(|has| has)

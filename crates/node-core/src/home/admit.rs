@@ -2,7 +2,10 @@
 //! log. No other code admits a job.
 
 use super::{Home, HomeError, mirror::copy_to_majority};
-use crate::chain::Chain;
+use crate::{
+    chain::Chain,
+    errors::{blob_error, refused_key, unavailable},
+};
 use api::{ApiError, Code, Submission};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -13,7 +16,7 @@ use protocol::{
     Job, JobId, TaskTable, Time, Tx,
     fleet::Undo,
     limits,
-    port::{BlobError, Blobs, Clock},
+    port::{Blobs, Clock},
 };
 use work::Work;
 
@@ -23,12 +26,12 @@ const BATCH_BYTES: usize = 8 << 20;
 const FILE_BYTES: u64 = 1 << 30;
 
 /// An order that passed all checks. Only [`OrderChecker`] makes one.
-pub(crate) struct AdmittedOrder {
+pub struct AdmittedOrder {
     order: Signed<Job>,
 }
 
 impl AdmittedOrder {
-    pub(crate) fn order(&self) -> &Signed<Job> {
+    pub fn order(&self) -> &Signed<Job> {
         &self.order
     }
 }
@@ -184,7 +187,7 @@ impl OrderChecker<'_> {
 
 impl Home {
     /// Checks an order, stores its blocks, and puts the job into the log.
-    pub(crate) async fn admit(&self, submission: Submission) -> Result<JobId, Refused> {
+    pub async fn admit(&self, submission: Submission) -> Result<JobId, Refused> {
         let kind = submission.order.payload.kind;
         if kind.names_devices() {
             let message = format!("commands to devices go to {}", api::path::COMMANDS_PATH);
@@ -239,7 +242,7 @@ impl Home {
     }
 
     /// Checks the order of a command, and that this node has its files and those of its undo program.
-    pub(crate) async fn admit_command(
+    pub async fn admit_command(
         &self,
         order: Signed<Job>,
         without_files: bool,
@@ -260,7 +263,7 @@ impl Home {
     }
 
     /// Checks that the ledger follows these rules. A polity of one machine adopts them first.
-    pub(crate) async fn require_rules(&self, rules: u32) -> Result<(), Refused> {
+    pub async fn require_rules(&self, rules: u32) -> Result<(), Refused> {
         if rules > self.chain.ledger().rules_of_next_block() {
             self.upgrade.adopt_alone(&self.submit).await.map_err(|reason| {
                 ApiError::new(Code::Unavailable, format!("the new rules wait: {reason}"))
@@ -280,7 +283,7 @@ impl Home {
     }
 
     /// Copies files of this machine to a majority of the cluster.
-    pub(crate) async fn copy_to_majority(&self, roots: &[Cid]) -> Result<(), Refused> {
+    pub async fn copy_to_majority(&self, roots: &[Cid]) -> Result<(), Refused> {
         copy_to_majority(roots, &self.cluster, self.streams.as_ref()).await.map_err(too_few_copies)
     }
 
@@ -410,14 +413,6 @@ fn missing(cid: &Cid) -> ApiError {
         .next("submit again with all program, table and input blocks")
 }
 
-pub(crate) fn unavailable(error: cluster::Error) -> ApiError {
-    let next = match error.is_transient() {
-        true => "see who is away with: polity cluster status",
-        false => "look at the node's log",
-    };
-    ApiError::new(Code::Unavailable, error.to_string()).next(next)
-}
-
 /// Why the queue refuses this job, or another job of this submitter.
 pub(super) fn queue_refusal(error: work::Error) -> ApiError {
     let code = match &error {
@@ -430,25 +425,6 @@ pub(super) fn queue_refusal(error: work::Error) -> ApiError {
 fn too_few_copies(reason: String) -> ApiError {
     let message = format!("what the job needs could not be copied to a majority: {reason}");
     ApiError::new(Code::Unavailable, message).next("see who is away with: polity cluster status")
-}
-
-pub(crate) fn blob_error(error: BlobError) -> ApiError {
-    let code = match &error {
-        BlobError::Mismatch(_) => Code::ContentMismatch,
-        BlobError::TooLarge { .. } => Code::TooLarge,
-        BlobError::Full { .. } | BlobError::Quota { .. } => Code::DiskFull,
-        BlobError::Corrupt(_) => Code::ObjectUnavailable,
-        BlobError::Io(_) => Code::Internal,
-    };
-    ApiError::new(code, error.to_string())
-}
-
-/// The error for a key that signs for no owner.
-pub(crate) fn refused_key(refusal: Refusal) -> ApiError {
-    ApiError::new(Code::NotAdmitted, refusal.to_string()).next(match refusal {
-        Refusal::ReplacedKey(_) => client::owner_key::REPLACED_ADVICE,
-        _ => "ask an owner of this network to run: polity invite",
-    })
 }
 
 #[cfg(test)]

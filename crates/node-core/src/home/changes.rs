@@ -1,16 +1,29 @@
 //! Wakes the tasks that wait for a change in the state of the home.
 
+use super::Home;
 use protocol::JobEvent;
 use tokio::sync::watch;
 
 #[derive(Default)]
-pub(crate) struct Changes {
-    /// Some flow has changed.
-    pub(crate) flows: watch::Sender<()>,
-    /// Some service has changed.
-    pub(crate) services: watch::Sender<()>,
-    /// Some task has got its result, or has ended without one.
-    pub(crate) tasks: watch::Sender<()>,
+pub(super) struct Changes {
+    pub(super) flows: watch::Sender<()>,
+    pub(super) services: watch::Sender<()>,
+    tasks: watch::Sender<()>,
+}
+
+impl Home {
+    pub fn watch_flows(&self) -> watch::Receiver<()> {
+        self.changes.flows.subscribe()
+    }
+
+    pub fn watch_services(&self) -> watch::Receiver<()> {
+        self.changes.services.subscribe()
+    }
+
+    /// Signals that some task has got its result, or has ended without one.
+    pub fn watch_tasks(&self) -> watch::Receiver<()> {
+        self.changes.tasks.subscribe()
+    }
 }
 
 impl Changes {

@@ -77,7 +77,7 @@ impl EffectRunner {
         if let JobEvent::Finished { receipt, .. } = event {
             self.spawn(|home| home.import_results(job, receipt));
         }
-        self.events.publish(&self.home.job_events, index, (job, event));
+        self.events.publish(&self.home.job_events, index, job, event);
     }
 
     fn spawn<T>(&mut self, task: impl FnOnce(Home) -> T)

@@ -30,12 +30,7 @@ impl EventReplay {
     /// log entries that arrive here, so events up to that state are dropped. If their job is still
     /// running, the past events include them. If it has ended, clients read all events from the
     /// receipt, and would otherwise take the late ones for all.
-    pub(super) fn publish(
-        &mut self,
-        bus: &JobEventBus,
-        index: u64,
-        (job, event): (JobId, JobEvent),
-    ) {
+    pub(super) fn publish(&mut self, bus: &JobEventBus, index: u64, job: JobId, event: JobEvent) {
         match &mut self.pending {
             Some(pending) => pending.push_back((index, job, event)),
             None if index > self.restored_until => bus.publish(job, event),
@@ -50,7 +45,7 @@ impl EventReplay {
         }
         self.restored_until = past.index;
         for (index, job, event) in self.pending.take().into_iter().flatten() {
-            self.publish(bus, index, (job, event));
+            self.publish(bus, index, job, event);
         }
         bus.set_restored();
     }
@@ -107,14 +102,14 @@ mod tests {
     #[tokio::test]
     async fn late_events_of_an_ended_job_are_left_to_its_receipt() {
         let (bus, mut events) = (JobEventBus::default(), EventReplay::new());
-        events.publish(&bus, 7, (job(1), final_event(0)));
+        events.publish(&bus, 7, job(1), final_event(0));
         // Job 1 ended at entry 9, and job 2 is still running.
         let jobs = vec![(job(2), vec![final_event(0)])];
         events.restore(&bus, PastEvents { index: 9, jobs });
-        events.publish(&bus, 8, (job(1), final_event(1)));
-        events.publish(&bus, 8, (job(2), final_event(0)));
-        events.publish(&bus, 9, (job(1), finished()));
-        events.publish(&bus, 10, (job(2), finished()));
+        events.publish(&bus, 8, job(1), final_event(1));
+        events.publish(&bus, 8, job(2), final_event(0));
+        events.publish(&bus, 9, job(1), finished());
+        events.publish(&bus, 10, job(2), finished());
 
         assert!(bus.subscribe(&job(1)).is_none(), "its receipt has the events");
         let published: Vec<_> = bus.subscribe(&job(2)).expect("known").collect().await;

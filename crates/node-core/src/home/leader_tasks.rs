@@ -20,7 +20,8 @@ impl Home {
     /// Starts the leader's tasks when this node is elected, and stops them when another member is.
     pub(super) async fn run_leader_tasks(
         self,
-        profiles: (OwnProfiles, PeerInfoCache),
+        own_profiles: OwnProfiles,
+        peer_info: PeerInfoCache,
     ) -> Result<(), HomeError> {
         let mut leads = self.cluster.watch_leadership();
         let mut leader_tasks: Option<(u64, JoinSet<Result<(), HomeError>>)> = None;
@@ -30,7 +31,10 @@ impl Home {
             match (leads.now(), &leader_tasks) {
                 (Leading::Yes(term), Some((since, _))) if term == *since => {}
                 (Leading::Yes(term), _) => {
-                    leader_tasks = Some((term, self.start_leader_tasks(former_leader, &profiles)))
+                    leader_tasks = Some((
+                        term,
+                        self.start_leader_tasks(former_leader, &own_profiles, &peer_info),
+                    ))
                 }
                 (Leading::No(leader), _) => {
                     leader_tasks = None;
@@ -59,12 +63,18 @@ impl Home {
     fn start_leader_tasks(
         &self,
         former_leader: Option<PublicKey>,
-        profiles: &(OwnProfiles, PeerInfoCache),
+        own_profiles: &OwnProfiles,
+        peer_info: &PeerInfoCache,
     ) -> JoinSet<Result<(), HomeError>> {
         let mut tasks = JoinSet::new();
         tasks.spawn(self.clone().watch_peers(former_leader));
         tasks.spawn(self.clone().watch_chain());
-        tasks.spawn(watch_profiles(profiles.clone(), self.chain.clone(), self.cluster.clone()));
+        tasks.spawn(watch_profiles(
+            own_profiles.clone(),
+            peer_info.clone(),
+            self.chain.clone(),
+            self.cluster.clone(),
+        ));
         tasks.spawn(self.clone().fetch_missing_objects());
         tasks.spawn(self.clone().enable_heartbeats());
         tasks.spawn(self.clone().check_progress());
@@ -146,7 +156,8 @@ impl Home {
 
 /// Reports to `work` what admitted nodes measured about themselves, this one included.
 async fn watch_profiles(
-    (own, peers): (OwnProfiles, PeerInfoCache),
+    own: OwnProfiles,
+    peers: PeerInfoCache,
     chain: Chain,
     cluster: Cluster<Work>,
 ) -> Result<(), HomeError> {

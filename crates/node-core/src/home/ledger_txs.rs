@@ -53,7 +53,7 @@ impl Home {
     ) -> Result<(), HomeError> {
         let job = order.payload.id();
         if self.chain.ledger().order_height(&job).is_none() {
-            self.submit_tx_for_job((job, Step::Order), Tx::Order(order)).await;
+            self.submit_tx_for_job(job, Step::Order, Tx::Order(order)).await;
         }
         Ok(())
     }
@@ -62,7 +62,7 @@ impl Home {
     pub(super) async fn file_dispute(self, dispute: Box<Dispute>) -> Result<(), HomeError> {
         let (order, job, task) = (dispute.order.payload.id(), dispute.statement_id(), dispute.task);
         let tx = Tx::Dispute(Box::new(Signed::new(*dispute, self.chain.network(), &self.key)));
-        match self.submit_tx_for_job((order, Step::Dispute), tx.clone()).await {
+        match self.submit_tx_for_job(order, Step::Dispute, tx.clone()).await {
             None => self.resubmit_late_claim((job, task), tx).await,
             // Another node filed the dispute before. It may have ended already, and then no further
             // block would tell.
@@ -120,7 +120,7 @@ impl Home {
 
     /// Submits a transaction for a job like [`Self::submit_tx`], and remembers the reason if a step
     /// of the job fails.
-    async fn submit_tx_for_job(&self, (job, step): (JobId, Step), tx: Tx) -> Option<Refusal> {
+    async fn submit_tx_for_job(&self, job: JobId, step: Step, tx: Tx) -> Option<Refusal> {
         match self.try_to_submit_tx(Some(job.to_string()), tx).await {
             (Some(refusal), Ok(())) if refusal.is_temporary() => {
                 self.record_error(job, step, &refusal);

@@ -45,7 +45,7 @@ enum MirrorReply {
 }
 
 /// The other voters of the cluster, and whether this node votes.
-pub(crate) fn other_voters(cluster: &Cluster<Work>, me: PublicKey) -> (Vec<PublicKey>, bool) {
+pub fn other_voters(cluster: &Cluster<Work>, me: PublicKey) -> (Vec<PublicKey>, bool) {
     let status = cluster.status();
     let voters = status.members.iter().filter(|member| member.votes).map(|member| member.node);
     let (mine, others): (Vec<_>, Vec<_>) = voters.partition(|node| *node == me);

@@ -92,11 +92,10 @@ impl Home {
         let roots: Vec<Cid> = roots.into_iter().collect();
         let present = self.store.has(roots.clone()).await.map_err(|error| error.to_string())?;
         // Executors of this process share this node's store.
-        let connected =
-            self.streams.peers().into_iter().filter(|peer| !self.workers.messenger.is_local(peer));
+        let connected = self.streams.peers().into_iter().filter(|peer| !self.is_local(peer));
         let preferred: Vec<_> = job_objects.executors.iter().copied().collect();
-        let me = (&self.chain, self.key.public());
-        let from = sources(me, connected.collect(), &preferred, MAX_PEERS);
+        let from =
+            sources(&self.chain, self.key.public(), connected.collect(), &preferred, MAX_PEERS);
         for root in roots.iter().zip(present).filter(|(_, present)| !present).map(|(root, _)| *root)
         {
             let fetched = match root.codec() {

@@ -17,18 +17,20 @@ mod missing_objects;
 mod outputs;
 mod progress;
 mod receipt;
-pub(crate) mod result_cache;
+mod reports;
+pub mod result_cache;
+mod task_table;
 #[cfg(test)]
 mod tests;
 mod worker_messages;
 mod workers;
 
-pub(crate) use add_tasks::Files;
-pub(crate) use admit::{blob_error, refused_key, unavailable};
+pub use add_tasks::Files;
 pub(crate) use job_errors::JobErrors;
-pub(crate) use mirror::other_voters;
-pub(crate) use result_cache::ResultCache;
-pub(crate) use workers::{HomeFaultInjection, HonestHome, Workers};
+pub use mirror::other_voters;
+pub use result_cache::ResultCache;
+pub use task_table::table_block;
+pub use workers::{HomeFaultInjection, HonestHome, Workers};
 
 use crate::{
     chain::{Chain, Submit},
@@ -53,26 +55,40 @@ use storage::{Store, exchange::Fetcher};
 use tokio::{sync::mpsc, task::JoinSet};
 use work::{Effect, Input, Work};
 
-/// The parts of the node that the home uses. A cheap copy.
+/// The parts from which a home is made.
+pub struct Parts {
+    pub key: SecretKey,
+    pub clock: Arc<dyn Clock>,
+    pub chain: Chain,
+    pub submit: Submit,
+    pub upgrade: RulesUpgrade,
+    pub store: Store,
+    pub fetcher: Fetcher,
+    pub cluster: Cluster<Work>,
+    pub workers: Workers,
+    pub known: ResultCache,
+}
+
+/// The parts of the node that the home uses. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Home {
-    pub(crate) key: SecretKey,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) streams: Arc<dyn Streams>,
-    pub(crate) chain: Chain,
-    pub(crate) submit: Submit,
-    pub(crate) upgrade: RulesUpgrade,
-    pub(crate) store: Store,
-    pub(crate) fetcher: Fetcher,
-    pub(crate) metrics: Arc<Metrics>,
+pub struct Home {
+    pub key: SecretKey,
+    pub clock: Arc<dyn Clock>,
+    pub streams: Arc<dyn Streams>,
+    pub chain: Chain,
+    pub submit: Submit,
+    pub store: Store,
+    pub fetcher: Fetcher,
     /// The jobs, replicated among the machines of the owner.
-    pub(crate) cluster: Cluster<Work>,
-    pub(crate) workers: Workers,
-    pub(crate) known: Arc<ResultCache>,
-    pub(crate) job_events: Arc<JobEventBus>,
-    pub(crate) changes: Arc<Changes>,
-    pub(crate) job_errors: Arc<JobErrors>,
-    pub(crate) large_files: Arc<LargeFiles>,
+    pub cluster: Cluster<Work>,
+    upgrade: RulesUpgrade,
+    metrics: Arc<Metrics>,
+    workers: Workers,
+    known: Arc<ResultCache>,
+    job_events: Arc<JobEventBus>,
+    changes: Arc<Changes>,
+    job_errors: Arc<JobErrors>,
+    large_files: Arc<LargeFiles>,
 }
 
 /// How long a connected peer that takes no messages counts as disconnected: longer than `work`
@@ -86,7 +102,7 @@ const LEADER_RETRY_MS: u64 = 100;
 
 /// Errors after which the home cannot go on.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum HomeError {
+pub enum HomeError {
     #[error(transparent)]
     Cluster(#[from] cluster::Error),
     #[error(transparent)]
@@ -100,9 +116,10 @@ pub(crate) enum HomeError {
 ///
 /// # Errors
 /// An error after which the node must stop.
-pub(crate) async fn run(
+pub async fn run(
     home: Home,
-    profiles: (OwnProfiles, PeerInfoCache),
+    own_profiles: OwnProfiles,
+    peer_info: PeerInfoCache,
     mut effects: mpsc::Receiver<Applied<Effect>>,
     messages: mpsc::Receiver<InboundMessage<ToHome>>,
     lost: mpsc::Receiver<PublicKey>,
@@ -112,7 +129,7 @@ pub(crate) async fn run(
     tasks.spawn(home.clone().watch_unresponsive_peers(lost));
     let mirroring = mirror::serve(home.chain.clone(), home.streams.clone(), home.fetcher.clone());
     tasks.spawn(async move { Ok(mirroring.await?) });
-    tasks.spawn(home.clone().run_leader_tasks(profiles));
+    tasks.spawn(home.clone().run_leader_tasks(own_profiles, peer_info));
     let mut past_events = JoinSet::new();
     past_events.spawn(home.clone().read_past_events());
     let mut runner = EffectRunner::new(home.clone());
@@ -160,6 +177,32 @@ fn resume_panic(error: tokio::task::JoinError) -> HomeError {
 }
 
 impl Home {
+    pub fn new(parts: Parts) -> Self {
+        Self {
+            key: parts.key,
+            clock: parts.clock,
+            streams: parts.workers.streams.clone(),
+            chain: parts.chain,
+            submit: parts.submit,
+            store: parts.store,
+            fetcher: parts.fetcher,
+            cluster: parts.cluster,
+            upgrade: parts.upgrade,
+            metrics: Arc::default(),
+            workers: parts.workers,
+            known: Arc::new(parts.known),
+            job_events: Arc::default(),
+            changes: Arc::default(),
+            job_errors: Arc::default(),
+            large_files: Arc::default(),
+        }
+    }
+
+    /// Whether a node runs in this process.
+    pub fn is_local(&self, node: &PublicKey) -> bool {
+        self.workers.messenger.is_local(node)
+    }
+
     /// Reports a connected peer that does not take messages as disconnected, and as connected again
     /// after a pause, so that `work` repeats all messages for it. A peer that still answers
     /// requests is only busy; the progress check finds the messages that it missed.
@@ -200,7 +243,7 @@ impl Home {
 
     /// Gives `work` an input, durably, through the leader of the cluster. This waits until there is
     /// a leader. `work` may get the input more than once.
-    pub(crate) async fn submit_input(&self, input: Input) -> Result<(), cluster::Error> {
+    pub async fn submit_input(&self, input: Input) -> Result<(), cluster::Error> {
         let begun = Instant::now();
         let result = self.cluster.propose_with_retry(input, u64::MAX).await;
         self.metrics.record_commit(begun, &result);
@@ -208,10 +251,7 @@ impl Home {
     }
 
     /// Like [`Self::submit_input`], for a client that waits: gives up after [`LEADER_TIMEOUT_MS`].
-    pub(crate) async fn submit_input_with_timeout(
-        &self,
-        input: Input,
-    ) -> Result<(), cluster::Error> {
+    pub async fn submit_input_with_timeout(&self, input: Input) -> Result<(), cluster::Error> {
         let begun = Instant::now();
         let result = self.cluster.propose_with_retry(input, LEADER_TIMEOUT_MS).await;
         self.metrics.record_commit(begun, &result);

@@ -70,7 +70,7 @@ impl Home {
                 return Ok(());
             }
         };
-        let tables = match self.tables_of(&record).await {
+        let (table, added) = match self.tables_of(&record).await {
             Ok(tables) => tables,
             Err(reason) => {
                 tracing::error!(%job, reason, "the receipt cannot be written");
@@ -78,7 +78,7 @@ impl Home {
                 return Ok(());
             }
         };
-        let body = self.body_of(&record, tables, parts).await?;
+        let body = self.body_of(&record, table, added, parts).await?;
         let (network, key) = (self.chain.network(), self.key.clone());
         let written =
             run_blocking(move || BuiltReceipt::of(Receipt::seal(body, network, &key), network));
@@ -158,7 +158,8 @@ impl Home {
     async fn body_of(
         &self,
         record: &JobRecord,
-        (table, added): (TaskTable, Vec<TaskTable>),
+        table: TaskTable,
+        added: Vec<TaskTable>,
         parts: Vec<Part>,
     ) -> Result<Body, HomeError> {
         let settled: BTreeSet<TaskIndex> =

@@ -83,7 +83,6 @@ async fn world(input_bytes: usize) -> World {
             messenger,
             fault_injection: Arc::new(HonestHome),
             preparing_jobs: PreparingJobs::default(),
-            compilations: Default::default(),
         },
         known: Arc::new(ResultCache::new(Arc::new(MemoryLog::new()), Default::default())),
         job_events: Arc::default(),

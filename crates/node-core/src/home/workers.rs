@@ -2,7 +2,7 @@
 
 use crate::{
     messenger::{Messenger, NodeMessage},
-    worker::{Compilations, PROGRESS, PreparingJobs},
+    worker::{PROGRESS, PreparingJobs},
 };
 use identity::{PublicKey, canonical};
 use protocol::{
@@ -18,7 +18,7 @@ pub(super) type Replica = (JobId, TaskIndex, Attempt);
 
 /// Decides what the home sends to workers. The default is honest; `misbehave` has implementations
 /// that lie.
-pub(crate) trait HomeFaultInjection: Send + Sync + 'static {
+pub trait HomeFaultInjection: Send + Sync + 'static {
     /// The message that the worker gets, given the honest one; `None` sends nothing.
     fn message_to_send(&self, _to: &PublicKey, honest: ToWorker) -> Option<ToWorker> {
         Some(honest)
@@ -26,7 +26,7 @@ pub(crate) trait HomeFaultInjection: Send + Sync + 'static {
 }
 
 /// Sends every message as `work` decided.
-pub(crate) struct HonestHome;
+pub struct HonestHome;
 
 impl HomeFaultInjection for HonestHome {}
 
@@ -39,15 +39,14 @@ pub(super) enum ProbeReply {
     NoReply,
 }
 
-/// Sends messages to workers, and asks them for their progress. A cheap copy.
+/// Sends messages to workers, and asks them for their progress. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Workers {
-    pub(crate) streams: Arc<dyn Streams>,
-    pub(crate) messenger: Messenger,
-    pub(crate) fault_injection: Arc<dyn HomeFaultInjection>,
+pub struct Workers {
+    pub streams: Arc<dyn Streams>,
+    pub messenger: Messenger,
+    pub fault_injection: Arc<dyn HomeFaultInjection>,
     /// What the executors of this process prepare.
-    pub(crate) preparing_jobs: PreparingJobs,
-    pub(crate) compilations: Compilations,
+    pub preparing_jobs: PreparingJobs,
 }
 
 impl Workers {

@@ -3,7 +3,7 @@
 
 mod machine;
 
-pub(crate) use machine::memory_bytes;
+pub use machine::memory_bytes;
 
 use crate::chain::Chain;
 use anyhow::Context;
@@ -21,42 +21,41 @@ const REFRESH_MS: u64 = 600_000;
 const MIN_PAUSE_MS: u64 = 60_000;
 
 /// Parts of the node that the measurement uses.
-pub(crate) struct Parts {
+pub struct Parts {
     /// The keys of the node and of its further executors.
-    pub(crate) keys: Vec<SecretKey>,
-    pub(crate) chain: Chain,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) engine: Arc<Engine>,
-    pub(crate) store: Store,
+    pub keys: Vec<SecretKey>,
+    pub chain: Chain,
+    pub clock: Arc<dyn Clock>,
+    pub engine: Arc<Engine>,
+    pub store: Store,
     /// The directory of the store, on the disk that is measured.
-    pub(crate) dir: PathBuf,
-    pub(crate) labels: BTreeMap<String, String>,
-    pub(crate) price: u64,
+    pub dir: PathBuf,
+    pub labels: BTreeMap<String, String>,
+    pub price: u64,
     /// Number of programs that can run at the same time.
-    pub(crate) cores: u16,
+    pub cores: u16,
 }
 
-/// The last measured profiles of this process. A cheap copy.
+/// The last measured profiles of this process. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct OwnProfiles {
+pub struct OwnProfiles {
     profiles: watch::Receiver<Vec<Signed<Profile>>>,
     requested: Arc<Notify>,
 }
 
 impl OwnProfiles {
-    /// Fixed profiles, for tests.
-    #[cfg(test)]
-    pub(crate) fn of(profiles: Vec<Signed<Profile>>) -> Self {
+    /// Profiles that never change.
+    pub fn of(profiles: Vec<Signed<Profile>>) -> Self {
         Self { profiles: watch::channel(profiles).1, requested: Arc::default() }
     }
 
     /// The profile of one node of this process; `None` before the first measurement.
-    pub(crate) fn profile(&self, node: &PublicKey) -> Option<Signed<Profile>> {
+    pub fn profile(&self, node: &PublicKey) -> Option<Signed<Profile>> {
         self.profiles.borrow().iter().find(|profile| profile.by == *node).cloned()
     }
 
     /// All profiles, now and whenever they change.
-    pub(crate) fn watch(&self) -> watch::Receiver<Vec<Signed<Profile>>> {
+    pub fn watch(&self) -> watch::Receiver<Vec<Signed<Profile>>> {
         self.profiles.clone()
     }
 
@@ -69,7 +68,7 @@ impl OwnProfiles {
 
 /// Starts to measure in the background. The measurement runs as the returned future, which ends
 /// with the node.
-pub(crate) fn start(parts: Parts) -> (impl Future<Output = anyhow::Result<()>>, OwnProfiles) {
+pub fn start(parts: Parts) -> (impl Future<Output = anyhow::Result<()>>, OwnProfiles) {
     let (publish, profiles) = watch::channel(Vec::new());
     let requested = Arc::new(Notify::new());
     let own = OwnProfiles { profiles, requested };

@@ -43,15 +43,15 @@ pub(crate) enum NodeMessage {
 
 /// A message that arrived. Sending `done` acknowledges it; if `done` is dropped, the message comes
 /// again.
-pub(crate) struct InboundMessage<M> {
-    pub(crate) from: PublicKey,
-    pub(crate) message: M,
+pub struct InboundMessage<M> {
+    pub from: PublicKey,
+    pub message: M,
     pub(crate) done: oneshot::Sender<()>,
 }
 
 /// Sends messages in the name of one node. A cheap handle.
 #[derive(Clone)]
-pub(crate) struct Messenger {
+pub struct Messenger {
     me: PublicKey,
     shared: Arc<Shared>,
 }
@@ -77,11 +77,11 @@ struct LocalInboxes {
 }
 
 /// The messages that arrive at this node.
-pub(crate) struct InboundQueues {
-    pub(crate) for_worker: mpsc::Receiver<InboundMessage<ToWorker>>,
-    pub(crate) for_home: mpsc::Receiver<InboundMessage<ToHome>>,
+pub struct InboundQueues {
+    pub for_worker: mpsc::Receiver<InboundMessage<ToWorker>>,
+    pub for_home: mpsc::Receiver<InboundMessage<ToHome>>,
     /// Peers that are connected and did not take a message: the messages to them are lost.
-    pub(crate) lost: mpsc::Receiver<PublicKey>,
+    pub lost: mpsc::Receiver<PublicKey>,
 }
 
 /// A message that waits, and the channel to the caller that waits for its delivery.
@@ -92,7 +92,7 @@ struct QueuedMessage {
 
 impl Messenger {
     /// Starts sending, and returns the queues of messages that arrive.
-    pub(crate) fn new(streams: Arc<dyn Streams>) -> (Self, InboundQueues) {
+    pub fn new(streams: Arc<dyn Streams>) -> (Self, InboundQueues) {
         Self::with_idle_timeout(streams, transport::SENDER_IDLE)
     }
 
@@ -114,7 +114,7 @@ impl Messenger {
 
     /// A messenger for a further node of this process, which has only a worker, and the messages
     /// that arrive for this worker.
-    pub(crate) fn for_local_node(
+    pub fn for_local_node(
         &self,
         node: PublicKey,
     ) -> (Self, mpsc::Receiver<InboundMessage<ToWorker>>) {
@@ -178,7 +178,7 @@ impl Messenger {
     }
 
     /// Whether a node belongs to this process.
-    pub(crate) fn is_local(&self, node: &PublicKey) -> bool {
+    pub fn is_local(&self, node: &PublicKey) -> bool {
         self.shared.inboxes_of(node).is_some()
     }
 
@@ -223,7 +223,7 @@ impl Messenger {
     }
 
     /// Receives messages of peers until the network closes.
-    pub(crate) async fn receive(self, is_admitted: IsAdmitted) -> Result<(), StreamError> {
+    pub async fn receive(self, is_admitted: IsAdmitted) -> Result<(), StreamError> {
         let inboxes =
             self.shared.inboxes_of(&self.me).expect("`Messenger::new` creates these inboxes");
         transport::receive_streams(

@@ -19,20 +19,20 @@ type TaskId = (JobId, TaskIndex);
 
 /// The commitment of this node to the outcome of a task, and its reveal if there was one.
 #[derive(Clone)]
-pub(crate) struct CommitmentRecord {
-    pub(crate) attempt: Attempt,
-    pub(crate) outcome: OutcomeDigest,
-    pub(crate) salt: Salt,
+pub struct CommitmentRecord {
+    pub attempt: Attempt,
+    pub outcome: OutcomeDigest,
+    pub salt: Salt,
     /// When the job expires.
-    pub(crate) expires: Time,
-    pub(crate) commit: Arc<CommitBatch>,
-    pub(crate) revealed: Option<Arc<Revealed>>,
+    pub expires: Time,
+    pub commit: Arc<CommitBatch>,
+    pub revealed: Option<Arc<Revealed>>,
 }
 
 impl CommitmentRecord {
     /// This node's claim for a dispute: its commitment and its reveal. If no home asked for a
     /// reveal, this signs one now, for a set that holds only this node's commitment.
-    pub(crate) fn claim(
+    pub fn claim(
         &self,
         (job, task): TaskId,
         network: identity::NetworkId,
@@ -55,7 +55,7 @@ impl CommitmentRecord {
 
 /// The commitments of this node. They are kept in memory only and lost when the node restarts.
 #[derive(Default)]
-pub(crate) struct CommitmentLog {
+pub struct CommitmentLog {
     records: Mutex<CommitmentRecords>,
 }
 
@@ -66,7 +66,7 @@ struct CommitmentRecords {
 }
 
 impl CommitmentLog {
-    pub(crate) fn insert(&self, task_id: TaskId, record: CommitmentRecord) {
+    pub fn insert(&self, task_id: TaskId, record: CommitmentRecord) {
         let mut records = self.lock();
         records.remove(&task_id);
         records.by_expiry.insert((record.expires, task_id), ());
@@ -86,12 +86,12 @@ impl CommitmentLog {
     }
 
     /// Removes and returns the record of a task that is final now.
-    pub(crate) fn take(&self, task_id: &TaskId) -> Option<CommitmentRecord> {
+    pub fn take(&self, task_id: &TaskId) -> Option<CommitmentRecord> {
         self.lock().remove(task_id)
     }
 
     /// Drops the records of jobs that expired before `time`.
-    pub(crate) fn prune(&self, time: Time) {
+    pub fn prune(&self, time: Time) {
         let mut records = self.lock();
         while let Some(((expires, task_id), ())) = records.by_expiry.pop_first() {
             if expires >= time {

@@ -29,7 +29,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The progress of each program that somebody waits for. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct Compilations(Arc<Shared>);
+pub struct Compilations(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
@@ -52,7 +52,7 @@ struct Waiter<'a> {
 
 impl Compilations {
     /// Has a runtime prepare a program, and lists the program meanwhile.
-    pub(crate) async fn prepare(
+    pub async fn prepare(
         &self,
         runtime: &dyn Runtime,
         program: Cid,
@@ -68,12 +68,12 @@ impl Compilations {
     }
 
     /// The programs of this node, with their progress in thousandths.
-    pub(crate) fn local(&self) -> Vec<(Cid, u16)> {
+    pub fn local(&self) -> Vec<(Cid, u16)> {
         self.lock().iter().map(|(program, entry)| (*program, entry.permille)).collect()
     }
 
     /// Those of `nodes` that say that they compile a program, with their progress in thousandths.
-    pub(crate) async fn remote(
+    pub async fn remote(
         &self,
         streams: &dyn Streams,
         nodes: &[PublicKey],

@@ -34,19 +34,19 @@ const INPUT_MEMORY_KIB: u32 = 2 << 20;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// An outcome, and its new output blocks, which peers cannot fetch before the reveal.
-pub(crate) struct Execution {
-    pub(crate) outcome: Outcome,
-    pub(crate) hidden_blocks: Vec<Cid>,
+pub struct Execution {
+    pub outcome: Outcome,
+    pub hidden_blocks: Vec<Cid>,
 }
 
 /// A task with its inputs in memory.
-pub(crate) struct LoadedTask<'a> {
-    pub(crate) request: RunRequest,
-    pub(crate) _memory: SemaphorePermit<'a>,
+pub struct LoadedTask<'a> {
+    pub request: RunRequest,
+    pub _memory: SemaphorePermit<'a>,
 }
 
 /// Fetches, runs and stores replicas on this node.
-pub(crate) struct Executor {
+pub struct Executor {
     runtime: Arc<dyn Runtime>,
     /// The runtime for boxes, and the homes whose tasks it takes.
     boxes: Option<(Arc<dyn Runtime>, IsAdmitted)>,
@@ -61,7 +61,7 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
-    pub(crate) fn new(
+    pub fn new(
         runtime: Arc<dyn Runtime>,
         store: Store,
         fetcher: Fetcher,
@@ -83,7 +83,7 @@ impl Executor {
     }
 
     /// Lets the tasks of some homes run in boxes.
-    pub(crate) fn with_boxes(self, runtime: Arc<dyn Runtime>, homes: IsAdmitted) -> Self {
+    pub fn with_boxes(self, runtime: Arc<dyn Runtime>, homes: IsAdmitted) -> Self {
         Self { boxes: Some((runtime, homes)), ..self }
     }
 
@@ -103,13 +103,14 @@ impl Executor {
     /// [`NoResult::MissingObject`] if an object could not be fetched yet.
     pub(crate) async fn prefetch(
         &self,
-        (id, job): (JobId, &Job),
+        id: JobId,
+        job: &Job,
         tasks: &[TaskIndex],
         from: &[PublicKey],
     ) -> Result<(), NoResult> {
         let span = tracing::info_span!("prefetch", job = %id);
         let fetch = async {
-            let table = self.table((id, job), from).await?;
+            let table = self.table(id, job, from).await?;
             if self.runtime.prepared(job.program).await.is_none() {
                 self.fetch_file(job.program, from, MAX_FILE_BYTES).await?;
             }
@@ -124,14 +125,14 @@ impl Executor {
     ///
     /// # Errors
     /// The reason why there is no result.
-    pub(crate) async fn outcome(&self, replica: &Replica) -> Result<Execution, NoResult> {
+    pub async fn outcome(&self, replica: &Replica) -> Result<Execution, NoResult> {
         let span = tracing::info_span!("replica", job = %replica.job, task = %replica.task);
         self.outcome_of(replica).instrument(span).await
     }
 
     async fn outcome_of(&self, replica: &Replica) -> Result<Execution, NoResult> {
         let TaskSource { id, order, index } = replica.source().ok_or(NoResult::Refused)?;
-        let done = self.run((id, &order), index, &replica.from).await?;
+        let done = self.run(id, &order, index, &replica.from).await?;
         let (outcome, blocks) = describe(replica.job, replica.task, &done, order.engine);
         match self.output_writer.store_all(blocks).await {
             Ok(hidden_blocks) => Ok(Execution { outcome, hidden_blocks }),
@@ -143,11 +144,11 @@ impl Executor {
     }
 
     /// The jobs whose tasks wait until their program is prepared.
-    pub(crate) fn preparing_jobs(&self) -> &PreparingJobs {
+    pub fn preparing_jobs(&self) -> &PreparingJobs {
         &self.preparing_jobs
     }
 
-    pub(crate) fn compilations(&self) -> &Compilations {
+    pub fn compilations(&self) -> &Compilations {
         &self.compilations
     }
 
@@ -156,33 +157,35 @@ impl Executor {
     ///
     /// # Errors
     /// The reason why there is no result.
-    pub(crate) async fn rerun(
+    pub async fn rerun(
         &self,
-        (order, addition): (&Signed<Job>, Option<Addition>),
+        order: &Signed<Job>,
+        addition: Option<Addition>,
         task: TaskIndex,
         from: &[PublicKey],
     ) -> Result<Outcome, NoResult> {
         let source = TaskSource::new(&order.payload, addition.as_ref(), task);
         let TaskSource { id, order, index } = source.ok_or(NoResult::Refused)?;
         let span = tracing::info_span!("rerun", job = %id, %task);
-        let done = self.run((id, &order), index, from).instrument(span).await?;
+        let done = self.run(id, &order, index, from).instrument(span).await?;
         Ok(describe(id, task, &done, order.engine).0)
     }
 
     async fn run(
         &self,
-        (id, job): (JobId, &Job),
+        id: JobId,
+        job: &Job,
         task: TaskIndex,
         from: &[PublicKey],
     ) -> Result<RunOutput, NoResult> {
         let runtime = self.runtime_of(job)?;
-        let table = self.fetch_table((id, job), from).await?;
+        let table = self.fetch_table(id, job, from).await?;
         let spec = table.task_of(task).ok_or(NoResult::MissingObject)?;
         let run = {
             let _waiting = self.preparing_jobs.begin(id);
             self.program_in(runtime, job.program, from).await?
         };
-        let LoadedTask { request, _memory } = self.load_task(job, (&table, &spec), from).await?;
+        let LoadedTask { request, _memory } = self.load_task(job, &table, &spec, from).await?;
         match run(request).await {
             RunResult::Done(done) => Ok(done),
             RunResult::NoResult(reason) => Err(reason),
@@ -190,10 +193,11 @@ impl Executor {
     }
 
     /// Fetches the inputs of a task, and reads them into memory.
-    pub(crate) async fn load_task(
+    pub async fn load_task(
         &self,
         job: &Job,
-        (table, spec): (&TaskTable, &TaskSpec),
+        table: &TaskTable,
+        spec: &TaskSpec,
         from: &[PublicKey],
     ) -> Result<LoadedTask<'_>, NoResult> {
         let kib = with_timeout(self.fetch_task_objects(spec, from)).await?;
@@ -214,18 +218,20 @@ impl Executor {
     }
 
     /// As [`Self::table`], within the time for fetching.
-    pub(crate) async fn fetch_table(
+    pub async fn fetch_table(
         &self,
-        job: (JobId, &Job),
+        id: JobId,
+        job: &Job,
         from: &[PublicKey],
     ) -> Result<Arc<TaskTable>, NoResult> {
-        with_timeout(self.table(job, from)).await
+        with_timeout(self.table(id, job, from)).await
     }
 
     /// The task table of a job, from memory or else fetched.
     async fn table(
         &self,
-        (id, job): (JobId, &Job),
+        id: JobId,
+        job: &Job,
         from: &[PublicKey],
     ) -> Result<Arc<TaskTable>, NoResult> {
         if let Some(table) = self.tables.get(&id) {
@@ -241,7 +247,7 @@ impl Executor {
 
     /// A program that is ready to run. The first task that needs it has the runtime prepare it, and
     /// only that task reads its content.
-    pub(crate) async fn program(
+    pub async fn program(
         &self,
         program: Cid,
         from: &[PublicKey],
@@ -411,7 +417,7 @@ async fn with_timeout<T>(
 }
 
 /// The outcome of a run, and the blocks of its outputs.
-pub(crate) fn describe(
+pub fn describe(
     job: JobId,
     task: TaskIndex,
     done: &RunOutput,

@@ -8,7 +8,7 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// Bounded queues, one for each submitter, served round robin. A cheap copy.
+/// Bounded queues, one for each submitter, served round robin. Cheap to clone.
 pub(super) struct FairQueue<T>(Arc<Shared<T>>);
 
 struct Shared<T> {

@@ -5,7 +5,7 @@ use super::{Execution, Executor, Replica};
 use protocol::{Commitment, NoResult, Outcome, Reveal, port::Answer};
 
 /// Behaviour of a worker at each place where it could lie. The defaults are honest.
-pub(crate) trait FaultInjection: Send + Sync + 'static {
+pub trait FaultInjection: Send + Sync + 'static {
     /// Runs a replica and returns the outcome to commit to, or the reason why there is none.
     fn execute<'a>(
         &'a self,
@@ -37,6 +37,6 @@ pub(crate) trait FaultInjection: Send + Sync + 'static {
 }
 
 /// A worker that follows the protocol.
-pub(crate) struct Honest;
+pub struct Honest;
 
 impl FaultInjection for Honest {}

@@ -17,13 +17,13 @@ mod task_tables;
 mod tests;
 mod unrevealed_outputs;
 
-pub(crate) use commitment_log::{CommitmentLog, CommitmentRecord};
+pub use commitment_log::{CommitmentLog, CommitmentRecord};
 pub(crate) use compilations::Compilations;
-pub(crate) use executor::{Execution, Executor, LoadedTask, describe};
-pub(crate) use fault_injection::{FaultInjection, Honest};
+pub use executor::{Execution, Executor, LoadedTask, describe};
+pub use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
 pub(crate) use progress::PROGRESS;
-pub(crate) use unrevealed_outputs::UnrevealedOutputs;
+pub use unrevealed_outputs::UnrevealedOutputs;
 
 use crate::{
     chain::Chain,
@@ -60,18 +60,18 @@ const MAX_ACTIVE_REPLICAS: usize = 64;
 const MAX_SOURCES: usize = 8;
 
 #[derive(Clone)]
-pub(crate) struct Replica {
-    pub(crate) order: Arc<Signed<Job>>,
+pub struct Replica {
+    pub order: Arc<Signed<Job>>,
     /// The addition to a standing order that the task belongs to.
-    pub(crate) addition: Option<Addition>,
+    pub addition: Option<Addition>,
     /// The id in the statements about the task.
-    pub(crate) job: JobId,
-    pub(crate) task: TaskIndex,
-    pub(crate) attempt: Attempt,
+    pub job: JobId,
+    pub task: TaskIndex,
+    pub attempt: Attempt,
     /// The node that assigned it: the job's home, or the node that leads the home's cluster now.
-    pub(crate) home: PublicKey,
+    pub home: PublicKey,
     /// Nodes that have the program, the table and the inputs.
-    pub(crate) from: Vec<PublicKey>,
+    pub from: Vec<PublicKey>,
 }
 
 impl Replica {
@@ -85,16 +85,16 @@ impl Replica {
 }
 
 /// Parts of the node that the worker uses.
-pub(crate) struct Parts {
-    pub(crate) key: SecretKey,
-    pub(crate) chain: Chain,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) streams: Arc<dyn Streams>,
-    pub(crate) messenger: Messenger,
-    pub(crate) executor: Arc<Executor>,
-    pub(crate) fault_injection: Arc<dyn FaultInjection>,
-    pub(crate) commitment_log: Arc<CommitmentLog>,
-    pub(crate) unrevealed: Arc<UnrevealedOutputs>,
+pub struct Parts {
+    pub key: SecretKey,
+    pub chain: Chain,
+    pub clock: Arc<dyn Clock>,
+    pub streams: Arc<dyn Streams>,
+    pub messenger: Messenger,
+    pub executor: Arc<Executor>,
+    pub fault_injection: Arc<dyn FaultInjection>,
+    pub commitment_log: Arc<CommitmentLog>,
+    pub unrevealed: Arc<UnrevealedOutputs>,
 }
 
 struct Worker {
@@ -107,7 +107,7 @@ struct Worker {
 }
 
 /// Runs the worker until its inbound queue closes.
-pub(crate) async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWorker>>) {
+pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWorker>>) {
     let (loading, waiting) = (
         FairQueue::new(MAX_WAITING_ASSIGNMENTS, MAX_LOADING_ASSIGNMENTS / 2),
         FairQueue::new(MAX_WAITING_REPLICAS, MAX_ACTIVE_REPLICAS),
@@ -115,9 +115,14 @@ pub(crate) async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage
     let replicas =
         Arc::new(Mutex::new(Replicas::new(parts.key.public(), parts.commitment_log.clone())));
     let (messenger, key) = (parts.messenger.clone(), parts.key.clone());
-    let signer = (key, parts.fault_injection.clone());
-    let statement_sender =
-        StatementSender::new(messenger, parts.chain.network(), signer, replicas.clone());
+    let fault_injection = parts.fault_injection.clone();
+    let statement_sender = StatementSender::new(
+        messenger,
+        parts.chain.network(),
+        key,
+        fault_injection,
+        replicas.clone(),
+    );
     let worker = Arc::new(Worker { parts, replicas, loading, waiting, statement_sender });
     let mut tasks = JoinSet::new();
     for _ in 0..MAX_LOADING_ASSIGNMENTS {
@@ -168,7 +173,7 @@ impl Worker {
     async fn handle(&self, from: PublicKey, message: ToWorker) {
         match message {
             ToWorker::Assign { order, drawn, replicas, addition } => {
-                self.assign(from, (order, addition), drawn, replicas).await;
+                self.assign(from, order, addition, drawn, replicas).await;
             }
             ToWorker::Sets { job, sets, commits } => self.reveal(from, job, sets, commits).await,
             ToWorker::Close { job, tasks } => {
@@ -184,7 +189,8 @@ impl Worker {
     async fn assign(
         &self,
         from: PublicKey,
-        (order, addition): (Signed<Job>, Option<Addition>),
+        order: Signed<Job>,
+        addition: Option<Addition>,
         drawn: Height,
         replicas: Vec<(TaskIndex, Attempt)>,
     ) {
@@ -279,8 +285,7 @@ impl Worker {
         if let Some(source) = first.source() {
             let sources = replicas.iter().filter_map(Replica::source);
             let tasks: Vec<_> = sources.map(|source| source.index).collect();
-            let prefetched =
-                self.parts.executor.prefetch((job, &source.order), &tasks, &from).await;
+            let prefetched = self.parts.executor.prefetch(job, &source.order, &tasks, &from).await;
             if let Err(reason) = prefetched {
                 // Each replica fetches again what it lacks, and reports that if it fails.
                 tracing::debug!(%job, ?reason, "some inputs could not be prefetched");

@@ -7,9 +7,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// For each job the number of tasks that wait. A cheap copy.
+/// For each job the number of tasks that wait. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct PreparingJobs(Arc<Mutex<HashMap<JobId, usize>>>);
+pub struct PreparingJobs(Arc<Mutex<HashMap<JobId, usize>>>);
 
 impl PreparingJobs {
     /// Counts a task that waits for its program, until the caller drops the answer.

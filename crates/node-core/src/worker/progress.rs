@@ -60,7 +60,7 @@ impl Worker {
         let own_replicas = self.lock();
         let preparing_jobs = self.parts.executor.preparing_jobs();
         let progress_of = |id: &super::ReplicaId| {
-            let known = own_replicas.progress((peer, |home| acts_for(&roster, peer, home)), id);
+            let known = own_replicas.progress(peer, |home| acts_for(&roster, peer, home), id);
             match known {
                 ReplicaProgress::AtWork if preparing_jobs.contains(&id.0) => {
                     ReplicaProgress::Preparing

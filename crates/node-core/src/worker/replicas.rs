@@ -82,7 +82,7 @@ pub(super) enum CommitmentToSend {
 }
 
 /// A batch of reveals as it was first sent, with the outcomes.
-pub(crate) struct Revealed {
+pub struct Revealed {
     pub(crate) batch: RevealBatch,
     pub(super) outcomes: Vec<Outcome>,
 }
@@ -198,7 +198,8 @@ impl Replicas {
     /// The progress of a replica; unknown if `peer` does not act for its home.
     pub(super) fn progress(
         &self,
-        (peer, acts_for): (&PublicKey, impl Fn(&PublicKey) -> bool),
+        peer: &PublicKey,
+        acts_for: impl Fn(&PublicKey) -> bool,
         replica_id: &ReplicaId,
     ) -> ReplicaProgress {
         match self.states.get(replica_id) {

@@ -60,7 +60,8 @@ impl StatementSender {
     pub(super) fn new(
         messenger: Messenger,
         network: NetworkId,
-        (key, fault_injection): (SecretKey, Arc<dyn FaultInjection>),
+        key: SecretKey,
+        fault_injection: Arc<dyn FaultInjection>,
         replicas: Arc<Mutex<Replicas>>,
     ) -> Self {
         let (homes, tasks) = (Mutex::default(), Mutex::new(JoinSet::new()));
@@ -92,8 +93,16 @@ impl StatementSender {
             let mut tasks =
                 self.tasks.lock().expect("no thread panics while it holds the lock on the tasks");
             tasks.spawn(async move {
-                let signer = (network, &key, fault_injection.as_ref());
-                send_commitments(home, &messenger, signer, &replicas, receiver).await;
+                send_commitments(
+                    home,
+                    &messenger,
+                    network,
+                    &key,
+                    &*fault_injection,
+                    &replicas,
+                    receiver,
+                )
+                .await;
             });
             sender
         });
@@ -135,7 +144,9 @@ impl StatementSender {
 async fn send_commitments(
     home: PublicKey,
     messenger: &Messenger,
-    (network, key, fault_injection): (NetworkId, &SecretKey, &dyn FaultInjection),
+    network: NetworkId,
+    key: &SecretKey,
+    fault_injection: &dyn FaultInjection,
     replicas: &Mutex<Replicas>,
     mut queue: mpsc::Receiver<PendingCommitment>,
 ) {
@@ -258,10 +269,14 @@ mod tests {
         let order = order();
         let job = order.id();
         let replicas = Arc::new(Mutex::new(Replicas::new(me.public(), Arc::default())));
-        let signer = (me.clone(), Arc::new(Honest) as Arc<dyn FaultInjection>);
         let messenger = Messenger::new(mesh.node(me.public())).0;
-        let sender =
-            StatementSender::new(messenger.clone(), order.network, signer, replicas.clone());
+        let sender = StatementSender::new(
+            messenger.clone(),
+            order.network,
+            me.clone(),
+            Arc::new(Honest),
+            replicas.clone(),
+        );
         let replica_id = |task| (job, TaskIndex(task), Attempt(0));
         let mut stream_at_dead = None;
         for task in 0..2 {

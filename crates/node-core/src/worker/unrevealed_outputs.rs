@@ -7,7 +7,7 @@ use std::{collections::HashMap, sync::Mutex};
 /// Blocks of unrevealed outputs, with the number of replicas that hold each one back. Blocks that
 /// were public before are not among them.
 #[derive(Default)]
-pub(crate) struct UnrevealedOutputs {
+pub struct UnrevealedOutputs {
     blocks: Mutex<HashMap<Digest, u32>>,
 }
 
@@ -29,7 +29,7 @@ impl UnrevealedOutputs {
     }
 
     /// Holds blocks back for one more replica.
-    pub(crate) fn hold(&self, blocks: &[Cid]) {
+    pub fn hold(&self, blocks: &[Cid]) {
         let mut held =
             self.blocks.lock().expect("no thread panics while it holds the lock on the blocks");
         for block in blocks {
@@ -39,7 +39,7 @@ impl UnrevealedOutputs {
 
     /// Releases the hold of one replica on each of these blocks. Another replica in this process
     /// may still hold the same block back.
-    pub(crate) fn withdraw(&self, blocks: &[Cid]) {
+    pub fn withdraw(&self, blocks: &[Cid]) {
         let mut held =
             self.blocks.lock().expect("no thread panics while it holds the lock on the blocks");
         for block in blocks {
@@ -52,7 +52,7 @@ impl UnrevealedOutputs {
     }
 
     /// Makes blocks public: they have been revealed.
-    pub(crate) fn release(&self, blocks: &[Cid]) {
+    pub fn release(&self, blocks: &[Cid]) {
         let mut held =
             self.blocks.lock().expect("no thread panics while it holds the lock on the blocks");
         for block in blocks {

@@ -9,9 +9,9 @@ const URL_BYTES: usize = 512;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct Config {
+pub struct Config {
     /// `mqtt://USER@HOST:PORT/TOPIC`, or `mqtts://`.
-    pub(crate) url: String,
+    pub url: String,
     /// The name of the secret with the user's password.
     pub(crate) secret: Option<String>,
     /// Default: any port at the address by which the node reaches the broker.
@@ -23,7 +23,7 @@ pub(crate) struct Config {
 impl Config {
     /// # Errors
     /// The first setting that is wrong.
-    pub(crate) fn check(&self) -> anyhow::Result<()> {
+    pub fn check(&self) -> anyhow::Result<()> {
         self.broker()?;
         if let Some(name) = &self.secret {
             protocol::flow::check_name(name).context("[fleet.mqtt] secret in config.toml")?;

@@ -6,9 +6,9 @@ mod config;
 mod programs;
 mod relay;
 
-pub(crate) use config::Config;
+pub use config::Config;
 
-use super::{Fleet, resender::Resender};
+use crate::{Fleet, resender::Resender};
 use anyhow::Context;
 use client::data::DataDir;
 use dataflow::{BrokerAddress, BrokerLink, BrokerMessage};
@@ -52,10 +52,10 @@ pub(crate) async fn run(fleet: Fleet, config: Config, data: DataDir) -> anyhow::
     let mut url_token = Digest([0; 32]);
     getrandom::fill(&mut url_token.0).context("no randomness")?;
     let (outstanding, txs) = watch::channel(Vec::new());
-    let submitting = submit(Resender::new(fleet.home.submit.clone()), txs);
+    let submitting = submit(Resender::new(fleet.home().submit.clone()), txs);
     let service = EdgeService {
         broker: config.broker()?,
-        relay: Relay::new(fleet.home.key.public(), fleet.home.chain.network()),
+        relay: Relay::new(fleet.home().key.public(), fleet.home().chain.network()),
         programs: Programs::new(fleet.clone()),
         unrecorded: HashMap::new(),
         server: None,
@@ -129,7 +129,7 @@ impl EdgeService {
         tracing::info!(blocks = url, "connected to the broker of the edge devices");
         self.programs.set_url(format!("{url}/{}/", self.url_token));
         self.failure = None;
-        let mut head = self.fleet.home.chain.head();
+        let mut head = self.fleet.home().chain.head();
         let (mut is_outdated, mut last_pass) = (true, Instant::now());
         let mut next_pass = last_pass;
         loop {
@@ -166,7 +166,7 @@ impl EdgeService {
             self.data.secret(name)?.with_context(missing)
         };
         let secret = self.config.secret.as_ref().map(read).transpose()?;
-        let me = self.fleet.home.key.public().to_string();
+        let me = self.fleet.home().key.public().to_string();
         let login = (
             &me[me.len() - CLIENT_ID_CHARS..],
             secret.as_ref().map_or("", |secret| secret.as_str()),
@@ -201,7 +201,7 @@ impl EdgeService {
     }
 
     fn read_ledger(&mut self) {
-        let (ledger, me) = (self.fleet.home.chain.ledger(), self.fleet.home.key.public());
+        let (ledger, me) = (self.fleet.home().chain.ledger(), self.fleet.home().key.public());
         let own = ledger.devices().filter(|info| info.via == Some(me));
         let devices: BTreeSet<_> = own.map(|info| info.device).collect();
         if self.relay.set_devices(&devices) {
@@ -218,7 +218,7 @@ impl EdgeService {
         ledger: &Ledger,
         devices: &BTreeSet<PublicKey>,
     ) -> Vec<OpenCommand> {
-        let time = ledger.next_time(self.fleet.home.clock.now());
+        let time = ledger.next_time(self.fleet.home().clock.now());
         let mut known = std::mem::take(&mut self.unrecorded);
         let mut commands = Vec::new();
         for record in ledger.open_commands() {
@@ -251,7 +251,7 @@ impl EdgeService {
         let reports = self.relay.take_reports();
         let blocks: HashMap<_, _> = reports.iter().flat_map(|report| report.blocks()).collect();
         if !blocks.is_empty()
-            && let Err(error) = self.fleet.home.store.put(blocks.into_iter().collect()).await
+            && let Err(error) = self.fleet.home().store.put(blocks.into_iter().collect()).await
         {
             return tracing::warn!(%error, "edge devices keep their output until it can be stored");
         }
@@ -268,7 +268,7 @@ impl EdgeService {
     }
 
     async fn instruct(&mut self, link: &mut BrokerLink) -> anyhow::Result<()> {
-        let (key, network) = (&self.fleet.home.key, self.fleet.home.chain.network());
+        let (key, network) = (&self.fleet.home().key, self.fleet.home().chain.network());
         let me = key.public().to_string();
         let message_of = |instruction: &protocol::fleet::edge::Instruction| BrokerMessage {
             topic: format!("{me}/to/{}", instruction.device),

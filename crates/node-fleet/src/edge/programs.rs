@@ -1,6 +1,6 @@
 //! Fetches the files of commands, and describes them so that a device needs no UnixFS.
 
-use crate::fleet::Fleet;
+use crate::Fleet;
 use anyhow::Context;
 use gateway::BlockSource;
 use identity::{PublicKey, Signed, canonical};
@@ -83,7 +83,7 @@ impl Programs {
     }
 
     pub(super) fn source(&self) -> BlockSource {
-        let (offered, store) = (self.offered.clone(), self.fleet.home.store.clone());
+        let (offered, store) = (self.offered.clone(), self.fleet.home().store.clone());
         Arc::new(move |cid| {
             let offered = offered.lock().unwrap_or_else(PoisonError::into_inner);
             match offered.values().any(|blocks| blocks.contains(&cid)) {
@@ -98,7 +98,7 @@ impl Programs {
         if let Some(entry) = self.entries.get(&job) {
             return entry.state.clone();
         }
-        self.fetch_after(Duration::ZERO, (job, order), ProgramState::Fetching);
+        self.fetch_after(Duration::ZERO, job, order, ProgramState::Fetching);
         ProgramState::Fetching
     }
 
@@ -124,7 +124,7 @@ impl Programs {
         }
         if state == ProgramState::Unavailable {
             let order = entry.order.clone();
-            self.fetch_after(RETRY_PAUSE, (job, order), state);
+            self.fetch_after(RETRY_PAUSE, job, order, state);
         } else {
             entry.state = state;
         }
@@ -133,7 +133,8 @@ impl Programs {
     fn fetch_after(
         &mut self,
         pause: Duration,
-        (job, order): (JobId, Arc<Signed<Job>>),
+        job: JobId,
+        order: Arc<Signed<Job>>,
         state: ProgramState,
     ) {
         let (fleet, url, permits) = (self.fleet.clone(), self.url.clone(), self.permits.clone());
@@ -164,7 +165,7 @@ async fn describe(fleet: &Fleet, order: &Job, url: String) -> anyhow::Result<Pro
         Launch::Native(_) => return Ok(Program::Other("a native program".into())),
     };
     let sources = fleet.sources(order.home);
-    let table = TaskTable::decode(&fleet.home.fetcher.fetch(order.table, &sources).await?)?;
+    let table = TaskTable::decode(&fleet.home().fetcher.fetch(order.table, &sources).await?)?;
     let task = table.task(0).context("the command has no task")?;
     let mut reader = FileReader { fleet, sources, left_bytes: FILES_BYTES, blocks: 0 };
     let mut files = BTreeMap::new();
@@ -204,7 +205,7 @@ impl FileReader<'_> {
     /// Fetches a file, and returns raw blocks with its content. Only a file that another program has
     /// built needs new ones.
     async fn blocks_of(&mut self, root: Cid) -> anyhow::Result<Vec<Cid>> {
-        let home = &self.fleet.home;
+        let home = self.fleet.home();
         let (mut walker, mut blocks) = (FileWalker::new(root, self.left_bytes), Vec::new());
         while let Some(cid) = walker.wanted() {
             self.blocks += 1;

@@ -1,7 +1,7 @@
 //! Has replicas run the steps again whose early results one node has computed.
 
 use super::tasks::{NoAgreement, ShardRun};
-use crate::flows::{Fault, FlowHandle};
+use crate::{Fault, FlowHandle};
 use protocol::{
     NotAgreed,
     flow::{OrderTerms, StageCode, StepTask},
@@ -54,12 +54,12 @@ impl EarlySteps {
 
 impl FlowHandle {
     /// Confirms or refutes the early results of a stage, for as long as the flow exists.
-    pub(in crate::flows) async fn confirm_stage(&self, name: &str) -> Result<(), Fault> {
+    pub(crate) async fn confirm_stage(&self, name: &str) -> Result<(), Fault> {
         loop {
             let early = self.until(|flow| EarlySteps::of(flow, name)).await?;
             let round = self.home().clock.pause(ROUND_MS);
             let results = match self
-                .run_tasks((name, &early.code), &early.terms, &early.runs(), false)
+                .run_tasks(name, &early.code, &early.terms, &early.runs(), false)
                 .await?
             {
                 Ok(results) => results,

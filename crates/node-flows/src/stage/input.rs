@@ -1,7 +1,7 @@
 //! Reads the lines of a step, and divides them among the shards.
 
 use super::plan::StepPlan;
-use crate::flows::{
+use crate::{
     Fault, FlowHandle,
     content::blocking,
     history::{Piece, Seek},
@@ -56,7 +56,7 @@ impl FlowHandle {
         let (mut spans, mut texts) = (Vec::new(), Vec::new());
         for ((input, start), end) in plan.spec.inputs.iter().zip(&plan.cursors).zip(&ends) {
             let until = (*end).min(start.lines.saturating_add(share_lines.min(room_lines)));
-            let pieces = self.lines(&input.stream, (start.lines, until), share_bytes).await?;
+            let pieces = self.lines(&input.stream, start.lines, until, share_bytes).await?;
             let span =
                 Span { start: *start, end: pieces.last().map_or(*start, |last| last.span.end) };
             if span.is_empty() && until > start.lines {

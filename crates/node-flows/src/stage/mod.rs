@@ -10,11 +10,11 @@ mod output;
 mod plan;
 mod tasks;
 
-pub(super) use output::failure_text;
-pub(super) use plan::EARLY_STEPS;
-pub(super) use tasks::ShardRun;
+pub(crate) use output::failure_text;
+pub(crate) use plan::EARLY_STEPS;
+pub(crate) use tasks::ShardRun;
 
-use super::{Fault, FlowHandle, notices::STATE_ADVICE};
+use crate::{Fault, FlowHandle, notices::STATE_ADVICE};
 use client::text::{format_size, short_id};
 use dataflow::DeadLine;
 use input::StepInput;
@@ -54,7 +54,7 @@ struct StageRunner<'a> {
 
 impl FlowHandle {
     /// Runs a stage until its inputs have ended.
-    pub(super) async fn run_stage(&self, name: &str) -> Result<(), Fault> {
+    pub(crate) async fn run_stage(&self, name: &str) -> Result<(), Fault> {
         let mut runner = StageRunner {
             flow: self,
             name,

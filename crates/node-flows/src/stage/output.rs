@@ -1,7 +1,7 @@
 //! Collects what the tasks of a step have written, and copies it to the cluster.
 
 use super::tasks::TaskResult;
-use crate::flows::{Fault, FlowHandle, content::blocking};
+use crate::{Fault, FlowHandle, content::blocking};
 use bytes::Bytes;
 use dataflow::{DeadLine, count_lines, decode_message};
 use futures::future::try_join_all;
@@ -148,7 +148,7 @@ fn append_lines(mut file: &[u8], lines: &mut Vec<u8>, dead: &mut Vec<DeadLine>) 
 }
 
 /// How a program ended, and below that the last lines of its stderr.
-pub(in crate::flows) fn failure_text(end: End, stderr: &[u8]) -> String {
+pub(crate) fn failure_text(end: End, stderr: &[u8]) -> String {
     let stderr = String::from_utf8_lossy(stderr);
     let lines: Vec<_> = stderr.trim_end().lines().collect();
     let tail = lines[lines.len().saturating_sub(REASON_LINES)..].join("\n");

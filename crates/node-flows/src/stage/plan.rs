@@ -4,7 +4,7 @@ use protocol::flow::{Offset, OrderTerms, StageCode, StageSpec, StateFile, Wait};
 use work::flow::{Flow, RunState};
 
 /// Early steps that may wait for their confirmation.
-pub(in crate::flows) const EARLY_STEPS: u64 = 64;
+pub(crate) const EARLY_STEPS: u64 = 64;
 /// Bytes that a shard reads in one step, unless its state is larger.
 const SHARD_BYTES: u64 = 4 << 20;
 /// Bytes that all shards read in one step.

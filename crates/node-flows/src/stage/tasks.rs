@@ -1,15 +1,12 @@
 //! Adds the tasks of steps to a standing order, and waits for their results.
 
 use super::{input::StepInput, plan::StepPlan};
-use crate::{
-    api_service::table_block,
-    flows::{Fault, FlowHandle, Flows, notices::RENEWAL_ADVICE},
-    home::Files,
-};
+use crate::{Fault, FlowHandle, Flows, notices::RENEWAL_ADVICE};
 use api::{ApiError, Code};
 use bytes::Bytes;
 use client::{job::job_progress::reason_text, text::short_id};
 use identity::{Digest, canonical};
+use node_core::home::{Files, table_block};
 use objects::Cid;
 use protocol::{
     Common, Input, JobId, NotAgreed, Outcome, TaskIndex, TaskSpec, TaskTable,
@@ -22,12 +19,12 @@ use work::{TaskStatus, Work, flow::Problem};
 const SLOW: Duration = Duration::from_secs(15);
 
 /// The run of a program for one shard.
-pub(in crate::flows) struct ShardRun {
+pub(crate) struct ShardRun {
     /// The number of the step.
-    pub(in crate::flows) step: u64,
-    pub(in crate::flows) shard: u16,
-    pub(in crate::flows) stdin: Cid,
-    pub(in crate::flows) state: Option<StateFile>,
+    pub(crate) step: u64,
+    pub(crate) shard: u16,
+    pub(crate) stdin: Cid,
+    pub(crate) state: Option<StateFile>,
 }
 
 pub(super) struct TaskResult {
@@ -87,7 +84,7 @@ impl FlowHandle {
         let runs: Vec<_> = shards.into_iter().zip(files).map(run).collect();
         let epoch = |flow: &work::flow::Flow| Some(flow.stages.get(&plan.stage)?.epoch);
         tokio::select! {
-            results = self.run_tasks((&plan.stage, &plan.code), &plan.terms, &runs, input.is_last) => results,
+            results = self.run_tasks( &plan.stage, &plan.code, &plan.terms, &runs, input.is_last) => results,
             // New code does not wait for a step of the old one, which may never end.
             _ = self.until(|flow| (epoch(flow) != Some(plan.epoch)).then_some(())) => Err(Fault::Outdated),
         }
@@ -95,7 +92,8 @@ impl FlowHandle {
 
     pub(super) async fn run_tasks(
         &self,
-        (stage, code): (&str, &StageCode),
+        stage: &str,
+        code: &StageCode,
         terms: &OrderTerms,
         runs: &[ShardRun],
         is_last: bool,
@@ -103,7 +101,7 @@ impl FlowHandle {
         if runs.is_empty() {
             return Ok(Ok(Vec::new()));
         }
-        let table = self.flows.table((stage, code), runs, is_last).await?;
+        let table = self.flows.table(stage, code, runs, is_last).await?;
         let (job, first) = self.add_to_order(terms, &table).await?;
         let mut ended = std::pin::pin!(self.results(job, first, runs));
         if let Ok(results) = tokio::time::timeout(SLOW, &mut ended).await {
@@ -152,7 +150,7 @@ impl FlowHandle {
     }
 
     async fn results(&self, job: JobId, first: u32, runs: &[ShardRun]) -> Result<Results, Fault> {
-        let mut changes = self.home().changes.tasks.subscribe();
+        let mut changes = self.home().watch_tasks();
         let mut results = Vec::with_capacity(runs.len());
         for (task, run) in (first..).map(TaskIndex).zip(runs) {
             let result = loop {
@@ -209,9 +207,10 @@ fn result_of(
 
 impl Flows {
     /// The table of some runs. Afterwards this machine has all files that it names.
-    pub(in crate::flows) async fn table(
+    pub(crate) async fn table(
         &self,
-        (stage, code): (&str, &StageCode),
+        stage: &str,
+        code: &StageCode,
         runs: &[ShardRun],
         is_last: bool,
     ) -> Result<TaskTable, Fault> {

@@ -9,7 +9,7 @@ use super::{
     life::PreparedInstance,
     proxy::AfterResponse,
 };
-use crate::services::{
+use crate::{
     lock, propagate_panic,
     routes::{CONNECT_WAIT, RETRY_PAUSE},
     wire::{accept_all, as_stream, carry},

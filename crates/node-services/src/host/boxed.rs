@@ -85,7 +85,7 @@ impl PreparedInstance {
             ..BoxSpec::default()
         };
         let setup = configure_box(self, &mut spec)?;
-        let mut running = self.services.parts.boxes.create(program, image, spec).await?;
+        let mut running = self.services.boxes.create(program, image, spec).await?;
         let mut tasks = JoinSet::new();
         tasks.spawn(BoxApi::listen(self.clone(), setup, running.sockets()).await?);
         let (stdout, stderr) = running.start()?;

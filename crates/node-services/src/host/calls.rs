@@ -5,7 +5,7 @@ use super::{
     http::{self, Body, Refusal},
     life::PreparedInstance,
 };
-use crate::services::{
+use crate::{
     propagate_panic,
     wire::{CONNECTIONS, as_stream},
 };
@@ -136,7 +136,6 @@ impl PreparedInstance {
     ) -> anyhow::Result<Response<Body>> {
         // A caller cannot replace a variable of the owner.
         env.extend(self.environment()?);
-        let parts = &self.services.parts;
         let memory_bytes = self.limits.memory_bytes.min(limits::TASK_MEMORY_BYTES);
         let mut request = RunRequest {
             program: self.cid,
@@ -151,7 +150,7 @@ impl PreparedInstance {
         };
         let result = match &self.service.program {
             Program::Box(_) => {
-                parts
+                self.services
                     .boxes
                     .call(RunRequest { bytes: canonical::encode(&self.service).into(), ..request })
                     .await
@@ -159,11 +158,13 @@ impl PreparedInstance {
             Program::Wasm(program) => {
                 let mut room = memory_bytes;
                 for (name, cid) in &program.files {
-                    let bytes = parts.home.fetcher.read_file(*cid, &[], room).await?;
+                    let bytes = self.services.home().fetcher.read_file(*cid, &[], room).await?;
                     room -= bytes.len() as u64;
                     request.inputs.push((name.clone(), bytes));
                 }
-                let run = parts
+                let run = self
+                    .services
+                    .context
                     .executor
                     .program(program.module, &[])
                     .await

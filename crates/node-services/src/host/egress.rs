@@ -1,7 +1,7 @@
 //! Connects a box to the hosts that its order allows and the operator does not deny.
 
 use super::life::PreparedInstance;
-use crate::services::wire::as_stream;
+use crate::wire::as_stream;
 use anyhow::{Context, anyhow};
 use protocol::{port::Stream, printable, service::NetworkRule};
 use std::{

@@ -1,7 +1,7 @@
 //! Finds out whether the program in a box works: every slot listens, and answers its health path.
 
 use super::{boxed::Run, http};
-use crate::services::wire::as_stream;
+use crate::wire::as_stream;
 use anyhow::{Context, bail, ensure};
 use client::text::format_duration;
 use http_body_util::Full;

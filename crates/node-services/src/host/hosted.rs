@@ -1,7 +1,7 @@
 //! One instance on this node: what its home wants, how it is, and how to reach it.
 
 use super::{FORGOTTEN, HomeId, HomeSignals, log::Log};
-use crate::services::{
+use crate::{
     lock,
     wire::{as_stream, counted},
 };

@@ -1,7 +1,7 @@
 //! The life of an instance on its host: it is prepared, runs, and leaves its last snapshot.
 
 use super::hosted::Hosted;
-use crate::services::Services;
+use crate::Services;
 use anyhow::{Context, anyhow, ensure};
 use containers::UnpackedImage;
 use objects::Cid;
@@ -99,9 +99,9 @@ impl Services {
         let is_own = self.is_own(hosted.id.owner);
         let image = match &component.service.program {
             Program::Wasm(program) => {
-                (self.parts.fetch)(component.cid).await.map_err(|reason| anyhow!(reason))?;
+                (self.fetch)(component.cid).await.map_err(|reason| anyhow!(reason))?;
                 // A module that cannot be loaded is refused now, and not at the first call.
-                let loaded = self.parts.executor.program(program.module, &[]).await;
+                let loaded = self.context.executor.program(program.module, &[]).await;
                 drop(loaded.map_err(|reason| anyhow!("{reason}"))?);
                 None
             }
@@ -115,7 +115,7 @@ impl Services {
                     "the node gives an instance of another owner {most} bytes of disk at most"
                 );
                 self.reserve_memory(hosted, limits.memory_bytes)?;
-                let image = self.parts.boxes.unpack(program).await?;
+                let image = self.boxes.unpack(program).await?;
                 self.restore_state(hosted, node, &component.service, limits)
                     .await
                     .context("its state cannot be restored")?;
@@ -140,8 +140,8 @@ impl Services {
     }
 
     fn reserve_memory(&self, hosted: &Hosted, memory_bytes: u64) -> anyhow::Result<()> {
-        let all = self.parts.memory_bytes;
-        let table = crate::services::lock(&self.host.table);
+        let all = self.memory_bytes;
+        let table = crate::lock(&self.host.table);
         let reserved =
             table.instances.values().filter(|it| it.is_assigned()).map(|it| it.reserved_bytes());
         ensure!(

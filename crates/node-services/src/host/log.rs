@@ -1,6 +1,6 @@
 //! The last bytes that an instance has printed.
 
-use crate::services::lock;
+use crate::lock;
 use bytes::Bytes;
 use std::{collections::VecDeque, sync::Mutex};
 

@@ -16,7 +16,7 @@ mod proxy;
 mod state_dirs;
 mod supervision;
 
-use super::{Services, lock, wire::Answer};
+use crate::{Services, lock, wire::Answer};
 use anyhow::{Context, anyhow, ensure};
 use hosted::Hosted;
 use identity::{Digest, PublicKey};
@@ -52,7 +52,7 @@ const FORGOTTEN: Duration = Duration::from_secs(600);
 /// An owner, and one of its clusters.
 type HomeId = (PublicKey, Digest);
 
-pub(super) struct Host {
+pub(crate) struct Host {
     labels: BTreeMap<String, String>,
     /// A stamp is the first number and the milliseconds since the instant. The number is random, so that no
     /// stamp from before a restart renews a lease.
@@ -89,13 +89,13 @@ struct HomeSignals {
 }
 
 impl Host {
-    pub(super) fn new(labels: BTreeMap<String, String>) -> anyhow::Result<Self> {
+    pub(crate) fn new(labels: BTreeMap<String, String>) -> anyhow::Result<Self> {
         let first_stamp = (getrandom::u64().context("no randomness")? >> 1, Instant::now());
         Ok(Self { labels, first_stamp, table: Mutex::default(), assigned: Notify::new() })
     }
 
     /// What the instances here need from the store.
-    pub(super) fn objects(&self) -> Vec<Cid> {
+    pub(crate) fn objects(&self) -> Vec<Cid> {
         let table = lock(&self.table);
         let standby = table.homes.values().flat_map(|home| home.standby.iter().copied());
         table.instances.values().flat_map(|hosted| hosted.objects()).chain(standby).collect()
@@ -118,7 +118,7 @@ impl Host {
 }
 
 impl Services {
-    pub(super) async fn answer(
+    pub(crate) async fn answer(
         &self,
         peer: PublicKey,
         request: HostRequest,
@@ -140,7 +140,7 @@ impl Services {
             }
             HostRequest::Keep(root) => {
                 ensure!(self.is_own(owner), "this node keeps copies only for its own cluster");
-                (self.parts.fetch)(root).await.map_err(|reason| anyhow!(reason))?;
+                (self.fetch)(root).await.map_err(|reason| anyhow!(reason))?;
                 Ok((HostReply::Kept, None))
             }
         }
@@ -151,7 +151,7 @@ impl Services {
     }
 
     async fn answer_poll(&self, owner: PublicKey, poll: Poll) -> anyhow::Result<Report> {
-        let memory_bytes = self.parts.memory_bytes;
+        let memory_bytes = self.memory_bytes;
         let id = (owner, poll.cluster);
         let is_own = self.is_own(owner);
         let wait = Duration::from_millis(poll.wait_ms.min(LONGEST_WAIT_MS));

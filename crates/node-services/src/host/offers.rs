@@ -2,10 +2,11 @@
 //! instance is healthy.
 
 use super::life::PreparedInstance;
-use crate::{catalog::PendingWrite, services::Services};
+use crate::Services;
 use catalog::{CheckedRecord, EntryKey};
 use futures::{StreamExt, stream};
 use identity::PublicKey;
+use node_catalog::PendingWrite;
 use protocol::{
     catalog::{Entry, EntryType},
     service::{
@@ -61,7 +62,7 @@ impl Peer {
 
 impl Services {
     fn named_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
-        let page = self.parts.catalog.lock().search(
+        let page = self.catalog.lock().search(
             &format!("prefix=.networks/{network}/").parse()?,
             None,
             ENTRIES,
@@ -76,11 +77,11 @@ impl Services {
         entry: Option<Entry>,
     ) -> anyhow::Result<()> {
         let key = EntryKey {
-            owner: self.parts.catalog.owner()?,
+            owner: self.catalog.owner()?,
             name: peer.name(network).parse()?,
             version: None,
         };
-        self.parts.catalog.write(PendingWrite::new(key, entry)).await?;
+        self.catalog.write(PendingWrite::new(key, entry)).await?;
         Ok(())
     }
 }
@@ -135,13 +136,13 @@ impl PreparedInstance {
         if !known.is_empty() {
             return Ok(known);
         }
-        self.services.parts.catalog.reconcile_with_some(ASKED_NODES).await;
+        self.services.catalog.reconcile_with_some(ASKED_NODES).await;
         self.living_peers(network).await
     }
 
     async fn living_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
         let services = &self.services;
-        let connected = self.services.peers();
+        let connected = self.services.context.peers();
         let mut named = services.named_peers(network)?;
         named.retain(|it| {
             it.instance != self.hosted.id

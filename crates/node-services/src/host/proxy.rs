@@ -5,7 +5,7 @@ use super::{
     egress::DialError,
     http::{self, Body, Refusal},
 };
-use crate::services::{
+use crate::{
     lock,
     wire::{as_stream, carry},
 };

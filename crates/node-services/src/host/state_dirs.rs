@@ -1,7 +1,7 @@
 //! The state directories of an instance: where they are on its host, and their snapshots.
 
 use super::{HomeId, hosted::Hosted};
-use crate::services::{Services, state_replication::series};
+use crate::{Services, state_replication::series};
 use anyhow::{Context, anyhow, ensure};
 use containers::blocking;
 use disk::if_present;
@@ -32,7 +32,7 @@ fn name_of(id: &InstanceId) -> String {
 
 impl Services {
     fn dir_of_homes(&self) -> PathBuf {
-        self.data.root().join("services")
+        self.context.data.root().join("services")
     }
 
     pub(super) async fn dirs_of_other_homes(&self, homes: &[HomeId]) -> io::Result<Vec<PathBuf>> {
@@ -89,7 +89,7 @@ impl Services {
         DirBuilder::new().recursive(true).mode(0o700).create(&partial)?;
         let mut owners = Vec::new();
         if let Some(state) = hosted.assignment().state {
-            (self.parts.fetch)(state.root).await.map_err(|reason| anyhow!(reason))?;
+            (self.fetch)(state.root).await.map_err(|reason| anyhow!(reason))?;
             let snapshot = Snapshot::open(node, state.root, &Unlock::Nothing).await?;
             ensure!(
                 snapshot.data_bytes() <= limits.disk_bytes.saturating_mul(2),
@@ -111,7 +111,7 @@ impl Services {
                 .map_or(Ok(()), |it| Err(anyhow!("{}: {}", it.path, it.reason)))?;
         }
         let names = service.state.iter().map(|path| flat_name(path)).collect::<Vec<_>>();
-        let boxes = self.parts.boxes.clone();
+        let boxes = self.boxes.clone();
         let finish = move || {
             for path in names.iter().map(|name| partial.join(name)) {
                 match if_present(fs::symlink_metadata(&path))? {
@@ -149,7 +149,8 @@ impl Services {
         blocking(move || containers::flush_changed_since(&flushed, since)).await?;
         let series = series(hosted.id.service, &assignment.path);
         let parent = last.or(assignment.state).map(|state| state.root);
-        let root = snapshot::create_unnamed(node, &self.data, (&series, dir), parent).await?;
+        let root =
+            snapshot::create_unnamed(node, &self.context.data, (&series, dir), parent).await?;
         hosted.update(|status| status.saved = Some(SavedState { root, taken }));
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Starts what homes have assigned to this node, and removes what they no longer want.
 
 use super::{FORGOTTEN, HomeId, Table};
-use crate::services::{Services, lock, propagate_panic};
+use crate::{Services, lock, propagate_panic};
 use futures::future::try_join_all;
 use objects::Cid;
 use protocol::service::{InstanceId, Settings};
@@ -46,7 +46,7 @@ impl Table {
 
 impl Services {
     /// Starts a task for each new instance, and for each service that is to be unpacked.
-    pub(in crate::services) async fn run_instances(self, node: Node) -> anyhow::Result<()> {
+    pub(crate) async fn run_instances(self, node: Node) -> anyhow::Result<()> {
         let mut instances = JoinSet::new();
         let mut started = BTreeSet::new();
         let mut unpacking = JoinSet::new();
@@ -89,9 +89,7 @@ impl Services {
         let unpack = || async {
             let components = self.resolve(cid, &Settings::default()).await?;
             let programs = components.iter().filter_map(|it| it.service.as_box());
-            anyhow::Ok(
-                try_join_all(programs.map(|program| self.parts.boxes.unpack(program))).await?,
-            )
+            anyhow::Ok(try_join_all(programs.map(|program| self.boxes.unpack(program))).await?)
         };
         let _images = loop {
             match unpack().await {
@@ -105,7 +103,7 @@ impl Services {
     }
 
     /// Drops the homes that no longer ask, and much later their states.
-    pub(in crate::services) async fn forget_silent_homes(self) -> anyhow::Result<()> {
+    pub(crate) async fn forget_silent_homes(self) -> anyhow::Result<()> {
         let mut unused_since = BTreeMap::new();
         loop {
             sleep(FORGOTTEN).await;

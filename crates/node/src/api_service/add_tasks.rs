@@ -1,10 +1,24 @@
 //! Adds tasks to standing orders, and closes them.
 
-use super::{ApiService, jobs, order_job::table_block};
-use crate::home::{Files, unavailable};
-use api::{AddedTasks, ApiError, Code, request::list::AddTasks, table_of_added};
+use super::{ApiService, jobs};
+use api::{
+    AddedTasks, ApiError, Code,
+    request::list::{AddTasks, CloseJob},
+    table_of_added,
+};
+use futures::FutureExt;
+use node_core::{
+    RoutesTo,
+    errors::unavailable,
+    home::{Files, table_block},
+};
 use protocol::JobId;
 use work::{Input, Work};
+
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, request: AddTasks, _| api.add_tasks(request).boxed());
+    routes.on(|api, CloseJob { job }, _| api.close_job(job).boxed());
+}
 
 impl ApiService {
     pub(super) async fn add_tasks(&self, request: AddTasks) -> Result<AddedTasks, ApiError> {
@@ -14,7 +28,7 @@ impl ApiService {
             let block = table_block(&table)?;
             Ok((table, block))
         };
-        self.home.add_tasks(request.job, request.first, Files::Unchecked, build).await
+        self.home().add_tasks(request.job, request.first, Files::Unchecked, build).await
     }
 
     pub(super) async fn close_job(&self, job: JobId) -> Result<(), ApiError> {
@@ -22,10 +36,10 @@ impl ApiService {
             let accepts = work.job(&job).map(|record| record.order().payload.kind.accepts_tasks());
             (accepts, work.knows(&job))
         };
-        match self.home.cluster.read(find).await.map_err(unavailable)? {
+        match self.home().cluster.read(find).await.map_err(unavailable)? {
             (Some(true), _) => {
                 let input = Input::Close { job };
-                self.home.submit_input_with_timeout(input).await.map_err(unavailable)
+                self.home().submit_input_with_timeout(input).await.map_err(unavailable)
             }
             (Some(false), _) => {
                 let message = format!("{job} is no standing order, and ends by itself");

@@ -1,26 +1,21 @@
 //! Answers API requests about the owner's cluster.
 
 use super::ApiService;
-use crate::home::unavailable;
 use api::{
-    ApiError, BackupBytes, ClusterApi, ClusterChange, ClusterInfo, Code, MemberInfo, NodeLoad,
-    Quota, QuotaInfo, Reply, Reservation,
+    ApiError, BackupBytes, ClusterChange, ClusterInfo, Code, MemberInfo, NodeLoad, Quota,
+    QuotaInfo, Reservation,
     backup::{self, BackupHead, PIECE_BYTES},
+    request::list::{ChangeCluster, GetCluster},
 };
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use identity::{PublicKey, Signed};
+use node_core::{RoutesTo, errors::unavailable};
 use std::collections::BTreeMap;
 use work::{Input, Window};
 
 /// How long a linearizable read may take.
 const CURRENT_TIMEOUT_MS: u64 = 1_000;
-
-impl ClusterApi for ApiService {
-    fn backup(&self) -> Reply<'_, BackupBytes> {
-        self.create_backup().boxed()
-    }
-}
 
 /// What the queue knows about nodes and owners.
 struct QueueState {
@@ -49,15 +44,20 @@ fn reservation_info(reservation: work::Reservation) -> Reservation {
     Reservation { owner: submitter, cpus, memory_bytes, gpus, nodes, from, until }
 }
 
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, GetCluster { current }, _| api.describe_cluster(current).boxed());
+    routes.on(|api, ChangeCluster { change }, _| api.apply_change(change).boxed());
+}
+
 impl ApiService {
     pub(super) async fn describe_cluster(&self, current: bool) -> Result<ClusterInfo, ApiError> {
         if !current {
-            return Ok(self.cluster_info(self.home.cluster.read_local(QueueState::of).0, false));
+            return Ok(self.cluster_info(self.home().cluster.read_local(QueueState::of).0, false));
         }
-        let late = self.home.clock.pause(CURRENT_TIMEOUT_MS);
+        let late = self.home().clock.pause(CURRENT_TIMEOUT_MS);
         let state = tokio::select! {
             biased;
-            state = self.home.cluster.read(QueueState::of) => state.map_err(unavailable)?,
+            state = self.home().cluster.read(QueueState::of) => state.map_err(unavailable)?,
             () = late => {
                 let message = format!("no majority was heard within {CURRENT_TIMEOUT_MS} ms");
                 return Err(ApiError::new(Code::Unavailable, message)
@@ -74,7 +74,7 @@ impl ApiService {
     ) -> ClusterInfo {
         // The log of this node has all entries that the state includes, and so all members of that
         // time.
-        let status = self.home.cluster.status();
+        let status = self.home().cluster.status();
         let connected = self.connected_nodes();
         let voters = status.members.iter().filter(|member| member.votes);
         let connected_voters = voters.clone().filter(|voter| connected.contains(&voter.node));
@@ -121,11 +121,11 @@ impl ApiService {
     }
 
     /// Creates a backup: the signed head, then both states in pieces that share their memory.
-    async fn create_backup(&self) -> Result<BackupBytes, ApiError> {
+    pub(super) async fn create_backup(&self) -> Result<BackupBytes, ApiError> {
         let jobs = |work: &work::Work| work.jobs().count();
-        let (image, jobs) = self.home.cluster.snapshot(jobs).await.map_err(cluster_refusal)?;
-        let (key, network) = (self.home.key.clone(), self.home.chain.network());
-        let made = self.home.clock.now();
+        let (image, jobs) = self.home().cluster.snapshot(jobs).await.map_err(cluster_refusal)?;
+        let (key, network) = (self.home().key.clone(), self.home().chain.network());
+        let made = self.home().clock.now();
         let signing = move || {
             let head = BackupHead {
                 network,
@@ -154,7 +154,7 @@ impl ApiService {
     }
 
     pub(super) async fn apply_change(&self, change: ClusterChange) -> Result<(), ApiError> {
-        let cluster = &self.home.cluster;
+        let cluster = &self.home().cluster;
         match change {
             ClusterChange::HandOver { to } => {
                 cluster.transfer_leadership(to).await.map_err(cluster_refusal)
@@ -188,7 +188,7 @@ impl ApiService {
                 }
                 let windows = windows.into_iter().map(window).collect();
                 let input = Input::Windows { node, windows };
-                self.home.submit_input_with_timeout(input).await.map_err(unavailable)
+                self.home().submit_input_with_timeout(input).await.map_err(unavailable)
             }
             ClusterChange::Quota { owner, quota } => self.set_quota(owner, quota).await,
             ClusterChange::Reserve { name, reservation } => self.reserve(name, reservation).await,
@@ -198,15 +198,15 @@ impl ApiService {
     async fn set_quota(&self, owner: PublicKey, quota: Option<Quota>) -> Result<(), ApiError> {
         if quota.is_some() {
             self.check_owner_admitted(&owner)?;
-            let capacity = self.home.cluster.read(move |work| work.check_new_quota(&owner)).await;
+            let capacity = self.home().cluster.read(move |work| work.check_new_quota(&owner)).await;
             capacity.map_err(unavailable)?.map_err(queue_refusal)?;
         }
         let input = Input::Quota { submitter: owner, quota };
-        self.home.submit_input_with_timeout(input).await.map_err(unavailable)
+        self.home().submit_input_with_timeout(input).await.map_err(unavailable)
     }
 
     async fn reserve(&self, name: String, requested: Option<Reservation>) -> Result<(), ApiError> {
-        let cluster = &self.home.cluster;
+        let cluster = &self.home().cluster;
         let id = name.clone();
         let reservation = match requested {
             None => {
@@ -227,7 +227,7 @@ impl ApiService {
                 let submitter = owner;
                 let requested =
                     work::Reservation { submitter, cpus, memory_bytes, gpus, nodes, from, until };
-                let now = self.home.clock.now();
+                let now = self.home().clock.now();
                 let checked = requested.clone();
                 let capacity =
                     move |work: &work::Work| work.check_new_reservation(&id, &checked, now);
@@ -236,11 +236,11 @@ impl ApiService {
             }
         };
         let input = Input::Reserve { id: name, reservation };
-        self.home.submit_input_with_timeout(input).await.map_err(unavailable)
+        self.home().submit_input_with_timeout(input).await.map_err(unavailable)
     }
 
     fn check_owner_admitted(&self, owner: &PublicKey) -> Result<(), ApiError> {
-        if self.home.chain.ledger().roster().owner(owner).is_some() {
+        if self.home().chain.ledger().roster().owner(owner).is_some() {
             return Ok(());
         }
         let message = format!("{owner} is no admitted owner");
@@ -249,14 +249,14 @@ impl ApiService {
 
     async fn cordon(&self, node: PublicKey, reason: Option<String>) -> Result<(), ApiError> {
         self.check_node_admitted(&node)?;
-        self.home
+        self.home()
             .submit_input_with_timeout(Input::Cordon { node, reason })
             .await
             .map_err(unavailable)
     }
 
     fn check_node_admitted(&self, node: &PublicKey) -> Result<(), ApiError> {
-        if self.home.chain.ledger().roster().node(node).is_some() {
+        if self.home().chain.ledger().roster().node(node).is_some() {
             return Ok(());
         }
         let message = format!("{node} is no admitted node");

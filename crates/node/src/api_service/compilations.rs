@@ -1,8 +1,10 @@
 //! Tells which programs are being compiled, so that a waiting user learns why nothing happens.
 
 use super::ApiService;
-use api::CompilationInfo;
+use api::{CompilationInfo, request::list::ListCompilations};
+use futures::FutureExt;
 use identity::PublicKey;
+use node_core::RoutesTo;
 use objects::Cid;
 use protocol::{JobId, Time};
 use work::Work;
@@ -10,20 +12,24 @@ use work::Work;
 /// The maximum number of nodes that one request asks.
 const MAX_NODES: usize = 32;
 
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, ListCompilations { job }, _| api.list_compilations(job).map(Ok).boxed());
+}
+
 impl ApiService {
     /// A job that is not live waits for no compilation.
     pub(super) async fn list_compilations(&self, job: Option<JobId>) -> Vec<CompilationInfo> {
-        let workers = &self.home.workers;
-        let local = workers.compilations.local().into_iter();
+        let compilations = self.context.executor.compilations();
+        let local = compilations.local().into_iter();
         let local =
             local.map(|(program, permille)| CompilationInfo { program, node: None, permille });
         let Some(job) = job else { return local.collect() };
-        let now = self.home.clock.now();
-        let (found, _) = self.home.cluster.read_local(|work| program_and_nodes(work, job, now));
+        let now = self.home().clock.now();
+        let (found, _) = self.home().cluster.read_local(|work| program_and_nodes(work, job, now));
         let Some((program, mut nodes)) = found else { return Vec::new() };
-        nodes.retain(|node| !workers.messenger.is_local(node));
+        nodes.retain(|node| !self.home().is_local(node));
         nodes.truncate(MAX_NODES);
-        let remote = workers.compilations.remote(&*workers.streams, &nodes, program).await;
+        let remote = compilations.remote(&*self.home().streams, &nodes, program).await;
         let remote = remote.into_iter().map(|(node, permille)| CompilationInfo {
             program,
             node: Some(node),

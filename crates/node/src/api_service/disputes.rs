@@ -1,9 +1,13 @@
 //! Lists disputes, evidence and sanctions from the ledger.
 
 use super::ApiService;
-use api::{ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, LostRight, SanctionInfo, path};
+use api::{
+    ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, LostRight, SanctionInfo, path,
+    request::list::{ListDisputes, ListEvidence, ListSanctions},
+};
 use identity::PublicKey;
 use ledger::{DisputeRecord, DisputeStatus, Ledger};
+use node_core::RoutesTo;
 use protocol::{Certificate, OutcomeDigest, dispute_id};
 
 fn owner_name(ledger: &Ledger, owner: &PublicKey) -> String {
@@ -78,16 +82,22 @@ pub(crate) fn evidence_of(ledger: &Ledger) -> Vec<EvidenceInfo> {
     ledger.findings().iter().rev().filter_map(of).take(path::EVIDENCE).collect()
 }
 
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on_sync(|api, ListDisputes {}, _| Ok(api.list_disputes()));
+    routes.on_sync(|api, ListSanctions {}, _| Ok(api.list_sanctions()));
+    routes.on_sync(|api, ListEvidence {}, _| Ok(api.list_evidence()));
+}
+
 impl ApiService {
     pub(super) fn list_disputes(&self) -> Vec<DisputeInfo> {
-        disputes_of(&self.home.chain.ledger())
+        disputes_of(&self.home().chain.ledger())
     }
 
     pub(super) fn list_sanctions(&self) -> Vec<SanctionInfo> {
-        sanctions_of(&self.home.chain.ledger())
+        sanctions_of(&self.home().chain.ledger())
     }
 
     pub(super) fn list_evidence(&self) -> Vec<EvidenceInfo> {
-        evidence_of(&self.home.chain.ledger())
+        evidence_of(&self.home().chain.ledger())
     }
 }

@@ -1,17 +1,23 @@
 //! Builds evidence files from disputes and accusations on the chain.
 
-use super::{ApiService, internal};
-use api::{ApiError, Code, evidence_id};
+use super::ApiService;
+use api::{ApiError, Code, evidence_id, request::list::GetEvidence};
 use bytes::Bytes;
+use futures::FutureExt;
 use identity::{Digest, PublicKey};
 use ledger::{DisputeRecord, DisputeStatus};
+use node_core::{RoutesTo, errors::internal};
 use protocol::{Decided, Dispute, Evidence, Proof, TaskTable, Tx, dispute_id};
 use std::collections::BTreeSet;
+
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, GetEvidence { id }, _| api.build_evidence(id).boxed());
+}
 
 impl ApiService {
     /// Builds the evidence file with this id.
     pub(super) async fn build_evidence(&self, id: Digest) -> Result<Bytes, ApiError> {
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         let disputed = ledger.disputes().find(|record| dispute_id(&record.job, record.task) == id);
         let (proof, named) = match disputed {
             Some(record) => self.verdict(record).await?,
@@ -20,13 +26,13 @@ impl ApiService {
             }
             None => return Err(unknown(id)),
         };
-        let vouchers = self.home.chain.vouchers(&named, &[]).await.map_err(internal)?;
-        let genesis = self.home.chain.genesis().clone();
-        let hand_overs = self.home.chain.hand_overs(ledger.epoch()).await.map_err(internal)?;
+        let vouchers = self.home().chain.vouchers(&named, &[]).await.map_err(internal)?;
+        let genesis = self.home().chain.genesis().clone();
+        let hand_overs = self.home().chain.hand_overs(ledger.epoch()).await.map_err(internal)?;
         let inviters = vouchers.iter().map(|voucher| voucher.payload.invitation.by);
         let key_changes = ledger.key_proofs(inviters);
         let evidence = Evidence { genesis, vouchers, proof, hand_overs, key_changes };
-        evidence.verify(Some(self.home.chain.network())).map_err(internal)?;
+        evidence.verify(Some(self.home().chain.network())).map_err(internal)?;
         Ok(evidence.encode().into())
     }
 
@@ -40,7 +46,7 @@ impl ApiService {
             return Err(ApiError::new(Code::NotFinished, message)
                 .next("see how it stands with: polity ledger disputes"));
         };
-        let chain = &self.home.chain;
+        let chain = &self.home().chain;
         let epoch = chain.epoch_of(height);
         let disputes = chain.filings(record).await.map_err(internal)?;
         let verdicts =
@@ -63,7 +69,7 @@ impl ApiService {
 
     /// The proof of a contradiction, from the transaction with the accusation.
     async fn contradiction(&self, tx: Digest) -> Result<(Proof, BTreeSet<PublicKey>), ApiError> {
-        let found = self.home.chain.find(&tx).await.map_err(internal)?;
+        let found = self.home().chain.find(&tx).await.map_err(internal)?;
         let (block, index) = found.ok_or_else(|| self.pruned("the block of this accusation"))?;
         let tx = block.txs.into_iter().nth(index);
         let Some(Tx::Accuse(accusation)) = tx else { return Err(internal("it accuses nobody")) };

@@ -47,7 +47,8 @@ pub(super) fn drawn_in(receipt: &Receipt) -> Option<Height> {
 pub(crate) fn detail(
     ledger: &Ledger,
     kept: &Summary,
-    (receipt, report): (&Receipt, &Report),
+    receipt: &Receipt,
+    report: &Report,
     from: TaskIndex,
 ) -> JobDetail {
     let view = FinishedJobView::new(ledger, kept, receipt, report);

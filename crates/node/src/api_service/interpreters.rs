@@ -1,12 +1,12 @@
 //! Puts an installed interpreter into the store when somebody orders a job by its name.
 
-use super::{ApiService, internal};
-use crate::home::blob_error;
+use super::ApiService;
 use api::{ApiError, Code, InterpreterName, ProgramName};
 use client::job::{
     content::{BlockReader, Content},
     interpreter::Interpreter,
 };
+use node_core::errors::{blob_error, internal};
 use objects::{Block, Cid};
 use protocol::port::Blobs;
 use std::{
@@ -56,7 +56,7 @@ impl ApiService {
         let about = fs::metadata(&path).map_err(failed)?;
         let version = (path.clone(), about.modified().map_err(failed)?, about.len());
         if let Some(cid) = self.interpreters.get(&version)
-            && self.home.store.has(vec![cid]).await.map_err(blob_error)? == [true]
+            && self.home().store.has(vec![cid]).await.map_err(blob_error)? == [true]
         {
             return Ok(cid);
         }
@@ -77,7 +77,7 @@ impl ApiService {
                 Err(error) => return Ok(Err(error)),
             };
             let blocks = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
-            self.home.store.put(blocks).await.map_err(blob_error)?;
+            self.home().store.put(blocks).await.map_err(blob_error)?;
             match next {
                 Next::Part(rest) => reader = rest,
                 Next::End(root) => return Ok(Ok(root)),

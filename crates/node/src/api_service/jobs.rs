@@ -1,17 +1,28 @@
 //! Answers API requests about jobs: from the state of `work` while they run, and from their
 //! receipts afterwards.
 
-use super::{ApiService, finished_job, internal, listed_tables::places_of, live_job};
-use crate::home::unavailable;
-use api::{ApiError, Code, JobDetail, JobSummary, TaskDetail, path};
+use super::{ApiService, finished_job, listed_tables::places_of, live_job};
+use api::{
+    ApiError, Code, CommandChange, JobDetail, JobEvents, JobSummary, TaskDetail, path,
+    request::{
+        Caller,
+        list::{CancelJob, GetJob, GetReceipt, ListJobs, PauseJob, ResumeJob},
+    },
+};
 use bytes::Bytes;
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use node_core::{
+    RoutesTo,
+    errors::{internal, unavailable},
+    job_events::Missed,
+};
 use objects::{Cid, FileWalker};
 use protocol::{
     JobEvent, JobId, JobTables, NoResult, Receipt, TaskIndex, TaskSpec, TaskTable, limits,
     port::Blobs,
 };
 use std::{borrow::Cow, collections::BTreeSet};
-use work::Summary;
+use work::{Input, Summary};
 
 pub(crate) fn unknown(job: &JobId) -> ApiError {
     ApiError::new(Code::NotFound, format!("this node takes care of no job {job}"))
@@ -22,6 +33,21 @@ pub(crate) fn unknown(job: &JobId) -> ApiError {
 pub(super) enum FoundJob {
     Live,
     Finished(Box<Summary>),
+}
+
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, ListJobs {}, _| api.list_jobs().boxed());
+    routes.on(|api, GetJob { job, from }, _| api.job_detail(job, from).boxed());
+    routes.on(|api, GetReceipt { job }, _| api.receipt_of(job).boxed());
+    routes.on(|api, CancelJob { job }, call| {
+        api.change_job(call.caller, job, CommandChange::Cancel).boxed()
+    });
+    routes.on(|api, PauseJob { job }, call| {
+        api.change_job(call.caller, job, CommandChange::Pause).boxed()
+    });
+    routes.on(|api, ResumeJob { job }, call| {
+        api.change_job(call.caller, job, CommandChange::Resume).boxed()
+    });
 }
 
 impl ApiService {
@@ -35,13 +61,13 @@ impl ApiService {
             let finished = || work.finished().find(|summary| summary.job == job).cloned();
             live.or_else(|| finished().map(|summary| FoundJob::Finished(Box::new(summary))))
         };
-        let found = self.home.cluster.read(find).await.map_err(unavailable)?;
+        let found = self.home().cluster.read(find).await.map_err(unavailable)?;
         found.ok_or_else(|| unknown(&job))
     }
 
     pub(super) async fn list_jobs(&self) -> Result<Vec<JobSummary>, ApiError> {
-        let now = self.home.clock.now();
-        self.home.cluster.read(|work| summaries(work, now)).await.map_err(unavailable)
+        let now = self.home().clock.now();
+        self.home().cluster.read(|work| summaries(work, now)).await.map_err(unavailable)
     }
 
     pub(super) async fn job_detail(
@@ -49,14 +75,14 @@ impl ApiService {
         job: JobId,
         from: TaskIndex,
     ) -> Result<JobDetail, ApiError> {
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         let state = ledger.clone();
         let live = move |work: &work::Work| {
-            let detail = live_job::detail(work, (job, &state), from)?;
+            let detail = live_job::detail(work, job, &state, from)?;
             let tasks = detail.tasks.iter().map(|task| task.task);
             Some((places_of(work.job(&job)?, tasks), detail))
         };
-        let live = self.home.cluster.read(live).await.map_err(unavailable)?;
+        let live = self.home().cluster.read(live).await.map_err(unavailable)?;
         if let Some((places, mut detail)) = live {
             self.add_local_details(&mut detail, places).await;
             return Ok(detail);
@@ -67,7 +93,7 @@ impl ApiService {
             FoundJob::Finished(summary) => {
                 let receipt = self.read_receipt(summary.receipt).await?;
                 let report = receipt.verify(None).map_err(internal)?;
-                Ok(finished_job::detail(&ledger, &summary, (&receipt, &report), from))
+                Ok(finished_job::detail(&ledger, &summary, &receipt, &report, from))
             }
         }
     }
@@ -75,7 +101,7 @@ impl ApiService {
     /// Adds details of a live job that are not in the replicated log: names of tasks, errors, and
     /// missing objects.
     async fn add_local_details(&self, detail: &mut JobDetail, places: Vec<(TaskIndex, Cid)>) {
-        detail.troubles = self.home.job_errors.of(&detail.summary.job);
+        detail.troubles = self.home().errors_of(&detail.summary.job);
         let lacks_input = |task: &&TaskDetail| {
             let reasons = task.replicas.iter().filter_map(|replica| replica.no_result);
             reasons.into_iter().any(|reason| reason == NoResult::MissingObject)
@@ -107,9 +133,43 @@ impl ApiService {
         wanted.insert(detail.order.payload.program);
         let wanted: Vec<_> = wanted.into_iter().take(path::CIDS).collect();
         // A failing store is reported elsewhere.
-        let here = self.home.store.has(wanted.clone()).await.unwrap_or_default();
+        let here = self.home().store.has(wanted.clone()).await.unwrap_or_default();
         let missing = wanted.into_iter().zip(here).filter(|(_, here)| !here);
         detail.missing = missing.map(|(cid, _)| cid).collect();
+    }
+
+    /// Pauses, resumes or cancels a job, or a command to devices.
+    async fn change_job(
+        &self,
+        caller: Caller,
+        job: JobId,
+        change: CommandChange,
+    ) -> Result<(), ApiError> {
+        if self.fleet.knows(&job) {
+            return self.fleet.change_command(caller, job, change).await;
+        }
+        if let FoundJob::Finished(_) = self.find_job(job).await? {
+            return Err(ApiError::new(Code::NotFound, format!("the job {job} has ended already"))
+                .next(format!("see how: polity job describe {job}")));
+        }
+        let input = match change {
+            CommandChange::Cancel => Input::Cancel { job },
+            CommandChange::Pause => Input::Pause { job },
+            CommandChange::Resume => Input::Resume { job },
+        };
+        self.home().submit_input_with_timeout(input).await.map_err(unavailable)
+    }
+
+    pub(super) async fn follow_job(&self, job: JobId) -> Result<JobEvents, ApiError> {
+        let job_events = self.home().job_events();
+        job_events.restored().await;
+        if let Some(events) = job_events.subscribe(&job) {
+            return Ok(events.map_err(missed_events).boxed());
+        }
+        Ok(match self.past_events(job).await? {
+            Some(told) => futures::stream::iter(told.into_iter().map(Ok)).boxed(),
+            None => job_events.follow(&job).map_err(missed_events).boxed(),
+        })
     }
 
     /// The events of a finished job, rebuilt from its receipt; `None` if the job is running.
@@ -161,10 +221,12 @@ impl ApiService {
     }
 
     pub(super) async fn receipt_of(&self, job: JobId) -> Result<Bytes, ApiError> {
+        if self.fleet.knows(&job) {
+            return self.fleet.receipt(&job).await;
+        }
         let found = match self.find_job(job).await {
-            // The result cache knows the receipt even after the job itself is forgotten.
             Err(error) if error.code == Code::NotFound => {
-                let receipt = self.home.known.receipt(&job).await.map_err(internal)?;
+                let receipt = self.home().cached_receipt(&job).await?;
                 return self.read_file(receipt.ok_or(error)?).await;
             }
             found => found?,
@@ -195,6 +257,11 @@ impl ApiService {
         }
         Ok(content.into())
     }
+}
+
+/// A second request gets the events from the receipt.
+fn missed_events(Missed: Missed) -> ApiError {
+    ApiError::new(Code::Cut, "this member of the cluster was behind while the job ended; ask again")
 }
 
 /// The jobs of a home, latest first.

@@ -38,7 +38,8 @@ pub(super) fn summary(job: JobId, record: &JobRecord) -> JobSummary {
 /// replicated log.
 pub(crate) fn detail(
     work: &Work,
-    (job, ledger): (JobId, &Ledger),
+    job: JobId,
+    ledger: &Ledger,
     from: TaskIndex,
 ) -> Option<JobDetail> {
     let record = work.job(&job)?;

@@ -1,25 +1,26 @@
 //! Runs long operations on the object store for a client: pinning, fetching, verifying, collecting
 //! garbage, repairing and protecting.
 
-use super::object_store::{parse_label, store_error};
-use crate::{
-    home::blob_error,
-    ipfs::Ipfs,
-    maintenance::{FetchOptions, Maintenance, PinError},
-};
+use super::object_store::parse_label;
+use crate::maintenance::Maintenance;
 use api::{
     ApiError, Code, MaintenanceEvents, MaintenanceReport, MaintenanceTask, PinMode, Progress,
     USER_LABEL, path,
 };
 use futures::{FutureExt, StreamExt, TryFutureExt, stream};
 use identity::PublicKey;
+use node_core::{
+    errors::{blob_error, incomplete, store_error},
+    fetch::FetchOptions,
+    ipfs::Ipfs,
+};
 use objects::Cid;
 use protocol::Durability;
 use std::collections::BTreeSet;
 use storage::{
     Pin,
     erasure::{self, repair::Neighbours},
-    exchange::{DagLimits, FetchError},
+    exchange::DagLimits,
 };
 use tokio::sync::mpsc;
 
@@ -29,10 +30,10 @@ const BLOCKS: usize = 100_000_000;
 const PROGRESS_QUEUE: usize = 16;
 
 /// Starts an operation, which runs for as long as the client reads the stream.
-pub(super) fn start(maintenance: Maintenance, chore: MaintenanceTask) -> MaintenanceEvents {
+pub(super) fn start(maintenance: Maintenance, task: MaintenanceTask) -> MaintenanceEvents {
     let (sender, updates) = mpsc::channel(PROGRESS_QUEUE);
-    let chore = run(maintenance, chore, ProgressSender(sender)).map_ok(Progress::Done);
-    with_progress(chore.boxed(), updates).boxed()
+    let task = run(maintenance, task, ProgressSender(sender)).map_ok(Progress::Done);
+    with_progress(task.boxed(), updates).boxed()
 }
 
 /// Sends progress reports. A client that reads too slowly misses some of them.
@@ -64,21 +65,21 @@ fn with_progress(
 
 async fn run(
     maintenance: Maintenance,
-    chore: MaintenanceTask,
+    task: MaintenanceTask,
     progress: ProgressSender,
 ) -> Result<MaintenanceReport, ApiError> {
-    match chore {
+    match task {
         MaintenanceTask::Pin { root, mode, name, from } => {
-            let first = parse_peers(maintenance.ipfs.as_ref(), &from)?;
-            pin(maintenance, (root, mode, name), &first, progress).await
+            let first = parse_peers(maintenance.objects.ipfs.as_ref(), &from)?;
+            pin(maintenance, root, mode, name, &first, progress).await
         }
         MaintenanceTask::Fetch { root, mode, from } => {
-            let first = parse_peers(maintenance.ipfs.as_ref(), &from)?;
-            let wish = FetchOptions { below: mode == PinMode::Recursive, first: &first };
+            let first = parse_peers(maintenance.objects.ipfs.as_ref(), &from)?;
+            let options = FetchOptions { below: mode == PinMode::Recursive, first: &first };
             let on_progress = |blocks, bytes| progress.send(blocks, bytes, None);
-            let fetched = maintenance.fetch(root, wish, on_progress).await;
+            let fetched = maintenance.objects.fetch(root, options, on_progress).await;
             let (blocks, bytes) =
-                fetched.map_err(|gone| incomplete("some of it is missing", gone))?;
+                fetched.map_err(|error| incomplete("some of it is missing", error))?;
             Ok(MaintenanceReport::Fetched { blocks, bytes })
         }
         MaintenanceTask::Verify => verify(maintenance, progress).await,
@@ -137,7 +138,9 @@ fn parse_peers(ipfs: Option<&Ipfs>, from: &[String]) -> Result<Vec<PublicKey>, A
 
 async fn pin(
     maintenance: Maintenance,
-    (root, mode, name): (Cid, PinMode, Option<String>),
+    root: Cid,
+    mode: PinMode,
+    name: Option<String>,
     first: &[PublicKey],
     progress: ProgressSender,
 ) -> Result<MaintenanceReport, ApiError> {
@@ -151,20 +154,8 @@ async fn pin(
     let on_progress = |blocks, bytes| progress.send(blocks, bytes, None);
     let pinned = maintenance.pin(pin, first, on_progress).await;
     let (blocks, bytes) =
-        pinned.map_err(|gone| incomplete("not pinned, some of it is missing", gone))?;
+        pinned.map_err(|error| incomplete("not pinned, some of it is missing", error))?;
     Ok(MaintenanceReport::Pinned { blocks, bytes })
-}
-
-pub(super) fn incomplete(what: &str, gone: PinError) -> ApiError {
-    match gone {
-        PinError::Store(error) => store_error(error),
-        PinError::Fetch(FetchError::Store(error)) => blob_error(error),
-        gone @ PinError::Fetch(_) => {
-            ApiError::new(Code::ObjectUnavailable, format!("{what}: {gone}"))
-                .next("try again when more nodes are connected: polity node list")
-        }
-        gone => ApiError::new(Code::Refused, gone.to_string()),
-    }
 }
 
 async fn verify(
@@ -195,13 +186,17 @@ async fn protect(
     durability: Durability,
     progress: ProgressSender,
 ) -> Result<MaintenanceReport, ApiError> {
-    pin(maintenance.clone(), (root, PinMode::Recursive, None), &[], progress.clone()).await?;
+    pin(maintenance.clone(), root, PinMode::Recursive, None, &[], progress.clone()).await?;
     let limits = DagLimits { blocks: BLOCKS, bytes: u64::MAX };
-    let made =
-        maintenance.shard_manager.protect(root, durability, limits).await.map_err(erasure_error)?;
+    let made = maintenance
+        .objects
+        .shard_manager
+        .protect(root, durability, limits)
+        .await
+        .map_err(erasure_error)?;
     progress.send(made.blocks, made.bytes, None);
     let candidates = maintenance.members.candidates();
-    let placed = maintenance.shard_manager.distribute(made.manifest, &candidates).await;
+    let placed = maintenance.objects.shard_manager.distribute(made.manifest, &candidates).await;
     let placed = placed.map_err(erasure_error)?;
     let nodes: BTreeSet<_> = placed.placement.payload.slots.iter().collect();
     Ok(MaintenanceReport::Protected {

@@ -1,16 +1,22 @@
 //! Answers API requests about the object store.
 
-use super::{
-    ApiService, internal,
-    maintenance::{self, erasure_error},
-};
-use crate::{home::blob_error, maintenance::Maintenance};
+use super::{ApiService, maintenance::erasure_error};
 use api::{
-    ApiError, Blocks, Code, HolderInfo, MaintenanceEvents, MaintenanceTask, PinInfo, PinMode,
-    ProtectedObjectInfo, Received, Reply, StorageApi, StoreStats, path, request::list::ListPins,
+    ApiError, Blocks, Code, HolderInfo, PinInfo, PinMode, ProtectedObjectInfo, Received,
+    StoreStats, path,
+    request::list::{
+        GetBlock, GetBlocks, GetStoreStats, HasBlocks, ListPins, ListProtected, LocateObject,
+        RemovePin,
+    },
 };
+use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use identity::{Digest, PublicKey};
+use node_core::{
+    RoutesTo,
+    errors::{blob_error, internal, store_error},
+    fetch::ObjectFetcher,
+};
 use objects::Cid;
 use protocol::{Time, durability::KeptObject, port::Blobs};
 use storage::{
@@ -25,41 +31,63 @@ const MAX_BATCH_BLOCKS: usize = 4_096;
 /// Batches that are written at once.
 const WRITES_AT_ONCE: usize = 2;
 
-impl StorageApi for ApiService {
-    fn put(&self, blocks: Blocks) -> Reply<'_, Received> {
-        async move {
-            let mut received = Received::default();
-            let store = &self.home.store;
-            let mut writes = batches(blocks)
-                .map(|batch| async move {
-                    let batch = batch?;
-                    let bytes: usize = batch.iter().map(|(_, bytes)| bytes.len()).sum();
-                    let blocks = batch.len();
-                    store.put(batch).await.map_err(blob_error)?;
-                    Ok::<_, ApiError>((blocks, bytes))
-                })
-                .buffered(WRITES_AT_ONCE)
-                .boxed();
-            while let Some(written) = writes.next().await {
-                let (blocks, bytes) = written?;
-                received.blocks += blocks as u64;
-                received.bytes += bytes as u64;
-            }
-            Ok(received)
-        }
-        .boxed()
-    }
-
-    fn maintain(&self, task: MaintenanceTask) -> Reply<'_, MaintenanceEvents> {
-        let maintenance = self.maintenance.clone();
-        async move { Ok(maintenance::start(maintenance, task)) }.boxed()
-    }
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, GetBlock { cid }, _| api.fetch_block(cid).boxed());
+    routes.on(|api, GetBlocks { cids }, _| api.fetch_blocks(cids).boxed());
+    routes.on(|api, HasBlocks { cids }, _| {
+        async { api.home().store.has(cids).await.map_err(blob_error) }.boxed()
+    });
+    routes.on(|api, request: ListPins, _| api.list_pins(request).boxed());
+    routes.on(|api, RemovePin { root, label }, _| api.remove_pin(root, label).boxed());
+    routes.on(|api, GetStoreStats {}, _| api.store_statistics().boxed());
+    routes.on_sync(|api, ListProtected { after }, _| Ok(api.list_protected(after)));
+    routes.on(|api, LocateObject { object }, _| api.locate_object(object).boxed());
 }
 
 impl ApiService {
+    pub(super) async fn put_blocks(&self, blocks: Blocks) -> Result<Received, ApiError> {
+        let mut received = Received::default();
+        let store = &self.home().store;
+        let mut writes = batches(blocks)
+            .map(|batch| async move {
+                let batch = batch?;
+                let bytes: usize = batch.iter().map(|(_, bytes)| bytes.len()).sum();
+                let blocks = batch.len();
+                store.put(batch).await.map_err(blob_error)?;
+                Ok::<_, ApiError>((blocks, bytes))
+            })
+            .buffered(WRITES_AT_ONCE)
+            .boxed();
+        while let Some(written) = writes.next().await {
+            let (blocks, bytes) = written?;
+            received.blocks += blocks as u64;
+            received.bytes += bytes as u64;
+        }
+        Ok(received)
+    }
+
+    pub(super) async fn fetch_block(&self, cid: Cid) -> Result<Bytes, ApiError> {
+        self.context.objects.block(cid).await.map_err(object_unavailable)
+    }
+
+    async fn fetch_blocks(&self, cids: Vec<Cid>) -> Result<Vec<Bytes>, ApiError> {
+        if cids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let wanted = cids.clone();
+        let here = self.home().store.get_some(cids, path::BLOBS_BYTES).await.map_err(blob_error)?;
+        let blocks: Vec<Bytes> = here.into_iter().map_while(|block| block).collect();
+        if blocks.is_empty() {
+            return Ok(vec![
+                self.context.objects.fetch_first(&wanted).await.map_err(object_unavailable)?,
+            ]);
+        }
+        Ok(blocks)
+    }
+
     pub(super) async fn remove_pin(&self, root: Cid, label: String) -> Result<(), ApiError> {
-        if self.home.store.unpin(parse_label(label)?, root).await.map_err(store_error)? {
-            if let Some(ipfs) = &self.maintenance.ipfs {
+        if self.home().store.unpin(parse_label(label)?, root).await.map_err(store_error)? {
+            if let Some(ipfs) = &self.context.objects.ipfs {
                 ipfs.withdraw(root);
             }
             return Ok(());
@@ -69,15 +97,16 @@ impl ApiService {
     }
 
     pub(super) async fn store_statistics(&self) -> Result<StoreStats, ApiError> {
-        self.home.store.status().await.map_err(store_error)
+        self.home().store.status().await.map_err(store_error)
     }
 
     pub(super) async fn locate_object(
         &self,
         object: Cid,
     ) -> Result<Vec<ProtectedObjectInfo>, ApiError> {
-        let Maintenance { shard_manager, members, peers, .. } = &self.maintenance;
-        let found = shard_manager.find(object, &peers.peers()).await.map_err(erasure_error)?;
+        let ObjectFetcher { shard_manager, streams, .. } = &self.context.objects;
+        let members = &self.maintenance.members;
+        let found = shard_manager.find(object, &streams.peers()).await.map_err(erasure_error)?;
         if found.is_empty() {
             let message = format!("nobody who is connected knows of shards of {object}");
             return Err(ApiError::new(Code::NotFound, message)
@@ -98,7 +127,8 @@ impl ApiService {
     }
 
     pub(super) fn list_protected(&self, after: Option<Cid>) -> Vec<Cid> {
-        let Maintenance { shard_manager, members, .. } = &self.maintenance;
+        let (shard_manager, members) =
+            (&self.context.objects.shard_manager, &self.maintenance.members);
         let owner = members.owner_of(&self.me());
         let manifests = shard_manager.manifests().into_iter().map(|(_, manifest)| manifest);
         let own = manifests.filter(|manifest| members.owner_of(&manifest.by) == owner);
@@ -107,7 +137,7 @@ impl ApiService {
     }
 
     fn locations_info(&self, manifest: Cid, found: erasure::ShardLocations) -> ProtectedObjectInfo {
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         let roster = ledger.roster();
         let name = |node: &PublicKey| {
             let owner = roster.node(node).and_then(|record| roster.owner(&record.owner));
@@ -144,7 +174,7 @@ impl ApiService {
         let after =
             after.map(|(label, root)| parse_label(label).map(|label| (label, root))).transpose()?;
         let prefix = label.unwrap_or_default();
-        let pins = self.home.store.pins(&prefix, after, path::PINS).await.map_err(store_error)?;
+        let pins = self.home().store.pins(&prefix, after, path::PINS).await.map_err(store_error)?;
         let info = |pin: Pin| PinInfo {
             label: pin.label.to_string(),
             root: pin.root,
@@ -162,7 +192,7 @@ impl ApiService {
 /// Groups blocks into batches that are written together.
 fn batches(
     blocks: Blocks,
-) -> impl stream::Stream<Item = Result<Vec<(Cid, bytes::Bytes)>, ApiError>> + Send {
+) -> impl stream::Stream<Item = Result<Vec<(Cid, Bytes)>, ApiError>> + Send {
     stream::unfold(Some(blocks), |blocks| async move {
         let mut blocks = blocks?;
         let (mut batch, mut bytes) = (Vec::new(), 0);
@@ -183,19 +213,13 @@ fn batches(
     })
 }
 
+fn object_unavailable(error: storage::exchange::FetchError) -> ApiError {
+    ApiError::new(Code::ObjectUnavailable, error.to_string())
+        .next("try again when more nodes are connected: polity node list")
+}
+
 pub(super) fn parse_label(label: String) -> Result<Label, ApiError> {
     label
         .try_into()
         .map_err(|error: storage::Error| ApiError::new(Code::Malformed, error.to_string()))
-}
-
-pub(super) fn store_error(error: impl Into<storage::Error>) -> ApiError {
-    match error.into() {
-        storage::Error::Blob(error) => blob_error(error),
-        error @ storage::Error::Busy => ApiError::new(Code::Busy, error.to_string()),
-        error @ (storage::Error::Missing(_) | storage::Error::Note { .. }) => {
-            ApiError::new(Code::Refused, error.to_string())
-        }
-        error => internal(error),
-    }
 }

@@ -1,19 +1,31 @@
 //! Completes an order for a job, signs it with the key of this machine's owner, and submits it.
 
-use super::{ApiService, internal, keyed_orders};
-use crate::home::{blob_error, unavailable};
+use super::{ApiService, keyed_orders};
 use api::{
     ApiError, Code, JobOrder, JobPaths, OrderedJob, Submission, TaskOrder, Totals, blobs_of,
-    defaults, path,
+    defaults,
+    request::list::{OrderJob, RepeatJob},
 };
+use futures::FutureExt;
 use identity::{Digest, Signed, canonical};
-use objects::{Block, Cid, Codec, FileWalker};
-use protocol::{Job, JobId, Scheduling, TaskIndex, TaskTable, limits, port::Blobs};
+use node_core::{
+    RoutesTo,
+    engine_settings::engine_fingerprint,
+    errors::{blob_error, internal, missing, unavailable},
+    home::table_block,
+};
+use objects::{Cid, FileWalker};
+use protocol::{Job, JobId, Scheduling, TaskIndex, TaskTable, port::Blobs};
 use std::collections::{BTreeMap, btree_map::Entry};
+
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, OrderJob { order }, _| api.order_job(order).boxed());
+    routes.on(|api, RepeatJob { job }, _| api.repeat_job(job).boxed());
+}
 
 impl ApiService {
     pub(super) async fn order_job(&self, order: JobOrder) -> Result<OrderedJob, ApiError> {
-        let (owner, key) = self.owner_key()?;
+        let (owner, key) = self.context.owner_key()?;
         let nonce = match &order.idempotency_key {
             Some(key) => work::keyed_nonce(key, &canonical::encode(&order)),
             None => random_nonce()?,
@@ -24,15 +36,15 @@ impl ApiService {
             return Ok(earlier);
         }
         let program = self.cid_of_program(order.program).await?;
-        self.check_program(program).await?;
+        self.context.check_program(program).await?;
         let tasks = order.tasks.as_deref().unwrap_or_default();
         let sizes = self.input_sizes(&order.inputs, tasks).await?;
         let table = order.table(|cid| sizes[cid])?;
         let table_block = table_block(&table)?;
         let (job, verify_reason) =
-            self.complete(&order, program, (&table, table_block.cid), nonce)?;
+            self.complete(&order, program, &table, table_block.cid, nonce)?;
         let job = Job { owner: (owner != key.public()).then_some(owner), ..job };
-        let mut signed = Signed::new(job, self.home.chain.network(), &key);
+        let mut signed = Signed::new(job, self.home().chain.network(), &key);
         if order.idempotency_key.is_some() {
             signed = self.keyed_orders.first(signed)?;
         }
@@ -55,17 +67,17 @@ impl ApiService {
     }
 
     pub(super) async fn repeat_job(&self, job: JobId) -> Result<OrderedJob, ApiError> {
-        let (owner, key) = self.owner_key()?;
+        let (owner, key) = self.context.owner_key()?;
         let no_tasks = TaskIndex(u32::MAX);
         let earlier = self.job_detail(job, no_tasks).await?.order.payload;
         if earlier.kind.accepts_tasks() {
             let message = "a standing order has no tasks of its own that could run again";
             return Err(ApiError::new(Code::Refused, message).next("order a new one"));
         }
-        let issued = self.home.clock.now();
+        let issued = self.home().clock.now();
         let job = Job {
             home: self.me(),
-            engine: self.fingerprint,
+            engine: engine_fingerprint(),
             issued,
             expires: issued.after_ms(earlier.expires.since_ms(earlier.issued)),
             nonce: random_nonce()?,
@@ -74,10 +86,23 @@ impl ApiService {
             ..earlier
         };
         let ordered = describe(&job, format!("{}, as ordered before", job.verification), false);
-        let order = Signed::new(job, self.home.chain.network(), &key);
+        let order = Signed::new(job, self.home().chain.network(), &key);
         self.admit_and_log(Submission { order, after: Vec::new(), blobs: blobs_of(Vec::new()) })
             .await?;
         Ok(ordered)
+    }
+
+    pub(super) async fn admit_and_log(&self, submission: Submission) -> Result<JobId, ApiError> {
+        let (tasks, by) = (submission.order.payload.tasks, submission.order.by);
+        let job = submission.order.payload.id();
+        let admitted = self.home().admit(submission).await;
+        match &admitted {
+            Ok(_) => tracing::info!(%job, by = %by.short(), tasks, "accepted a job"),
+            Err(error) => {
+                tracing::info!(%job, by = %by.short(), tasks, %error, "refused a job");
+            }
+        }
+        admitted
     }
 
     /// The job that was ordered with the key of this nonce.
@@ -88,7 +113,7 @@ impl ApiService {
                 work.finished().filter_map(|summary| Some((summary.job, summary.nonce?)));
             live.chain(finished).find(|(_, other)| work::have_same_key(other, &nonce))
         };
-        let found = self.home.cluster.read(find).await.map_err(unavailable)?;
+        let found = self.home().cluster.read(find).await.map_err(unavailable)?;
         let Some((job, other)) = found else { return Ok(None) };
         if other != nonce {
             return Err(keyed_orders::used_before(&job));
@@ -104,7 +129,8 @@ impl ApiService {
         &self,
         order: &JobOrder,
         program: Cid,
-        (table, table_cid): (&TaskTable, Cid),
+        table: &TaskTable,
+        table_cid: Cid,
         nonce: Digest,
     ) -> Result<(Job, String), ApiError> {
         let status = self.current_status(Totals::default());
@@ -120,7 +146,7 @@ impl ApiService {
             let message = format!("this network keeps jobs for {longest_ms} ms at most");
             ApiError::new(Code::Refused, message).next("give a shorter timeout_ms")
         })?;
-        let issued = self.home.clock.now();
+        let issued = self.home().clock.now();
         let (priority, deadline, needs) = (order.priority, order.deadline, order.needs.clone());
         let job = Job {
             network: status.network,
@@ -163,7 +189,7 @@ impl ApiService {
     }
 
     async fn file_size(&self, root: Cid, what: &str) -> Result<u64, ApiError> {
-        let bytes = self.home.store.get(root).await.map_err(blob_error)?;
+        let bytes = self.home().store.get(root).await.map_err(blob_error)?;
         let bytes = bytes.ok_or_else(|| missing(root, what))?;
         let mut walker = FileWalker::new(root, u64::MAX);
         walker.give(root, bytes).map_err(|error| no_file(what, error))?;
@@ -178,31 +204,10 @@ fn describe(job: &Job, verify_reason: String, repeated: bool) -> OrderedJob {
     OrderedJob { job: id, tasks, verify, verify_reason, placement, expires, repeated, paths }
 }
 
-pub(crate) fn table_block(table: &TaskTable) -> Result<Block, ApiError> {
-    let bytes = canonical::encode(table);
-    if bytes.len() <= limits::TABLE_BYTES {
-        return Ok(Block::of(Codec::DagCbor, bytes));
-    }
-    let message = format!(
-        "the table of {} tasks has {} bytes, at most {} are possible",
-        table.len(),
-        bytes.len(),
-        limits::TABLE_BYTES
-    );
-    Err(ApiError::new(Code::TooLarge, message).next("order several jobs"))
-}
-
 pub(super) fn random_nonce() -> Result<Digest, ApiError> {
     let mut nonce = [0; 32];
     getrandom::fill(&mut nonce).map_err(internal)?;
     Ok(Digest(nonce))
-}
-
-pub(super) fn missing(cid: Cid, what: &str) -> ApiError {
-    ApiError::new(Code::MissingObject, format!("this node lacks {what}, {cid}")).next(format!(
-        "upload it with POST {}, such as: curl --data-binary @FILE, or: polity put FILE",
-        path::FILES_PATH
-    ))
 }
 
 fn no_file(what: &str, error: objects::Error) -> ApiError {

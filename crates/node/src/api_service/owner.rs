@@ -1,11 +1,14 @@
 //! What an owner says on the ledger about its keys, its nodes and other owners.
 
 use super::ApiService;
-use crate::home::refused_key;
-use api::{ApiError, Code, OwnerKeysInfo};
-use client::failure::Failure;
-use identity::{Digest, PublicKey, SecretKey, Signed};
-use ledger::{Ledger, Refusal};
+use api::{
+    ApiError, Code, OwnerKeysInfo,
+    request::list::{ChangeKey, EndorseOwner, GetOwnerKeys, RemoveNode},
+};
+use futures::FutureExt;
+use identity::{Digest, PublicKey, Signed};
+use ledger::Ledger;
+use node_core::RoutesTo;
 use protocol::{Endorsement, KeyChange, Removal, Tx};
 
 pub(super) fn keys_of(ledger: &Ledger, owner: PublicKey) -> OwnerKeysInfo {
@@ -13,29 +16,16 @@ pub(super) fn keys_of(ledger: &Ledger, owner: PublicKey) -> OwnerKeysInfo {
     OwnerKeysInfo { owner, present_key: ledger.present_key(&owner), recovery_keys }
 }
 
-impl ApiService {
-    /// The owner and its present key, if that is on this machine.
-    pub(super) fn owner_key(&self) -> Result<(PublicKey, SecretKey), ApiError> {
-        let key = self.data.owner_key().map_err(|error| {
-            ApiError::new(Code::NotAdmitted, error.to_string()).next("see why with: polity doctor")
-        })?;
-        let key = key.ok_or_else(|| {
-            ApiError::new(Code::NotAdmitted, "this machine does not have the owner's key")
-                .next(client::owner_key::MISSING_ADVICE)
-        })?;
-        let owner = self.home.chain.ledger().owner_signing_with(&key.public());
-        let owner = owner.map_err(|refusal| match refusal {
-            Refusal::ReplacedKey(_) => {
-                let Failure { message, next, .. } = client::owner_key::replaced(&self.data);
-                ApiError::new(Code::NotAdmitted, message).next(next.unwrap_or_default())
-            }
-            other => refused_key(other),
-        })?;
-        Ok((owner, key))
-    }
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on_sync(|api, GetOwnerKeys { key }, _| api.find_owner_keys(key));
+    routes.on(|api, ChangeKey { change }, _| api.change_key(change).boxed());
+    routes.on(|api, RemoveNode { node }, _| api.remove_node(node).boxed());
+    routes.on(|api, EndorseOwner { owner }, _| api.endorse_owner(owner).boxed());
+}
 
+impl ApiService {
     pub(super) fn find_owner_keys(&self, key: PublicKey) -> Result<OwnerKeysInfo, ApiError> {
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         ledger.owner_of_key(&key).map(|owner| keys_of(&ledger, owner)).ok_or_else(|| {
             ApiError::new(Code::NotFound, format!("no owner in this network has the key {key}"))
                 .next("see which network this is, and whether its ledger is here: polity status")
@@ -55,45 +45,45 @@ impl ApiService {
                 format!("{} is no key of {owner}", change.by),
             ));
         }
-        KeyChange::check(&change, self.home.chain.network())
+        KeyChange::check(&change, self.home().chain.network())
             .map_err(|error| ApiError::new(Code::BadSignature, error.to_string()))?;
         let is_final = |ledger: &Ledger| ledger.owner_of_key(&key) == Some(owner);
-        self.submit_until_final(&Tx::Key(change), is_final).await?;
+        self.context.submit_until_final(&Tx::Key(change), is_final).await?;
         self.find_owner_keys(owner)
     }
 
     /// Takes a node of this owner out of the network, and waits until that is final.
     pub(super) async fn remove_node(&self, node: PublicKey) -> Result<(), ApiError> {
-        let ((_, key), network) = (self.owner_key()?, self.home.chain.network());
+        let ((_, key), network) = (self.context.owner_key()?, self.home().chain.network());
         if node == self.me() {
             return Err(ApiError::new(Code::Refused, "this is the node that you ask")
                 .next("remove it from another machine of yours"));
         }
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         if ledger.roster().node(&node).or(ledger.roster().removed_node(&node)).is_none() {
             return Err(ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
                 .next("see which there are with: polity node list"));
         }
         let tx = Tx::Remove(Signed::new(Removal { node }, network, &key));
         let is_removed = |ledger: &Ledger| ledger.roster().removed_node(&node).is_some();
-        self.submit_until_final(&tx, is_removed).await
+        self.context.submit_until_final(&tx, is_removed).await
     }
 
     /// Endorses an owner with this machine's owner key, and waits until that is final.
     pub(super) async fn endorse_owner(&self, owner: PublicKey) -> Result<Digest, ApiError> {
-        let (endorser, key) = self.owner_key()?;
-        if self.home.chain.ledger().roster().owner(&owner).is_none() {
+        let (endorser, key) = self.context.owner_key()?;
+        if self.home().chain.ledger().roster().owner(&owner).is_none() {
             let message = format!("{owner} is not an admitted owner");
             return Err(ApiError::new(Code::NotFound, message)
                 .next("see which there are with: polity node list --json"));
         }
-        let network = self.home.chain.network();
+        let network = self.home().chain.network();
         let tx = Tx::Second(Signed::new(Endorsement { owner }, network, &key));
         let is_endorsed = |ledger: &Ledger| {
             let record = ledger.roster().owner(&owner);
             record.is_some_and(|record| record.seconds.contains(&endorser))
         };
-        self.submit_until_final(&tx, is_endorsed).await?;
+        self.context.submit_until_final(&tx, is_endorsed).await?;
         Ok(tx.digest())
     }
 }

@@ -1,26 +1,38 @@
 //! Proposes recoveries of the ledger and agrees to them, unless the ledger can go on without one.
 
-use super::{ApiService, internal};
-use crate::chain::OpenRecovery;
-use api::{ApiError, Code, RecoveryInfo};
+use super::ApiService;
+use api::{
+    ApiError, Code, RecoveryInfo,
+    request::list::{AgreeToRecovery, ListRecoveries, ProposeRecovery},
+};
+use futures::FutureExt;
 use identity::{Digest, PublicKey};
 use ledger::Ledger;
+use node_core::{
+    RoutesTo,
+    chain::OpenRecovery,
+    errors::{internal, refused},
+};
 use protocol::{Certificate, Recovery};
 use std::collections::BTreeMap;
 
-fn refused(reason: impl Into<String>) -> ApiError {
-    ApiError::new(Code::Refused, reason)
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, ListRecoveries {}, _| api.list_recoveries().boxed());
+    routes.on(|api, ProposeRecovery { validators, dry_run }, _| {
+        api.propose_recovery(validators, dry_run).boxed()
+    });
+    routes.on(|api, AgreeToRecovery { id }, _| api.agree_to_recovery(id).boxed());
 }
 
 impl ApiService {
     /// The connected validators that lack the last block although it is that of a recovery, with the
     /// number of blocks that each lacks. That block is not in transit: it waits for their owners.
     pub(super) fn validators_yet_to_agree(&self) -> BTreeMap<PublicKey, u64> {
-        if self.home.chain.ledger().tip().recovery_id().is_none() {
+        if self.home().chain.ledger().tip().recovery_id().is_none() {
             return BTreeMap::new();
         }
         let (mut behind, connected) =
-            (self.home.chain.peer_heights().all_behind(), self.connected_nodes());
+            (self.home().chain.peer_heights().all_behind(), self.connected_nodes());
         behind.retain(|node, _| connected.contains(node));
         behind
     }
@@ -38,7 +50,7 @@ impl ApiService {
         validators.sort();
         validators.dedup();
         let open = self.recovery.list().await.map_err(internal)?;
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         if !ledger.validators().contains(&self.me()) {
             return Err(refused(
                 "only a remaining validator proposes a recovery, and this node is none",
@@ -72,7 +84,7 @@ impl ApiService {
         chosen: &OpenRecovery,
         open: &[OpenRecovery],
     ) -> Result<(), ApiError> {
-        let ledger = self.home.chain.ledger();
+        let ledger = self.home().chain.ledger();
         let (id, after, tip) = (chosen.recovery.id(), chosen.recovery.after, ledger.tip().height);
         if chosen.has_enough_signatures() && tip > after {
             return Err(refused(format!(
@@ -87,7 +99,7 @@ impl ApiService {
         if !chosen.has_enough_signatures() && ledger.validators().contains(&self.me()) {
             self.check_quorum_is_lost(&ledger, open)?;
             self.check_quorum_of(&chosen.recovery.validators)?;
-            if let Some((_, None)) = self.home.chain.block(tip).await.map_err(internal)? {
+            if let Some((_, None)) = self.home().chain.block(tip).await.map_err(internal)? {
                 return Err(refused(format!("block {tip} became final through a later block"))
                     .next("start a node that has that block, and try again"));
             }

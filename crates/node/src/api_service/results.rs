@@ -1,14 +1,28 @@
 //! Lists what the tasks of a job printed and wrote.
 
 use super::{
-    ApiService, internal,
+    ApiService,
     jobs::{FoundJob, listed_tasks, task_name, unknown},
     listed_tables::places_of,
 };
-use crate::home::unavailable;
-use api::{ApiError, TaskResult, path};
+use api::{
+    ApiError, TaskResult, path,
+    request::list::{FindResults, ListResults},
+};
+use futures::FutureExt;
+use node_core::{
+    RoutesTo,
+    errors::{internal, unavailable},
+};
 use protocol::{Height, JobId, Outcome, TaskIndex};
 use work::{TaskStatus, Work};
+
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on(|api, ListResults { job, from }, _| api.list_results(job, from).boxed());
+    routes.on(|api, FindResults { keys }, _| {
+        async move { api.home().find_results(&keys).await }.boxed()
+    });
+}
 
 impl ApiService {
     pub(super) async fn list_results(
@@ -28,7 +42,7 @@ impl ApiService {
             let places = places_of(record, outcomes.iter().map(|(outcome, _)| outcome.task));
             Some((places, outcomes))
         };
-        let live = self.home.cluster.read(agreed).await.map_err(unavailable)?;
+        let live = self.home().cluster.read(agreed).await.map_err(unavailable)?;
         if let Some((places, outcomes)) = live {
             let tables = self.listed_tables(places).await.map_err(|(_, error)| error)?;
             let result = |(outcome, height): (Outcome, Option<Height>)| {

@@ -1,18 +1,30 @@
 //! Lists the validators, and votes for others with the key of this node.
 
 use super::ApiService;
-use api::{ApiError, Code, NextValidators, ValidatorInfo, ValidatorProposal, ValidatorsInfo};
+use api::{
+    ApiError, Code, NextValidators, ValidatorInfo, ValidatorProposal, ValidatorsInfo,
+    request::list::{ElectValidators, GetValidators},
+};
+use futures::FutureExt;
 use identity::{Digest, PublicKey, Signed};
 use ledger::Ledger;
+use node_core::RoutesTo;
 use protocol::{Certificate, Tx, ValidatorChange, ValidatorsVote};
 
 fn count(len: usize) -> u32 {
     u32::try_from(len).unwrap_or(u32::MAX)
 }
 
+pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
+    routes.on_sync(|api, GetValidators {}, _| Ok(api.list_validators()));
+    routes.on(|api, ElectValidators { add, remove }, _| {
+        api.vote_for_validators(ValidatorChange { add, remove }).boxed()
+    });
+}
+
 impl ApiService {
     pub(super) fn list_validators(&self) -> ValidatorsInfo {
-        let (ledger, connected) = (self.home.chain.ledger(), self.connected_nodes());
+        let (ledger, connected) = (self.home().chain.ledger(), self.connected_nodes());
         let roster = ledger.roster();
         let info = |node: &PublicKey| {
             let owner = roster.node(node).map(|record| record.owner);
@@ -43,7 +55,7 @@ impl ApiService {
     ) -> Result<Digest, ApiError> {
         change.add.sort();
         change.remove.sort();
-        let (ledger, me) = (self.home.chain.ledger(), self.me());
+        let (ledger, me) = (self.home().chain.ledger(), self.me());
         if !ledger.validators().contains(&me) {
             return Err(ApiError::new(
                 Code::Refused,
@@ -71,9 +83,9 @@ impl ApiService {
         self.check_quorum_of(&after)?;
         let (network, epoch) = (ledger.network(), ledger.epoch());
         let id = change.id(network, epoch);
-        let issued = self.home.clock.now();
+        let issued = self.home().clock.now();
         let vote = ValidatorsVote { epoch, change: change.clone(), issued };
-        let tx = Tx::Validators(Box::new(Signed::new(vote, network, &self.home.key)));
+        let tx = Tx::Validators(Box::new(Signed::new(vote, network, &self.home().key)));
         let is_counted = |ledger: &Ledger| {
             let voted =
                 |(by, vote): &(PublicKey, ValidatorsVote)| *by == me && vote.change == change;
@@ -82,7 +94,7 @@ impl ApiService {
                 || ledger.next_validators().is_some_and(|(_, next)| next == after)
                 || ledger.votes_for_validators().iter().any(voted)
         };
-        self.submit_until_final(&tx, is_counted).await?;
+        self.context.submit_until_final(&tx, is_counted).await?;
         Ok(id)
     }
 

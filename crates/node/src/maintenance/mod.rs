@@ -1,29 +1,21 @@
 //! Maintenance of the store, in the background and on request of the owner: check all records
 //! regularly, fetch damaged blocks again, and delete unneeded ones.
 
-mod fetch;
-mod pin;
 mod roots;
 
-pub(crate) use fetch::FetchOptions;
-pub(crate) use pin::PinError;
-
-use crate::{durability::Members, flows::Flows, home::Home, ipfs::Ipfs, memory, sources::sources};
-use bytes::Bytes;
+use crate::memory;
 use identity::PublicKey;
+use node_core::{
+    Capability,
+    durability::Members,
+    fetch::{FetchOptions, ObjectError, ObjectFetcher},
+    home::Home,
+};
 use objects::Cid;
-use protocol::port::{Blobs, Streams};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use storage::{
-    GcOptions, ScrubOptions,
-    erasure::{self, ShardManager, Wanted},
-    exchange::FetchError,
-};
+use storage::{GcOptions, Pin, PinMode, ScrubOptions, exchange::FetchError};
 
-const MAX_SOURCES: usize = 32;
-/// Protected objects that are searched for a lost block.
-const MAX_OBJECTS: usize = 256;
 /// Damaged blocks or pins that are read from a list in one request.
 const PAGE: usize = 256;
 /// Pause before unused memory is returned to the operating system again.
@@ -64,20 +56,13 @@ impl Config {
     }
 }
 
-/// Maintains the store, and fetches blocks that are not in it. A cheap copy.
+/// Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Maintenance {
     pub(crate) home: Home,
-    pub(crate) flows: Flows,
-    pub(crate) services: crate::services::Services,
-    pub(crate) fleet: crate::fleet::Fleet,
-    pub(crate) catalog: crate::catalog::CatalogService,
-    /// Other machines. Further executors of this process are not among them: they share this store.
-    pub(crate) peers: Arc<dyn Streams>,
-    /// The client for IPFS peers, if the owner enabled it.
-    pub(crate) ipfs: Option<Ipfs>,
-    /// Keeps the shards of protected objects.
-    pub(crate) shard_manager: ShardManager,
+    pub(crate) objects: ObjectFetcher,
+    /// Each tells what garbage collection must keep for it.
+    pub(crate) capabilities: Arc<[Arc<dyn Capability>]>,
     /// The nodes that could hold shards.
     pub(crate) members: Members,
     pub(crate) config: Config,
@@ -85,13 +70,32 @@ pub(crate) struct Maintenance {
 
 impl Maintenance {
     /// Maintains the store until the node ends.
-    pub(crate) async fn run(&self) {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
         tokio::join!(
             self.check_records(),
             self.repair_regularly(),
             self.announce_pins(),
             self.release_memory()
         );
+        Ok(())
+    }
+
+    /// Fetches the missing blocks of an object, pins it, and returns its numbers of blocks and
+    /// bytes. The peers in `first` are asked before all others; `report` gets the progress.
+    pub(crate) async fn pin(
+        &self,
+        pin: Pin,
+        first: &[PublicKey],
+        report: impl FnMut(u64, u64) + Send,
+    ) -> Result<(u64, u64), ObjectError> {
+        let root = pin.root;
+        let options = FetchOptions { below: pin.mode == PinMode::Recursive, first };
+        let kept = self.objects.fetch(root, options, report).await?;
+        self.home.store.pin(pin).await?;
+        if let Some(ipfs) = &self.objects.ipfs {
+            ipfs.announce(root).await;
+        }
+        Ok(kept)
     }
 
     /// Checks all records slowly, and again after a pause. An interrupted check continues.
@@ -160,7 +164,7 @@ impl Maintenance {
 
     /// Announces the pins of users in the hash table, once after the start.
     async fn announce_pins(&self) {
-        let Some(ipfs) = &self.ipfs else { return };
+        let Some(ipfs) = &self.objects.ipfs else { return };
         let mut after = None;
         loop {
             let pins = match self.home.store.pins(api::USER_LABEL, after, PAGE).await {
@@ -206,7 +210,7 @@ impl Maintenance {
             after = Some(*last);
             for cid in damaged {
                 processed += 1;
-                match self.block(cid).await {
+                match self.objects.block(cid).await {
                     Ok(_) => healed += 1,
                     Err(FetchError::Store(error)) => return Err(error.into()),
                     Err(_) if missing.len() < api::path::DAMAGED => missing.push(cid),
@@ -215,54 +219,5 @@ impl Maintenance {
                 report(processed);
             }
         }
-    }
-
-    /// Returns a block: from the store, from members, from IPFS peers, or recovered from the shards
-    /// of a protected object.
-    pub(crate) async fn block(&self, cid: Cid) -> Result<Bytes, FetchError> {
-        let peers = self.peers();
-        let mut fetched = self.home.fetcher.fetch(cid, &peers).await;
-        if let (Err(FetchError::NotFound { .. }), Some(ipfs)) = (&fetched, &self.ipfs) {
-            fetched = ipfs.fetch(cid).await;
-        }
-        match &fetched {
-            Err(FetchError::NotFound { .. }) => match self.recover_block(cid, &peers).await? {
-                Some(block) => Ok(block),
-                None => fetched,
-            },
-            _ => fetched,
-        }
-    }
-
-    /// Recovers a block of a protected object that no peer has any more, if enough shards are left.
-    async fn recover_block(
-        &self,
-        cid: Cid,
-        peers: &[PublicKey],
-    ) -> Result<Option<Bytes>, FetchError> {
-        // The block may be the root of an object that other nodes protected.
-        let found_manifests = match self.shard_manager.find(cid, peers).await {
-            Ok(found_manifests) => found_manifests.into_iter().map(|one| one.manifest).collect(),
-            Err(erasure::Error::Store(error)) => return Err(error.into()),
-            Err(_) => Vec::new(),
-        };
-        let own_manifests =
-            self.shard_manager.manifests().into_iter().map(|(manifest, _)| manifest);
-        for manifest in found_manifests.into_iter().chain(own_manifests).take(MAX_OBJECTS) {
-            match self.shard_manager.recover(manifest, Wanted::Block(cid), peers).await {
-                Ok(_) => return Ok(self.home.store.get(cid).await?),
-                Err(erasure::Error::Store(error)) => return Err(error.into()),
-                Err(erasure::Error::Unknown(_)) => {}
-                Err(error) => {
-                    tracing::warn!(%cid, %manifest, %error, "a block cannot be recovered for now")
-                }
-            }
-        }
-        Ok(None)
-    }
-
-    /// The members to ask for blocks.
-    fn peers(&self) -> Vec<PublicKey> {
-        sources((&self.home.chain, self.peers.me()), self.peers.peers(), &[], MAX_SOURCES)
     }
 }

@@ -1,8 +1,11 @@
-//! Lists the objects that jobs and names need, which a garbage collection must keep.
+//! Lists the objects that jobs and capabilities need, which a garbage collection must keep.
 
 use super::Maintenance;
-use crate::home::{Home, unavailable};
-use api::{ApiError, Code};
+use api::ApiError;
+use node_core::{
+    errors::{internal, unavailable},
+    home::Home,
+};
 use objects::{Cid, FileWalker};
 use protocol::{Outcome, Receipt, TaskTable, limits, port::Blobs};
 use std::collections::BTreeSet;
@@ -10,8 +13,7 @@ use std::collections::BTreeSet;
 impl Maintenance {
     /// The roots to keep: programs, tables and results of the unfinished jobs of this home; the
     /// receipts of its finished jobs with all objects that they name; the objects of the result cache;
-    /// what commands, services and flows keep, also of their finished orders; and what the owner has named.
-    /// Everything below a root is kept too.
+    /// and what each capability keeps. Everything below a root is kept too.
     pub(crate) async fn gc_roots(&self) -> Result<Vec<Cid>, ApiError> {
         let home = &self.home;
         let of_jobs = |work: &work::Work| {
@@ -27,12 +29,10 @@ impl Maintenance {
             (live.collect::<BTreeSet<_>>(), receipts.collect::<BTreeSet<_>>())
         };
         let (mut roots, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
-        roots.extend(home.known.objects().await.map_err(internal)?);
-        roots.extend(self.fleet.gc_roots().await?);
-        let named = [self.catalog.named_content(), self.services.gc_roots().await?].concat();
-        let is_here = home.store.has(named.clone()).await.map_err(crate::home::blob_error)?;
-        roots.extend(named.into_iter().zip(is_here).filter_map(|(cid, here)| here.then_some(cid)));
-        roots.extend(self.flows.gc_roots().await?);
+        roots.extend(home.cached_objects().await?);
+        for capability in self.capabilities.iter() {
+            roots.extend(capability.gc_roots().await?);
+        }
         roots.extend(receipts.iter().map(|(cid, _)| *cid));
         for (cid, _) in receipts.into_iter().filter(|(_, of_flow)| !of_flow) {
             // A job without its receipt needs no other object: only the receipt names them.
@@ -51,13 +51,9 @@ async fn read_receipt(home: &Home, root: Cid) -> Result<Option<Receipt>, ApiErro
     let mut walker = FileWalker::new(root, limits::RECEIPT_BYTES as u64);
     let mut content = Vec::new();
     while let Some(cid) = walker.wanted() {
-        let block = home.store.get(cid).await.map_err(crate::home::blob_error)?;
+        let block = home.store.get(cid).await.map_err(node_core::errors::blob_error)?;
         let Some(block) = block else { return Ok(None) };
         content.extend_from_slice(&walker.give(cid, block).map_err(internal)?);
     }
     Receipt::decode(&content).map(Some).map_err(internal)
-}
-
-fn internal(error: impl std::fmt::Display) -> ApiError {
-    ApiError::new(Code::Internal, error.to_string()).next("look at the node's log")
 }

@@ -1,7 +1,7 @@
 //! A validator that never proposes the transactions of one founder.
 
-use crate::chain::Proposing;
 use identity::PublicKey;
+use node_core::chain::Proposing;
 use protocol::{Genesis, Job, Tx};
 
 pub(super) struct Censor {

@@ -2,7 +2,7 @@
 //! them.
 
 use super::lie::{self, Liar};
-use crate::worker::{Execution, Executor, FaultInjection, Replica};
+use node_core::worker::{Execution, Executor, FaultInjection, Replica};
 use protocol::{NoResult, Outcome, port::Answer};
 
 /// The seed from which all colluding nodes derive the same wrong outcomes.

@@ -1,7 +1,7 @@
 //! A worker that runs one task of a job and claims its outcome for all other tasks.
 
-use crate::worker::{Execution, Executor, FaultInjection, Replica};
 use execution::Engine;
+use node_core::worker::{Execution, Executor, FaultInjection, Replica};
 use objects::{Cid, Codec};
 use protocol::{End, JobId, NoResult, Outcome, TaskIndex, port::Answer};
 use std::sync::Mutex;

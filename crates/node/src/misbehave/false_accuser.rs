@@ -1,7 +1,7 @@
 //! A node that accuses honest nodes, with statements that do not contradict each other.
 
-use crate::chain::{Chain, Submit};
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed};
+use node_core::chain::{Chain, Submit};
 use objects::{Cid, Codec};
 use protocol::{
     Accusation, Attempt, CommitBatch, Commitment, Contradiction, JobId, TaskIndex, Time, Tx,

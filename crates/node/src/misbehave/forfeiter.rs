@@ -1,6 +1,6 @@
 //! A validator that never proposes a block, and so withholds its part of the beacon.
 
-use crate::chain::Proposing;
+use node_core::chain::Proposing;
 use protocol::Block;
 
 pub(super) struct Forfeiter;

@@ -1,8 +1,8 @@
 //! Makes plausible wrong outcomes for the workers that lie.
 
-use crate::worker::{Execution, UnrevealedOutputs};
 use bytes::Bytes;
 use identity::{Digest, PublicKey};
+use node_core::worker::{Execution, UnrevealedOutputs};
 use protocol::{JobId, NoResult, Outcome, TaskIndex, port::Blobs};
 use std::sync::Arc;
 use storage::Store;

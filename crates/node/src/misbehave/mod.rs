@@ -22,14 +22,14 @@ mod wrong_result;
 
 pub(crate) use false_accuser::accuse_falsely;
 
-use crate::{
+use anyhow::bail;
+use identity::SecretKey;
+use lie::Liar;
+use node_core::{
     chain::{Fair, Proposing},
     home::{HomeFaultInjection, HonestHome},
     worker::{FaultInjection, Honest, UnrevealedOutputs},
 };
-use anyhow::bail;
-use identity::SecretKey;
-use lie::Liar;
 use protocol::Genesis;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

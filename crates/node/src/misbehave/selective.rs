@@ -2,7 +2,7 @@
 //! node.
 
 use super::lie::Liar;
-use crate::worker::{Execution, Executor, FaultInjection, Replica};
+use node_core::worker::{Execution, Executor, FaultInjection, Replica};
 use protocol::{NoResult, port::Answer};
 
 pub(super) struct Selective(pub(super) Liar);

@@ -1,6 +1,6 @@
 //! A worker that accepts replicas and never answers.
 
-use crate::worker::FaultInjection;
+use node_core::worker::FaultInjection;
 
 pub(super) struct Silent;
 

@@ -1,6 +1,6 @@
 //! A worker that delays its commitments.
 
-use crate::worker::{Execution, Executor, FaultInjection, Replica};
+use node_core::worker::{Execution, Executor, FaultInjection, Replica};
 use protocol::{NoResult, port::Answer};
 use std::time::Duration;
 

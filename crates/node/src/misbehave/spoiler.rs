@@ -1,7 +1,7 @@
 //! A validator that proposes invalid blocks.
 
-use crate::chain::Proposing;
 use identity::Digest;
+use node_core::chain::Proposing;
 use protocol::Block;
 
 pub(super) struct Spoiler;

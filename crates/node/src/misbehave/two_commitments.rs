@@ -1,7 +1,7 @@
 //! A worker that commits twice to every replica, so that it can choose later.
 
-use crate::worker::FaultInjection;
 use identity::Digest;
+use node_core::worker::FaultInjection;
 use protocol::Commitment;
 
 pub(super) struct TwoCommitments;

@@ -1,8 +1,8 @@
 //! A home that shows the replicas of one task different sets: every other node gets a set with its
 //! own commitment only, as if no other node had committed.
 
-use crate::home::HomeFaultInjection;
 use identity::PublicKey;
+use node_core::home::HomeFaultInjection;
 use protocol::ToWorker;
 
 pub(super) struct TwoSets;

@@ -1,7 +1,7 @@
 //! A worker that commits to the right outcome and reveals another one.
 
 use super::lie;
-use crate::worker::FaultInjection;
+use node_core::worker::FaultInjection;
 use protocol::{Outcome, Reveal};
 
 pub(super) struct UnopenedReveal;

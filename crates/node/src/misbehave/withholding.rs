@@ -1,7 +1,7 @@
 //! A home that shows some nodes no set of commitments, and skips them as if they were lost.
 
-use crate::home::HomeFaultInjection;
 use identity::PublicKey;
+use node_core::home::HomeFaultInjection;
 use protocol::ToWorker;
 
 pub(super) struct Withholding;

@@ -2,7 +2,7 @@
 //! the same way.
 
 use super::lie::{self, Liar};
-use crate::worker::{Execution, Executor, FaultInjection, Replica};
+use node_core::worker::{Execution, Executor, FaultInjection, Replica};
 use protocol::{NoResult, Outcome, port::Answer};
 
 pub(super) struct WrongResult(pub(super) Liar);

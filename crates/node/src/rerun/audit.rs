@@ -1,9 +1,10 @@
 //! Audits: runs final tasks again for which the beacon has drawn this node as an auditor.
 
 use super::{Rerun, TaskId};
-use crate::{chain::ChainError, quotes};
+use crate::quotes;
 use identity::Signed;
 use ledger::PendingAudit;
+use node_core::chain::ChainError;
 use protocol::{Agreements, Audit, Dispute, Tx};
 
 /// Attempts to audit a task that gives no result.
@@ -46,15 +47,16 @@ impl Rerun {
         };
         let executors = agreements.reveals.iter().map(|batch| batch.statement.by);
         let sources = self.sources([agreements.order.payload.home].into_iter().chain(executors));
-        let source = (&agreements.order, agreements.addition_of(task));
-        let outcome = match self.parts.executor.rerun(source, task, &sources).await {
-            Ok(outcome) => outcome.digest(),
-            Err(reason) => {
-                tracing::debug!(%job, %task, ?reason, "a task could not be audited");
-                self.postpone((job, task));
-                return Ok(());
-            }
-        };
+        let addition = agreements.addition_of(task);
+        let outcome =
+            match self.parts.executor.rerun(&agreements.order, addition, task, &sources).await {
+                Ok(outcome) => outcome.digest(),
+                Err(reason) => {
+                    tracing::debug!(%job, %task, ?reason, "a task could not be audited");
+                    self.postpone((job, task));
+                    return Ok(());
+                }
+            };
         self.audited.insert((job, task));
         self.retries.remove(&(job, task));
         let audit = Audit { job, task, outcome };

@@ -12,12 +12,12 @@ mod pending_txs;
 mod tests;
 mod verdict;
 
-use crate::{
+use identity::{PublicKey, SecretKey};
+use node_core::{
     chain::{Chain, ChainError, Submit},
     sources::sources,
     worker::{CommitmentLog, Executor, FaultInjection},
 };
-use identity::{PublicKey, SecretKey};
 use pending_txs::PendingTxs;
 use protocol::{
     Height, JobId, TaskIndex, Time,
@@ -159,7 +159,7 @@ impl Rerun {
     /// The peers to ask for content: those in `first`, then other connected ones.
     fn sources(&self, first: impl IntoIterator<Item = PublicKey>) -> Vec<PublicKey> {
         let Parts { chain, streams, .. } = &self.parts;
-        let others = sources((chain, self.me), streams.peers(), &[], MAX_SOURCES);
+        let others = sources(chain, self.me, streams.peers(), &[], MAX_SOURCES);
         let mut peers: Vec<PublicKey> = Vec::new();
         for peer in first.into_iter().chain(others) {
             if peer != self.me && !peers.contains(&peer) {

@@ -1,8 +1,9 @@
 //! Objections: an executor disputes a final outcome that differs from the one that it committed to.
 
 use super::Rerun;
-use crate::{chain::ChainError, quotes};
+use crate::quotes;
 use identity::Signed;
+use node_core::chain::ChainError;
 use protocol::{Agreements, Dispute, TaskIndex, Tx, limits};
 
 impl Rerun {
@@ -57,7 +58,7 @@ impl Rerun {
         &self,
         agreements: &Agreements,
         task: TaskIndex,
-        record: &crate::worker::CommitmentRecord,
+        record: &node_core::worker::CommitmentRecord,
     ) -> Option<Tx> {
         let (network, key) = (self.parts.chain.network(), &self.parts.key);
         let (order, addition) = (agreements.order.clone(), agreements.addition_of(task));

@@ -1,9 +1,9 @@
 //! Verdicts: a validator runs disputed tasks again and signs the outcomes that it found.
 
 use super::{Rerun, TaskId};
-use crate::chain::ChainError;
 use identity::Signed;
 use ledger::DisputeRecord;
+use node_core::chain::ChainError;
 use protocol::{Dispute, NoResult, Ruling, Time, Tx, Verdicts};
 
 const MAX_RULINGS: usize = 16;
@@ -72,7 +72,7 @@ impl Rerun {
         let claimants = record.claims.iter().map(|(node, _)| *node);
         let first = [record.home, record.filed_by].into_iter().chain(claimants);
         let sources = self.sources(first);
-        match self.parts.executor.rerun((order, *addition), task, &sources).await {
+        match self.parts.executor.rerun(order, *addition, task, &sources).await {
             Ok(outcome) => {
                 let outcome = self.parts.fault_injection.ruling(outcome).digest();
                 tracing::info!(%job, %task, %outcome, "ran a disputed task again");

@@ -152,7 +152,7 @@ impl SimulatedHome {
     pub(super) fn job_detail(&self, job: JobId, from: TaskIndex) -> Result<JobDetail, ApiError> {
         let (work, ledger) = (self.world.work(), self.world.ledger());
         let live = || {
-            let mut detail = live_job::detail(work, (job, ledger), from)?;
+            let mut detail = live_job::detail(work, job, ledger, from)?;
             let table = self.world.table(&job)?;
             for task in &mut detail.tasks {
                 task.name = table.name(task.task.0 as usize).map(Into::into).unwrap_or_default();
@@ -161,7 +161,8 @@ impl SimulatedHome {
         };
         let finished = || {
             let summary = work.finished().find(|summary| summary.job == job)?;
-            Some(finished_job::detail(ledger, summary, self.world.receipt(&job)?, from))
+            let (receipt, report) = self.world.receipt(&job)?;
+            Some(finished_job::detail(ledger, summary, receipt, report, from))
         };
         live().or_else(finished).ok_or_else(|| jobs::unknown(&job))
     }

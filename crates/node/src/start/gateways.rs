@@ -1,14 +1,48 @@
 //! Starts the listeners of the API.
 
-use crate::{certificates, startup::StartupContext, task_set::TaskSet};
+use crate::startup::StartupContext;
 use anyhow::Context;
 use api::NodeApi;
 use network::Network;
+use node_core::{TaskSet, certificates};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
+/// The listeners that a node stops before its other parts.
+pub(super) struct Gateways {
+    /// The API on loopback.
+    pub(super) api: gateway::ServerHandle,
+    stop_api: oneshot::Sender<()>,
+    ipfs: Option<(gateway::ServerHandle, oneshot::Sender<()>)>,
+}
+
+impl Gateways {
+    pub(super) async fn start(
+        startup: &StartupContext,
+        node: Arc<dyn NodeApi>,
+        network: &Network,
+        tasks: &mut TaskSet,
+    ) -> anyhow::Result<Self> {
+        let (api, stop_api) = serve_api(startup, node.clone(), network, tasks).await?;
+        let (stop_ipfs, stopped) = oneshot::channel();
+        let ipfs = gateway::ipfs::serve(&startup.config.ipfs.gateway, node, stopped).await?;
+        if let Some(running) = &ipfs {
+            tracing::info!(addr = %running.addr(), "serving content over HTTP for IPFS tools");
+        }
+        Ok(Self { api, stop_api, ipfs: ipfs.map(|running| (running, stop_ipfs)) })
+    }
+
+    pub(super) async fn stop(self) {
+        for (mut running, stop) in [(self.api, self.stop_api)].into_iter().chain(self.ipfs) {
+            // The listener may have ended already.
+            let _ended = stop.send(());
+            running.ended().await;
+        }
+    }
+}
+
 /// Starts the listener on loopback, which this returns, and the one with TLS if there is to be one.
-pub(super) async fn start(
+async fn serve_api(
     startup: &StartupContext,
     api: Arc<dyn NodeApi>,
     network: &Network,
@@ -26,7 +60,7 @@ pub(super) async fn start(
     };
     if let Some(tls) = config.tls.clone() {
         let (addr, network) = (tls.addr, network.clone());
-        let addresses = Box::new(move || ip_addresses(&network));
+        let addresses = Box::new(move || certificates::ip_addresses(&network));
         let tls = certificates::server_config(tls, data.clone(), startup.clock.clone(), addresses)?;
         let (stop, stopped) = oneshot::channel();
         let mut running =
@@ -42,11 +76,4 @@ pub(super) async fn start(
     let running = gateway::serve(config.clone(), api, &token, stopped).await?;
     data.set_api(running.addr(), &token)?;
     Ok((running, stop))
-}
-
-/// The IP addresses at which other nodes reach this one, without those of its relays.
-pub(super) fn ip_addresses(network: &Network) -> Vec<String> {
-    let all = network.addresses().into_iter().map(|address| address.to_string());
-    let direct = all.filter(|text| text.starts_with("/ip") && !text.contains("/p2p-circuit"));
-    direct.filter_map(|text| text.split('/').nth(2).map(String::from)).collect()
 }

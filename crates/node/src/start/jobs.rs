@@ -1,80 +1,111 @@
-//! Starts the tasks by which this node serves other homes.
+//! Starts the home for the jobs of this owner, and the tasks by which this node serves other homes.
 
-use crate::{
-    chain::{Chain, Submit},
-    measure::{self, OwnProfiles},
-    messenger::{InboundMessage, Messenger},
-    misbehave, rerun,
-    startup::StartupContext,
-    task_set::TaskSet,
-    worker::{self, Executor, UnrevealedOutputs},
-};
+use super::SharedParts;
+use crate::{executors::LoopbackStreams, misbehave, rerun, startup::StartupContext};
+use cluster::Cluster;
 use execution::Engine;
 use identity::SecretKey;
-use protocol::{ToWorker, port::Streams};
+use node_core::{
+    TaskSet,
+    home::{self, Home, ResultCache, Workers},
+    measure::{self, OwnProfiles},
+    messenger::{InboundMessage, Messenger},
+    rules_upgrade::RulesUpgrade,
+    worker::{self, Executor},
+};
+use protocol::ToWorker;
 use std::sync::Arc;
-use storage::{Store, exchange};
 use tokio::sync::mpsc;
+use work::Work;
 
-/// Parts that the tasks of a node share.
-pub(super) struct SharedParts {
-    pub(super) store: Store,
-    pub(super) streams: Arc<dyn Streams>,
-    pub(super) unrevealed: Arc<UnrevealedOutputs>,
-    pub(super) fetcher: exchange::Fetcher,
-    pub(super) messenger: Messenger,
-    pub(super) chain: Chain,
-    pub(super) submit: Submit,
+/// The part that runs programs.
+pub(super) fn create_executor(
+    startup: &StartupContext,
+    parts: &SharedParts,
+    engine: Arc<Engine>,
+    boxes: containers::Boxes,
+) -> Arc<Executor> {
+    let SharedParts { store, unrevealed, fetcher, .. } = parts;
+    let executor = Executor::new(engine, store.clone(), fetcher.clone(), unrevealed.clone());
+    let (chain, me, accept) =
+        (parts.chain.clone(), startup.key.public(), startup.config.services.accept_boxes);
+    let is_own = move |home: &_| accept.includes(true) && chain.has_same_owner(home, &me);
+    Arc::new(executor.with_boxes(Arc::new(boxes), Arc::new(is_own)))
 }
 
 /// Starts the tasks by which this node, and each further executor, serves others: replicas of their
-/// tasks, verdicts and audits. Returns the part that runs their programs.
+/// tasks, verdicts and audits.
 pub(super) fn start_executors(
     startup: &StartupContext,
-    services: &SharedParts,
-    (engine, boxes): (Arc<Engine>, containers::Boxes),
+    parts: &SharedParts,
+    executor: &Arc<Executor>,
     messages: mpsc::Receiver<InboundMessage<ToWorker>>,
     tasks: &mut TaskSet,
-) -> Arc<Executor> {
-    let SharedParts { store, streams, unrevealed, fetcher, messenger, chain, submit } = services;
+) {
+    let SharedParts { streams, messenger, chain, submit, .. } = parts;
     if startup.config.misbehave == Some(misbehave::Misbehaviour::FalseAccuser) {
         let (chain, submit) = (chain.clone(), submit.clone());
         let (key, clock, streams) = (startup.key.clone(), startup.clock.clone(), streams.clone());
         let accusing = misbehave::accuse_falsely(chain, key, clock, streams, submit);
         tasks.spawn("the false accuser", accusing);
     }
-    let executor = Executor::new(engine, store.clone(), fetcher.clone(), unrevealed.clone());
-    let (own_chain, me, accept) =
-        (chain.clone(), startup.key.public(), startup.config.services.accept_boxes);
-    let is_own = move |home: &_| accept.includes(true) && own_chain.has_same_owner(home, &me);
-    let executor = Arc::new(executor.with_boxes(Arc::new(boxes), Arc::new(is_own)));
-    start_executor(
-        startup,
-        services,
-        (&startup.key, messenger.clone(), messages),
-        executor.clone(),
-        tasks,
-    );
+    let own = Mailbox { key: &startup.key, messenger: messenger.clone(), messages };
+    start_executor(startup, parts, own, executor.clone(), tasks);
     for key in &startup.executors {
         let (messenger, messages) = messenger.for_local_node(key.public());
-        start_executor(startup, services, (key, messenger, messages), executor.clone(), tasks);
+        start_executor(
+            startup,
+            parts,
+            Mailbox { key, messenger, messages },
+            executor.clone(),
+            tasks,
+        );
     }
-    executor
+}
+
+pub(super) fn create_home(
+    startup: &StartupContext,
+    parts: &SharedParts,
+    executor: &Executor,
+    cluster: Cluster<Work>,
+    upgrade: RulesUpgrade,
+) -> anyhow::Result<Home> {
+    let known =
+        ResultCache::open(&startup.options.data.root().join("known"), &startup.config.known)?;
+    let executors = startup.executors.iter().map(SecretKey::public).collect();
+    let workers = Workers {
+        streams: Arc::new(LoopbackStreams { network: parts.streams.clone(), executors }),
+        messenger: parts.messenger.clone(),
+        fault_injection: misbehave::hosting(startup.config.misbehave),
+        preparing_jobs: executor.preparing_jobs().clone(),
+    };
+    Ok(Home::new(home::Parts {
+        key: startup.key.clone(),
+        clock: startup.clock.clone(),
+        chain: parts.chain.clone(),
+        submit: parts.submit.clone(),
+        upgrade,
+        store: parts.store.clone(),
+        fetcher: parts.fetcher.clone(),
+        cluster,
+        workers,
+        known,
+    }))
 }
 
 /// Starts to measure the speed and the resources of this machine.
 pub(super) fn start_measuring(
     startup: &StartupContext,
-    services: &SharedParts,
+    parts: &SharedParts,
     engine: Arc<Engine>,
     tasks: &mut TaskSet,
 ) -> OwnProfiles {
     let (measuring, own) = measure::start(measure::Parts {
         keys: std::iter::once(&startup.key).chain(&startup.executors).cloned().collect(),
-        chain: services.chain.clone(),
+        chain: parts.chain.clone(),
         clock: startup.clock.clone(),
         engine,
-        store: services.store.clone(),
+        store: parts.store.clone(),
         dir: startup.options.data.root().join("store"),
         labels: startup.config.labels.clone(),
         price: startup.config.price,
@@ -84,15 +115,22 @@ pub(super) fn start_measuring(
     own
 }
 
+/// How one executor sends and receives messages.
+struct Mailbox<'a> {
+    key: &'a SecretKey,
+    messenger: Messenger,
+    messages: mpsc::Receiver<InboundMessage<ToWorker>>,
+}
+
 /// Starts the tasks of one executor.
 fn start_executor(
     startup: &StartupContext,
-    services: &SharedParts,
-    (key, messenger, messages): (&SecretKey, Messenger, mpsc::Receiver<InboundMessage<ToWorker>>),
+    parts: &SharedParts,
+    Mailbox { key, messenger, messages }: Mailbox<'_>,
     executor: Arc<Executor>,
     tasks: &mut TaskSet,
 ) {
-    let SharedParts { store, streams, unrevealed, chain, submit, .. } = services;
+    let SharedParts { store, streams, unrevealed, chain, submit, .. } = parts;
     let fault_injection =
         misbehave::fault_injection(startup.config.misbehave, key, store, unrevealed);
     let commitment_log = Arc::new(worker::CommitmentLog::default());

@@ -1,17 +1,15 @@
 //! What this node does for the ledger: it votes on blocks as a validator, or it follows them. With
 //! each epoch that can change.
 
-use super::tx_routes::TxRoutes;
-use crate::{
-    chain::{self, Chain, Proposer, Proposing, Submit},
-    misbehave,
-    startup::StartupContext,
-    task_set::TaskSet,
-    vote,
-};
+use super::{SharedParts, polity, tx_routes::TxRoutes};
+use crate::{misbehave, startup::StartupContext, vote};
 use anyhow::anyhow;
 use consensus::{Handle, Stage};
 use identity::SecretKey;
+use node_core::{
+    TaskSet,
+    chain::{self, Chain, Proposer, Proposing, RecoveryExchange, Submit},
+};
 use protocol::{
     HashedTx, Height, Tx,
     port::{Answer, Clock, Gossip, Streams},
@@ -20,6 +18,29 @@ use std::{
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
 };
+
+/// Starts to serve the ledger, and then to vote or follow. Validators ask each other before their
+/// first vote, so this order matters.
+pub(super) async fn start(
+    startup: &StartupContext,
+    parts: &SharedParts,
+    tasks: &mut TaskSet,
+) -> anyhow::Result<(RecoveryExchange, RunningEngine)> {
+    let SharedParts { chain, streams, tx_routes, .. } = parts;
+    let serving = chain::serve(chain.clone(), streams.clone(), tx_routes.of_peers());
+    tasks.spawn("the copies of the ledger for other nodes", async move { Ok(serving.await?) });
+    let serving = chain::serve_checkpoints(chain.clone(), streams.clone());
+    tasks.spawn("the checkpoints for new nodes", async move { Ok(serving.await?) });
+    let recovery = RecoveryExchange::new(chain.clone(), streams.clone(), startup.key.clone());
+    tasks.spawn("the recovery of the ledger", recovery.clone().run(startup.clock.clone()));
+    let roles = LedgerRoles::new(startup, parts);
+    let (engine, gossip) = (roles.engine.clone(), roles.gossip.clone());
+    let role = roles.begin().await?;
+    tasks.spawn("consensus", roles.run(role));
+    let announcing = polity::announce(chain.clone(), gossip, startup.clock.clone());
+    tasks.spawn("the announcement of blocks", announcing);
+    Ok((recovery, engine))
+}
 
 /// The consensus engine of this node, while it votes.
 #[derive(Clone, Default)]
@@ -43,7 +64,7 @@ impl RunningEngine {
 }
 
 /// Begins and ends the roles of this node.
-pub(super) struct LedgerRoles {
+struct LedgerRoles {
     key: SecretKey,
     clock: Arc<dyn Clock>,
     config: consensus::Config,
@@ -57,7 +78,7 @@ pub(super) struct LedgerRoles {
 }
 
 /// The role in one epoch.
-pub(super) struct LedgerRole {
+struct LedgerRole {
     epoch: u64,
     /// Whether this validator only follows because it waits for a recovery of the ledger.
     is_paused: bool,
@@ -82,12 +103,7 @@ impl LedgerRole {
 }
 
 impl LedgerRoles {
-    pub(super) fn new(
-        startup: &StartupContext,
-        chain: Chain,
-        (streams, gossip): (Arc<dyn Streams>, Arc<dyn Gossip>),
-        routes: TxRoutes,
-    ) -> Self {
+    fn new(startup: &StartupContext, parts: &SharedParts) -> Self {
         let (key, misbehaviour) = (startup.key.clone(), startup.config.misbehave);
         Self {
             proposing: misbehave::proposing(misbehaviour, &key, &startup.genesis),
@@ -95,24 +111,19 @@ impl LedgerRoles {
             clock: startup.clock.clone(),
             config: startup.config.consensus.clone(),
             root: startup.options.data.root().to_path_buf(),
-            chain,
-            streams,
-            gossip,
-            routes,
+            chain: parts.chain.clone(),
+            streams: parts.streams.clone(),
+            gossip: Arc::new(parts.network.clone()),
+            routes: parts.tx_routes.clone(),
             engine: RunningEngine::default(),
         }
-    }
-
-    /// The engine of the present role.
-    pub(super) fn engine(&self) -> RunningEngine {
-        self.engine.clone()
     }
 
     /// Begins the role of the present epoch.
     ///
     /// # Errors
     /// If this validator must not vote, or the engine does not start.
-    pub(super) async fn begin(&self) -> anyhow::Result<LedgerRole> {
+    async fn begin(&self) -> anyhow::Result<LedgerRole> {
         let (me, dir) = (self.key.public(), self.root.join("consensus"));
         loop {
             let ledger = self.chain.ledger();
@@ -150,8 +161,8 @@ impl LedgerRoles {
     async fn vote(&self, epoch: u64) -> anyhow::Result<LedgerRole> {
         let Self { key, clock, chain, streams, .. } = self;
         let dir = self.root.join("consensus");
-        let at = (chain.clone(), epoch);
-        let app = Proposer::new(at, key.clone(), self.proposing.clone(), clock.clone());
+        let app =
+            Proposer::new(chain.clone(), epoch, key.clone(), self.proposing.clone(), clock.clone());
         let (handle, events) = consensus::start(
             self.config.clone(),
             key,
@@ -163,8 +174,14 @@ impl LedgerRoles {
         let handle = Arc::new(handle);
         self.engine.replace(Some(handle.clone()));
         let mut tasks = TaskSet::default();
-        let accuser = (key.clone(), clock.clone(), self.routes.own());
-        let handling = chain::handle_engine_events(chain.clone(), streams.clone(), accuser, events);
+        let handling = chain::handle_engine_events(
+            chain.clone(),
+            streams.clone(),
+            key.clone(),
+            clock.clone(),
+            self.routes.own(),
+            events,
+        );
         tasks.spawn("the events of consensus", async move {
             handling.await?;
             std::future::pending().await
@@ -193,7 +210,7 @@ impl LedgerRoles {
     ///
     /// # Errors
     /// The failure of a part without which the node cannot go on.
-    pub(super) async fn run(self, mut role: LedgerRole) -> anyhow::Result<()> {
+    async fn run(self, mut role: LedgerRole) -> anyhow::Result<()> {
         let (mut head, mut recovery) = (self.chain.head(), self.chain.recovery_changes());
         loop {
             while self.is_over(&role) {

@@ -1,14 +1,19 @@
-//! Connects a node to its polity: the node announces blocks, joins with an invitation, and has its
-//! further executors admitted.
+//! Connects a node to its polity: the node announces blocks, joins with an invitation, has its
+//! further executors admitted, and describes itself to its peers.
 
-use crate::{
-    chain::{self, Chain, Submit},
-    executors, join,
-    startup::StartupContext,
-    task_set::TaskSet,
-};
+use super::SharedParts;
+use crate::{executors, peer_info_protocol::PeerInfoProtocol, startup::StartupContext};
 use identity::PublicKey;
 use ledger::Ledger;
+use node_core::{
+    TaskSet,
+    chain::{self, Chain},
+    engine_settings::engine_fingerprint,
+    join,
+    measure::OwnProfiles,
+    peer_info_cache::PeerInfoCache,
+    rules_upgrade::RulesUpgrade,
+};
 use protocol::{
     Distinct,
     port::{Clock, Gossip, Streams},
@@ -73,9 +78,7 @@ pub(super) async fn announce(
 /// the node only logs whether the ledger has admitted it.
 pub(super) async fn join_polity(
     startup: &StartupContext,
-    chain: &Chain,
-    streams: &Arc<dyn Streams>,
-    submit: &Submit,
+    SharedParts { chain, streams, submit, .. }: &SharedParts,
     tasks: &mut TaskSet,
 ) -> anyhow::Result<()> {
     let (me, clock) = (startup.key.public(), startup.clock.as_ref());
@@ -121,9 +124,7 @@ fn warn_of_separate_cluster(chain: &Chain, streams: &dyn Streams, me: PublicKey)
 /// resolves when all are admitted.
 pub(super) fn admit_executors(
     startup: &StartupContext,
-    chain: &Chain,
-    streams: &Arc<dyn Streams>,
-    submit: &Submit,
+    SharedParts { chain, streams, submit, .. }: &SharedParts,
     tasks: &mut TaskSet,
 ) -> oneshot::Receiver<()> {
     let (keys, owner, clock) =
@@ -135,11 +136,38 @@ pub(super) fn admit_executors(
         // The node may have to fetch the ledger first.
         let mut head = chain.head();
         head.wait_for(|_| chain.admits(&me)).await?;
-        let chain_and_clock = (&chain, clock.as_ref());
-        executors::admit(&keys, owner.as_ref(), chain_and_clock, &streams, &submit).await?;
+        executors::admit(&keys, owner.as_ref(), &chain, clock.as_ref(), &streams, &submit).await?;
         // No process may wait for the node to be ready.
         let _no_receiver = admitted.send(());
         std::future::pending().await
     });
     is_admitted
+}
+
+/// Exchanges versions, heights and measured profiles with peers. Returns the part that adopts new
+/// rules of the ledger once all nodes know them.
+pub(super) fn exchange_peer_info(
+    startup: &StartupContext,
+    parts: &SharedParts,
+    own: &OwnProfiles,
+    peer_info: &PeerInfoCache,
+    tasks: &mut TaskSet,
+) -> anyhow::Result<RulesUpgrade> {
+    let StartupContext { key, clock, .. } = startup;
+    let root = startup.options.data.root();
+    let upgrade = RulesUpgrade::open(root, key.clone(), parts.chain.clone(), clock.clone())?;
+    let (adopting, submit) = (upgrade.clone(), parts.submit.clone());
+    tasks.spawn("the update of the ledger's rules", async move { adopting.run(submit).await });
+    let protocol = PeerInfoProtocol {
+        me: key.public(),
+        own: own.clone(),
+        chain: parts.chain.clone(),
+        clock: clock.clone(),
+        streams: parts.streams.clone(),
+        engine: engine_fingerprint(),
+        peer_info: peer_info.clone(),
+        upgrade: upgrade.clone(),
+    };
+    tasks.spawn("the exchange of node descriptions", async move { Ok(protocol.run().await?) });
+    Ok(upgrade)
 }

@@ -1,6 +1,6 @@
 //! Where transactions go: to the consensus engine of this node while it votes, else to validators.
 
-use crate::chain::Submit;
+use node_core::chain::Submit;
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, time::timeout};
 

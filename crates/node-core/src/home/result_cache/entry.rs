@@ -88,7 +88,8 @@ impl Row {
     pub(super) fn new(
         key: TaskKey,
         task: TaskIndex,
-        (block, executors): (u32, Vec<u32>),
+        block: u32,
+        executors: Vec<u32>,
         files: Vec<Cid>,
     ) -> Self {
         Self { key, task, block, executors, files }

@@ -2,7 +2,10 @@
 //! dispute or verdict speaks against it.
 
 use super::{CacheEntry, ENTRIES_PER_READ, ResultCache, RowLocation, entry::Row};
-use crate::home::{Home, blob_error, unavailable};
+use crate::{
+    errors::{blob_error, unavailable},
+    home::Home,
+};
 use api::{ApiError, Code, KnownTask};
 use identity::PublicKey;
 use objects::{Cid, Codec, Node};
@@ -37,10 +40,7 @@ pub(super) enum LookupError {
 impl Home {
     /// Finds earlier results of tasks, in the order of their keys. Leaves out results that a
     /// verdict refuted or a dispute is open about.
-    pub(crate) async fn find_results(
-        &self,
-        keys: &[TaskKey],
-    ) -> Result<Vec<Option<KnownTask>>, ApiError> {
+    pub async fn find_results(&self, keys: &[TaskKey]) -> Result<Vec<Option<KnownTask>>, ApiError> {
         // A job whose receipt is being written has no results yet.
         let live = |work: &work::Work| work.jobs().map(|(job, _)| *job).collect();
         let live: BTreeSet<JobId> = self.cluster.read(live).await.map_err(unavailable)?;

@@ -52,7 +52,7 @@ impl Default for Config {
 }
 
 /// The cache of task results: a journal, and an index over it in memory.
-pub(crate) struct ResultCache {
+pub struct ResultCache {
     log: Arc<dyn Log>,
     config: Config,
     index: OnceCell<Mutex<Index>>,
@@ -75,7 +75,7 @@ impl ResultCache {
     ///
     /// # Errors
     /// If the journal cannot be read. The cache only saves time, so the directory can be deleted.
-    pub(crate) fn open(dir: &Path, config: &Config) -> anyhow::Result<Self> {
+    pub fn open(dir: &Path, config: &Config) -> anyhow::Result<Self> {
         // The journal frees disk space only by whole segments.
         let settings = JournalConfig { segment_bytes: SEGMENT_BYTES, ..JournalConfig::default() };
         let log = Journal::open_with(dir, settings).with_context(|| {
@@ -84,7 +84,7 @@ impl ResultCache {
         Ok(Self::new(Arc::new(log), config.clone()))
     }
 
-    pub(crate) fn new(log: Arc<dyn Log>, config: Config) -> Self {
+    pub fn new(log: Arc<dyn Log>, config: Config) -> Self {
         let (index, writes_in_progress) = (OnceCell::new(), Arc::default());
         let [append_permit, import_permit] = [Semaphore::new(1), Semaphore::new(1)];
         Self { log, config, index, writes_in_progress, append_permit, import_permit }

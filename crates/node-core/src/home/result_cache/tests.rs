@@ -26,7 +26,7 @@ fn job(n: u8) -> JobId {
 /// An entry with a task for each key, whose stdout is the key's byte. The receipt is the job's.
 fn entry(of: u8, k: u16, keys: &[u8]) -> CacheEntry {
     let row = |(key, task): (&u8, u32)| {
-        Row::new(self::key(*key), TaskIndex(task), (0, vec![0]), vec![file(*key)])
+        Row::new(self::key(*key), TaskIndex(task), 0, vec![0], vec![file(*key)])
     };
     CacheEntry {
         job: job(of),

@@ -1,14 +1,14 @@
 //! A test environment: a chain of five founders, four of them validators, and nodes that run tasks
 //! again.
 
-use crate::{
-    chain::{Chain, Submit},
-    rerun::{Parts, Rerun},
-    worker::{CommitmentLog, CommitmentRecord, Executor, Honest, UnrevealedOutputs},
-};
+use crate::rerun::{Parts, Rerun};
 use bytes::Bytes;
 use execution::Engine;
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed, canonical};
+use node_core::{
+    chain::{Chain, Submit},
+    worker::{CommitmentLog, CommitmentRecord, Executor, Honest, UnrevealedOutputs},
+};
 use objects::{Cid, Codec};
 use protocol::{
     Agreed, Agreements, Attempt, Claim, CommitBatch, Commitment, Dispute, Founder, Genesis,
@@ -83,7 +83,7 @@ impl World {
             Params { audit_per_mille: 1_000, auditors: 1, verdict_ms: 6_000, ..Params::default() };
         let founders = (1..=5).map(founder).collect();
         let genesis = Genesis::found("again".into(), Time(1_000), founders, 4, params).unwrap();
-        let chain = Chain::in_memory(genesis).await;
+        let chain = crate::test_chain::in_memory(genesis).await;
         let dir = tempfile::tempdir().unwrap();
         let store = storage::open(dir.path(), storage::Config::default()).unwrap();
         let (mesh, clock) = (Mesh::new(), Arc::new(ManualClock::default()));
@@ -195,7 +195,7 @@ impl World {
 
     /// The outcome that an honest node finds.
     pub(super) async fn honest(&self, order: &Signed<Job>) -> OutcomeDigest {
-        self.executor.rerun((order, None), TASK, &[]).await.unwrap().digest()
+        self.executor.rerun(order, None, TASK, &[]).await.unwrap().digest()
     }
 
     /// The dispute of a home: these nodes claim these outcomes.

@@ -1,8 +1,9 @@
 //! Tests of the verdicts of validators on disputes.
 
 use super::fixture::{World, lie, other_lie};
-use crate::{chain::Submit, rerun};
+use crate::rerun;
 use identity::Digest;
+use node_core::chain::Submit;
 use protocol::{OutcomeDigest, Tx, port::Clock};
 use std::sync::Arc;
 use tokio::sync::mpsc;

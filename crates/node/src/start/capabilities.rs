@@ -1,0 +1,47 @@
+//! The list of capabilities.
+
+use crate::startup::StartupContext;
+use execution::Engine;
+use node_catalog::CatalogService;
+use node_core::{Capability, NodeContext, TaskSet, peer_info_cache::PeerInfoCache};
+use node_fleet::Fleet;
+use node_flows::Flows;
+use node_services::{OpenBoxes, Services};
+use std::sync::Arc;
+
+pub(super) struct Capabilities {
+    pub(super) all: Arc<[Arc<dyn Capability>]>,
+    pub(super) fleet: Fleet,
+    pub(super) services: Services,
+}
+
+impl Capabilities {
+    pub(super) async fn start(
+        startup: &StartupContext,
+        context: &NodeContext,
+        engine: Arc<Engine>,
+        boxes: OpenBoxes,
+        peer_info: &PeerInfoCache,
+        tasks: &mut TaskSet,
+    ) -> anyhow::Result<Self> {
+        let StartupContext { config, executors, .. } = startup;
+        let flows = Flows::new(context.clone(), engine);
+        let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
+        let catalog = CatalogService::start(context.clone(), config.catalog, tasks).await?;
+        let parts = node_services::Parts {
+            catalog: catalog.clone(),
+            peer_info: peer_info.clone(),
+            boxes,
+            labels: config.labels.clone(),
+            tls: config.gateway.tls.clone(),
+        };
+        let services = Services::new(context.clone(), config.services.clone(), parts)?;
+        let all: Vec<Arc<dyn Capability>> = vec![
+            Arc::new(fleet.clone()),
+            Arc::new(catalog),
+            Arc::new(services.clone()),
+            Arc::new(flows),
+        ];
+        Ok(Self { all: all.into(), fleet, services })
+    }
+}

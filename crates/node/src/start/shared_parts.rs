@@ -1,0 +1,129 @@
+//! Starts the protocols on which the other parts of a node build.
+
+use super::tx_routes::TxRoutes;
+use crate::{known_addresses, startup::StartupContext};
+use network::Network;
+use node_core::{
+    TaskSet,
+    chain::{Chain, Submit},
+    durability::{self, Members, Pins},
+    fetch::ObjectFetcher,
+    ipfs::Ipfs,
+    messenger::{InboundQueues, Messenger},
+    worker::UnrevealedOutputs,
+};
+use protocol::port::Streams;
+use std::sync::Arc;
+use storage::{
+    Store,
+    erasure::{self, ShardManager},
+    exchange,
+};
+
+/// Parts that the tasks of a node share.
+pub(super) struct SharedParts {
+    pub(super) store: Store,
+    pub(super) chain: Chain,
+    pub(super) network: Network,
+    pub(super) streams: Arc<dyn Streams>,
+    pub(super) unrevealed: Arc<UnrevealedOutputs>,
+    pub(super) fetcher: exchange::Fetcher,
+    pub(super) messenger: Messenger,
+    pub(super) tx_routes: TxRoutes,
+    /// Submits transactions of this node.
+    pub(super) submit: Submit,
+    ipfs: Option<Ipfs>,
+}
+
+impl SharedParts {
+    /// Starts to receive messages and to serve blocks.
+    pub(super) fn start(
+        startup: &StartupContext,
+        store: Store,
+        chain: Chain,
+        network: Network,
+        tasks: &mut TaskSet,
+    ) -> anyhow::Result<(Self, InboundQueues)> {
+        let StartupContext { config, clock, steady, .. } = startup;
+        let root = startup.options.data.root();
+        network.set_members(chain.is_admitted());
+        known_addresses::recall(root, &network);
+        let keeping = known_addresses::keep(root.into(), network.clone(), chain.clone());
+        tasks.spawn("the addresses of other nodes", keeping);
+        let streams: Arc<dyn Streams> = Arc::new(network.clone());
+        // A peer sends its first messages as soon as it connects to this node, and only once. These
+        // messages wait in queues until the worker and the home run, however long the start takes.
+        let (messenger, inbound) = Messenger::new(streams.clone());
+        let receiving = messenger.clone().receive(chain.is_admitted());
+        tasks.spawn("the messages of other nodes", async move { Ok(receiving.await?) });
+        let (blobs, unrevealed) = (Arc::new(store.clone()), Arc::new(UnrevealedOutputs::default()));
+        let serving = exchange::serve(
+            blobs.clone(),
+            streams.clone(),
+            clock.clone(),
+            unrevealed.clone(),
+            config.exchange.clone(),
+        )?;
+        tasks.spawn("the exchange of objects", async move { Ok(serving.ended().await?) });
+        let ipfs = Ipfs::start(&config.ipfs, steady.clone(), &store, &network, &unrevealed, tasks)?;
+        let fetcher =
+            exchange::Fetcher::new(blobs, streams.clone(), clock.clone(), config.exchange.clone());
+        let tx_routes = TxRoutes::default();
+        let submit = tx_routes.own();
+        let parts = Self {
+            store,
+            chain,
+            network,
+            streams,
+            unrevealed,
+            fetcher,
+            messenger,
+            tx_routes,
+            submit,
+            ipfs,
+        };
+        Ok((parts, inbound))
+    }
+
+    /// Starts to keep and repair the shards of protected objects.
+    pub(super) async fn start_content(
+        &self,
+        startup: &StartupContext,
+        tasks: &mut TaskSet,
+    ) -> anyhow::Result<(ObjectFetcher, Members)> {
+        let StartupContext { config, clock, .. } = startup;
+        let parts = erasure::Parts {
+            blobs: Arc::new(self.store.clone()),
+            streams: self.streams.clone(),
+            steady: startup.steady.clone(),
+            clock: clock.clone(),
+            keep: Arc::new(Pins { store: self.store.clone(), clock: clock.clone() }),
+            fetcher: self.fetcher.clone(),
+            // These streams come on top of the fetcher's: the server of a peer counts both together.
+            exchange: exchange::Config { fetch_streams_per_peer: 2, ..config.exchange.clone() },
+            network: self.chain.network(),
+            key: startup.key.clone(),
+            config: config.durability.clone(),
+        };
+        let shard_manager = ShardManager::open(parts).await?;
+        let members = Members {
+            chain: self.chain.clone(),
+            peers: self.streams.clone(),
+            lend_bytes: config.durability.lend_bytes,
+        };
+        let running = durability::start(&shard_manager, &members, self.unrevealed.clone())?;
+        tasks.spawn("the shards of protected objects", async move {
+            let _runs_until_dropped = running;
+            std::future::pending().await
+        });
+        let objects = ObjectFetcher {
+            store: self.store.clone(),
+            chain: self.chain.clone(),
+            exchange: self.fetcher.clone(),
+            streams: self.streams.clone(),
+            ipfs: self.ipfs.clone(),
+            shard_manager,
+        };
+        Ok((objects, members))
+    }
+}
