@@ -42,7 +42,7 @@ def reporting_compilation(node: Node, job: str, note: Callable[[str], None]) -> 
 
 
 def _line(compilations: list[dict[str, Any]]) -> str:
-    """The same text as that of crates/client/src/job/compilation.rs."""
+    """The same text as that of crates/client/src/job/progress/compilation.rs."""
     places = []
     for one in compilations[:_NAMED]:
         node = f"node …{one['node'][-8:]}" if "node" in one else "your node"

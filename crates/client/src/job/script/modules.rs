@@ -1,6 +1,6 @@
 //! Finds the modules beside a script that it imports.
 
-use crate::{failure::Failure, job::directory, text};
+use crate::{failure::Failure, job::tasks::directory, text};
 use std::{
     fs,
     path::{Component, Path, PathBuf},

@@ -2,6 +2,7 @@
 
 mod modules;
 pub mod notebook;
+pub mod requirements;
 mod syntax;
 
 use super::{
@@ -9,10 +10,10 @@ use super::{
     content::{Content, open_file},
     inputs::Inputs,
     interpreter::Interpreter,
-    requirements::Wheel,
 };
 use crate::{failure::Failure, text};
 use notebook::Notebook;
+use requirements::Wheel;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,

@@ -1,12 +1,12 @@
 //! Reuses results of earlier jobs: the node finds their receipts, and this machine verifies them.
 
-use super::{
-    manifest::{KnownTasks, Manifest},
-    results::{ResultsDir, TaskResult},
-};
 use crate::{
     exit::Exit,
     failure::Failure,
+    job::{
+        manifest::{KnownTasks, Manifest},
+        results::{ResultsDir, TaskResult},
+    },
     machine, text,
     verify::{self, NetworkPins, single_owner},
     whole_file,

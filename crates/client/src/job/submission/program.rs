@@ -1,11 +1,12 @@
 //! The program of a job. Commands remember the CIDs of large programs that were accepted, so that
 //! they read such a file again only if it changed or if the node lacks some of it.
 
-use super::{
-    content::{Content, ContentCids, FileStamp, open_file},
-    order::{NamedContent, read_program},
+use super::order::{NamedContent, read_program};
+use crate::{
+    failure::Failure,
+    job::content::{Content, ContentCids, FileStamp, open_file},
+    machine, whole_file,
 };
-use crate::{failure::Failure, machine, whole_file};
 use bytes::Bytes;
 use disk::{Disk, RealDisk};
 use identity::{Digest, canonical};

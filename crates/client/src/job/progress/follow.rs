@@ -4,10 +4,14 @@ use super::{
     compilation::{self, LinePace},
     job_progress::{JobProgress, Stage, Wait, reason_text},
     names::OwnerNames,
-    results::{ResultsDir, TaskResult},
     stall::Stall,
 };
-use crate::{exit::Exit, failure::Failure, text};
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    job::results::{ResultsDir, TaskResult},
+    text,
+};
 use api::{ApiError, Code, JobEvents, NodeApi};
 use futures::{
     FutureExt, Stream, StreamExt,

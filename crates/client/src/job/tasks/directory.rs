@@ -15,7 +15,7 @@ const DEPTH: usize = 32;
 ///
 /// # Errors
 /// A directory that cannot be read, has no name, or has more files than a program can have.
-pub(super) fn files(
+pub(in crate::job) fn files(
     directory: &Path,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<(String, PathBuf)>, Failure> {

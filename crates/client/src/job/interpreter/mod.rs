@@ -56,17 +56,18 @@ pub const INTERPRETERS: [Interpreter; 2] = [
         ending: "py",
         options: &[],
         variable: "POLITY_PYTHON",
-        package: include_str!("../../../../python/interpreter/python.txt"),
+        package: include_str!("../../../../../python/interpreter/python.txt"),
         files: &["python.wasm", "python-stdlib.zip"],
         cost: "98 MB and some minutes",
         current: Version {
             name: "python",
-            cid: include_str!("../../../../python/interpreter/python.cid").trim_ascii(),
+            cid: include_str!("../../../../../python/interpreter/python.cid").trim_ascii(),
         },
         earlier: &[(
             Version {
                 name: "python@f90a517",
-                cid: include_str!("../../../../python/interpreter/f90a517/python.cid").trim_ascii(),
+                cid: include_str!("../../../../../python/interpreter/f90a517/python.cid")
+                    .trim_ascii(),
             },
             180_461_042,
         )],
@@ -76,12 +77,12 @@ pub const INTERPRETERS: [Interpreter; 2] = [
         ending: "js",
         options: &["--std"],
         variable: "POLITY_JAVASCRIPT",
-        package: include_str!("../../../../python/interpreter/javascript.txt"),
+        package: include_str!("../../../../../python/interpreter/javascript.txt"),
         files: &["quickjs.wasm"],
         cost: "13 MB",
         current: Version {
             name: "javascript",
-            cid: include_str!("../../../../python/interpreter/javascript.cid").trim_ascii(),
+            cid: include_str!("../../../../../python/interpreter/javascript.cid").trim_ascii(),
         },
         earlier: &[],
     },

@@ -1,10 +1,11 @@
 //! Sends the blocks that a node lacks, read directly from the files, a few at a time.
 
-use super::{
-    content::{BlockReader, Content},
-    order::{NamedContent, Plan},
+use super::order::{NamedContent, Plan};
+use crate::{
+    failure::Failure,
+    job::content::{BlockReader, Content},
+    text,
 };
-use crate::{failure::Failure, text};
 use api::{ApiError, Code, NodeApi, path};
 use bytes::Bytes;
 use futures::{StreamExt, stream};

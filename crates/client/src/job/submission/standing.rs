@@ -1,7 +1,6 @@
 //! Standing orders, to which tasks are added after they were signed.
 
-use super::fetch;
-use crate::{exit::Exit, failure::Failure, text};
+use crate::{exit::Exit, failure::Failure, job::fetch, text};
 use api::{JobDetail, NodeApi};
 use protocol::{TaskSpec, TaskTable};
 

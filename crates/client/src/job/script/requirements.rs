@@ -12,7 +12,7 @@ use std::{
 
 /// Runs pip, and keeps what it fetched. It gets the interpreter, the requirements and the cache, and
 /// prints the directory with the wheels. Its notes for the user go to stderr.
-const FETCH: &str = include_str!("../../../../python/tools/fetch_packages.py");
+const FETCH: &str = include_str!("../../../../../python/tools/fetch_packages.py");
 /// The largest file of requirements.
 const FILE_BYTES: u64 = 1 << 20;
 

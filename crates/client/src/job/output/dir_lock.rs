@@ -1,7 +1,10 @@
 //! Keeps two commands from writing to the same output directory.
 
-use super::layout::{LOCK, OWN_DIR};
-use crate::{failure::Failure, text};
+use crate::{
+    failure::Failure,
+    job::layout::{LOCK, OWN_DIR},
+    text,
+};
 use std::{
     fs::{self, File, TryLockError},
     os::unix::fs::MetadataExt,

@@ -1,12 +1,14 @@
 //! Collects the tasks of a job with their input files and parameters.
 
-use super::{
-    argument::Argument,
-    content::{Content, open_file},
-    directory, files,
-    grid::{EACH, Grid},
+use super::{argument::Argument, directory, files};
+use crate::{
+    failure::Failure,
+    job::{
+        content::{Content, open_file},
+        grid::{EACH, Grid},
+    },
+    text,
 };
-use crate::{failure::Failure, text};
 use bytes::Bytes;
 use protocol::{Axis, Case, case_name, limits};
 use std::{
@@ -145,7 +147,7 @@ impl Inputs {
     }
 
     /// Gives a file to every task.
-    pub(super) fn add_common(&mut self, name: String, content: Content) {
+    pub(in crate::job) fn add_common(&mut self, name: String, content: Content) {
         self.common.push((name, self.contents.len()));
         self.contents.push(content);
     }

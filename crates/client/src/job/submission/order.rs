@@ -1,14 +1,18 @@
 //! Builds the order of a job: task table, verification, and the signed job.
 
-use super::{
-    argument::Argument,
-    content::{Content, ContentCids, compute_all_cids},
-    deadline::Deadline,
-    files::PatternOptions,
-    inputs::{self, Inputs, TaskDraft},
-    program::Program,
+use super::{deadline::Deadline, program::Program};
+use crate::{
+    data::DataDir,
+    exit::Exit,
+    failure::Failure,
+    job::{
+        argument::Argument,
+        content::{Content, ContentCids, compute_all_cids},
+        files::PatternOptions,
+        inputs::{self, Inputs, TaskDraft},
+    },
+    machine, text,
 };
-use crate::{data::DataDir, exit::Exit, failure::Failure, machine, text};
 pub use api::defaults::seed;
 use api::{Status, defaults};
 use bytes::Bytes;

@@ -3,13 +3,13 @@
 //! Receipts name the results with their content. `.polity/written` does so for results that have no
 //! receipt yet, and for joined outputs, which no receipt covers.
 
-use super::{
-    content::Content,
-    layout::{self, OWN_DIR, RECEIPT, RECEIPTS, WRITTEN},
-    results::check_unless_missing,
-};
+use super::results::check_unless_missing;
 use crate::{
     failure::Failure,
+    job::{
+        content::Content,
+        layout::{self, OWN_DIR, RECEIPT, RECEIPTS, WRITTEN},
+    },
     thread_pool::ThreadPool,
     verify::{self, NetworkPins},
     whole_file,

@@ -1,19 +1,25 @@
 //! Writes the results of a run into its output directory.
 
-pub use super::layout::job_in;
 pub use super::replacement::Replacement;
+pub use crate::job::layout::job_in;
 
 use super::{
     changed_results::ChangedResults,
-    content::Content,
     dir_lock::DirLock,
     fetch,
-    layout::{self, LOCK, OWN_DIR, RECEIPT, RECEIPTS, ResultFile, known_receipt},
-    manifest::{self, Manifest},
     replacement::{self, EarlierRun},
     written_files,
 };
-use crate::{exit::Exit, failure::Failure, machine, text};
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    job::{
+        content::Content,
+        layout::{self, LOCK, OWN_DIR, RECEIPT, RECEIPTS, ResultFile, known_receipt},
+        manifest::{self, Manifest},
+    },
+    machine, text,
+};
 use api::NodeApi;
 use bytes::Bytes;
 use identity::Digest;

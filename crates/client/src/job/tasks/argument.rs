@@ -1,7 +1,6 @@
 //! The arguments of a program, and the variables in its environment.
 
-use super::grid::EACH;
-use crate::{failure::Failure, text};
+use crate::{failure::Failure, job::grid::EACH, text};
 use protocol::is_variable_name;
 
 /// An argument as the user gave it.
@@ -20,13 +19,13 @@ impl Argument {
     }
 
     /// Whether the text has braces that the program must get as they are.
-    pub(super) fn needs_protection(&self) -> bool {
+    pub(in crate::job) fn needs_protection(&self) -> bool {
         matches!(self, Self::Literal(text) if text.contains('{'))
     }
 
     /// Replaces `{}` by the parameter that has the file's name, because the name of a task with
     /// parameters contains more.
-    pub(super) fn name_the_file(&mut self) {
+    pub(in crate::job) fn name_the_file(&mut self) {
         if let Self::Template(text) = self {
             *text = text.replace("{}", &format!("{{{EACH}}}"));
         }

@@ -6,12 +6,12 @@
 
 use super::{
     dir_lock::DirLock,
-    manifest::{self, Manifest},
     results::job_in,
     written_files::{self, DirContent},
 };
 use crate::{
     failure::Failure,
+    job::manifest::{self, Manifest},
     machine, text,
     verify::{self, NetworkPins},
 };

@@ -2,11 +2,10 @@
 //! name.
 
 use super::{
-    layout,
     path_list::{self, ListBase},
     pattern,
 };
-use crate::{failure::Failure, spelling, text, whole_file};
+use crate::{failure::Failure, job::layout, spelling, text, whole_file};
 use protocol::limits;
 use std::{
     collections::{HashMap, HashSet},

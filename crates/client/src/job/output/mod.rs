@@ -1,0 +1,8 @@
+//! The output directory of a run, and the files in it.
+
+mod changed_results;
+mod dir_lock;
+pub mod fetch;
+mod replacement;
+pub mod results;
+mod written_files;

@@ -1,0 +1,7 @@
+//! The parameters of a sweep: grids, ranges and tables.
+
+mod csv;
+pub mod grid;
+mod param_file;
+pub mod param_warnings;
+mod range;

@@ -1,0 +1,8 @@
+//! Following a job from its first event to its receipt.
+
+pub mod compilation;
+pub mod follow;
+pub mod job_progress;
+pub mod names;
+pub mod receipt;
+mod stall;

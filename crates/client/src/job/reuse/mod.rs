@@ -1,0 +1,5 @@
+//! What earlier jobs offer to a new run: their results, or the same tasks that are still running.
+
+pub(crate) mod duplicate_order;
+pub mod known;
+pub mod reruns;

@@ -1,0 +1,8 @@
+//! The order of a job: building it, checking it, and sending its content.
+
+pub mod deadline;
+pub mod eligibility;
+pub mod order;
+pub mod program;
+pub mod standing;
+pub mod upload;
