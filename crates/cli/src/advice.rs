@@ -1,4 +1,4 @@
-//! Adds `--data DIR` to the commands that an advice names, when the user gave `--data` too.
+//! Writes the commands that an advice names, with `--data DIR` when the user gave `--data` too.
 
 use client::{
     data::{DataDir, DirOrigin},
@@ -63,6 +63,18 @@ pub(crate) fn with_data_dir(data: Option<&Path>, advice: &str) -> String {
     output + rest
 }
 
+/// A command that the user can paste into a shell: `polity`, these words, and then `args`, which may
+/// have any characters.
+pub(crate) fn command_line(data: &DataDir, words: &str, args: &[String]) -> String {
+    for_data_dir(data, &format!("polity {words}")) + &text::shell_args(args)
+}
+
+/// A path as an argument that is no option.
+pub(crate) fn path_arg(path: &Path) -> String {
+    let shown = text::path(path);
+    if shown.starts_with('-') { format!("./{shown}") } else { shown }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -84,5 +96,22 @@ mod tests {
             assert_eq!(with_dir(same), same);
         }
         assert_eq!(super::with_data_dir(None, "polity job list"), "polity job list");
+    }
+
+    #[test]
+    fn suggested_commands_can_be_pasted() {
+        let data = DataDir::at("my node");
+        let line = |words, args: &[&str]| {
+            command_line(&data, words, &args.iter().map(ToString::to_string).collect::<Vec<_>>())
+        };
+        assert_eq!(
+            line("job logs abcd", &["mein file.txt", "--each.txt"]),
+            "polity --data 'my node' job logs abcd -- 'mein file.txt' --each.txt"
+        );
+        assert_eq!(
+            line("job get abcd -o", &[&path_arg(Path::new("-my polity run"))]),
+            "polity --data 'my node' job get abcd -o './-my polity run'"
+        );
+        assert_eq!(line("verify", &["out"]), "polity verify out");
     }
 }

@@ -258,6 +258,21 @@ pub(crate) fn fields(pairs: &[(&str, String)]) -> String {
     pairs.iter().map(line).collect()
 }
 
+/// Adds a name before every line, if there is one.
+pub(crate) fn with_prefix(name: Option<&str>, bytes: &[u8]) -> Vec<u8> {
+    let Some(name) = name else { return bytes.to_vec() };
+    let mut marked = Vec::with_capacity(bytes.len() + bytes.len() / 8);
+    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+        marked.extend_from_slice(name.as_bytes());
+        marked.extend_from_slice(b": ");
+        marked.extend_from_slice(line);
+    }
+    if !marked.is_empty() && !marked.ends_with(b"\n") {
+        marked.push(b'\n');
+    }
+    marked
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod completions;
+mod conclude;
 mod confirm;
 mod demo;
 mod doctor;
@@ -16,6 +17,7 @@ mod import;
 mod install;
 mod invite;
 mod job;
+mod job_plan;
 mod key;
 mod ledger;
 mod ls;

@@ -2,11 +2,12 @@
 //! duplicate of the job, and orders the rest.
 
 use super::{
-    job::{RunContext, announce, conclude},
+    conclude::{RunContext, announce, conclude},
     run_options::{ExecutionOptions, ResultOptions},
 };
 use crate::{
-    advice, connect,
+    advice::{command_line, path_arg},
+    connect,
     content::spread::put_and_spread,
     job::{collect, origin::Origin, select},
     out::Out,
@@ -33,12 +34,7 @@ use client::{
 use identity::Digest;
 use objects::{CHUNK_BYTES, Cid};
 use protocol::{Job, JobId, Placement, TaskKey, TaskSpec, TaskTable, Verification, limits};
-use std::{
-    borrow::Cow,
-    collections::BTreeSet,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{borrow::Cow, collections::BTreeSet, path::PathBuf, sync::Arc};
 
 /// What `run` or `rerun` asks for.
 pub(super) struct OrderRequest {
@@ -444,18 +440,6 @@ fn detach_from(
     Ok(Exit::Success)
 }
 
-/// A command that the user can paste into a shell: `polity`, these words, and then `args`, which may
-/// have any characters.
-pub(super) fn command_line(data: &DataDir, words: &str, args: &[String]) -> String {
-    advice::for_data_dir(data, &format!("polity {words}")) + &text::shell_args(args)
-}
-
-/// A path as an argument that is no option.
-pub(super) fn path_arg(path: &Path) -> String {
-    let shown = text::path(path);
-    if shown.starts_with('-') { format!("./{shown}") } else { shown }
-}
-
 async fn check_box(execution: &ExecutionOptions, node: &impl NodeApi) -> Result<(), Failure> {
     if execution.verify.is_some_and(|it| it != Verification::SINGLE) {
         return Err(Failure::usage(
@@ -472,27 +456,5 @@ async fn check_box(execution: &ExecutionOptions, node: &impl NodeApi) -> Result<
             Err(Failure::new(Exit::Refused, format!("your node runs no boxes: {}", error.message)))
         }
         _ => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn suggested_commands_can_be_pasted() {
-        let data = DataDir::at("my node");
-        let line = |words, args: &[&str]| {
-            command_line(&data, words, &args.iter().map(ToString::to_string).collect::<Vec<_>>())
-        };
-        assert_eq!(
-            line("job logs abcd", &["mein file.txt", "--each.txt"]),
-            "polity --data 'my node' job logs abcd -- 'mein file.txt' --each.txt"
-        );
-        assert_eq!(
-            line("job get abcd -o", &[&path_arg(Path::new("-my polity run"))]),
-            "polity --data 'my node' job get abcd -o './-my polity run'"
-        );
-        assert_eq!(line("verify", &["out"]), "polity verify out");
     }
 }

@@ -26,6 +26,20 @@ use std::{
     time::Duration,
 };
 
+#[derive(Debug, Default, clap::Args)]
+#[command(next_help_heading = "This time")]
+pub(super) struct RunFlags {
+    /// Run every task, even if its result is known or the same job is running
+    #[arg(long)]
+    pub(super) fresh: bool,
+    /// Check everything, but submit no job
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Also save this command line as a job file, to repeat it with 'polity run JOB.toml'
+    #[arg(long, value_name = "JOB.toml")]
+    pub(super) save: Option<PathBuf>,
+}
+
 /// Which tasks run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 #[command(next_help_heading = "Tasks")]

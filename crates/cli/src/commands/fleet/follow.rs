@@ -1,11 +1,11 @@
 //! Shows a command while it runs, then stores its results and prints the table of its devices.
 
 use super::{
-    super::{Context, order_job::path_arg},
+    super::Context,
     explain,
     report::{self, DeviceNames},
 };
-use crate::{content::bar::Bar, out::Out};
+use crate::{advice::path_arg, content::bar::Bar, out::Out};
 use api::{CommandInfo, NodeApi};
 use client::{
     content::restore::Observer,

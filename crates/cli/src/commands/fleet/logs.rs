@@ -1,6 +1,7 @@
 //! `polity job logs` for a command: prints what its devices have printed.
 
-use super::{super::Context, DeviceNames};
+use super::{super::Context, report::DeviceNames};
+use crate::out::with_prefix;
 use api::{CommandInfo, NodeApi};
 use client::{exit::Exit, failure::Failure, fleet, job::fetch};
 use identity::PublicKey;
@@ -101,7 +102,7 @@ impl Printer<'_> {
                 continue;
             }
             let prefix = self.has_prefix.then(|| device.short());
-            let bytes = super::super::job::logs::with_prefix(prefix.as_deref(), &bytes);
+            let bytes = with_prefix(prefix.as_deref(), &bytes);
             match name == "stderr" && *stdout {
                 true if !bytes.is_empty() => {
                     out.print_lines(String::from_utf8_lossy(&bytes).trim_end())

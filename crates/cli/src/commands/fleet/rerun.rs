@@ -5,8 +5,7 @@ use super::{
         Context,
         run_options::{ExecutionOptions, ResultOptions},
     },
-    WaveOptions,
-    options::check_supported,
+    options::{WaveOptions, check_supported},
     submit::{CommandRequest, DeviceFilter, submit},
 };
 use crate::job::limit_options;

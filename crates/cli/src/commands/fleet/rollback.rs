@@ -5,7 +5,7 @@ use super::{
         Context,
         run_options::{ExecutionOptions, ResultOptions},
     },
-    WaveOptions,
+    options::WaveOptions,
     rerun::{FollowUpOptions, follow_up, nothing_to_do},
 };
 use crate::{connect, job::select};

@@ -3,12 +3,11 @@
 use super::{
     super::{
         Context, block_on, install,
+        job_plan::{open_program, plan_of, stem},
         program_args::ProgramArgs,
-        run::{RunFlags, open_program, plan_of, stem},
-        run_options::RunOptions,
+        run_options::{RunFlags, RunOptions},
     },
-    FleetOptions,
-    options::check_supported,
+    options::{FleetOptions, check_supported},
     submit::{CommandRequest, DeviceFilter, submit},
 };
 use crate::connect;
@@ -91,7 +90,7 @@ fn prepare(
     context: &Context<'_>,
 ) -> Result<(Plan, Launch), Failure> {
     let path = &options.program;
-    let (opened, launch) = if fleet.native {
+    let ((program, script), launch) = if fleet.native {
         let path = text::path(path);
         check_absolute_path(&path).map_err(|error| Failure::usage(format!("--native: {error}")))?;
         ((Bytes::from(path.clone()).into(), None), Launch::Native(path))
@@ -108,5 +107,5 @@ fn prepare(
         let name = opened.1.as_ref().map(|script| script.name().to_string());
         (opened, name.map_or(Launch::Wasm, Launch::Script))
     };
-    Ok((plan_of(options, opened, context.out)?, launch))
+    Ok((plan_of(options, program, script, context.out)?, launch))
 }

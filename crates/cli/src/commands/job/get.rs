@@ -1,11 +1,11 @@
 //! `polity job get`: fetches results and receipt of a job, and waits for them if necessary.
 
-use super::{
-    super::{Context, EXIT_CODES},
-    RunContext, announce, conclude,
+use super::super::{
+    Context, EXIT_CODES,
+    conclude::{RunContext, announce, conclude},
 };
-use crate::commands::fleet;
 use crate::{
+    commands::fleet,
     connect,
     job::{origin::Origin, select, wait},
 };

@@ -1,8 +1,13 @@
 //! `polity job logs`: prints the output of tasks as soon as replicas agree on it.
 
-use super::super::{Context, order_job::command_line};
-use crate::commands::fleet;
-use crate::{connect, job::select, out::Out};
+use super::super::Context;
+use crate::{
+    advice::command_line,
+    commands::fleet,
+    connect,
+    job::select,
+    out::{Out, with_prefix},
+};
 use api::{JobDetail, JobEvents, NodeApi, TaskDetail, TaskState};
 use bytes::Bytes;
 use client::{
@@ -264,21 +269,6 @@ impl Printer<'_> {
     fn name(&self, task: TaskIndex) -> Cow<'_, str> {
         self.table.name(task.0 as usize).unwrap_or("?".into())
     }
-}
-
-/// Adds a name before every line, if there is one.
-pub(in crate::commands) fn with_prefix(name: Option<&str>, bytes: &[u8]) -> Vec<u8> {
-    let Some(name) = name else { return bytes.to_vec() };
-    let mut marked = Vec::with_capacity(bytes.len() + bytes.len() / 8);
-    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-        marked.extend_from_slice(name.as_bytes());
-        marked.extend_from_slice(b": ");
-        marked.extend_from_slice(line);
-    }
-    if !marked.is_empty() && !marked.ends_with(b"\n") {
-        marked.push(b'\n');
-    }
-    marked
 }
 
 /// Prints how many tasks have no output, and why. `follow` is the command that waits for the output.

@@ -2,20 +2,12 @@
 
 mod cancel;
 mod close;
-mod conclude;
 mod describe;
 mod explain;
-mod failed_tasks;
 mod get;
-mod joined_outputs;
 pub(super) mod list;
-pub(super) mod logs;
-mod notes;
+mod logs;
 mod pause;
-mod replaced_results;
-
-pub(super) use conclude::{RunContext, conclude};
-pub(super) use replaced_results::announce;
 
 use super::{Context, fleet::rollback};
 use client::{exit::Exit, failure::Failure};

@@ -1,7 +1,7 @@
 //! `polity service pack`
 
 use super::{
-    super::{Context, install, run::open_program},
+    super::{Context, install, job_plan::open_program},
     Node,
 };
 use crate::out::Out;

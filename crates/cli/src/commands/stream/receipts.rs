@@ -1,10 +1,11 @@
 //! `polity stream receipts`: writes the receipts of a flow's orders.
 
 use super::{
-    super::{Context, order_job::path_arg},
+    super::Context,
     select::{FlowArg, SelectedFlow},
     watch,
 };
+use crate::advice::path_arg;
 use api::{
     FlowOrderInfo, FlowState, NodeApi,
     request::{call, list::ListFlowOrders},

@@ -1,6 +1,6 @@
 //! What `run` and `pipe` do before a flow works: they read its code, and send it to the node.
 
-use super::super::{Context, install, run::open_program, scheduling_options};
+use super::super::{Context, install, job_plan::open_program, scheduling_options};
 use api::{
     Client, FlowInfo, NodeApi,
     request::{call, list::StartFlow},

@@ -1,18 +1,22 @@
 //! Completes a run for `run`, `rerun` and `job get`: follows the job, stores results and receipt,
 //! verifies the receipt, and decides the exit code.
 
-use super::{
-    super::order_job::{command_line, path_arg},
-    failed_tasks, joined_outputs, notes, replaced_results,
-};
+mod failed_tasks;
+mod joined_outputs;
+mod notes;
+mod replaced_results;
+mod run_context;
+
+pub(super) use replaced_results::announce;
+pub(super) use run_context::RunContext;
+
 use crate::{
-    job::{collect::Collect, origin::Origin, progress_display::ProgressDisplay},
+    advice::{command_line, path_arg},
+    job::progress_display::ProgressDisplay,
     out::{self, Out, Tone},
 };
 use api::NodeApi;
-use bytes::Bytes;
 use client::{
-    data::DataDir,
     exit::Exit,
     failure::Failure,
     job::{
@@ -21,13 +25,12 @@ use client::{
         layout,
         names::OwnerNames,
         receipt,
-        results::{ResultsDir, TaskResult},
     },
     text,
     verify::single_owner,
 };
 use identity::PublicKey;
-use protocol::{Genesis, Limits, Report, TaskIndex, TaskTable};
+use protocol::{Genesis, Report, TaskIndex};
 use serde_json::{Value, json};
 use std::{
     borrow::Cow,
@@ -37,30 +40,6 @@ use std::{
 
 /// The most task names in one line.
 const NAMED: usize = 3;
-
-/// A run with its known results and options.
-pub(in crate::commands) struct RunContext<'a> {
-    /// The data directory of the node.
-    pub(in crate::commands) data: &'a DataDir,
-    pub(in crate::commands) origin: &'a Origin,
-    /// All tasks of the run, in their order.
-    pub(in crate::commands) table: &'a TaskTable,
-    /// The limits of each task.
-    pub(in crate::commands) limits: Limits,
-    /// Results of earlier jobs.
-    pub(in crate::commands) known: Vec<TaskResult>,
-    /// The only receipt, if nothing was ordered and there is exactly one.
-    pub(in crate::commands) receipt: Option<Bytes>,
-    /// A label for the known results, if all their replicas belong to one owner.
-    pub(in crate::commands) shows: Option<String>,
-    pub(in crate::commands) results: &'a mut ResultsDir,
-    /// The outputs to join at the end.
-    pub(in crate::commands) collect: &'a [Collect],
-    /// Whether all joined outputs begin with the same header.
-    pub(in crate::commands) header: bool,
-    /// Whether to suppress the output of a single task.
-    pub(in crate::commands) quiet: bool,
-}
 
 /// The result of a run.
 struct Conclusion {
@@ -86,7 +65,7 @@ impl Conclusion {
 
 /// Follows the job, if there is one, stores all results, verifies the receipt, and prints how the
 /// run ended.
-pub(in crate::commands) async fn conclude<N: NodeApi>(
+pub(super) async fn conclude<N: NodeApi>(
     node: &N,
     genesis: &Genesis,
     mut run: RunContext<'_>,

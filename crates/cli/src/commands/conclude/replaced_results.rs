@@ -1,11 +1,11 @@
 //! Lets the results of a run take the place of those of an earlier run in the same directory, and says
 //! so.
 
-use super::{
-    super::order_job::{command_line, path_arg},
-    RunContext,
+use super::run_context::RunContext;
+use crate::{
+    advice::{command_line, path_arg},
+    out::Out,
 };
-use crate::out::Out;
 use client::{
     failure::Failure,
     job::{

@@ -1,11 +1,8 @@
 //! Lists the failed tasks of a run, and suggests what to try.
 
-use super::{
-    super::order_job::{command_line, path_arg},
-    RunContext,
-};
+use super::run_context::RunContext;
 use crate::{
-    advice,
+    advice::{self, command_line, path_arg},
     job::{
         explain::{Explanation, JobFacts},
         limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS},

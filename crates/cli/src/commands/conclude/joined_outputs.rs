@@ -1,6 +1,6 @@
 //! Joins the outputs of a run for `--collect`, and says what is missing.
 
-use super::RunContext;
+use super::run_context::RunContext;
 use crate::{
     job::{
         collect::{Collect, Collected},

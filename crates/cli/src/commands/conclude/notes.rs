@@ -1,6 +1,6 @@
 //! Prints the notes of a run's tasks, whose other output stays in the directory of the results.
 
-use super::RunContext;
+use super::run_context::RunContext;
 use crate::{job::task_notes::TaskNotes, out::Out};
 use client::{
     job::{follow::FollowResult, layout},
