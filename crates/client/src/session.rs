@@ -12,6 +12,7 @@ use crate::{
         manifest::Manifest,
         order::{Home, JobOptions, Plan, verification},
         receipt,
+        reruns::Reruns,
         results::ResultsDir,
         upload,
     },
@@ -31,6 +32,7 @@ pub struct Session<N> {
     pub node: N,
     pub home: Home,
     orders: RecentOrders,
+    pub(crate) reruns: Reruns,
 }
 
 /// A job that has ended, with its results on disk.
@@ -62,7 +64,7 @@ impl<N: NodeApi> Session<N> {
     /// What does not match, or why the node does not answer.
     pub async fn open(node: N, data: &DataDir) -> Result<Self, Failure> {
         let home = Home::of(data, node.status().await?)?;
-        Ok(Self { node, home, orders: RecentOrders::of(data) })
+        Ok(Self { node, home, orders: RecentOrders::of(data), reruns: Reruns::of(data) })
     }
 
     /// Like [`Self::open`], and finds out at the same time which blocks of `plan` the node lacks.
@@ -77,7 +79,7 @@ impl<N: NodeApi> Session<N> {
         let status = async { Ok(node.status().await?) };
         let (status, missing) = try_join(status, upload::missing(plan, &node)).await?;
         let home = Home::of(data, status)?;
-        Ok((Self { node, home, orders: RecentOrders::of(data) }, missing))
+        Ok((Self { node, home, orders: RecentOrders::of(data), reruns: Reruns::of(data) }, missing))
     }
 
     /// The best verification that the connected owners allow, fast placement, and no requirements

@@ -3,17 +3,12 @@
 use super::{
     Context, EXIT_CODES,
     fleet::{self, WaveOptions, rerun::FollowUpOptions},
-    order_job::{OrderRequest, Source, order},
+    order_job::{OrderRequest, order},
     run_options::{ExecutionOptions, ResultOptions},
 };
 use crate::{
     connect,
-    job::{
-        limit_options,
-        origin::Origin,
-        run_history::{LastEnd, RunHistory},
-        select,
-    },
+    job::{limit_options, origin::Origin, select},
 };
 use api::NodeApi;
 use client::{
@@ -23,7 +18,9 @@ use client::{
     job::{
         order::{self as orders, Plan},
         results,
+        run_history::{LastEnd, RunHistory},
     },
+    run::Reuse,
     text,
 };
 use protocol::JobId;
@@ -95,8 +92,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return fleet::rerun::rerun(node, &info, (remaining, options), context).await;
     }
     waves.refuse_for_sweep()?;
+    let mut observer = context.out;
     let history = match failed {
-        true => RunHistory::of_run(&node, job, &genesis, &data, context.out).await?,
+        true => RunHistory::of_run(&node, job, &genesis, &data, &mut observer).await?,
         false => RunHistory::of_job(&node, job, &genesis).await?,
     };
     let ordered = history.latest_order();
@@ -117,7 +115,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     execution.needs.defaults = protocol::Scheduling { deadline: None, ..ordered.terms.clone() };
     execution.placement = execution.placement.or(Some(ordered.placement));
     let short = text::short_id(job);
-    let source = if failed {
+    let reuse = if failed {
         let ends = history.ends();
         let Some(summary) = summary(&ends) else {
             let tasks = text::plural(ends.len(), "task");
@@ -134,11 +132,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         if let Some(dir) = &result_options.output {
             check_directory(dir, &plan, &job)?;
         }
-        Source::Only { known: history.successful_results(&ends, &genesis), rerun_of: job }
+        Reuse::Only { known: history.successful_results(&ends, &genesis), rerun_of: job }
     } else {
         let tasks = text::plural(plan.table.len(), "task");
         context.out.print_message(format!("job …{short}: running {tasks} again"));
-        Source::Fresh
+        Reuse::Nothing
     };
     let request = OrderRequest {
         plan,
@@ -147,7 +145,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         result_options,
         origin: Origin::default(),
         name_base: "rerun".into(),
-        source,
+        reuse,
         dry_run,
     };
     order(request, &data, context.out).await

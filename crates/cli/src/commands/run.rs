@@ -7,7 +7,7 @@ use super::{
     install,
     job_plan::{open_program, plan_of, stem},
     named_files,
-    order_job::{OrderRequest, Source, order},
+    order_job::{OrderRequest, order},
     program_args::ProgramArgs,
     run_options::{ExecutionOptions, ResultOptions, RunFlags, RunOptions, TaskOptions},
 };
@@ -25,6 +25,7 @@ use client::{
     exit::Exit,
     failure::Failure,
     job::{interpreter::Interpreter, order::Plan, param_warnings},
+    run::Reuse,
     text,
 };
 use protocol::Verification;
@@ -204,7 +205,7 @@ pub(super) async fn order_and_wait(
             && !tasks.each.is_empty()
             && Origin::omit_file_name(&tasks.args.0),
     };
-    let source = if flags.fresh { Source::Fresh } else { Source::Known };
+    let reuse = if flags.fresh { Reuse::Nothing } else { Reuse::Known };
     let name_base = stem(&program);
     order(
         OrderRequest {
@@ -214,7 +215,7 @@ pub(super) async fn order_and_wait(
             result_options,
             origin,
             name_base,
-            source,
+            reuse,
             dry_run: flags.dry_run,
         },
         data,

@@ -10,7 +10,6 @@ pub(crate) mod missing_module;
 pub(crate) mod origin;
 pub(crate) mod progress_display;
 pub(crate) mod replaced_files;
-pub(crate) mod run_history;
 pub(crate) mod select;
 pub(crate) mod task_notes;
 pub(crate) mod traceback;

@@ -15,7 +15,7 @@ pub use output::{fetch, results};
 pub use parameters::{grid, param_warnings};
 pub use progress::{compilation, follow, job_progress, names, receipt};
 pub(crate) use reuse::duplicate_order;
-pub use reuse::{known, reruns};
+pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
 pub use submission::{deadline, eligibility, order, program, standing, upload};
 pub use tasks::{argument, files, inputs, path_list, pattern};

@@ -2,8 +2,9 @@
 
 use super::{polity::Fault, world::World};
 use client::{
-    Exit, Failure, Session,
+    Exit, Failure, Session, connect,
     job::{follow::Observer, order::Plan},
+    run::{Reuse, Run, RunDraft, RunRequest},
     session::FinishedJob,
 };
 use protocol::End;
@@ -65,5 +66,48 @@ fn a_job_that_still_runs_is_not_submitted_again() {
     let line = "run @program.wasm --each @in/* --arg {} --detach";
     assert_eq!(world.run_polity(line), Exit::Success);
     run(&world, &["a"]).unwrap();
+    assert_eq!(world.polity.orders().len(), 1);
+}
+
+/// Orders what remains to be done for the files in `in`, unless `refusal` forbids a new job.
+fn start(world: &World, reuse: Reuse, refusal: Option<Failure>) -> Result<Run, Failure> {
+    let plan = Plan::sweep(&world.path("program.wasm"), &["{}"], &[world.text("in/*")])?;
+    Runtime::new().unwrap().block_on(async {
+        let node = connect::running(&world.data)?;
+        let (session, missing) = Session::open_for(node, &world.data, &plan).await?;
+        let options = session.default_options()?;
+        let request = RunRequest { plan, options, after: Vec::new(), missing, refusal };
+        let draft = RunDraft::prepare(&session, request, reuse, &mut ()).await?;
+        let (run, remaining) = draft.decide(&mut ()).await?;
+        let followed = remaining.start(&session, None, &mut ()).await?;
+        assert_eq!(followed.map(|followed| followed.job), run.waits.then_some(run.job));
+        Ok(run)
+    })
+}
+
+#[test]
+fn a_program_orders_only_the_tasks_without_known_results() {
+    let world = World::new();
+    run(&world, &["a", "b"]).unwrap();
+    world.write("in/c", b"c");
+    let tasks_of = |run: &Run| {
+        let orders = world.polity.orders();
+        orders.iter().find(|(job, _)| job.id() == run.job).unwrap().0.tasks
+    };
+    let partly_known = start(&world, Reuse::Known, None).unwrap();
+    assert_eq!((partly_known.known.count(), tasks_of(&partly_known)), (2, 1));
+    let fresh = start(&world, Reuse::Nothing, None).unwrap();
+    assert_eq!((fresh.known.count(), tasks_of(&fresh)), (0, 3));
+}
+
+#[test]
+fn a_refusal_stops_only_a_run_that_needs_a_new_job() {
+    let world = World::new();
+    let first = run(&world, &["a"]).unwrap();
+    let refusal = Failure::new(Exit::Refused, "too few owners");
+    let known = start(&world, Reuse::Known, Some(refusal.clone())).unwrap();
+    assert!(known.job == first.job && !known.waits && known.only_receipt().is_some());
+    world.write("in/b", b"b");
+    assert_eq!(start(&world, Reuse::Known, Some(refusal.clone())).unwrap_err(), refusal);
     assert_eq!(world.polity.orders().len(), 1);
 }

@@ -1,18 +1,18 @@
 //! The jobs of one run: a job, and the later ones that ran its failed tasks again.
 
-use crate::out::Out;
-use api::NodeApi;
-use bytes::Bytes;
-use client::{
+use super::{
+    known::{self, KnownReceipt, KnownResults},
+    reruns::Reruns,
+};
+use crate::{
     data::DataDir,
     failure::Failure,
-    job::{
-        known::{self, KnownReceipt, KnownResults},
-        reruns::Reruns,
-    },
+    job::follow::Observer,
     text,
     verify::{NetworkPins, single_owner},
 };
+use api::NodeApi;
+use bytes::Bytes;
 use protocol::{Genesis, Job, JobId, Receipt, Report, TaskIndex, TaskTable};
 use std::collections::HashMap;
 
@@ -20,7 +20,7 @@ use std::collections::HashMap;
 const JOBS: usize = 64;
 
 /// A job with its verified receipt.
-pub(crate) struct PastJob {
+struct PastJob {
     job: JobId,
     bytes: Bytes,
     receipt: Receipt,
@@ -29,11 +29,11 @@ pub(crate) struct PastJob {
 
 /// The jobs of a run, the latest first. Each has the failed tasks of the next one, and the last has
 /// all tasks.
-pub(crate) struct RunHistory(Vec<PastJob>);
+pub struct RunHistory(Vec<PastJob>);
 
 /// How a task ended in the latest job that ran it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LastEnd {
+pub enum LastEnd {
     /// It succeeded in the job with this position in the history.
     Successful(usize, TaskIndex),
     /// Its program failed.
@@ -79,7 +79,7 @@ impl PastJob {
 
 impl RunHistory {
     /// Only this job.
-    pub(crate) async fn of_job(
+    pub async fn of_job(
         node: &impl NodeApi,
         job: JobId,
         genesis: &Genesis,
@@ -89,12 +89,12 @@ impl RunHistory {
 
     /// This job, and the earlier ones whose failed tasks it has. A message names an earlier job whose
     /// receipt cannot be used.
-    pub(crate) async fn of_run(
+    pub async fn of_run(
         node: &impl NodeApi,
         job: JobId,
         genesis: &Genesis,
         data: &DataDir,
-        out: Out,
+        observer: &mut dyn Observer,
     ) -> Result<Self, Failure> {
         let reruns = Reruns::of(data);
         let mut history = Self::of_job(node, job, genesis).await?;
@@ -105,7 +105,7 @@ impl RunHistory {
                 Ok(_) => break,
                 Err(failure) => {
                     let original = text::short_id(original);
-                    out.print_message(format!(
+                    observer.message(&format!(
                         "the results of the earlier job …{original} are not used: {failure}"
                     ));
                     break;
@@ -116,7 +116,7 @@ impl RunHistory {
     }
 
     /// The order of the latest job, whose limits and requirements the next one keeps.
-    pub(crate) fn latest_order(&self) -> &Job {
+    pub fn latest_order(&self) -> &Job {
         self.0[0].order()
     }
 
@@ -125,12 +125,12 @@ impl RunHistory {
     }
 
     /// All tasks of the run.
-    pub(crate) fn table(&self) -> &TaskTable {
+    pub fn table(&self) -> &TaskTable {
         self.original().table()
     }
 
     /// How each task of the run ended.
-    pub(crate) fn ends(&self) -> Vec<LastEnd> {
+    pub fn ends(&self) -> Vec<LastEnd> {
         let mut latest: HashMap<String, LastEnd> = HashMap::new();
         for (place, past) in self.0.iter().enumerate() {
             for (spec, task) in past.table().tasks().zip((0..).map(TaskIndex)) {
@@ -150,7 +150,7 @@ impl RunHistory {
     }
 
     /// The results of the successful tasks, with their receipts.
-    pub(crate) fn successful_results(&self, ends: &[LastEnd], genesis: &Genesis) -> KnownResults {
+    pub fn successful_results(&self, ends: &[LastEnd], genesis: &Genesis) -> KnownResults {
         let part = |(place, past): (usize, &PastJob)| {
             let results = ends.iter().enumerate().filter_map(|(at, end)| match end {
                 LastEnd::Successful(job, task) if *job == place => {

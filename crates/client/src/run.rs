@@ -1,0 +1,316 @@
+//! Decides what a run has to order. It reuses the results of earlier jobs, waits for a running job
+//! that has the same tasks, and orders only the rest.
+//!
+//! A run takes three steps: [`RunDraft::prepare`], [`RunDraft::decide`] and
+//! [`RemainingWork::start`]. Only the last one orders anything.
+
+use crate::{
+    failure::Failure,
+    job::{
+        follow::{FollowedJob, Observer},
+        known::{self, KnownResults, ResultQuery},
+        manifest::Manifest,
+        order::{JobOptions, Plan},
+        results::{self, ResultsDir, TaskResult},
+    },
+    session::Session,
+    text,
+    verify::NetworkPins,
+};
+use api::NodeApi;
+use bytes::Bytes;
+use identity::Digest;
+use objects::Cid;
+use protocol::{Job, JobId, Limits, Placement, TaskKey, TaskTable};
+use std::{collections::BTreeSet, path::PathBuf};
+
+/// All tasks of a run, and how to order those that have no result yet.
+#[derive(Debug)]
+pub struct RunRequest {
+    pub plan: Plan,
+    pub options: JobOptions,
+    /// Jobs that must succeed first.
+    pub after: Vec<JobId>,
+    /// The blocks of the plan that the node lacks, as [`Session::open_for`] finds them.
+    pub missing: BTreeSet<Cid>,
+    /// Why nothing can be ordered now. The run fails with it only if it needs a new job.
+    pub refusal: Option<Failure>,
+}
+
+/// What a run may take from earlier jobs.
+#[derive(Debug)]
+pub enum Reuse {
+    /// Every task runs in a new job, even if the same job is running.
+    Nothing,
+    /// All results that the node knows.
+    Known,
+    /// Only these results. The other tasks failed in the job `rerun_of`.
+    Only { known: KnownResults, rerun_of: JobId },
+}
+
+/// A request with its known results. Nothing was changed so far, so a dry run can end here.
+pub struct RunDraft<'a, N> {
+    session: &'a Session<N>,
+    request: RunRequest,
+    /// The job for all tasks.
+    whole: Job,
+    known: KnownResults,
+    is_fresh: bool,
+    rerun_of: Option<JobId>,
+}
+
+/// A run for which it is decided where each result comes from.
+#[derive(Debug)]
+pub struct Run {
+    /// The job to wait for. If all results are known, the earlier job that has most of them.
+    pub job: JobId,
+    /// All tasks, also the known ones.
+    pub table: TaskTable,
+    pub limits: Limits,
+    /// The results of earlier jobs that the run uses.
+    pub known: KnownResults,
+    /// Whether some results are still to come from [`Self::job`].
+    pub waits: bool,
+    digest: Digest,
+}
+
+/// The tasks of a run that have no known result.
+#[derive(Debug)]
+pub struct RemainingWork(Work);
+
+#[derive(Debug)]
+enum Work {
+    Nothing,
+    /// A running job has the same tasks.
+    Running {
+        job: JobId,
+        table: Box<TaskTable>,
+        sealed: bool,
+    },
+    Order(Box<NewOrder>),
+}
+
+#[derive(Debug)]
+struct NewOrder {
+    job: Job,
+    plan: Plan,
+    after: Vec<JobId>,
+    missing: BTreeSet<Cid>,
+}
+
+impl<'a, N: NodeApi> RunDraft<'a, N> {
+    /// Finds the results that `reuse` allows, and verifies their receipts.
+    ///
+    /// # Errors
+    /// If the options do not fit the network, or the node does not answer. An unusable receipt is no
+    /// error: `observer` gets a message, and its tasks run again.
+    pub async fn prepare(
+        session: &'a Session<N>,
+        request: RunRequest,
+        reuse: Reuse,
+        observer: &mut dyn Observer,
+    ) -> Result<Self, Failure> {
+        let whole = request.plan.job(&session.home, &request.options)?;
+        let is_fresh = matches!(reuse, Reuse::Nothing);
+        let (known, rerun_of) = match reuse {
+            Reuse::Nothing => (KnownResults::default(), None),
+            Reuse::Known => (find_known(session, &request.plan, &whole, observer).await?, None),
+            Reuse::Only { known, rerun_of } => (known, Some(rerun_of)),
+        };
+        Ok(Self { session, request, whole, known, is_fresh, rerun_of })
+    }
+
+    pub fn request(&self) -> &RunRequest {
+        &self.request
+    }
+
+    pub fn known(&self) -> &KnownResults {
+        &self.known
+    }
+
+    /// Decides which job gives the other results. For a rerun, the data directory remembers which
+    /// job that one continues.
+    ///
+    /// # Errors
+    /// [`RunRequest::refusal`] if a new job is needed, or why the node does not answer.
+    pub async fn decide(
+        self,
+        observer: &mut dyn Observer,
+    ) -> Result<(Run, RemainingWork), Failure> {
+        let (session, rerun_of, plan) = (self.session, self.rerun_of, &self.request.plan);
+        let (digest, table, limits) = (plan.run(), plan.table.clone(), plan.limits);
+        let (known, work) = self.divide(observer).await?;
+        let job = match &work {
+            Work::Nothing => known.parts.first().map(|part| part.job),
+            Work::Running { job, .. } => Some(*job),
+            Work::Order(order) => Some(order.job.id()),
+        };
+        let job = job.ok_or_else(|| Failure::internal("a run without tasks"))?;
+        let waits = !matches!(work, Work::Nothing);
+        if let Some(original) = rerun_of.filter(|_| waits) {
+            session.reruns.remember(&job, &original)?;
+        }
+        Ok((Run { job, table, limits, known, waits, digest }, RemainingWork(work)))
+    }
+
+    /// Divides the tasks into known ones and the rest. A running job for all tasks is preferred to
+    /// known results for some of them.
+    async fn divide(self, observer: &mut dyn Observer) -> Result<(KnownResults, Work), Failure> {
+        let Self { session, request, whole, known, is_fresh, .. } = self;
+        let RunRequest { plan, options, after, mut missing, refusal } = request;
+        let sealed = options.placement == Placement::Sealed;
+        let indexes = known.missing(plan.table.len());
+        if indexes.is_empty() {
+            return Ok((known, Work::Nothing));
+        }
+        if !is_fresh && let Some(job) = find_running(session, &whole, &after, observer).await? {
+            let work = Work::Running { job, table: Box::new(plan.table), sealed };
+            return Ok((KnownResults::default(), work));
+        }
+        let part = (!known.parts.is_empty()).then(|| plan.with_tasks(&indexes));
+        let (known, job, plan) = match part {
+            None => (known, whole, plan),
+            // The remaining tasks of a parameter grid must be listed one by one, and there may be
+            // too many.
+            Some(Err(_)) if !plan.table.axes().is_empty() && refusal.is_none() => {
+                observer.message(
+                    "Too many tasks are left to list them one by one, so all tasks run again.",
+                );
+                (KnownResults::default(), whole, plan)
+            }
+            Some(part) => {
+                let mut part = part?;
+                let job = part.job(&session.home, &options)?;
+                if !is_fresh
+                    && let Some(job) = find_running(session, &job, &after, observer).await?
+                {
+                    return Ok((known, Work::Running { job, table: Box::new(part.table), sealed }));
+                }
+                plan.move_contents_to(&mut part);
+                // The table of the remaining tasks is new, so the node lacks it.
+                missing.insert(part.table_block.cid);
+                (known, job, part)
+            }
+        };
+        match refusal {
+            Some(refusal) => Err(refusal),
+            None => Ok((known, Work::Order(Box::new(NewOrder { job, plan, after, missing })))),
+        }
+    }
+}
+
+impl Run {
+    /// The default output directory, named after the job. If that has results of another run, named
+    /// after this run.
+    pub fn default_dir(&self, name_base: &str) -> PathBuf {
+        let dir = results::default_dir(name_base, self.job);
+        match results::check(&dir, &self.digest) {
+            Ok(()) => dir,
+            Err(_) => results::default_dir(name_base, self.digest),
+        }
+    }
+
+    /// The manifest of the output directory.
+    pub fn manifest(&self) -> Manifest {
+        let known = self.known.manifest_entries(|at| self.task_name(at));
+        Manifest { run: self.digest, tasks: self.table.len(), known }
+    }
+
+    /// The known outcomes, with the names that their tasks have in this run.
+    pub fn known_results(&self) -> Vec<TaskResult> {
+        self.known.results(|at| self.task_name(at))
+    }
+
+    /// The receipt of the run, if a single earlier job has all its results.
+    pub fn only_receipt(&self) -> Option<&Bytes> {
+        match &self.known.parts[..] {
+            [only] if !self.waits => Some(&only.bytes),
+            _ => None,
+        }
+    }
+
+    /// Stores the receipts of the known results, except for [`Self::only_receipt`], which takes the
+    /// place of the run's own.
+    ///
+    /// # Errors
+    /// If they cannot be written.
+    pub fn write_known_receipts(&self, results: &ResultsDir) -> Result<(), Failure> {
+        let parts = self.known.parts.iter().filter(|_| self.only_receipt().is_none());
+        results.write_known_receipts(parts.map(|part| (&part.job, &part.bytes)))
+    }
+
+    fn task_name(&self, at: usize) -> String {
+        self.table.name(at).unwrap_or_default().into_owned()
+    }
+}
+
+impl RemainingWork {
+    /// Orders the remaining tasks unless they are running, opens the events of their job, and records
+    /// that job in `results`. Returns `None` if no task remains.
+    ///
+    /// # Errors
+    /// As for [`Session::submit`].
+    pub async fn start<N: NodeApi>(
+        self,
+        session: &Session<N>,
+        results: Option<&ResultsDir>,
+        observer: &mut dyn Observer,
+    ) -> Result<Option<FollowedJob>, Failure> {
+        let followed = match self.0 {
+            Work::Nothing => return Ok(None),
+            Work::Running { job, table, sealed } => {
+                FollowedJob { job, table: *table, sealed, events: session.node.events(job).await? }
+            }
+            Work::Order(order) => {
+                let NewOrder { job, plan, after, missing } = *order;
+                let followed = session.submit(job, plan, &after, missing, observer).await?;
+                observer.message(&format!("job {}", followed.job));
+                followed
+            }
+        };
+        if let Some(results) = results {
+            results.record_job(&followed.job)?;
+        }
+        Ok(Some(followed))
+    }
+}
+
+/// The verified results that the node knows for the tasks of `plan`, whose job is `whole`.
+async fn find_known<N: NodeApi>(
+    session: &Session<N>,
+    plan: &Plan,
+    whole: &Job,
+    observer: &mut dyn Observer,
+) -> Result<KnownResults, Failure> {
+    let keys: Vec<TaskKey> =
+        plan.table.tasks().map(|task| whole.key_of(&plan.table, &task)).collect();
+    let pins = NetworkPins::one(session.home.genesis.network(), "data directory");
+    let query = ResultQuery { keys: &keys, k: whole.verification.k, placement: whole.placement };
+    let known = known::find(&session.node, &pins, &query).await?;
+    for (job, failure) in known.refused.iter().take(known::REFUSALS) {
+        let job = text::short_id(job);
+        observer.message(&format!(
+            "the known results of job …{job} are not used, because of its receipt: {failure}"
+        ));
+    }
+    if known.count() > 0 {
+        observer.message(&known.summary(keys.len()));
+    }
+    Ok(known)
+}
+
+async fn find_running<N: NodeApi>(
+    session: &Session<N>,
+    job: &Job,
+    after: &[JobId],
+    observer: &mut dyn Observer,
+) -> Result<Option<JobId>, Failure> {
+    let running = session.find_running(job, after).await?;
+    if let Some(job) = running {
+        observer.message(&format!(
+            "the same job is running already; waiting for job …{} (--fresh starts a new one)",
+            text::short_id(job)
+        ));
+    }
+    Ok(running)
+}
