@@ -67,7 +67,7 @@ mod tests {
 
     /// The cluster of the in-memory polity, with this many members and voters. Those at the
     /// positions in `away` are disconnected. The first member answers.
-    fn cluster((members, voters): (usize, usize), away: &[usize]) -> ClusterInfo {
+    fn cluster(members: usize, voters: usize, away: &[usize]) -> ClusterInfo {
         let world = World::new();
         let mut cluster = world.polity.cluster().now_or_never().unwrap().unwrap();
         cluster.members.truncate(members);
@@ -83,20 +83,20 @@ mod tests {
 
     #[test]
     fn the_queue_stops_without_the_machine_that_makes_a_majority() {
-        let two = cluster((2, 1), &[]);
+        let two = cluster(2, 1, &[]);
         assert_eq!(
             queue_stops(&two, 0).unwrap(),
             "it is the only one of your 2 machines that votes"
         );
         assert_eq!(queue_stops(&two, 1), None, "the other one votes");
-        assert_eq!(queue_stops(&cluster((1, 1), &[]), 0).unwrap(), "it is your only machine");
+        assert_eq!(queue_stops(&cluster(1, 1, &[]), 0).unwrap(), "it is your only machine");
 
-        let three = cluster((3, 3), &[]);
+        let three = cluster(3, 3, &[]);
         assert_eq!([0, 1, 2].map(|at| queue_stops(&three, at)), [None, None, None]);
-        let one_away = cluster((3, 3), &[1]);
+        let one_away = cluster(3, 3, &[1]);
         assert!(queue_stops(&one_away, 0).unwrap().ends_with("and without this one only 1 is"));
         assert_eq!(queue_stops(&one_away, 1), None, "it is away already");
-        assert_eq!(queue_stops(&cluster((3, 3), &[1, 2]), 0), None, "it stands already");
+        assert_eq!(queue_stops(&cluster(3, 3, &[1, 2]), 0), None, "it stands already");
     }
 
     #[test]

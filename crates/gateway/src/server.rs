@@ -110,7 +110,7 @@ pub async fn serve_tls(
         api_server(config, TokenAuth::new(token, api.clone(), true), api);
     let failed = |source| Error::Listen { addr, source };
     let listener = TcpListener::bind(addr).await.map_err(failed)?;
-    start((listener, Some(Arc::new(tls).into())), router, connection_limits, stop).map_err(failed)
+    start(listener, Some(Arc::new(tls).into()), router, connection_limits, stop).map_err(failed)
 }
 
 fn api_server(
@@ -172,18 +172,19 @@ pub(crate) fn serve_on(
     connection_limits: ConnectionLimits,
     stop: oneshot::Receiver<()>,
 ) -> std::io::Result<ServerHandle> {
-    start((listener, None), router, connection_limits, stop)
+    start(listener, None, router, connection_limits, stop)
 }
 
 pub(crate) fn start(
-    listener: (TcpListener, Option<TlsAcceptor>),
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
     router: Router,
     connection_limits: ConnectionLimits,
     stop: oneshot::Receiver<()>,
 ) -> std::io::Result<ServerHandle> {
-    let addr = listener.0.local_addr()?;
+    let addr = listener.local_addr()?;
     let (open_count, open) = watch::channel(0);
-    let task = tokio::spawn(accept(listener, router, connection_limits, open_count, stop));
+    let task = tokio::spawn(accept(listener, tls, router, connection_limits, open_count, stop));
     Ok(ServerHandle { addr, task, open })
 }
 
@@ -248,7 +249,8 @@ impl RequestVisitor for Routes {
 }
 
 async fn accept(
-    (listener, tls): (TcpListener, Option<TlsAcceptor>),
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
     router: Router,
     connection_limits: ConnectionLimits,
     open: watch::Sender<usize>,
@@ -272,7 +274,7 @@ async fn accept(
                 let Ok(permit) = permits.clone().try_acquire_owned() else { continue };
                 let (router, tls) = (router.clone(), tls.clone());
                 connections.spawn(async move {
-                    serve_connection((stream, tls), PeerAddr(peer), router, connection_limits).await;
+                    serve_connection(stream, tls, PeerAddr(peer), router, connection_limits).await;
                     drop(permit);
                 });
                 open.send_replace(connections.len());
@@ -291,7 +293,8 @@ trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 async fn serve_connection(
-    (stream, tls): (TcpStream, Option<TlsAcceptor>),
+    stream: TcpStream,
+    tls: Option<TlsAcceptor>,
     peer: PeerAddr,
     router: Router,
     connection_limits: ConnectionLimits,

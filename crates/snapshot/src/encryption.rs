@@ -92,7 +92,8 @@ impl Encryption {
     /// The key for the next snapshot of a series. `last` is the wrapped key of the one before it.
     pub(crate) fn key_for(
         &self,
-        (data, series): (&DataDir, Digest),
+        data: &DataDir,
+        series: Digest,
         last: Option<&Bytes>,
         fresh: bool,
     ) -> Result<Option<SeriesKey>, Failure> {

@@ -90,7 +90,8 @@ impl Policy {
 pub async fn prune(
     node: &Node,
     one: &EntryInfo,
-    (policy, tag): (Policy, Option<&str>),
+    policy: Policy,
+    tag: Option<&str>,
     dry_run: bool,
 ) -> Result<Vec<EntryInfo>, Failure> {
     let dated = |entry: EntryInfo| {

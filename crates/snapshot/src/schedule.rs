@@ -109,7 +109,7 @@ impl Schedule {
             if let Some(shortfall) = Summary::of(&created.entry).shortfall() {
                 return Err(Failure::usage(shortfall));
             }
-            retention::prune(node, &created.entry, (self.keep, Some(TAG)), false).await?;
+            retention::prune(node, &created.entry, self.keep, Some(TAG), false).await?;
             created.after_failure.map_or(Ok(()), Err)
         };
         let done = done.await;

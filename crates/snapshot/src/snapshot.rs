@@ -50,14 +50,15 @@ impl Snapshot {
         let unlock = unlock.clone();
         blocking(move || {
             let key = root.key.as_ref().map(|wrapped| unlock.unwrap_key(wrapped)).transpose()?;
-            Self::read(blocks, (cid, root), Arc::new(ChunkCodec::new(key.as_ref())))
+            Self::read(blocks, cid, root, Arc::new(ChunkCodec::new(key.as_ref())))
         })
         .await
     }
 
     pub(crate) fn read(
         blocks: BlockReader,
-        (cid, root): (Cid, Root),
+        cid: Cid,
+        root: Root,
         codec: Arc<ChunkCodec>,
     ) -> Result<Self, Failure> {
         let Header { index } = format::decode(&codec.open(root.header)?)?;
@@ -121,7 +122,7 @@ impl Snapshot {
             }
             match table {
                 Ok(table) => {
-                    self.add_segment((cid, segment), format::decode(&self.codec.open(table)?)?)?
+                    self.add_segment(cid, segment, format::decode(&self.codec.open(table)?)?)?
                 }
                 Err(error) => self.lost_segments.push((cid, error.message)),
             }
@@ -129,7 +130,7 @@ impl Snapshot {
         Ok(())
     }
 
-    fn add_segment(&mut self, (cid, segment): (Cid, Segment), table: Table) -> Result<(), Failure> {
+    fn add_segment(&mut self, cid: Cid, segment: Segment, table: Table) -> Result<(), Failure> {
         let fits = |pieces: &Vec<(Digest, u32)>| {
             pieces.iter().map(|(_, length)| u64::from(*length)).sum::<u64>() <= PLAIN_BYTES as u64
         };

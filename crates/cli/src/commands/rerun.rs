@@ -89,7 +89,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             waves: &waves,
             dry_run,
         };
-        return fleet::rerun::rerun(node, &info, (remaining, options), context).await;
+        return fleet::rerun::rerun(node, &info, remaining, options, context).await;
     }
     waves.refuse_for_sweep()?;
     let mut observer = context.out;

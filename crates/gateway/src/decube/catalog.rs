@@ -1,6 +1,6 @@
 //! `/catalog`: snapshots, images and queries.
 
-use super::{Call, Content, Node, Route, answer, json, route};
+use super::{Call, Content, Node, Operation, Route, answer, json, route};
 use crate::handlers::{HandlerResult, malformed};
 use api::{
     ApiError, Code, EntryInfo, Metadata, path,
@@ -76,9 +76,14 @@ pub(super) fn routes() -> Vec<Route> {
     let new = json::<NewCatalogItem>();
     let item = json::<CatalogItem>();
     let mut all = vec![route(
-        (Method::GET, "/catalog/query"),
-        ("QueryCatalog", "Finds the entries of all owners by their type and metadata."),
-        (Content::Query(CatalogQuery::json_schema), json::<CatalogResults>()),
+        Method::GET,
+        "/catalog/query",
+        Operation {
+            id: "QueryCatalog",
+            about: "Finds the entries of all owners by their type and metadata.",
+            request: Content::Query(CatalogQuery::json_schema),
+            answer: json::<CatalogResults>(),
+        },
         query,
     )];
     for (entry_type, list, one, ids) in [
@@ -97,18 +102,33 @@ pub(super) fn routes() -> Vec<Route> {
     ] {
         let about = "Registers an entry. An id that stands for something else already gets 409.";
         let create = move |call| create(entry_type, call);
-        all.push(route((Method::POST, list), (ids[0], about), (new, item), create));
+        all.push(route(
+            Method::POST,
+            list,
+            Operation { id: ids[0], about, request: new, answer: item },
+            create,
+        ));
         let get =
             move |call| async move { answer(&CatalogItem::from(find(entry_type, call).await?.1)) };
         all.push(route(
-            (Method::GET, one),
-            (ids[1], "Gets an entry."),
-            (Content::Nothing, item),
+            Method::GET,
+            one,
+            Operation {
+                id: ids[1],
+                about: "Gets an entry.",
+                request: Content::Nothing,
+                answer: item,
+            },
             get,
         ));
         let about = "Deletes an entry, and answers with what it was.";
         let delete = move |call| delete(entry_type, call);
-        all.push(route((Method::DELETE, one), (ids[2], about), (Content::Nothing, item), delete));
+        all.push(route(
+            Method::DELETE,
+            one,
+            Operation { id: ids[2], about, request: Content::Nothing, answer: item },
+            delete,
+        ));
     }
     all
 }

@@ -1,6 +1,6 @@
 //! `/consensus`: signed requests, and blocks and transactions as JSON with their proofs.
 
-use super::{Call, Content, Node, Route, answer, json, route};
+use super::{Call, Content, Node, Operation, Route, answer, json, route};
 use crate::handlers::{HandlerResult, malformed};
 use api::{
     ApiError, Code, FinalBlock, Metadata, path,
@@ -107,27 +107,40 @@ struct ValidatorSignature {
 pub(super) fn routes() -> Vec<Route> {
     vec![
         route(
-            (Method::POST, "/consensus/transactions"),
-            (
-                "SubmitTransaction",
-                "Checks the signature of a request, carries it out, and answers when it is final on the ledger. A repeated request gets 409.",
-            ),
-            (json::<SignedTransaction>(), json::<CommittedTransaction>()),
+            Method::POST,
+            "/consensus/transactions",
+            Operation {
+                id: "SubmitTransaction",
+                about: "Checks the signature of a request, carries it out, and answers when it \
+                        is final on the ledger. A repeated request gets 409.",
+                request: json::<SignedTransaction>(),
+                answer: json::<CommittedTransaction>(),
+            },
             submit,
         ),
         route(
-            (Method::GET, "/consensus/transactions/{tx_hash}"),
-            ("GetTransaction", "Gets a final transaction with the proof that its block has it."),
-            (Content::Nothing, json::<CommittedTransaction>()),
+            Method::GET,
+            "/consensus/transactions/{tx_hash}",
+            Operation {
+                id: "GetTransaction",
+                about: "Gets a final transaction with the proof that its block has it.",
+                request: Content::Nothing,
+                answer: json::<CommittedTransaction>(),
+            },
             |mut call: Call| async move {
                 let digest = call.path::<String>().await?.parse().map_err(malformed)?;
                 answer(&committed(&call.node, digest).await?)
             },
         ),
         route(
-            (Method::GET, "/consensus/blocks/{height}"),
-            ("GetCommittedBlock", "Gets a final block with the signatures of the validators."),
-            (Content::Nothing, json::<CommittedBlock>()),
+            Method::GET,
+            "/consensus/blocks/{height}",
+            Operation {
+                id: "GetCommittedBlock",
+                about: "Gets a final block with the signatures of the validators.",
+                request: Content::Nothing,
+                answer: json::<CommittedBlock>(),
+            },
             block,
         ),
     ]

@@ -1,6 +1,6 @@
 //! `/gossip`: the state of the replica, reconciliation on demand, and records as deltas.
 
-use super::{Call, Content, Node, Route, answer, json, route};
+use super::{Call, Content, Node, Operation, Route, answer, json, route};
 use crate::handlers::{HandlerResult, malformed};
 use api::{
     ApiError, CatalogStatus, Code, EntryInfo, Metadata, ReplicaInfo, SignedRecord, path,
@@ -87,36 +87,51 @@ struct MergedDelta {
 }
 
 pub(super) fn routes() -> Vec<Route> {
-    let status = (Content::Nothing, json::<GossipStatus>());
+    let status = json::<GossipStatus>();
     vec![
         route(
-            (Method::GET, "/gossip/status"),
-            (
-                "GetGossipStatus",
-                "Describes the node's replica of the catalog, and those of its peers.",
-            ),
-            status,
+            Method::GET,
+            "/gossip/status",
+            Operation {
+                id: "GetGossipStatus",
+                about: "Describes the node's replica of the catalog, and those of its peers.",
+                request: Content::Nothing,
+                answer: status,
+            },
             |Call { node, .. }| async move { report(node.ask(GetCatalog {}).await?, &node).await },
         ),
         route(
-            (Method::POST, "/gossip/sync"),
-            ("SyncGossip", "Reconciles the catalog with every connected node now."),
-            status,
+            Method::POST,
+            "/gossip/sync",
+            Operation {
+                id: "SyncGossip",
+                about: "Reconciles the catalog with every connected node now.",
+                request: Content::Nothing,
+                answer: status,
+            },
             |Call { node, .. }| async move { report(node.ask(SyncCatalog {}).await?, &node).await },
         ),
         route(
-            (Method::GET, "/gossip/deltas"),
-            (
-                "ListDeltas",
-                "Lists the records of the catalog as deltas, which another node can merge.",
-            ),
-            (Content::Query(DeltaQuery::json_schema), json::<Deltas>()),
+            Method::GET,
+            "/gossip/deltas",
+            Operation {
+                id: "ListDeltas",
+                about: "Lists the records of the catalog as deltas, which another node can \
+                        merge.",
+                request: Content::Query(DeltaQuery::json_schema),
+                answer: json::<Deltas>(),
+            },
             list,
         ),
         route(
-            (Method::POST, "/gossip/deltas"),
-            ("MergeDelta", "Merges a delta. One without a signed record is a write of the caller."),
-            (json::<Delta>(), json::<MergedDelta>()),
+            Method::POST,
+            "/gossip/deltas",
+            Operation {
+                id: "MergeDelta",
+                about: "Merges a delta. One without a signed record is a write of the caller.",
+                request: json::<Delta>(),
+                answer: json::<MergedDelta>(),
+            },
             merge,
         ),
     ]

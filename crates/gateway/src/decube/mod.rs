@@ -53,12 +53,21 @@ pub(crate) struct Route {
     pub(crate) handler: MethodRouter<ApiState>,
 }
 
+/// What the description of the API says about a route.
+struct Operation {
+    id: &'static str,
+    about: &'static str,
+    request: Content,
+    answer: Content,
+}
+
 fn route<T: 'static>(
-    (method, path): (Method, &'static str),
-    (id, about): (&'static str, &'static str),
-    (request, answer): (Content, Content),
+    method: Method,
+    path: &'static str,
+    operation: Operation,
     handler: impl Handler<T, ApiState>,
 ) -> Route {
+    let Operation { id, about, request, answer } = operation;
     let filter = MethodFilter::try_from(method.clone()).expect("the routes have usual methods");
     Route { method, path, id, about, request, answer, handler: on(filter, handler) }
 }

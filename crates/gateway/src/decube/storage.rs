@@ -1,7 +1,7 @@
 //! `/storage`: objects and the chunks of snapshots. They are files in the store with the names
 //! `objects/ID` and `SNAPSHOT/chunks/INDEX`.
 
-use super::{Call, Content, Node, Route, answer, json, route};
+use super::{Call, Content, Node, Operation, Route, answer, json, route};
 use crate::{
     files,
     handlers::{HandlerResult, malformed},
@@ -51,27 +51,38 @@ pub(super) fn routes() -> Vec<Route> {
     let stored = json::<StoredObject>();
     vec![
         route(
-            (Method::PUT, object),
-            (
-                "PutObject",
-                "Stores an object of any size under an id. An id that is a CID or a SHA-256 in hexadecimal must match the content.",
-            ),
-            (Content::Bytes, stored),
+            Method::PUT,
+            object,
+            Operation {
+                id: "PutObject",
+                about: "Stores an object of any size under an id. An id that is a CID or a \
+                        SHA-256 in hexadecimal must match the content.",
+                request: Content::Bytes,
+                answer: stored,
+            },
             put_object,
         ),
         route(
-            (Method::GET, object),
-            (
-                "GetObject",
-                "Gets an object by its id or its CID, or the part that the header `Range` names.",
-            ),
-            (Content::Nothing, Content::Bytes),
+            Method::GET,
+            object,
+            Operation {
+                id: "GetObject",
+                about: "Gets an object by its id or its CID, or the part that the header \
+                        `Range` names.",
+                request: Content::Nothing,
+                answer: Content::Bytes,
+            },
             get_object,
         ),
         route(
-            (Method::DELETE, object),
-            ("DeleteObject", "Deletes the id of an object. The node frees its space later."),
-            (Content::Nothing, Content::Nothing),
+            Method::DELETE,
+            object,
+            Operation {
+                id: "DeleteObject",
+                about: "Deletes the id of an object. The node frees its space later.",
+                request: Content::Nothing,
+                answer: Content::Nothing,
+            },
             |mut call: Call| async move {
                 let name = object_name(&call.path::<String>().await?)?;
                 call.node.ask(RemoveName { name: call.node.own(&name).await? }).await?;
@@ -79,18 +90,26 @@ pub(super) fn routes() -> Vec<Route> {
             },
         ),
         route(
-            (Method::POST, "/storage/chunks"),
-            (
-                "PutChunk",
-                "Checks a chunk of a snapshot against its hash, and stores it. Other data under the same index gets 409.",
-            ),
-            (json::<NewChunk>(), stored),
+            Method::POST,
+            "/storage/chunks",
+            Operation {
+                id: "PutChunk",
+                about: "Checks a chunk of a snapshot against its hash, and stores it. Other \
+                        data under the same index gets 409.",
+                request: json::<NewChunk>(),
+                answer: stored,
+            },
             put_chunk,
         ),
         route(
-            (Method::GET, "/storage/chunks/{snapshot_id}/{chunk_index}"),
-            ("GetChunk", "Gets a chunk of a snapshot."),
-            (Content::Nothing, Content::Bytes),
+            Method::GET,
+            "/storage/chunks/{snapshot_id}/{chunk_index}",
+            Operation {
+                id: "GetChunk",
+                about: "Gets a chunk of a snapshot.",
+                request: Content::Nothing,
+                answer: Content::Bytes,
+            },
             |mut call: Call| async move {
                 let (snapshot, index): (String, u32) = call.path().await?;
                 let cid = call.node.content_of(&chunk_name(&snapshot, index)?).await?;

@@ -80,7 +80,7 @@ pub async fn serve(
     let failed = |source| Error::Listen { addr, source };
     let listener = TcpListener::bind(addr).await.map_err(failed)?;
     let tls = tls.map(|tls| Arc::new(tls).into());
-    server::start((listener, tls), router, limits, stop).map_err(failed)
+    server::start(listener, tls, router, limits, stop).map_err(failed)
 }
 
 /// Refuses other names for loopback (DNS rebinding), and adds the headers that every answer has.

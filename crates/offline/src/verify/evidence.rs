@@ -96,7 +96,7 @@ impl ValidEvidence {
         let accused = self.report.accused.iter().map(|accused| (accused.node, accused.owner));
         let mut all = accused.chain(self.report.confirmed.iter().copied());
         match all.find(|(named, _)| named == node) {
-            Some((node, owner)) => self.owners().node((&node, &owner)),
+            Some((node, owner)) => self.owners().node(&node, &owner),
             None => format!("…{}", node.short()),
         }
     }
@@ -114,7 +114,7 @@ impl ValidEvidence {
             lines.push(format!("          the result that {validators} found"));
         }
         for accused in &self.report.accused {
-            let owner = self.owners().node((&accused.node, &accused.owner));
+            let owner = self.owners().node(&accused.node, &accused.owner);
             // A contradiction proves itself. A verdict is only as reliable as the validators.
             let word = if accused.claimed.is_some() { "REFUTED" } else { "PROVEN" };
             lines.push(format!("{word:<10}{owner}"));
@@ -124,7 +124,7 @@ impl ValidEvidence {
             }
         }
         for (node, owner) in &self.report.confirmed {
-            let owner = self.owners().node((node, owner));
+            let owner = self.owners().node(node, owner);
             lines.push(format!("confirmed {owner} gave the right result"));
         }
         let word = if self.pinned_by.is_some() { "OK" } else { "??" };

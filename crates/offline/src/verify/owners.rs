@@ -29,7 +29,7 @@ impl OwnerNames {
     }
 
     /// `…wxyz5678 of Elm (…abcd1234)`.
-    pub(super) fn node(&self, (node, owner): (&PublicKey, &PublicKey)) -> String {
+    pub(super) fn node(&self, node: &PublicKey, owner: &PublicKey) -> String {
         format!("…{} of {}", node.short(), self.owner(owner))
     }
 }

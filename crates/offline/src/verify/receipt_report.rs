@@ -117,7 +117,7 @@ impl ValidReceipt {
     /// Lists refuted nodes, and tasks that rest on a verdict.
     fn verdicts(&self, lines: &mut Vec<String>) {
         for ((node, owner), tasks) in self.refuted().iter().take(LISTED) {
-            let node = self.owners().node((node, owner));
+            let node = self.owners().node(node, owner);
             lines.push(format!("REFUTED   {node}"));
             let (count, names) = (text::plural(tasks.len(), "task"), self.task_names(tasks));
             let found = format!("wrong results in {count}, as the validators found: {names}");
@@ -372,7 +372,7 @@ impl ValidReceipt {
     /// Formats a node with its owner, if the node was refuted.
     fn node(&self, node: &PublicKey) -> String {
         match self.refuted().keys().find(|(named, _)| named == node) {
-            Some((node, owner)) => self.owners().node((node, owner)),
+            Some((node, owner)) => self.owners().node(node, owner),
             None => format!("…{}", node.short()),
         }
     }

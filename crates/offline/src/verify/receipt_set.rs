@@ -90,7 +90,7 @@ pub(super) fn check(
     let mut placed = BTreeSet::new();
     let mut names = BTreeSet::new();
     for (path, known) in sources {
-        let (part, paths) = ReceiptPart::check(&path, known, (&dir, manifest, &names), pins)?;
+        let (part, paths) = ReceiptPart::check(&path, known, &dir, manifest, &names, pins)?;
         placed.extend(paths);
         names.extend(part.covered.iter().map(|covered| covered.run_name.clone()));
         parts.push(part);
@@ -109,7 +109,9 @@ impl ReceiptPart {
     fn check(
         path: &Path,
         known: Option<&KnownTasks>,
-        (dir, manifest, others): (&Path, &Manifest, &BTreeSet<String>),
+        dir: &Path,
+        manifest: &Manifest,
+        others: &BTreeSet<String>,
         pins: &NetworkPins,
     ) -> Result<(Self, BTreeSet<PathBuf>), Failure> {
         let bytes = super::read(path)?;

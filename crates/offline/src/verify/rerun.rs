@@ -206,7 +206,9 @@ impl<'a> RerunContext<'a> {
     fn prepare(
         run_task: RunTask<'a>,
         inputs: &RerunInputs,
-        (job, tables, ids): (&'a Job, JobTables<'a>, Option<StatementIds>),
+        job: &'a Job,
+        tables: JobTables<'a>,
+        ids: Option<StatementIds>,
         tasks: &[TaskIndex],
     ) -> Result<Self, Failure> {
         let ids =
@@ -309,8 +311,8 @@ pub(super) fn receipt(
     let outcomes: Vec<_> = tasks.iter().filter_map(settled).collect();
     let tasks: Vec<_> = outcomes.iter().map(|outcome| outcome.task).collect();
     let job = &body.order.payload;
-    let source = (job, body.tables(), body.statement_ids());
-    let context = RerunContext::prepare(run_task, inputs, source, &tasks)?;
+    let (tables, ids) = (body.tables(), body.statement_ids());
+    let context = RerunContext::prepare(run_task, inputs, job, tables, ids, &tasks)?;
     let mut all = Vec::new();
     for (done, outcome) in outcomes.iter().enumerate() {
         on_progress(done, outcomes.len());
@@ -378,7 +380,7 @@ pub(super) fn evidence(
             .next("type the command without --task"));
     }
     let ids = StatementIds::new(job, &job.id(), addition);
-    let context = RerunContext::prepare(run_task, inputs, (job, tables, ids), &[task])?;
+    let context = RerunContext::prepare(run_task, inputs, job, tables, ids, &[task])?;
     on_progress(0, 1);
     let outcome = context.run(task)?;
     let here = outcome.digest();

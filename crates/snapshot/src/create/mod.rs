@@ -88,6 +88,15 @@ pub struct Created {
     pub after_failure: Option<Failure>,
 }
 
+/// What a new snapshot shares with the earlier ones of its name.
+struct Series {
+    id: Digest,
+    codec: Arc<ChunkCodec>,
+    /// The key of the codec, wrapped for those who may read the snapshot.
+    wrapped_key: Option<bytes::Bytes>,
+    parent: Parent,
+}
+
 /// What reading and storing have made.
 struct Stored {
     cid: Cid,
@@ -132,11 +141,10 @@ pub async fn create(
     let last = last_entry(node, &plan.name).await?;
     let earliest = earliest_version(last.as_ref())?;
     let series = format::series_of(&call(&**node, CheckName { name: plan.name.clone() }).await?);
-    let (codec, key, parent, mut notes) =
-        prepare(node, data, plan, (series, last.as_ref())).await?;
+    let (series, mut notes) = prepare(node, data, plan, series, last.as_ref()).await?;
     let started = machine::now();
     let pause = Pause::begin(plan).await?;
-    let sent = store(node, (plan, data), (series, codec, key, parent), progress).await;
+    let sent = store(node, plan, data, series, progress).await;
     let after_failure = pause.end().await.err();
     let (Stored { cid, root, scan }, sent) = sent?;
     let files = || scan.items.iter().filter_map(format::Item::file);
@@ -158,7 +166,7 @@ pub async fn create(
         survives: protect(node, &objects, plan.durability).await?,
         left_out: scan.left_out.len() as u64,
     };
-    let entry = give_name(node, plan, (cid, &summary), started.max(earliest)).await?;
+    let entry = give_name(node, plan, cid, &summary, started.max(earliest)).await?;
     // If the last snapshot was deleted meanwhile, its segments were released. This one may need them.
     if let Some(last) = last.filter(|_| plan.durability.is_some())
         && last_entry(node, &last.full_name()).await?.is_none()
@@ -188,15 +196,16 @@ pub async fn create_unnamed(
         let Some(cid) = last else { return Ok(None) };
         let root = Some(read_root(&**node, cid).await?).filter(|root| root.series == series);
         blocking(move || {
-            root.map(|root| Parent::read(blocks, (cid, root), shared_codec, false)).transpose()
+            root.map(|root| Parent::read(blocks, cid, root, shared_codec, false)).transpose()
         })
         .await
     };
     // If the last snapshot is lost, all files are read again.
     let parent = read_parent.await.ok().flatten().unwrap_or_default();
     let plan = Plan { source: Source::Paths(vec![dir]), ..Plan::default() };
+    let series = Series { id: series, codec, wrapped_key: None, parent };
     let (Stored { cid, scan, .. }, _) =
-        store(node, (&plan, data), (series, codec, None, parent), Arc::new(|_, _| {})).await?;
+        store(node, &plan, data, series, Arc::new(|_, _| {})).await?;
     scan.left_out
         .first()
         .map_or(Ok(cid), |it| Err(Failure::usage(format!("{}: {}", it.path, it.reason))))
@@ -214,16 +223,19 @@ pub async fn spread(node: &Node, cid: Cid, durability: Durability) -> Result<(),
 /// Reads the source, and gives the node the blocks that it lacks.
 async fn store(
     node: &Node,
-    (plan, data): (&Plan, &DataDir),
-    (series, codec, key, parent): (Digest, Arc<ChunkCodec>, Option<bytes::Bytes>, Parent),
+    plan: &Plan,
+    data: &DataDir,
+    series: Series,
     progress: Progress,
 ) -> Result<(Stored, send::SendStats), Failure> {
     let plan = plan.clone();
     let data = data.clone();
     let produce = move |take: &Take<'_>| {
-        let packer = Packer::new(&codec, series, &parent, take);
-        let scan = reader::read(&plan, &data, (&parent, &packer), &progress)?;
-        let (cid, root) = packer.finish(&scan.items, &format::encode_index(&scan.items)?, key)?;
+        let Series { id, codec, wrapped_key, parent } = series;
+        let packer = Packer::new(&codec, id, &parent, take);
+        let scan = reader::read(&plan, &data, &parent, &packer, &progress)?;
+        let (cid, root) =
+            packer.finish(&scan.items, &format::encode_index(&scan.items)?, wrapped_key)?;
         Ok(Stored { cid, root, scan })
     };
     send::send_missing(node.clone(), produce).await
@@ -256,15 +268,14 @@ fn earliest_version(last: Option<&EntryInfo>) -> Result<Time, Failure> {
     }
 }
 
-type Prepared = (Arc<ChunkCodec>, Option<bytes::Bytes>, Parent, Vec<Problem>);
-
 /// Finds the key, and reads the last snapshot. If that is lost, all files are read again.
 async fn prepare(
     node: &Node,
     data: &DataDir,
     plan: &Plan,
-    (series, last): (Digest, Option<&EntryInfo>),
-) -> Result<Prepared, Failure> {
+    series: Digest,
+    last: Option<&EntryInfo>,
+) -> Result<(Series, Vec<Problem>), Failure> {
     let last = last.filter(|_| !plan.fresh);
     let unusable =
         |failure: Failure| Problem::new(b"", format!("all files are read, because {failure}"));
@@ -287,17 +298,18 @@ async fn prepare(
     let plan = plan.clone();
     blocking(move || {
         let last_key = root.as_ref().and_then(|(_, root)| root.key.as_ref());
-        let key = plan.encryption.key_for((&data, series), last_key, plan.fresh)?;
+        let key = plan.encryption.key_for(&data, series, last_key, plan.fresh)?;
         let codec = Arc::new(ChunkCodec::new(key.as_ref().map(|key| &key.secret)));
         let wrapped = key.map(|key| key.wrapped);
         let parent = root
             .filter(|(_, root)| root.key == wrapped && root.series == series)
-            .map(|root| Parent::read(blocks, root, codec.clone(), plan.read_all));
+            .map(|(cid, root)| Parent::read(blocks, cid, root, codec.clone(), plan.read_all));
         let parent = parent.transpose().unwrap_or_else(|failure| {
             notes.push(unusable(failure));
             None
         });
-        Ok((codec, wrapped, parent.unwrap_or_default(), notes))
+        let parent = parent.unwrap_or_default();
+        Ok((Series { id: series, codec, wrapped_key: wrapped, parent }, notes))
     })
     .await
 }
@@ -324,7 +336,8 @@ async fn protect(
 async fn give_name(
     node: &Node,
     plan: &Plan,
-    (cid, summary): (Cid, &Summary),
+    cid: Cid,
+    summary: &Summary,
     first: Time,
 ) -> Result<EntryInfo, Failure> {
     let request = SetName {

@@ -27,12 +27,13 @@ impl Parent {
     /// at least half. So what later snapshots keep of deleted files stays below their own size.
     pub(super) fn read(
         blocks: BlockReader,
-        root: (Cid, Root),
+        cid: Cid,
+        root: Root,
         codec: Arc<ChunkCodec>,
         checks_chunks: bool,
     ) -> Result<Self, Failure> {
         let Snapshot { blocks, segments, pieces, index, items, .. } =
-            Snapshot::read(blocks, root, codec)?;
+            Snapshot::read(blocks, cid, root, codec)?;
         let used: HashSet<_> = items
             .iter()
             .filter_map(Item::file)

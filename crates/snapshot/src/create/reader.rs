@@ -74,7 +74,8 @@ struct Feeder<'a> {
 pub(super) fn read(
     plan: &Plan,
     data: &DataDir,
-    (parent, packer): (&Parent, &Packer<'_>),
+    parent: &Parent,
+    packer: &Packer<'_>,
     progress: &Progress,
 ) -> Result<Scan, Failure> {
     let Source::Paths(paths) = &plan.source else {
@@ -126,7 +127,7 @@ fn with_workers(
                 let mut results = Results::default();
                 let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
                 while let Some(job) = next() {
-                    progress(work(job, (packer, &mut sealer), &mut results)?);
+                    progress(work(job, packer, &mut sealer, &mut results)?);
                 }
                 Ok::<_, Failure>(results)
             })
@@ -147,7 +148,8 @@ fn with_workers(
 /// Returns the bytes that are done.
 fn work(
     job: ReadWork,
-    (packer, sealer): (&Packer<'_>, &mut Sealer<'_>),
+    packer: &Packer<'_>,
+    sealer: &mut Sealer<'_>,
     results: &mut Results,
 ) -> Result<u64, Failure> {
     let (mut places, mut pieces) = (Vec::new(), Vec::new());

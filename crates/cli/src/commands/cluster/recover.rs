@@ -33,13 +33,20 @@ pub(in crate::commands) struct Args {
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
-    let question = (args.yes, "Shall this machine go on alone?");
-    continue_from(question, describe, |confirm| context.launch.recover(&data, confirm), context)
+    let question = "Shall this machine go on alone?";
+    continue_from(
+        args.yes,
+        question,
+        describe,
+        |confirm| context.launch.recover(&data, confirm),
+        context,
+    )
 }
 
 /// Shows the saved cluster, and continues from it if the user confirms.
 pub(super) fn continue_from(
-    (yes, question): (bool, &str),
+    yes: bool,
+    question: &str,
     describe: impl Fn(&SavedCluster) -> String,
     restart: impl FnOnce(Confirm<'_>) -> anyhow::Result<Option<RestartedCluster>>,
     context: &Context<'_>,

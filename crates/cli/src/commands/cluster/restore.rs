@@ -34,9 +34,9 @@ pub(in crate::commands) struct Args {
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
-    let question = (args.yes, "Shall this machine go on with this copy?");
+    let question = "Shall this machine go on with this copy?";
     let restart = |confirm: Confirm<'_>| context.launch.restore(&data, &args.file, confirm);
-    recover::continue_from(question, describe, restart, context)
+    recover::continue_from(args.yes, question, describe, restart, context)
 }
 
 fn describe(saved: &SavedCluster) -> String {

@@ -103,7 +103,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             context.out.print_message("\nInterrupted; the nodes have stopped.");
             Ok(Exit::Interrupted)
         }
-        shown = demo.run_steps((args.nodes, args.liars), order, context) => shown,
+        shown = demo.run_steps(args.nodes, args.liars, order, context) => shown,
     };
     if shown == Ok(Exit::Success) {
         demo.print_next_steps(&dir, args.liars > 0);
@@ -166,7 +166,8 @@ struct Demo<'a> {
 impl Demo<'_> {
     async fn run_steps(
         &self,
-        (nodes, liars): (u8, u8),
+        nodes: u8,
+        liars: u8,
         order: run_command::Args,
         context: &Context<'_>,
     ) -> Result<Exit, Failure> {

@@ -35,7 +35,8 @@ pub(in crate::commands) struct FollowUpOptions<'a> {
 pub(in crate::commands) async fn rerun(
     node: impl NodeApi,
     info: &CommandInfo,
-    (remaining, options): (Remaining, FollowUpOptions<'_>),
+    remaining: Remaining,
+    options: FollowUpOptions<'_>,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     check_supported(options.execution, &options.results, &[])?;
@@ -48,7 +49,7 @@ pub(in crate::commands) async fn rerun(
     let follows = earlier.follows.or(Some(Follows::Reruns(info.status.job)));
     let command = Command { devices, follows, undo: None, ..earlier.clone() };
     let order = &info.status.order.payload;
-    follow_up(node, (order, order.terms.needs.labels.clone()), command, options, context).await
+    follow_up(node, order, order.terms.needs.labels.clone(), command, options, context).await
 }
 
 pub(super) fn nothing_to_do(
@@ -65,7 +66,8 @@ pub(super) fn nothing_to_do(
 /// have these labels and that the user may command.
 pub(super) async fn follow_up(
     node: impl NodeApi,
-    (order, labels): (&Job, Labels),
+    order: &Job,
+    labels: Labels,
     mut command: Command,
     FollowUpOptions { execution, results, waves, dry_run }: FollowUpOptions<'_>,
     context: &Context<'_>,

@@ -102,5 +102,5 @@ pub(in crate::commands) async fn run(
     let results = ResultOptions { output, detach, ..ResultOptions::default() };
     let options = FollowUpOptions { execution, results, waves: &waves, dry_run };
     // A device undoes what it did, whichever labels it has now.
-    follow_up(node, (&order, Labels::new()), command, options, context).await
+    follow_up(node, &order, Labels::new(), command, options, context).await
 }

@@ -130,7 +130,7 @@ pub(super) async fn export(
             .next("name another place with -o"));
     }
     match state {
-        Some(instance) => export_state((&service, instance), &output, node, out).await?,
+        Some(instance) => export_state(&service, instance, &output, node, out).await?,
         None => export_file(&service, &output, node).await?,
     }
     out.data(&json!({ "path": output.to_string_lossy() }), || text::path(&output))?;
@@ -157,7 +157,8 @@ async fn export_file(name: &str, path: &Path, node: &Node) -> Result<(), Failure
 }
 
 async fn export_state(
-    (name, instance): (&str, String),
+    name: &str,
+    instance: String,
     dir: &Path,
     node: &Node,
     out: Out,

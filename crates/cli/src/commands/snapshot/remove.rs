@@ -71,7 +71,7 @@ pub(super) async fn delete(args: DeleteArgs, context: &Context<'_>) -> Result<Ex
 pub(super) async fn prune(args: PruneArgs, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = node(context)?;
     let entry = snapshot::find(&node, &args.name).await?;
-    let gone = retention::prune(&node, &entry, (args.keep, None), args.dry_run).await?;
+    let gone = retention::prune(&node, &entry, args.keep, None, args.dry_run).await?;
     context
         .out
         .data(&gone, || gone.iter().map(|entry| format!("{}\n", entry.reference)).collect())?;

@@ -73,7 +73,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             return Err(Failure::usage(format!("{} has no paths for --only", entry.reference)));
         }
         let target = args.output.unwrap_or_else(|| default_target(&entry.name));
-        return join_chunks(&node, &entry, (&target, args.force), context).await;
+        return join_chunks(&node, &entry, &target, args.force, context).await;
     }
     let opened = open(&node, &entry, &args.key.read()?).await?;
     let target = args
@@ -133,7 +133,8 @@ fn default_target(name: &str) -> PathBuf {
 async fn join_chunks(
     node: &Node,
     entry: &EntryInfo,
-    (target, force): (&Path, bool),
+    target: &Path,
+    force: bool,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let chunks = snapshot::uploaded_chunks(node, entry).await?;

@@ -24,11 +24,11 @@ pub(in crate::commands) struct RemoveArgs {
 
 pub(super) async fn pause(args: FlowArg, context: &Context<'_>) -> Result<Exit, Failure> {
     let text = format!("is paused. Continue it with: polity stream resume {}", args.flow);
-    change(&args, (FlowChange::Pause {}, FlowState::Paused), &text, context).await
+    change(&args, FlowChange::Pause {}, FlowState::Paused, &text, context).await
 }
 
 pub(super) async fn resume(args: FlowArg, context: &Context<'_>) -> Result<Exit, Failure> {
-    change(&args, (FlowChange::Resume {}, FlowState::Running), "goes on.", context).await
+    change(&args, FlowChange::Resume {}, FlowState::Running, "goes on.", context).await
 }
 
 pub(super) async fn stop(args: FlowArg, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -38,13 +38,14 @@ pub(super) async fn stop(args: FlowArg, context: &Context<'_>) -> Result<Exit, F
          Continue it with: polity stream resume {name}\n\
          Fetch its receipts with: polity stream receipts {name} -o receipts"
     );
-    change(&args, (FlowChange::Stop {}, FlowState::Stopped), &text, context).await
+    change(&args, FlowChange::Stop {}, FlowState::Stopped, &text, context).await
 }
 
 /// Changes a flow unless it has finished, and tells the user that it is then as `text` says.
 async fn change(
     args: &FlowArg,
-    (change, state): (FlowChange, FlowState),
+    change: FlowChange,
+    state: FlowState,
     text: &str,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {

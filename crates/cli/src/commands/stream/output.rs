@@ -82,7 +82,8 @@ impl LinePrinter {
 /// is. Returns true at the end of the stream, and false as soon as `take` does.
 pub(super) async fn drain<N: NodeApi>(
     flow: &FlowHandle<'_, N>,
-    (name, sink): (&str, &SinkSpec),
+    name: &str,
+    sink: &SinkSpec,
     mut after: u64,
     mut take: impl AsyncFnMut(StreamPage) -> Result<bool, Failure>,
 ) -> Result<bool, Failure> {

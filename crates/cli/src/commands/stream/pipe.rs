@@ -210,7 +210,7 @@ async fn serve(
     let source = (SOURCE, spec.sources[SOURCE].format);
     let feed = flow.feed(source, (Path::new(SOURCE), io::stdin()), true);
     let sides = try_join_all(SIDE_SINKS.map(|(sink, _, ending)| {
-        output::drain(flow, (sink, &spec.sinks[sink]), 0, async move |page| {
+        output::drain(flow, sink, &spec.sinks[sink], 0, async move |page| {
             let lines = report(&page, ending, context.out).await;
             dead_lines.set(dead_lines.get() + if ending == DEAD { lines } else { 0 });
             Ok(true)
@@ -218,7 +218,7 @@ async fn serve(
     }));
     let mut printer = LinePrinter::new(context.out, false);
     let print =
-        output::drain(flow, (SINK, &spec.sinks[SINK]), 0, async |page| printer.print(page).await);
+        output::drain(flow, SINK, &spec.sinks[SINK], 0, async |page| printer.print(page).await);
     let print = async {
         match print.await? {
             // The other parts may have lines left.

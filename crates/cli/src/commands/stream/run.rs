@@ -225,7 +225,7 @@ async fn watch(
         let mut printer = LinePrinter::new(context.out, false);
         let print = async |page| printer.print(page).await;
         let is_read = tokio::select! {
-            ended = output::drain(&flow, (sink, &info.spec.sinks[sink]), after, print) => ended?,
+            ended = output::drain(&flow, sink, &info.spec.sinks[sink], after, print) => ended?,
             () = output::stdout_closed() => false,
         };
         if is_read { pending().await } else { Ok::<_, Failure>(()) }

@@ -26,7 +26,8 @@ pub(crate) fn wrong(truth: &Outcome) -> Outcome {
 
 fn claim(
     job: JobId,
-    (task, attempt): (TaskIndex, Attempt),
+    task: TaskIndex,
+    attempt: Attempt,
     outcome: OutcomeDigest,
     network: NetworkId,
     key: &SecretKey,
@@ -55,8 +56,8 @@ impl Lie {
         let (job, task) = (order.payload.id(), truth.task);
         let (found, lie) = (truth.digest(), wrong(truth).digest());
         let mut claims = vec![
-            claim(job, (task, Attempt(0)), found, network, &nodes[1]),
-            claim(job, (task, Attempt(2)), lie, network, &nodes[3]),
+            claim(job, task, Attempt(0), found, network, &nodes[1]),
+            claim(job, task, Attempt(2), lie, network, &nodes[3]),
         ];
         claims.sort_by_key(Claim::node);
         let dispute = Dispute {

@@ -228,7 +228,7 @@ impl FakePolity {
             running: 0,
             open: false,
         };
-        let events = self.events_of(&order.payload, (&outcomes, &lies), &unsettled, root.cid);
+        let events = self.events_of(&order.payload, &outcomes, &lies, &unsettled, root.cid);
         StoredJob { order, after: Vec::new(), table, events, receipt, summary, lies }
     }
 

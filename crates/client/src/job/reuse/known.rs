@@ -94,7 +94,7 @@ pub async fn find(
         let asked: Vec<_> =
             tasks.iter().map(|(at, known)| (*at, query.keys[*at], known.task)).collect();
         let time = tasks.iter().map(|(_, known)| known.time).max();
-        match check_receipt(bytes, *job, asked, (query.placement, time), pins).await? {
+        match check_receipt(bytes, *job, asked, query.placement, time, pins).await? {
             Ok(part) => known.parts.push(part),
             Err(failure) => known.refused.push((*job, failure)),
         }
@@ -126,7 +126,8 @@ async fn check_receipt(
     bytes: Bytes,
     job: JobId,
     asked: Vec<(usize, TaskKey, TaskIndex)>,
-    (placement, time): (Placement, Option<Time>),
+    placement: Placement,
+    time: Option<Time>,
     pins: &NetworkPins,
 ) -> Result<Result<KnownReceipt, Failure>, Failure> {
     let pins = pins.clone();

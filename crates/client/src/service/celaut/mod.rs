@@ -69,10 +69,8 @@ pub async fn import(
             id: HEXLOWER.encode(&id),
             config_path: format!("/{}", config_path.as_deref().unwrap_or("__config__")),
         };
-        let service = Service {
-            imported: Some(imported),
-            ..convert((foreign, container), image, &mut notes)
-        };
+        let service =
+            Service { imported: Some(imported), ..convert(foreign, container, image, &mut notes) };
         service.check().map_err(|error| wrong(error.to_string()))?;
         let block = Block::of(Codec::DagCbor, canonical::encode(&service));
         let packed = Packed { cid: block.cid, service, notes };
@@ -119,7 +117,8 @@ fn add_branches(tree: &mut Tree<'_>, dir: &str, filesystem: Filesystem) -> Resul
 }
 
 fn convert(
-    (foreign, container): (messages::Service, messages::Container),
+    foreign: messages::Service,
+    container: messages::Container,
     image: objects::Cid,
     notes: &mut Vec<String>,
 ) -> Service {

@@ -8,7 +8,8 @@ impl FakePolity {
     pub(super) fn events_of(
         &self,
         job: &Job,
-        (outcomes, lies): (&[Outcome], &[Lie]),
+        outcomes: &[Outcome],
+        lies: &[Lie],
         unsettled: &[(TaskIndex, NotAgreed)],
         receipt: Cid,
     ) -> Vec<JobEvent> {
