@@ -9,7 +9,6 @@ use api::{
             AddSigner, Attest, CheckName, GetCatalog, GetName, ListRecords, MergeRecord,
             RemoveName, RemoveSigner, SearchNames, SetName, SyncCatalog,
         },
-        unsupported,
     },
 };
 use futures::future::ok;
@@ -62,8 +61,8 @@ fn status() -> CatalogStatus {
     }
 }
 
-pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
-    match request {
+pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
+    Some(match request {
         Any::SetName(SetName { name, .. }) => SetName::reply(ok(entry(&name))),
         Any::CheckName(CheckName { name }) => CheckName::reply(ok(name)),
         Any::RemoveName(RemoveName { name }) => RemoveName::reply(ok(entry(&name))),
@@ -94,6 +93,6 @@ pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
                 job: None,
             }))
         }
-        _ => unsupported(),
-    }
+        _ => return None,
+    })
 }

@@ -1,9 +1,11 @@
 //! A fake node with fixed answers, its REST server, and a client.
 
 use crate::{
-    flows,
+    catalog, fleet, flows,
     ledger_samples::{dispute, owner_keys, proven, recovery, sanction, validators},
+    live,
     node_samples::{info, status},
+    services,
     storage::Recorded,
 };
 use api::{
@@ -24,6 +26,7 @@ use api::{
             OrderJob, PauseJob, ProposeRecovery, ReadStream, RemoveFlow, RemoveNode, RemovePin,
             ResumeJob, StartFlow, TraceLine,
         },
+        unsupported,
     },
 };
 use bytes::Bytes;
@@ -336,42 +339,11 @@ impl RequestHandler for FakeNode {
             Any::TraceLine(_) => TraceLine::reply(reply(flows::trace())),
             Any::CompareTrial(_) => CompareTrial::reply(reply(flows::comparison())),
             Any::ListFlowOrders(_) => ListFlowOrders::reply(reply(flows::orders())),
-            Any::OrderCommand(_)
-            | Any::ListCommands(_)
-            | Any::GetCommand(_)
-            | Any::ChangeCommand(_)
-            | Any::ListDevices(_)
-            | Any::AddEdgeDevices(_)
-            | Any::RemoveEdgeDevice(_)
-            | Any::CheckGrants(_)
-            | Any::RevokeGrant(_) => crate::fleet::answer(&request),
-            Any::SetName(_)
-            | Any::CheckName(_)
-            | Any::RemoveName(_)
-            | Any::GetName(_)
-            | Any::SearchNames(_)
-            | Any::GetCatalog(_)
-            | Any::SyncCatalog(_)
-            | Any::ListRecords(_)
-            | Any::MergeRecord(_)
-            | Any::AddSigner(_)
-            | Any::RemoveSigner(_)
-            | Any::Attest(_) => crate::catalog::answer(request),
-            Any::RunService(_)
-            | Any::ListServices(_)
-            | Any::GetService(_)
-            | Any::ChangeService(_)
-            | Any::RemoveService(_)
-            | Any::GetServiceLog(_)
-            | Any::GetBoxes(_) => crate::services::answer(request),
-            Any::RepeatJob(_)
-            | Any::ListBlocks(_)
-            | Any::ListCompilations(_)
-            | Any::GetRights(_)
-            | Any::ListProtected(_)
-            | Any::GrantReading(_)
-            | Any::GetSimulation(_)
-            | Any::SetFaults(_) => crate::live::answer(request),
+            other => fleet::answer(&other)
+                .or_else(|| catalog::answer(other.clone()))
+                .or_else(|| services::answer(&other))
+                .or_else(|| live::answer(other))
+                .unwrap_or_else(unsupported),
         }
     }
 }

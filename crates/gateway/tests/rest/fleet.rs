@@ -73,8 +73,8 @@ fn info() -> CommandInfo {
 }
 
 /// Answers a request about commands, devices or grants.
-pub(crate) fn answer(request: &Any) -> Reply<'static, AnyAnswer> {
-    match request {
+pub(crate) fn answer(request: &Any) -> Option<Reply<'static, AnyAnswer>> {
+    Some(match request {
         Any::ListCommands(_) => ListCommands::reply(async {
             Ok(vec![CommandSummary::new(job(), &order(), info().status.rollout, false)])
         }),
@@ -91,8 +91,13 @@ pub(crate) fn answer(request: &Any) -> Reply<'static, AnyAnswer> {
                 revoked: true,
             }])
         }),
-        _ => OrderCommand::reply(async { Ok(()) }),
-    }
+        Any::OrderCommand(_)
+        | Any::ChangeCommand(_)
+        | Any::AddEdgeDevices(_)
+        | Any::RemoveEdgeDevice(_)
+        | Any::RevokeGrant(_) => OrderCommand::reply(async { Ok(()) }),
+        _ => return None,
+    })
 }
 
 #[tokio::test]

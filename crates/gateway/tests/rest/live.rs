@@ -15,9 +15,9 @@ use identity::{Digest, PublicKey};
 use protocol::{Height, Placement, Time, Verification};
 use std::future::ready;
 
-pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
+pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
     let node = PublicKey([3; 32]);
-    match request {
+    Some(match request {
         Any::RepeatJob(RepeatJob { job }) => RepeatJob::reply(ready(Ok(OrderedJob {
             job,
             tasks: 1,
@@ -55,6 +55,6 @@ pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
             GetSimulation::reply(ready(Ok(Some(SimulationInfo { seed: "1".into(), nodes }))))
         }
         Any::SetFaults(_) => SetFaults::reply(ready(Ok(()))),
-        _ => unreachable!("the fake passes on only requests of a live view"),
-    }
+        _ => return None,
+    })
 }

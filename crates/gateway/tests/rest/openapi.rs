@@ -26,7 +26,7 @@ async fn document(server: &TestServer) -> Value {
 
 /// A request for every operation that answers with JSON: method, path and body. `JOB`, `CID`, `KEY`
 /// and `DIGEST` stand for values.
-const REQUESTS: [(&str, &str, &str); 103] = [
+const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST", "/v1/jobs", r#"{"program":"CID"}"#),
     ("GET", "/v1/jobs", ""),
     ("GET", "/v1/jobs/JOB?from=3", ""),
@@ -178,7 +178,7 @@ async fn real_answers_match_their_schemas() {
     let empty = objects::directory(&[]).unwrap();
     server.node.recorded.lock().unwrap().blocks.push((empty.cid, empty.bytes));
     let mut untested: Vec<_> = json_operations(&document);
-    for (method, path, body) in REQUESTS {
+    for &(method, path, body) in REQUESTS {
         let named = |text: &str| {
             text.replace("JOB", &job().to_string())
                 .replace("CID", &fake::detail(Default::default()).order.payload.program.to_string())

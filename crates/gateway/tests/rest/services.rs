@@ -58,8 +58,8 @@ fn service() -> ServiceInfo {
     }
 }
 
-pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
-    match request {
+pub(crate) fn answer(request: &Any) -> Option<Reply<'static, AnyAnswer>> {
+    Some(match request {
         Any::RunService(_) => RunService::reply(ready(Ok(service()))),
         Any::ListServices(_) => ListServices::reply(ready(Ok(vec![service()]))),
         Any::GetService(_) => GetService::reply(ready(Ok(service()))),
@@ -69,6 +69,6 @@ pub(crate) fn answer(request: Any) -> Reply<'static, AnyAnswer> {
             GetServiceLog::reply(ready(Ok(LogPage { text: "a\n".into(), next: 2 })))
         }
         Any::GetBoxes(_) => GetBoxes::reply(ready(Ok(true))),
-        _ => unreachable!("the fake passes on only requests about services"),
-    }
+        _ => return None,
+    })
 }

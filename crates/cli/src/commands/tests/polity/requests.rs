@@ -22,20 +22,6 @@ impl RequestHandler for FakePolity {
         use AnyRequest as Any;
         match request {
             Any::ListJobs(ListJobs {}) => ListJobs::reply(self.jobs()),
-            Any::OrderJob(_) | Any::ListResults(_) | Any::AddTasks(_) | Any::CloseJob(_) => {
-                unsupported()
-            }
-            // Like a node of a version without flows. Tests with real nodes cover flows.
-            Any::StartFlow(_)
-            | Any::ListFlows(_)
-            | Any::GetFlow(_)
-            | Any::ChangeFlow(_)
-            | Any::RemoveFlow(_)
-            | Any::AppendLines(_)
-            | Any::ReadStream(_)
-            | Any::TraceLine(_)
-            | Any::CompareTrial(_)
-            | Any::ListFlowOrders(_) => unsupported(),
             Any::GetJob(GetJob { job, from }) => GetJob::reply(self.job(job, from)),
             Any::CancelJob(CancelJob { job }) => CancelJob::reply(self.cancel(job)),
             Any::PauseJob(PauseJob { job }) => PauseJob::reply(self.pause(job, true)),
@@ -58,52 +44,6 @@ impl RequestHandler for FakePolity {
             Any::ListEvidence(ListEvidence {}) => ListEvidence::reply(self.evidence()),
             Any::GetEvidence(GetEvidence { id }) => GetEvidence::reply(self.evidence_file(id)),
             Any::EndorseOwner(EndorseOwner { owner }) => EndorseOwner::reply(self.endorse(owner)),
-            // Tests with real nodes cover these.
-            Any::ListRecoveries(_)
-            | Any::ProposeRecovery(_)
-            | Any::AgreeToRecovery(_)
-            | Any::GetOwnerKeys(_)
-            | Any::OrderCommand(_)
-            | Any::ListCommands(_)
-            | Any::GetCommand(_)
-            | Any::ChangeCommand(_)
-            | Any::ListDevices(_)
-            | Any::AddEdgeDevices(_)
-            | Any::RemoveEdgeDevice(_)
-            | Any::CheckGrants(_)
-            | Any::RevokeGrant(_)
-            | Any::SetName(_)
-            | Any::CheckName(_)
-            | Any::RemoveName(_)
-            | Any::GetName(_)
-            | Any::SearchNames(_)
-            | Any::GetCatalog(_)
-            | Any::SyncCatalog(_)
-            | Any::ListRecords(_)
-            | Any::MergeRecord(_)
-            | Any::AddSigner(_)
-            | Any::RemoveSigner(_)
-            | Any::Attest(_)
-            | Any::RunService(_)
-            | Any::ListServices(_)
-            | Any::GetService(_)
-            | Any::ChangeService(_)
-            | Any::RemoveService(_)
-            | Any::GetServiceLog(_)
-            | Any::GetBoxes(_)
-            | Any::RepeatJob(_)
-            | Any::ListBlocks(_)
-            | Any::ListCompilations(_)
-            | Any::GetRights(_)
-            | Any::ListProtected(_)
-            | Any::GrantReading(_)
-            | Any::GetSimulation(_)
-            | Any::SetFaults(_)
-            | Any::ChangeKey(_) => {
-                let error =
-                    api::ApiError::new(api::Code::NotFound, "this polity has no such request");
-                Box::pin(async { Err(error) })
-            }
             Any::RemoveNode(RemoveNode { node }) => RemoveNode::reply(self.remove_node(node)),
             Any::GetValidators(GetValidators {}) => GetValidators::reply(self.validators()),
             Any::ElectValidators(ElectValidators { add, remove }) => {
@@ -125,6 +65,8 @@ impl RequestHandler for FakePolity {
             Any::ChangeCluster(ChangeCluster { change }) => {
                 ChangeCluster::reply(self.manage(change))
             }
+            // Like a node of an earlier version. Tests with real nodes cover the other requests.
+            _ => unsupported(),
         }
     }
 }
