@@ -157,15 +157,18 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
     /// # Errors
     /// If `owner.key` was replaced, or the ledger stands or follows rules without changes of keys.
     pub async fn check_can_submit(&self) -> Result<(), Failure> {
-        let refused = |reason: &str| {
+        let refused = |reason: &str, next: &str| {
             let message = format!("nothing was changed, because {reason}");
-            Err(Failure::new(Exit::Refused, message).next("see what to do with: polity doctor"))
+            Err(Failure::new(Exit::Refused, message).next(next))
         };
         if !self.is_authorized() {
             return Err(replaced(self.data));
         }
         if self.status.admitted && self.status.owner_keys.is_none() {
-            return refused("keys can change only a minute or two after every node is updated");
+            return refused(
+                "keys can change only a minute or two after every node is updated",
+                "update the nodes that have an older version; see them with: polity node list --json",
+            );
         }
         let info = call(self.node, GetValidators {}).await?;
         let connected = info.validators.iter().filter(|validator| validator.connected).count();
@@ -173,7 +176,10 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
         if connected < info.quorum as usize
             && (self.status.validator || self.status.ledger_is_stalled())
         {
-            return refused("too few validators are there to make a block");
+            return refused(
+                "too few validators are there to make a block",
+                "see what to do with: polity doctor",
+            );
         }
         Ok(())
     }
