@@ -3,7 +3,6 @@
 use crate::{
     ClusterSnapshot, ClusterStatus, Error, MemberStatus, Replicated,
     engine::Member,
-    lock::lock,
     log_client::LogClient,
     membership_controller::{is_at_rest, silent_ms},
     record,
@@ -11,6 +10,7 @@ use crate::{
     role::Role,
     watch,
 };
+use concurrency::{lock, try_blocking};
 use futures::FutureExt;
 use identity::PublicKey;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -191,7 +191,7 @@ impl<M: Replicated> Cluster<M> {
             let (content, seen) = state.snapshot_with(inspect);
             Ok((ClusterSnapshot::of(cluster_identity, &content, origin)?, seen))
         };
-        tokio::task::spawn_blocking(take).await.map_err(|error| Error::Failed(error.to_string()))?
+        try_blocking(take).await.map_err(|error| Error::Failed(error.to_string()))?
     }
 
     /// The leader, as far as this node knows.

@@ -33,7 +33,6 @@ mod handle;
 mod heartbeats;
 mod join;
 mod leaderless_probe;
-mod lock;
 mod log_client;
 mod member_history;
 mod members;

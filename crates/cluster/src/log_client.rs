@@ -5,7 +5,6 @@ use crate::{
     Error, Replicated,
     engine::{Command, LeaderId},
     failure::Failure,
-    lock::lock,
     replica::SharedState,
     role::{Engine, Role},
     store::WriteBarrier,
@@ -14,6 +13,7 @@ use crate::{
     wire::{MemberStream, Request, RequestError, Response, Wire},
 };
 use bytes::Bytes;
+use concurrency::lock;
 use identity::PublicKey;
 use openraft::{
     ReadPolicy,

@@ -3,16 +3,12 @@
 
 use crate::{
     engine::{LogId, Vote},
-    lock::lock,
     record::Position,
 };
+use concurrency::lock;
 use identity::PublicKey;
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 use tokio::time::Instant;
 
 /// Most members that are remembered; a cluster has at most as many.
@@ -93,14 +89,9 @@ pub(crate) struct MemberHistory {
 }
 
 impl MemberHistory {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PublicKey, MemberRecord>> {
-        // No code that holds the lock can panic in the middle of a change.
-        lock(&self.records)
-    }
-
     /// Records that a member made entries durable for the leader with this vote.
     pub(crate) fn acked(&self, member: PublicKey, vote: Vote, last: Option<LogId>) {
-        let mut all = self.lock();
+        let mut all = lock(&self.records);
         let (Some(last), Some(known)) = (last, all.get_mut(&member)) else { return };
         match &mut known.current.acked {
             Some((by, id)) if *by == vote => *id = last.max(*id),
@@ -110,14 +101,14 @@ impl MemberHistory {
 
     /// Records that a member answered a request.
     pub(crate) fn answered(&self, member: PublicKey) {
-        if let Some(known) = self.lock().get_mut(&member) {
+        if let Some(known) = lock(&self.records).get_mut(&member) {
             known.answered = Some(Instant::now());
         }
     }
 
     /// How long ago a member last answered a request.
     pub(crate) fn silence(&self, member: &PublicKey) -> Option<Duration> {
-        self.lock().get(member)?.answered.map(|at| at.elapsed())
+        lock(&self.records).get(member)?.answered.map(|at| at.elapsed())
     }
 
     /// Records that this node begins to lead. Only from now on does it ask every member regularly.
@@ -141,7 +132,7 @@ impl MemberHistory {
         standing: &Standing,
         vote: Option<Vote>,
     ) -> Result<(), MemberFault> {
-        let mut all = self.lock();
+        let mut all = lock(&self.records);
         if !all.contains_key(&member) && all.len() >= MEMBERS {
             return Ok(());
         }
@@ -178,7 +169,7 @@ impl MemberHistory {
 
     /// Forgets a removed member, which may join again with an empty disk.
     pub(crate) fn forget(&self, member: &PublicKey) {
-        self.lock().remove(member);
+        lock(&self.records).remove(member);
     }
 }
 

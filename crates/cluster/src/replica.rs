@@ -6,13 +6,13 @@ use crate::{
         Command, Entry, LeaderId, LogId, Member, Meta, Payload, Snapshot, StoredMembership, Types,
     },
     failure::Failure,
-    lock::{read, write},
     record::{self, SnapshotContent},
     removed::Removed,
-    snapshot::{SnapshotBuilder, SnapshotSchedule, Snapshots, run_blocking},
+    snapshot::{SnapshotBuilder, SnapshotSchedule, Snapshots},
     watch,
 };
 use bytes::Bytes;
+use concurrency::{block_in_place, read_lock, write_lock};
 use futures::{Stream, TryStreamExt};
 use identity::PublicKey;
 use openraft::{
@@ -81,11 +81,11 @@ impl<M> SharedState<M> {
     // A state machine that panics stops the cluster before the lock is released, so no lock is
     // poisoned.
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, State<M>> {
-        read(&self.0)
+        read_lock(&self.0)
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, State<M>> {
-        write(&self.0)
+        write_lock(&self.0)
     }
 }
 
@@ -287,7 +287,7 @@ impl<M: Replicated> RaftStateMachine<Types> for Replica<M> {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        let content = run_blocking(|| self.state.snapshot());
+        let content = block_in_place(|| self.state.snapshot());
         self.schedule.written(content.machine.len());
         SnapshotBuilder::new(self.snapshots.clone(), content)
     }
@@ -298,7 +298,7 @@ impl<M: Replicated> RaftStateMachine<Types> for Replica<M> {
                 record::decode_snapshot(&snapshot)?;
             Ok(State { machine: record::decode_state(&machine)?, now, applied, members, removed })
         };
-        let state = run_blocking(read).map_err(|e| self.failure.fail(e))?;
+        let state = block_in_place(read).map_err(|e| self.failure.fail(e))?;
         self.snapshots.keep(meta, snapshot).await?;
         self.deadline.send_replace(state.machine.next_deadline());
         *self.state.write() = state;

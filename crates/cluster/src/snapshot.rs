@@ -7,10 +7,10 @@ use crate::{
     store::{SNAPSHOT, WriteQueue},
 };
 use bytes::Bytes;
+use concurrency::block_in_place;
 use openraft::RaftSnapshotBuilder;
 use protocol::port::Log;
 use std::{io, sync::Arc};
-use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// Reads and writes the stored snapshot. Cheap to clone.
 #[derive(Clone)]
@@ -63,7 +63,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let (meta, value) =
-            (meta_of(&self.content), run_blocking(|| record::encode_snapshot(&self.content)));
+            (meta_of(&self.content), block_in_place(|| record::encode_snapshot(&self.content)));
         self.snapshots.keep(&meta, value.clone()).await?;
         Ok(Snapshot { meta, snapshot: value })
     }
@@ -95,15 +95,6 @@ impl SnapshotSchedule {
     /// Records the size of a state that is being stored.
     pub(crate) fn written(&mut self, bytes: usize) {
         self.bytes = bytes;
-    }
-}
-
-/// Runs work that takes a while, without blocking other tasks if the runtime has more threads.
-pub(crate) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
-    let runtime = Handle::try_current().map(|runtime| runtime.runtime_flavor());
-    match runtime {
-        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
-        _ => work(),
     }
 }
 

@@ -1,13 +1,14 @@
 //! The boxes of one node.
 
 use crate::{
-    Config, IoContext, RunningBox, UnpackedImage, blocking,
+    Config, IoContext, RunningBox, UnpackedImage,
     cgroup::OwnGroups,
     helper::{self, BoxPlan},
     ids::Ids,
     images::Images,
     state,
 };
+use concurrency::blocking;
 use futures::{TryFutureExt, future::BoxFuture};
 use objects::Cid;
 use protocol::{
@@ -109,7 +110,7 @@ impl Boxes {
     async fn groups(&self) -> Result<Option<OwnGroups>, String> {
         let probe = || async {
             let boxes = self.clone();
-            let groups = blocking(move || boxes.find_groups()).await?;
+            let groups = blocking(move || boxes.find_groups()).await??;
             self.try_empty_box(groups.clone())
                 .await
                 .context("boxes need Linux 5.11, and user namespaces for the node's user")?;
@@ -152,7 +153,7 @@ impl Boxes {
             let group = groups.map(|own| own.create(Resources::USUAL_MOST)).transpose()?;
             RunningBox::create(plan, ids, group, None)
         };
-        let mut running = blocking(create).await?;
+        let mut running = blocking(create).await??;
         running.sockets().listen(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)).await?;
         let (_stdout, mut stderr) = running.start()?;
         let mut printed = String::new();
@@ -259,6 +260,6 @@ impl Boxes {
                 Some(image),
             )
         })
-        .await
+        .await?
     }
 }

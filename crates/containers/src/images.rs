@@ -1,7 +1,8 @@
 //! Unpacks images into directories, and keeps those that were used last.
 
-use crate::{IoContext, blocking, ids::Ids, state::remove_tree};
+use crate::{IoContext, ids::Ids, state::remove_tree};
 use bytes::Bytes;
+use concurrency::{blocking, lock};
 use identity::canonical;
 use objects::{Cid, FileWalker, NODE_BYTES};
 use protocol::{
@@ -16,7 +17,7 @@ use std::{
     io::{self, Write},
     os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Mutex, Weak},
     time::SystemTime,
 };
 use tokio::{runtime::Handle, sync::OnceCell};
@@ -59,7 +60,7 @@ impl Images {
         fetch: impl Future<Output = io::Result<()>>,
     ) -> io::Result<UnpackedImage> {
         let cell = {
-            let mut in_use = self.in_use.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut in_use = lock(&self.in_use);
             in_use.retain(|_, cell| cell.strong_count() > 0);
             let cell = in_use.get(&image).and_then(Weak::upgrade).unwrap_or_default();
             in_use.insert(image, Arc::downgrade(&cell));
@@ -74,14 +75,14 @@ impl Images {
             let images = self.clone();
             let dir = dir.clone();
             let runtime = Handle::current();
-            blocking(move || images.unpack(image, &dir, &runtime)).await
+            blocking(move || images.unpack(image, &dir, &runtime)).await?
         };
         cell.get_or_try_init(|| unpack).await?;
         Ok(UnpackedImage { tree: dir.join(TREE), _use: cell })
     }
 
     fn unpack(&self, image: Cid, dir: &Path, runtime: &Handle) -> io::Result<()> {
-        let _turn = self.unpacking.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock(&self.unpacking);
         // A caller that has given up may have left this work running.
         if dir.join(SIZE).exists() {
             return Ok(());
@@ -128,7 +129,7 @@ impl Images {
         }
         whole.sort();
         for (_, bytes, dir) in whole.into_iter().filter(|_| wanted_bytes <= self.limit_bytes) {
-            let in_use = self.in_use.lock().unwrap_or_else(PoisonError::into_inner);
+            let in_use = lock(&self.in_use);
             let is_used = in_use
                 .iter()
                 .any(|(cid, cell)| cell.strong_count() > 0 && dir.ends_with(cid.to_string()));

@@ -55,8 +55,5 @@ fn exit_code(code: Option<i32>, signal: Option<i32>) -> u8 {
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    match tokio::task::spawn_blocking(work).await {
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        joined => joined?,
-    }
+    concurrency::blocking(work).await?
 }

@@ -1,12 +1,13 @@
 //! One box, as its node sees it.
 
 use crate::{
-    IoContext, Sockets, UnpackedImage, blocking,
+    IoContext, Sockets, UnpackedImage,
     cgroup::{Cgroup, LimitsReached},
     exit_code,
     helper::{self, BoxPlan, Channel, SupervisorCommand},
     ids::Ids,
 };
+use concurrency::{blocking, try_blocking};
 use rustix::{
     fs::Mode,
     process::{Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, pidfd_open, waitid},
@@ -151,11 +152,11 @@ impl RunningBox {
         blocking(move || {
             cgroup.map_or_else(|| signal_all(supervisor, frozen), |it| it.set_frozen(frozen))
         })
-        .await
+        .await?
     }
 
     pub async fn remove(self) {
-        if let Err(error) = tokio::task::spawn_blocking(move || drop(self)).await {
+        if let Err(error) = try_blocking(move || drop(self)).await {
             tracing::warn!(%error, "a box was not removed in good order");
         }
     }

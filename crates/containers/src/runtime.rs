@@ -3,8 +3,9 @@
 //! A task finds its inputs in `/in`, and works in `/out`, where it also sees them. Its outputs are the
 //! regular files that it leaves there.
 
-use crate::{BoxEnd, BoxSpec, Boxes, UnpackedImage, blocking, helper::TaskFiles, state};
+use crate::{BoxEnd, BoxSpec, Boxes, UnpackedImage, helper::TaskFiles, state};
 use bytes::Bytes;
+use concurrency::{blocking, lock};
 use futures::{FutureExt, StreamExt, future, stream};
 use identity::Digest;
 use objects::Cid;
@@ -21,7 +22,7 @@ use std::{
     io::{self, Read},
     os::fd::AsRawFd,
     path::{Path, PathBuf},
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{io::AsyncReadExt, net::unix::pipe};
@@ -80,7 +81,7 @@ impl Runtime for Boxes {
 
 impl Boxes {
     fn find(&self, program: Cid) -> Option<Loaded> {
-        let all = self.0.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = lock(&self.0.prepared);
         all.iter().find(|(cid, _)| *cid == program).map(|(_, prepared)| prepared.clone())
     }
 
@@ -99,7 +100,7 @@ impl Boxes {
             }
             Err(_) => Err(NoResult::BadProgram),
         };
-        let mut all = self.0.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0.prepared);
         all.push_front((cid, loaded.clone()));
         all.truncate(PREPARED);
         loaded
@@ -153,7 +154,7 @@ impl Boxes {
             fs::write(dir.path().join("stdin"), stdin.unwrap_or_default())?;
             boxes.chown_tree(dir.path(), &user).map(|()| dir)
         });
-        let dir = dir.await?;
+        let dir = dir.await??;
         let defaults = service
             .variables
             .iter()
@@ -193,7 +194,7 @@ impl Boxes {
         let files = blocking(move || {
             dir.close().and_then(|()| room.map_or(Ok(None), |room| read_outputs(&outputs, room)))
         })
-        .await?;
+        .await??;
         let end = match (end, &files) {
             (None, _) | (_, None) => End::OutputLimit,
             (Some(BoxEnd { code: 1.., reached }), _) if reached.memory => End::OutOfMemory,

@@ -1,15 +1,13 @@
 //! The node's end of the channel to a supervisor, over which it gets sockets in the network of the box.
 
-use crate::{
-    blocking,
-    helper::{Channel, SupervisorCommand},
-};
+use crate::helper::{Channel, SupervisorCommand};
+use concurrency::{blocking, lock};
 use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use std::{
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4},
     os::fd::OwnedFd,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 use tokio::{
@@ -33,20 +31,20 @@ impl Sockets {
     }
 
     pub(crate) fn send(&self, command: &SupervisorCommand) -> io::Result<()> {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).send(command)
+        lock(&self.0.0).send(command)
     }
 
     async fn socket(&self, is_ipv6: bool) -> io::Result<TcpSocket> {
         let shared = self.0.clone();
         blocking(move || {
-            let mut channel = shared.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut channel = lock(&shared.0);
             channel.send(&SupervisorCommand::OpenSocket { is_ipv6 })?;
             let socket =
                 pidfd_getfd(&shared.1, channel.receive_result()?, PidfdGetfdFlags::empty());
             channel.send(&SupervisorCommand::CloseSocket)?;
             Ok(TcpSocket::from_std_stream(socket?.into()))
         })
-        .await
+        .await?
     }
 
     /// Connects to a port of the box.

@@ -1,5 +1,7 @@
 //! Why a source or a sink cannot work.
 
+use concurrency::Interrupted;
+
 /// The message is a sentence for the owner of the flow. It never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -9,6 +11,12 @@ pub enum Error {
     /// It cannot work until somebody changes something, which the message names.
     #[error("{0}")]
     Failed(String),
+}
+
+impl From<Interrupted> for Error {
+    fn from(error: Interrupted) -> Self {
+        Self::Unavailable(format!("The connector has stopped: {error}."))
+    }
 }
 
 /// Characters of another program's message that an error repeats.

@@ -1,6 +1,7 @@
 //! The HTTP client of the connectors for HTTP and S3.
 
-use crate::{Error, local::unblock, tls};
+use crate::{Error, tls};
+use concurrency::try_blocking;
 use reqwest::{Client, RequestBuilder, Response, StatusCode, redirect::Policy};
 use std::time::Duration;
 use url::{Host, Url};
@@ -33,7 +34,7 @@ pub(crate) async fn client_for(url: &Url) -> Result<Client, Error> {
         Host::Ipv4(address) => address.is_loopback(),
         Host::Ipv6(address) => address.is_loopback(),
     });
-    unblock(move || {
+    try_blocking(move || {
         let builder = Client::builder()
             .tls_backend_preconfigured(tls)
             .redirect(Policy::none())
@@ -41,7 +42,7 @@ pub(crate) async fn client_for(url: &Url) -> Result<Client, Error> {
             .user_agent(concat!("polity/", env!("CARGO_PKG_VERSION")));
         if is_loopback { builder.no_proxy() } else { builder }.build().map_err(failed)
     })
-    .await
+    .await?
 }
 
 /// `bytes` is the size of the request or of its answer.

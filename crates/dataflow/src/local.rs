@@ -1,6 +1,7 @@
 //! What the connectors for local files share: blocking calls, locks, errors and fingerprints.
 
 use crate::Error;
+use concurrency::try_blocking;
 use disk::{Disk, RealDisk};
 use std::{
     fs::{File, TryLockError},
@@ -30,16 +31,11 @@ impl<T: Send + 'static> Blocking<T> {
         method: impl FnOnce(&mut T) -> Result<R, Error> + Send + 'static,
     ) -> Result<R, Error> {
         let value = self.0.clone();
-        unblock(move || method(&mut value.lock().expect("no call follows one that has panicked")))
-            .await
+        try_blocking(move || {
+            method(&mut value.lock().expect("no call follows one that has panicked"))
+        })
+        .await?
     }
-}
-
-pub(crate) async fn unblock<R: Send + 'static>(
-    work: impl FnOnce() -> Result<R, Error> + Send + 'static,
-) -> Result<R, Error> {
-    let ended = |error| Error::Unavailable(format!("The connector has stopped: {error}."));
-    tokio::task::spawn_blocking(work).await.map_err(ended)?
 }
 
 /// Creates and locks the directory of a connector. The last blocking call of a connector that was

@@ -1,6 +1,7 @@
 //! The TLS settings of all connectors.
 
-use crate::{Error, local::unblock};
+use crate::Error;
+use concurrency::try_blocking;
 use rustls::{
     ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme,
     WantsVerifier,
@@ -12,7 +13,7 @@ use std::sync::Arc;
 
 /// Trusts the system's roots, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
 pub(crate) async fn verifying() -> Result<ClientConfig, Error> {
-    let found = unblock(|| Ok(rustls_native_certs::load_native_certs())).await?;
+    let found = try_blocking(rustls_native_certs::load_native_certs).await?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(found.certs);
     if roots.is_empty() {

@@ -2,6 +2,7 @@
 //! once, however many callers wait for it, and goes on being compiled if they all stop waiting.
 
 use crate::{compile_progress::CompileProgress, program_cache::LinkedProgram};
+use concurrency::lock;
 use futures::{
     FutureExt,
     future::{BoxFuture, Shared},
@@ -11,7 +12,7 @@ use protocol::NoResult;
 use std::{
     collections::HashMap,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
 };
 use tokio::sync::{oneshot, watch};
 
@@ -49,7 +50,7 @@ impl Compilations {
         size_bytes: usize,
         compile: impl FnOnce(&CompileProgress) -> Compiled + Send + 'static,
     ) -> Compilation {
-        let mut running = self.lock();
+        let mut running = lock(&self.0);
         if let Some(running) = running.get(&program) {
             return running.clone();
         }
@@ -74,7 +75,7 @@ impl Compilations {
                 tracing::error!(%program, "compiling a program panicked");
                 Err(NoResult::HostFailure)
             });
-            compilations.lock().remove(&program);
+            lock(&compilations.0).remove(&program);
             if answer.send(compiled).is_err() {
                 tracing::debug!(%program, "nobody waits for this compilation any longer");
             }
@@ -83,10 +84,6 @@ impl Compilations {
         let compilation = Compilation { compiled: compiled.boxed().shared(), permille };
         running.insert(program, compilation.clone());
         compilation
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Cid, Compilation>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

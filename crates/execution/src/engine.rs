@@ -13,6 +13,7 @@ use crate::{
     ticker::Ticker,
 };
 use bytes::Bytes;
+use concurrency::try_blocking;
 use futures::{FutureExt, StreamExt, future, stream};
 use identity::Digest;
 use objects::Cid;
@@ -196,7 +197,7 @@ impl Runner {
             return None;
         }
         let runner = self.clone();
-        let load = tokio::task::spawn_blocking(move || runner.programs.load(program));
+        let load = try_blocking(move || runner.programs.load(program));
         load.await.unwrap_or_else(|error| {
             tracing::error!(%program, %error, "loading a compiled program panicked");
             None

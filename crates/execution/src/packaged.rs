@@ -16,6 +16,7 @@ use crate::{
     settings,
 };
 use bytes::Bytes;
+use concurrency::lock;
 use identity::{Digest, canonical};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
@@ -26,7 +27,7 @@ use std::{
     ops::Range,
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 use wasmtime::Engine;
 
@@ -187,7 +188,7 @@ impl PackagedPrograms {
     fn files_of(&self, program: Cid) -> Vec<Arc<Packaged>> {
         let mut found = Vec::new();
         for (source, known) in &self.directories {
-            let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = lock(known);
             known.refresh(source, self.engine);
             let files = known.files.iter().filter(|file| file.contents.program == program);
             found.extend(files.cloned());

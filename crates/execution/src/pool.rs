@@ -1,12 +1,13 @@
 //! A pool of threads that run programs, with a bounded queue.
 
 use crate::Error;
+use concurrency::lock;
 use objects::Cid;
 use protocol::NoResult;
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
         mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
     },
@@ -125,7 +126,7 @@ fn serve(queue: &Mutex<Receiver<Job>>) {
     loop {
         // One thread holds the lock while it waits for the queue; the other threads wait for the
         // lock.
-        let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
+        let next = lock(queue).recv();
         let Ok(job) = next else { return };
         // It answers before it returns the memory of its program.
         if catch_unwind(AssertUnwindSafe(job)).is_err() {

@@ -11,13 +11,14 @@ use crate::{
     wasi::{self, StoreData, components},
 };
 use bytes::Bytes;
+use concurrency::lock;
 use identity::Digest;
 use objects::Cid;
 use protocol::NoResult;
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     path::Path,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Mutex, Weak},
 };
 use wasmparser::Parser;
 use wasmtime::{
@@ -121,7 +122,7 @@ impl ProgramCache {
 
     /// The program with this CID, or why it cannot run, if that is in memory.
     pub(crate) fn in_memory(&self, name: Cid) -> Option<Compiled> {
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut memory = lock(&self.memory);
         if let Some(position) = memory.recent.iter().position(|(known, _)| *known == name) {
             memory.recent[..=position].rotate_right(1);
             return Some(memory.recent[0].1.clone());
@@ -140,7 +141,7 @@ impl ProgramCache {
 
     /// The program with this CID, if it is compiled on disk. Then it is in memory, too.
     pub(crate) fn load(&self, name: Cid) -> Option<Compiled> {
-        let _loading = self.loading.lock().unwrap_or_else(PoisonError::into_inner);
+        let _loading = lock(&self.loading);
         if let Some(found) = self.in_memory(name) {
             return Some(found);
         }
@@ -237,7 +238,7 @@ impl ProgramCache {
     /// Keeps a program in memory, or why it cannot run, unless another attempt may succeed.
     fn keep(&self, name: Cid, program: Compiled) -> Compiled {
         if !matches!(program, Err(NoResult::HostFailure)) {
-            let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut memory = lock(&self.memory);
             memory.keep(name, program.clone(), self.limit);
         }
         program

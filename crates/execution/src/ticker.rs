@@ -1,6 +1,7 @@
 //! A thread that makes running programs check their stop condition at regular intervals.
 
 use crate::Error;
+use concurrency::lock;
 use std::{
     sync::{Arc, Condvar, Mutex, PoisonError},
     thread::JoinHandle,
@@ -72,12 +73,12 @@ impl Drop for TickGuard {
 
 impl Shared {
     fn change(&self, change: impl FnOnce(&mut State)) {
-        change(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut lock(&self.state));
         self.changed.notify_all();
     }
 
     fn tick(&self, engine: &wasmtime::Engine) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         while !state.stop {
             state = if state.running == 0 {
                 self.changed.wait(state).unwrap_or_else(PoisonError::into_inner)

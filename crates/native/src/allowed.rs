@@ -1,12 +1,10 @@
 //! A command that the operator's rules permit, and the two ways to run it.
 
 use crate::{
-    Error, NativeRuntime, ProgramRule,
-    error::{blocking, shown},
-    location::WantedPath,
-    snapshot::Snapshot,
+    Error, NativeRuntime, ProgramRule, error::shown, location::WantedPath, snapshot::Snapshot,
     write_back::write_back,
 };
+use concurrency::blocking;
 use protocol::port::{PreparedProgram, RunRequest, RunResult};
 use std::{collections::BTreeSet, env, mem, path::PathBuf};
 
@@ -49,7 +47,7 @@ impl Allowed {
     ) -> Result<RunResult, Error> {
         request.env.retain(|(name, _)| !self.env.contains(name));
         request.env.extend(self.variables()?);
-        let Snapshot { view, originals } = blocking(move || Snapshot::take(&self)).await?;
+        let Snapshot { view, originals } = blocking(move || Snapshot::take(&self)).await??;
         let printed = view.printed_until_timeout.clone();
         request.host = Some(view);
         let mut result = program(request).await;
@@ -59,7 +57,7 @@ impl Allowed {
         if let RunResult::Done(output) = &mut result {
             let changes = mem::take(&mut output.host_changes);
             if output.end.is_success() && !changes.is_empty() {
-                blocking(move || write_back(&originals, changes)).await?;
+                blocking(move || write_back(&originals, changes)).await??;
             }
         }
         Ok(result)

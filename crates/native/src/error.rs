@@ -1,6 +1,7 @@
 //! The errors of this crate, and the short forms of paths and causes that their sentences contain.
 
 use bytes::Bytes;
+use concurrency::Interrupted;
 use std::io;
 
 /// Each error is a sentence of under 200 characters. It may go on the ledger, so it contains
@@ -19,6 +20,12 @@ pub enum Error {
     /// The node has stopped the program at its wall time, after it had printed this.
     #[error("it ran for longer than --wall allows")]
     TimedOut { stdout: Bytes, stderr: Bytes },
+}
+
+impl From<Interrupted> for Error {
+    fn from(_: Interrupted) -> Self {
+        Self::Failed("the node stopped during the command; check the device".into())
+    }
 }
 
 const SHOWN_CHARS: usize = 64;
@@ -44,17 +51,4 @@ pub(crate) fn cannot_open(path: &str, error: impl Into<io::Error>) -> Error {
     Error::Refused(format!(
         "cannot open {path}: {cause}; check the path and its mode on the device"
     ))
-}
-
-/// Runs work that blocks on a thread for such work. A panic there continues here.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
-    match tokio::task::spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
-        Ok(result) => result,
-        Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        Err(Err(_)) => {
-            Err(Error::Failed("the node stopped during the command; check the device".into()))
-        }
-    }
 }

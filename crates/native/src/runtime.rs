@@ -1,11 +1,8 @@
 //! The adapter of the port [`Runtime`] whose programs are files of this machine.
 
-use crate::{
-    Allowed, Error,
-    error::{blocking, shown},
-    process,
-};
+use crate::{Allowed, Error, error::shown, process};
 use bytes::Bytes;
+use concurrency::{blocking, lock};
 use futures::{FutureExt, StreamExt, future, stream};
 use identity::Digest;
 use objects::Cid;
@@ -17,7 +14,7 @@ use protocol::{
 };
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// Programs that the runtime remembers as prepared. It forgets the oldest one first.
@@ -51,7 +48,7 @@ impl NativeRuntime {
 
     fn remember(&self, program: Cid, path: &[u8]) -> Option<Arc<Allowed>> {
         let found = self.find(path).cloned();
-        let mut prepared = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut prepared = lock(&self.prepared);
         prepared.retain(|(known, _)| *known != program);
         prepared.push_front((program, found.clone()));
         prepared.truncate(PREPARED);
@@ -78,7 +75,7 @@ impl Runtime for NativeRuntime {
     }
 
     fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
-        let prepared = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        let prepared = lock(&self.prepared);
         let found = prepared.iter().find(|(known, _)| *known == program).cloned();
         let runner = |(_, allowed)| -> PreparedProgram {
             Box::new(move |request| run(allowed, request).map(without_sentence).boxed())
@@ -96,7 +93,7 @@ async fn run(allowed: Option<Arc<Allowed>>, request: RunRequest) -> Result<RunRe
     // This reference goes with the future, which tells the thread to stop the program.
     let caller = Arc::new(());
     let watched = Arc::downgrade(&caller);
-    blocking(move || process::run(&allowed, request, &|| watched.strong_count() == 0)).await
+    blocking(move || process::run(&allowed, request, &|| watched.strong_count() == 0)).await?
 }
 
 fn without_sentence(result: Result<RunResult, Error>) -> RunResult {

@@ -1,6 +1,7 @@
 //! Gossip topics: the listeners of this node and of its peers, and the settings of gossipsub.
 
-use crate::{Config, Error, lock::lock, names::Names};
+use crate::{Config, Error, names::Names};
+use concurrency::lock;
 use futures::{StreamExt, stream};
 use identity::Digest;
 use libp2p::{

@@ -9,7 +9,6 @@ use crate::{
     config::multiaddr,
     gossip::{Listeners, Publication, Topics},
     guests::Guests,
-    lock::lock,
     names::Names,
     offences::Offences,
     providers::ProviderRequest,
@@ -18,6 +17,7 @@ use crate::{
     streams::{AcceptError, Acceptors, OpenError, Opened},
 };
 use bytes::Bytes;
+use concurrency::lock;
 use futures::{FutureExt, StreamExt, stream};
 use identity::PublicKey;
 use libp2p::{Multiaddr, StreamProtocol};

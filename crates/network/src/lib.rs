@@ -22,7 +22,6 @@ mod gossip;
 mod guests;
 mod handle;
 mod links;
-mod lock;
 mod names;
 mod offences;
 mod peer_exchange;

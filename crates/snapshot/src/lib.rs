@@ -30,7 +30,6 @@ pub use restore::{RestoreOptions, Restored, restore, write_only_file};
 pub use snapshot::{Snapshot, segments};
 pub use verify::{VerifyReport, verify};
 
-use client::Failure;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -59,13 +58,6 @@ impl Problem {
 /// A path within a snapshot as text.
 fn shown(path: &[u8]) -> String {
     if path.is_empty() { ".".into() } else { String::from_utf8_lossy(path).into_owned() }
-}
-
-/// Runs work that reads or writes files, on a thread for that.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
-) -> Result<T, Failure> {
-    tokio::task::spawn_blocking(work).await.map_err(Failure::internal)?
 }
 
 /// Threads that compress or write. Each has some megabytes under way.

@@ -1,7 +1,7 @@
 //! A stored snapshot that is open for reading: its items, and where each piece lies.
 
 use crate::{
-    Node, Unlock, blocking,
+    Node, Unlock,
     blocks::{BlockReader, read_root},
     codec::ChunkCodec,
     format::{
@@ -10,6 +10,7 @@ use crate::{
 };
 use bytes::Bytes;
 use client::{Exit, Failure};
+use concurrency::try_blocking;
 use identity::Digest;
 use objects::Cid;
 use std::{collections::HashMap, ffi::OsStr, os::unix::ffi::OsStrExt, path::PathBuf, sync::Arc};
@@ -48,11 +49,12 @@ impl Snapshot {
         let root = read_root(&**node, cid).await?;
         let blocks = BlockReader::new(node);
         let unlock = unlock.clone();
-        blocking(move || {
+        try_blocking(move || {
             let key = root.key.as_ref().map(|wrapped| unlock.unwrap_key(wrapped)).transpose()?;
             Self::read(blocks, cid, root, Arc::new(ChunkCodec::new(key.as_ref())))
         })
         .await
+        .map_err(Failure::internal)?
     }
 
     pub(crate) fn read(
@@ -226,9 +228,10 @@ pub(crate) fn lost(reason: impl std::fmt::Display) -> Failure {
 pub async fn segments(node: &Node, root: Cid) -> Result<Vec<(Cid, Segment)>, Failure> {
     let root = read_root(&**node, root).await?;
     let blocks = BlockReader::new(node);
-    blocking(move || {
+    try_blocking(move || {
         let blocks = root.segments.iter().zip(blocks.get(&root.segments)?);
         blocks.map(|(cid, bytes)| Ok((*cid, format::decode(&bytes.map_err(lost)?)?))).collect()
     })
     .await
+    .map_err(Failure::internal)?
 }

@@ -1,7 +1,8 @@
 //! Reads a whole snapshot, and checks every byte without writing any.
 
-use crate::{Problem, Progress, Snapshot, blocking, blocks::CHUNKS_AT_ONCE};
+use crate::{Problem, Progress, Snapshot, blocks::CHUNKS_AT_ONCE};
 use client::Failure;
+use concurrency::try_blocking;
 use identity::Digest;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
@@ -20,7 +21,7 @@ pub struct VerifyReport {
 /// # Errors
 /// If the node fails.
 pub async fn verify(snapshot: Snapshot, progress: Progress) -> Result<VerifyReport, Failure> {
-    blocking(move || {
+    try_blocking(move || {
         let mut pieces = BTreeMap::<_, Vec<_>>::new();
         for (id, location) in &snapshot.pieces {
             pieces.entry((location.segment, location.chunk)).or_default().push(id);
@@ -60,4 +61,5 @@ pub async fn verify(snapshot: Snapshot, progress: Progress) -> Result<VerifyRepo
         })
     })
     .await
+    .map_err(Failure::internal)?
 }

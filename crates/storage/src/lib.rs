@@ -19,7 +19,6 @@ mod error;
 pub mod exchange;
 mod frame;
 mod journal;
-mod lock;
 mod store;
 mod stream_server;
 mod worker_pool;

@@ -1,6 +1,6 @@
 //! Threads that do blocking work for futures, behind a bounded queue.
 
-use crate::lock::lock;
+use concurrency::lock;
 use std::{
     fmt, io,
     sync::{Arc, Mutex},

@@ -6,7 +6,7 @@ use std::{path::PathBuf, process::Command};
 /// The layers of ARCHITECTURE.md, "Crates".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Layer {
-    /// Files and directories. Depends on no other crate of the workspace.
+    /// Files and tasks. `concurrency` uses values, `disk` no other crate of the workspace.
     Base,
     /// Pure data.
     Values,
@@ -26,12 +26,13 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 29] = [
+pub(crate) const CRATES: [(&str, Layer); 30] = [
     ("disk", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
     ("protocol", Layer::Values),
     ("api", Layer::Values),
+    ("concurrency", Layer::Base),
     ("ledger", Layer::StateMachines),
     ("work", Layer::StateMachines),
     ("catalog", Layer::StateMachines),

@@ -1,6 +1,5 @@
 //! Which crate may depend on which: values ← state machines ← adapters ← core ← capabilities ← node,
-//! and interfaces use values only.
-//! `sim`, adapters and interfaces may also use the base crate `disk`.
+//! and interfaces use values only. `sim`, adapters and interfaces may also use the base crates.
 
 use crate::{
     assert_rule,
@@ -12,7 +11,8 @@ use crate::{
 fn may_depend(from: &str, to: &str) -> bool {
     let (Some(own), Some(other)) = (layer_of(from), layer_of(to)) else { return false };
     match own {
-        Layer::Base => false,
+        // The limits on streams count peers, and report them through a port.
+        Layer::Base => from == "concurrency" && other == Layer::Values,
         Layer::Simulation | Layer::Adapters | Layer::Interfaces if other == Layer::Base => true,
         Layer::Values => other == Layer::Values && position(to) < position(from),
         Layer::StateMachines => other == Layer::Values,
@@ -109,6 +109,8 @@ fn the_rule_allows_the_dependencies_of_the_architecture_and_no_others() {
         ("sim", "disk"),
         ("storage", "disk"),
         ("cli", "disk"),
+        ("network", "concurrency"),
+        ("concurrency", "protocol"),
         ("cli", "client"),
         ("node-flows", "node-core"),
         ("node-fleet", "dataflow"),
@@ -139,6 +141,8 @@ fn the_rule_allows_the_dependencies_of_the_architecture_and_no_others() {
         ("node-flows", "polity"),
         ("node-fleet", "cli"),
         ("storage", "node-core"),
+        ("work", "concurrency"),
+        ("concurrency", "network"),
     ] {
         assert!(!may_depend(from, to), "{from} -> {to}");
     }

@@ -12,10 +12,10 @@ use crate::{
     Config, Error,
     engine::{Command, Entry, LogId, Membership, Payload, Types, Vote},
     failure::Failure,
-    lock::lock,
     record::{self, SnapshotContent},
     removed::Removed,
 };
+use concurrency::lock;
 use openraft::{
     LogState, OptionalSend,
     storage::{IOFlushed, RaftLogStorage},

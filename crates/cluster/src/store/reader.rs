@@ -4,10 +4,10 @@ use super::{SharedTail, WriteQueue};
 use crate::{
     engine::{Command, Entry, Payload, Types, Vote},
     failure::Failure,
-    lock::lock,
     record,
     wire::ENTRIES_BYTES,
 };
+use concurrency::lock;
 use futures::{Stream, StreamExt, stream};
 use openraft::{OptionalSend, RaftLogReader};
 use protocol::port::{Log, LogError};

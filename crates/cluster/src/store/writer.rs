@@ -5,9 +5,9 @@ use crate::{
     Error,
     engine::{LogId, Types},
     failure::Failure,
-    lock::lock,
 };
 use bytes::Bytes;
+use concurrency::lock;
 use openraft::storage::IOFlushed;
 use protocol::port::{Log, LogError};
 use std::{io, sync::Arc};

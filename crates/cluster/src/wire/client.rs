@@ -7,10 +7,10 @@ use super::{
 };
 use crate::{
     engine::{Member, Snapshot, Tags, Types, Vote},
-    lock::get_mut,
     record::VoteRecord,
 };
 use bytes::Bytes;
+use concurrency::get_mut;
 use futures::{
     FutureExt, Stream, StreamExt,
     future::{BoxFuture, Fuse},

@@ -16,13 +16,13 @@ pub(crate) use trust::LeaderConfirmations;
 use crate::{
     ClusterId,
     engine::LogId,
-    lock::{read, write},
     member_history::{MemberHistory, Standing},
     members::Superseded,
     record::ClusterIdentity,
     store::LogStatus,
     watch,
 };
+use concurrency::{read_lock, write_lock};
 use identity::PublicKey;
 use protocol::{Time, port::Streams};
 use std::{
@@ -146,16 +146,16 @@ impl Wire {
     }
 
     pub(crate) fn cluster_identity(&self) -> ClusterIdentity {
-        read(&self.cluster_identity).clone()
+        read_lock(&self.cluster_identity).clone()
     }
 
     /// The cluster of this node; none before it has joined.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
-        read(&self.cluster_identity).cluster
+        read_lock(&self.cluster_identity).cluster
     }
 
     pub(crate) fn set_cluster_identity(&self, cluster_identity: ClusterIdentity) {
-        *write(&self.cluster_identity) = cluster_identity;
+        *write_lock(&self.cluster_identity) = cluster_identity;
     }
 }
 

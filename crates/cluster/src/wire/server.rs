@@ -11,7 +11,6 @@ use super::{
 use crate::{
     Error, Replicated,
     engine::{LogId, Member, Tags, Types, Vote},
-    lock::lock,
     log_client::LogClient,
     members::MEMBERS,
     record::{self, PreviousCluster},
@@ -19,6 +18,7 @@ use crate::{
     watch,
 };
 use bytes::Bytes;
+use concurrency::StreamPermits;
 use futures::{
     StreamExt,
     io::{AsyncReadExt, ReadHalf, WriteHalf},
@@ -31,12 +31,7 @@ use openraft::{
 };
 use protocol::port::{Incoming, Offence, Stream, StreamError, read_frame, write_frame};
 use serde::{Serialize, de::DeserializeOwned};
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::timeout};
 
 /// Most streams of one member that are served at once.
@@ -76,7 +71,9 @@ impl<M: Replicated> Server<M> {
     /// Serves streams until the network closes or `stop` becomes true.
     pub(crate) async fn run(self, mut stop: watch::Receiver<bool>) -> Result<(), StreamError> {
         let mut incoming = self.wire().streams.accept(CLUSTER)?;
-        let open: Arc<Mutex<BTreeMap<PublicKey, usize>>> = Arc::default();
+        // Only nodes of the owner get a permit, so their total needs no limit.
+        let permits =
+            StreamPermits::without_roster(self.wire().streams.clone(), usize::MAX, STREAMS);
         let mut answering = JoinSet::new();
         loop {
             tokio::select! {
@@ -96,25 +93,11 @@ impl<M: Replicated> Server<M> {
                         // node fetches the ledger.
                         None => continue,
                     }
-                    {
-                        let mut open = lock(&open);
-                        let count = open.entry(peer).or_default();
-                        if *count >= STREAMS {
-                            self.wire().streams.penalise(peer, Offence::Flooding);
-                            continue;
-                        }
-                        *count += 1;
-                    }
-                    let (server, open) = (self.clone(), open.clone());
+                    let Some(permit) = permits.take(peer) else { continue };
+                    let server = self.clone();
                     answering.spawn(async move {
                         server.serve(peer, stream).await;
-                        let mut open = lock(&open);
-                        if let Some(count) = open.get_mut(&peer) {
-                            *count -= 1;
-                            if *count == 0 {
-                                open.remove(&peer);
-                            }
-                        }
+                        drop(permit);
                     });
                 }
             }

@@ -9,8 +9,8 @@ use super::{MemberStream, Request, RequestError, Response, Server};
 use crate::{
     Replicated,
     engine::{LogId, Vote},
-    lock::lock,
 };
+use concurrency::lock;
 use futures::future;
 use identity::PublicKey;
 use std::{

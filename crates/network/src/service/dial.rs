@@ -1,10 +1,8 @@
 //! Dials peers that should be connected.
 
 use super::driver::Driver;
-use crate::{
-    address::{is_quic, peer_id, public_key},
-    lock::lock,
-};
+use crate::address::{is_quic, peer_id, public_key};
+use concurrency::lock;
 use identity::PublicKey;
 use libp2p::{
     Multiaddr, PeerId,

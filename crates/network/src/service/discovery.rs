@@ -2,10 +2,8 @@
 //! network, and the request to the router to forward a port.
 
 use super::driver::Driver;
-use crate::{
-    address::{is_loopback, is_relayed, plausible_addresses, public_key, socket},
-    lock::lock,
-};
+use crate::address::{is_loopback, is_relayed, plausible_addresses, public_key, socket};
+use concurrency::lock;
 use libp2p::{
     Multiaddr, mdns,
     swarm::{FromSwarm, NetworkBehaviour, behaviour::NewListenAddr},

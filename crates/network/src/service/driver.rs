@@ -9,7 +9,6 @@ use crate::{
     gossip::{Listeners, Publication},
     handle::{Listening, OpenRequest, Shared},
     links::{Link, Links},
-    lock::lock,
     names::Names,
     providers::{ForeignKeys, ProviderRequest, Searches},
     rate_limiter::RateLimiter,
@@ -17,6 +16,7 @@ use crate::{
     streams::{OpenError, Request},
     transport::{transport, with_relays},
 };
+use concurrency::lock;
 use futures::StreamExt;
 use libp2p::{
     PeerId, StreamProtocol, Swarm,

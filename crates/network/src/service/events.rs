@@ -7,11 +7,11 @@ use crate::{
     behaviour::BehaviourEvent,
     gossip,
     links::{Admitted, Closed, Link},
-    lock::lock,
     names::{Names, printable},
     sessions::Session,
 };
 use bytes::Bytes;
+use concurrency::lock;
 use identity::PublicKey;
 use libp2p::{
     PeerId, gossipsub, identify, ping,

@@ -1,7 +1,8 @@
 //! Admits guests and disconnects idle ones.
 
 use super::driver::Driver;
-use crate::{lock::lock, names::printable};
+use crate::names::printable;
+use concurrency::lock;
 use identity::PublicKey;
 use libp2p::{PeerId, identify, swarm::ConnectionId};
 use std::time::{Duration, Instant};

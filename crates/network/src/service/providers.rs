@@ -3,9 +3,9 @@
 use super::driver::Driver;
 use crate::{
     address::{plausible_addresses, public_key},
-    lock::lock,
     providers::{self, ProviderRequest},
 };
+use concurrency::lock;
 use libp2p::{
     Multiaddr, PeerId,
     kad::{self, GetProvidersOk, InboundRequest, ProviderRecord, QueryResult},

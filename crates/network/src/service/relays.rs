@@ -7,10 +7,10 @@ use super::driver::Driver;
 use crate::{
     address::{is_own, is_private, is_relayed, public_key, relay_of, without_peer},
     error::causes,
-    lock::lock,
     providers::belongs_in,
     reach::Reachability,
 };
+use concurrency::lock;
 use libp2p::{
     Multiaddr, PeerId,
     core::transport::ListenerId,

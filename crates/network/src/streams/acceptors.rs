@@ -1,6 +1,6 @@
 //! The protocols that this node accepts, each with a bounded queue of incoming streams.
 
-use crate::lock::lock;
+use concurrency::lock;
 use libp2p::StreamProtocol;
 use protocol::port::Incoming;
 use std::{collections::HashMap, sync::Mutex};

@@ -1,12 +1,12 @@
 //! The commands that make a program pause while its files are read.
 
 use super::Plan;
-use crate::blocking;
 use client::{Exit, Failure, text};
+use concurrency::{lock, try_blocking};
 use std::{
     io,
     process::{Child, Command, ExitStatus, Stdio},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// The time between the two commands. The second one runs whatever happens meanwhile, also if the first
@@ -23,13 +23,13 @@ impl Pause {
         if let Some(line) = &plan.before {
             let child = hook(plan, line).spawn().map_err(|error| failure("--before", &error))?;
             let child = pause.before.insert(Arc::new(child.into())).clone();
-            blocking(move || wait_for_before(&child)).await?;
+            try_blocking(move || wait_for_before(&child)).await.map_err(Failure::internal)??;
         }
         Ok(pause)
     }
 
     pub(super) async fn end(mut self) -> Result<(), Failure> {
-        blocking(move || self.run_after()).await
+        try_blocking(move || self.run_after()).await.map_err(Failure::internal)?
     }
 
     fn run_after(&mut self) -> Result<(), Failure> {
@@ -40,7 +40,7 @@ impl Pause {
 }
 
 fn wait_for_before(child: &Mutex<Child>) -> Result<(), Failure> {
-    check("--before", child.lock().unwrap_or_else(PoisonError::into_inner).wait())
+    check("--before", lock(child).wait())
 }
 
 impl Drop for Pause {

@@ -9,7 +9,7 @@ mod reader;
 mod walk;
 
 use crate::{
-    Encryption, Node, Problem, Progress, Summary, blocking,
+    Encryption, Node, Problem, Progress, Summary,
     blocks::{BlockReader, read_root},
     codec::ChunkCodec,
     entry::protected_objects,
@@ -28,6 +28,7 @@ use client::{
     content::{blocks::Take, maintenance, send},
     machine,
 };
+use concurrency::try_blocking;
 use hooks::Pause;
 use identity::Digest;
 use objects::Cid;
@@ -195,10 +196,11 @@ pub async fn create_unnamed(
     let read_parent = async {
         let Some(cid) = last else { return Ok(None) };
         let root = Some(read_root(&**node, cid).await?).filter(|root| root.series == series);
-        blocking(move || {
+        try_blocking(move || {
             root.map(|root| Parent::read(blocks, cid, root, shared_codec, false)).transpose()
         })
         .await
+        .map_err(Failure::internal)?
     };
     // If the last snapshot is lost, all files are read again.
     let parent = read_parent.await.ok().flatten().unwrap_or_default();
@@ -296,7 +298,7 @@ async fn prepare(
     let blocks = BlockReader::new(node);
     let data = data.clone();
     let plan = plan.clone();
-    blocking(move || {
+    try_blocking(move || {
         let last_key = root.as_ref().and_then(|(_, root)| root.key.as_ref());
         let key = plan.encryption.key_for(&data, series, last_key, plan.fresh)?;
         let codec = Arc::new(ChunkCodec::new(key.as_ref().map(|key| &key.secret)));
@@ -312,6 +314,7 @@ async fn prepare(
         Ok((Series { id: series, codec, wrapped_key: wrapped, parent }, notes))
     })
     .await
+    .map_err(Failure::internal)?
 }
 
 /// Spreads each object over nodes; those of earlier snapshots are in their places already. Returns how

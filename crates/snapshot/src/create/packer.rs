@@ -12,12 +12,13 @@ use crate::{
 };
 use bytes::Bytes;
 use client::{Failure, content::blocks::Take};
+use concurrency::lock;
 use identity::{Digest, canonical};
 use objects::{Block, Cid, Hash, NODE_BYTES};
 use sha2::{Digest as _, Sha256};
 use std::{
     collections::{BTreeSet, HashSet},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::Mutex,
 };
 
 /// Small pieces gather in a chunk until it has so many bytes, or so many pieces.
@@ -47,11 +48,6 @@ struct OpenSegment {
     hasher: Sha256,
     size_bytes: u64,
     pieces: usize,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic ends the run when its thread is joined.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<'a> Packer<'a> {

@@ -18,6 +18,7 @@ use crate::{
 };
 use bytes::Bytes;
 use client::{DataDir, Failure, machine};
+use concurrency::lock;
 use identity::Digest;
 use std::{
     collections::{BTreeSet, HashMap},
@@ -27,7 +28,7 @@ use std::{
     os::unix::ffi::OsStrExt,
     path::{Path, PathBuf},
     process::Stdio,
-    sync::{Arc, Mutex, PoisonError, mpsc},
+    sync::{Arc, Mutex, mpsc},
 };
 
 /// The items of a snapshot, and what happened to those that are not simply in it.
@@ -125,7 +126,7 @@ fn with_workers(
             scope.spawn(move || {
                 let mut sealer = packer.codec.sealer()?;
                 let mut results = Results::default();
-                let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
+                let next = || lock(&queue).recv().ok();
                 while let Some(job) = next() {
                     progress(work(job, packer, &mut sealer, &mut results)?);
                 }

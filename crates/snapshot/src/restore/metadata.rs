@@ -4,6 +4,7 @@ use crate::{
     Problem,
     format::{Item, ItemKind},
 };
+use concurrency::lock;
 use rustix::{
     fs::{self, AtFlags, CWD, Gid, Mode, Timespec, Timestamps, UTIME_OMIT, Uid, XattrFlags},
     io::Errno,
@@ -13,7 +14,7 @@ use std::{
     io,
     path::Path,
     sync::{
-        Mutex, PoisonError,
+        Mutex,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -179,18 +180,14 @@ impl MetadataWriter {
             Err(error) => {
                 let reason =
                     format!("without {what}: {}", client::whole_file::plain(&error.into()));
-                self.notes
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .push(Problem::new(&item.path, reason));
+                lock(&self.notes).push(Problem::new(&item.path, reason));
                 Ok(false)
             }
         }
     }
 
     pub(super) fn take_notes(&self) -> Vec<Problem> {
-        let mut notes =
-            std::mem::take(&mut *self.notes.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut notes = std::mem::take(&mut *lock(&self.notes));
         let withheld = "without set-id bits and system attributes, because another owner took the snapshot; --trust restores them";
         notes
             .extend(self.has_withheld.load(Ordering::Relaxed).then(|| Problem::new(b"", withheld)));

@@ -8,11 +8,12 @@ mod metadata;
 mod target;
 
 use crate::{
-    Problem, Progress, Snapshot, blocking,
+    Problem, Progress, Snapshot,
     format::{Extent, Item},
     patterns::Patterns,
 };
 use client::{Exit, Failure, machine, text};
+use concurrency::try_blocking;
 use content::Transfer;
 use serde::Serialize;
 use std::{
@@ -60,7 +61,7 @@ pub async fn restore(
     mut options: RestoreOptions,
     progress: Progress,
 ) -> Result<Restored, Failure> {
-    blocking(move || {
+    try_blocking(move || {
         let only = Patterns::new(&options.only)?;
         let is_directory =
             options.target.is_dir() || options.target.as_os_str().as_bytes().ends_with(b"/");
@@ -83,6 +84,7 @@ pub async fn restore(
         Ok(restorer.report)
     })
     .await
+    .map_err(Failure::internal)?
 }
 
 /// The items that match or lie below a match, and the directories above them.
@@ -232,7 +234,7 @@ pub async fn write_only_file(
     only: Vec<String>,
     mut write: impl FnMut(&[u8]) -> Result<(), Failure> + Send + 'static,
 ) -> Result<(), Failure> {
-    blocking(move || {
+    try_blocking(move || {
         let items = select(&snapshot.items, &Patterns::new(&only)?)?;
         let files: Vec<_> = items.iter().filter_map(|item| item.file()).collect();
         let [content] = files[..] else {
@@ -260,4 +262,5 @@ pub async fn write_only_file(
         Ok(())
     })
     .await
+    .map_err(Failure::internal)?
 }

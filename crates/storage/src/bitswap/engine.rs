@@ -7,11 +7,9 @@ use super::{
     name::block_of,
     peer::{PeerState, Request, Want, want_of},
 };
-use crate::{
-    exchange::{Refusal, Serve},
-    lock::lock,
-};
+use crate::exchange::{Refusal, Serve};
 use bytes::Bytes;
+use concurrency::lock;
 use identity::PublicKey;
 use objects::{Checked, Cid};
 use protocol::{

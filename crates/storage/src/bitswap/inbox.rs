@@ -1,6 +1,7 @@
 //! Collects what peers send to one fetch.
 
-use crate::{exchange::Refusal, lock::lock};
+use crate::exchange::Refusal;
+use concurrency::lock;
 use identity::PublicKey;
 use objects::{Checked, Cid};
 use std::{

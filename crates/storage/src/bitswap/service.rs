@@ -3,10 +3,10 @@
 use super::{Bitswap, Config, OLDER_PROTOCOLS, PROTOCOL, engine::Engine, reader::Reader, writer};
 use crate::{
     exchange::Serve,
-    stream_server::{Server, StreamLimits, StreamServer},
+    stream_server::{Server, StreamServer},
 };
 use protocol::port::{Blobs, Clock, Protocol, StreamError, Streams};
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc};
 use tokio::task::JoinSet;
 
 /// Serves `blobs` over bitswap to the peers that `gate` allows. Returns the server and a handle
@@ -22,9 +22,9 @@ pub fn start(
     gate: Arc<dyn Serve>,
     config: Config,
 ) -> Result<(Bitswap, Server), StreamError> {
-    let limits = StreamLimits { streams: config.streams, per_peer: config.streams_per_peer };
     let protocols: Vec<Protocol> = [PROTOCOL].into_iter().chain(OLDER_PROTOCOLS).collect();
-    let stream_server = StreamServer::open(&streams, &protocols, limits)?;
+    let stream_server =
+        StreamServer::open(&streams, &protocols, config.streams, config.streams_per_peer)?;
     let engine = Arc::new(Engine::new(blobs, streams, clock, gate, config));
     let running = Running { engine: engine.clone() };
     let server = Server::start(async move { running.run(stream_server).await });
@@ -37,7 +37,7 @@ struct Running {
 }
 
 impl Running {
-    async fn run(self, mut stream_server: StreamServer) {
+    async fn run(self, stream_server: StreamServer) {
         let engine = &self.engine;
         let mut writers = JoinSet::new();
         let mut check_pending = next_check(engine);
@@ -50,9 +50,10 @@ impl Running {
                 }
             }
         };
+        let mut serving = pin!(stream_server.run(read));
         loop {
             tokio::select! {
-                is_open = stream_server.step(&read) => if !is_open { break },
+                () = &mut serving => break,
                 () = engine.to_write.notified() => {
                     for peer in engine.to_write() {
                         writers.spawn(writer::run(engine.clone(), peer));

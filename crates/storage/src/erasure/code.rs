@@ -6,7 +6,7 @@ use super::{
     kernel::{Kernel, Tables, multiply},
     matrix::Matrix,
 };
-use crate::lock::lock;
+use concurrency::lock;
 use protocol::durability::{DATA_MAX, TOTAL_MAX};
 use std::{
     collections::VecDeque,

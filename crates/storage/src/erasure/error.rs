@@ -1,6 +1,7 @@
 //! The errors of erasure coding and of shards on other nodes.
 
 use crate::exchange::FetchError;
+use concurrency::Interrupted;
 use identity::PublicKey;
 use objects::Cid;
 use protocol::port::{BlobError, StreamError};
@@ -69,6 +70,12 @@ pub enum Error {
     Fetch(#[from] FetchError),
     #[error(transparent)]
     Network(#[from] StreamError),
+}
+
+impl From<Interrupted> for Error {
+    fn from(error: Interrupted) -> Self {
+        BlobError::Io(format!("coding: {error}")).into()
+    }
 }
 
 /// Nodes and the reason of each, for an error message.

@@ -8,6 +8,7 @@ use super::{
     shard_registry::{self, Record},
 };
 use crate::exchange::DagLimits;
+use concurrency::try_blocking;
 use futures::{TryStreamExt, stream};
 use identity::{Signed, canonical};
 use objects::{Block, Checked, Cid, Codec, Hash};
@@ -207,7 +208,7 @@ impl Inner {
         for blocks in &batch {
             codes.push(self.code(blocks.len(), blocks.len() + parity)?);
         }
-        let made = run_blocking(move || {
+        let made = try_blocking(move || {
             let groups = codes.iter().zip(&batch).map(|(code, blocks)| group_of(code, blocks));
             let (groups, parity): (Vec<Group>, Vec<Vec<Checked>>) = groups.unzip();
             (groups, parity.concat())
@@ -231,12 +232,4 @@ fn group_of(code: &Code, blocks: &[Block]) -> (Group, Vec<Checked>) {
     let made: Vec<Checked> = code.encode(&slices).into_iter().map(named).collect();
     let parity = made.iter().map(|checked| Shard::of(checked.block())).collect();
     (Group { data, parity }, made)
-}
-
-/// Runs CPU-bound work on a blocking thread of tokio.
-pub(super) async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Error> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| protocol::port::BlobError::Io(format!("coding: {error}")).into())
 }

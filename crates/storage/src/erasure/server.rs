@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     exchange::Serve,
-    stream_server::{Server, StreamLimits, StreamServer},
+    stream_server::{Server, StreamServer},
 };
 use identity::{Digest, PublicKey};
 use objects::Cid;
@@ -35,8 +35,12 @@ impl ShardManager {
     ) -> Result<Server, StreamError> {
         let inner = self.inner.clone();
         let config = &inner.parts.config;
-        let limits = StreamLimits { streams: config.streams, per_peer: config.streams_per_peer };
-        let stream_server = StreamServer::open(&inner.parts.streams, &[PROTOCOL], limits)?;
+        let stream_server = StreamServer::open(
+            &inner.parts.streams,
+            &[PROTOCOL],
+            config.streams,
+            config.streams_per_peer,
+        )?;
         Ok(stream_server.serve(move |peer, stream| {
             let (inner, lending, gate) = (inner.clone(), lending.clone(), gate.clone());
             RequestHandler { inner, lending, gate, peer }.answer_all(stream)

@@ -1,11 +1,9 @@
 //! Collects shards from their holders and reconstructs lost ones.
 
-use super::{Error, protect::run_blocking, shard_manager::Inner};
-use crate::{
-    exchange::{FetchError, Fetcher, Refusal, read_all},
-    lock::lock,
-};
+use super::{Error, shard_manager::Inner};
+use crate::exchange::{FetchError, Fetcher, Refusal, read_all};
 use bytes::Bytes;
+use concurrency::{lock, try_blocking};
 use futures::future::try_join_all;
 use identity::PublicKey;
 use objects::{Checked, Cid};
@@ -193,7 +191,7 @@ impl<'a> ShardCollector<'a> {
             codes.push(self.inner.code(one.lost.group.data.len(), one.lost.group.total())?);
         }
         let manifest = self.placement.manifest;
-        let made = run_blocking(move || {
+        let made = try_blocking(move || {
             let mut made = Vec::new();
             for (one, code) in all.iter().zip(codes) {
                 made.extend(one.decode(&code, manifest)?);

@@ -9,11 +9,9 @@ use super::{
     temp_store::TempStore,
     wire,
 };
-use crate::{
-    exchange::{self, Fetcher},
-    lock::lock,
-};
+use crate::exchange::{self, Fetcher};
 use bytes::Bytes;
+use concurrency::lock;
 use identity::{NetworkId, PublicKey, SecretKey, Signed};
 use objects::Cid;
 use protocol::{

@@ -1,7 +1,7 @@
 //! Remembers the protected objects that this node knows, also after a restart.
 
 use super::{Error, PinStore};
-use crate::lock::lock;
+use concurrency::lock;
 use identity::{NetworkId, PublicKey, Signed};
 use objects::{Block, Cid, Codec};
 use protocol::{

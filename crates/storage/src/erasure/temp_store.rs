@@ -1,7 +1,7 @@
 //! Keeps fetched shards in memory for as long as the decoder needs them.
 
-use crate::lock::lock;
 use bytes::Bytes;
+use concurrency::lock;
 use futures::{FutureExt, future};
 use objects::Cid;
 use protocol::port::{Answer, BlobError, Blobs};

@@ -1,8 +1,8 @@
 //! Fetches blobs from other nodes into the store.
 
 use super::{Config, session::Session, wire::MAX_WANTS, within};
-use crate::lock::lock;
 use bytes::Bytes;
+use concurrency::lock;
 use futures::{
     AsyncReadExt,
     future::{BoxFuture, FutureExt, Shared, WeakShared},

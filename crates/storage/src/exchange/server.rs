@@ -5,7 +5,7 @@ use super::{
     wire::{REQUEST_BYTES, decode_request, write_answer},
     within,
 };
-use crate::stream_server::{Server, StreamLimits, StreamServer};
+use crate::stream_server::{Server, StreamServer};
 use bytes::Bytes;
 use identity::PublicKey;
 use objects::Cid;
@@ -35,9 +35,12 @@ pub fn serve(
     gate: Arc<dyn Serve>,
     config: Config,
 ) -> Result<Server, StreamError> {
-    let limits =
-        StreamLimits { streams: config.serve_streams, per_peer: config.serve_streams_per_peer };
-    let stream_server = StreamServer::open(&streams, &[PROTOCOL], limits)?;
+    let stream_server = StreamServer::open(
+        &streams,
+        &[PROTOCOL],
+        config.serve_streams,
+        config.serve_streams_per_peer,
+    )?;
     let shared = Arc::new(Shared { blobs, streams, clock, gate, config });
     Ok(stream_server.serve(move |peer, stream| {
         RequestHandler { shared: shared.clone(), peer }.answer_all(stream)

@@ -12,8 +12,9 @@ mod table;
 mod values;
 mod writer;
 
-use crate::{Error, JournalConfig, data_dir::DataDir, lock, worker_pool::WorkerPool};
+use crate::{Error, JournalConfig, data_dir::DataDir, worker_pool::WorkerPool};
 use bytes::Bytes;
+use concurrency::read_lock;
 use disk::{Disk, RealDisk};
 use protocol::port::{Answer, Log, LogError};
 use std::{
@@ -109,7 +110,7 @@ impl Journal {
         let reading = (table.clone(), values.clone());
         let read = move |read| match read {
             ReadRequest::Entries(range, reply) => {
-                drop(reply.send(lock::read(&reading.0).read(range)));
+                drop(reply.send(read_lock(&reading.0).read(range)));
             }
             ReadRequest::Value(name, reply) => drop(reply.send(reading.1.read(name))),
         };

@@ -4,9 +4,9 @@ use super::entry::{PAYLOAD_BYTES, PREFIX_BYTES, Prefix};
 use crate::{
     Error,
     frame::{FILE_HEADER_BYTES, FileHeader, Framing, HEADER_BYTES},
-    lock::lock,
 };
 use bytes::Bytes;
+use concurrency::lock;
 use disk::{Disk, DiskFile, OpenMode};
 use std::{
     collections::hash_map::RandomState,

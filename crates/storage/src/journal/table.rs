@@ -1,8 +1,8 @@
 //! The segments of a journal and the range of its entries, in memory.
 
 use super::segment::Segment;
-use crate::lock::lock;
 use bytes::Bytes;
+use concurrency::lock;
 use disk::Disk;
 use protocol::port::LogError;
 use std::{

@@ -8,8 +8,9 @@ use super::{
     table::{Bounds, Table},
     values::Values,
 };
-use crate::{Error, JournalConfig, frame::HEADER_BYTES, lock};
+use crate::{Error, JournalConfig, frame::HEADER_BYTES};
 use bytes::Bytes;
+use concurrency::{read_lock, write_lock};
 use protocol::port::LogError;
 use std::{
     io,
@@ -158,14 +159,14 @@ impl Writer {
             return Err(failed.clone());
         }
         let result = change(self).map_err(|error| {
-            let dir = lock::read(&self.table).dir.clone();
+            let dir = read_lock(&self.table).dir.clone();
             LogError::Failed(Error::io(&dir)(error).to_string())
         });
         if let Err(error) = &result {
             tracing::error!(%error, "a journal failed; it accepts no writes until it is opened again");
             self.failed = Some(error.clone());
         }
-        self.bounds.set(lock::read(&self.table).range());
+        self.bounds.set(read_lock(&self.table).range());
         result
     }
 
@@ -200,7 +201,7 @@ impl Writer {
     /// Sets the first index of an empty journal.
     fn start_at(&mut self, first: u64) -> io::Result<()> {
         let table = self.table.clone();
-        let mut table = lock::write(&table);
+        let mut table = write_lock(&table);
         if table.segments.last().is_some_and(|segment| segment.range.start == first)
             && table.start == first
         {
@@ -219,7 +220,7 @@ impl Writer {
         let active = self.active.as_mut().expect("there is a segment to write to");
         let mut frames = Vec::new();
         let (framing, at) = {
-            let table = lock::read(&self.table);
+            let table = read_lock(&self.table);
             let segment = table.segments.last().expect("the active segment is in the table");
             (segment.framing, segment.end)
         };
@@ -231,7 +232,7 @@ impl Writer {
         active.file.write_at(&frames, at)?;
         active.file.sync()?;
         active.batch += 1;
-        let mut table = lock::write(&self.table);
+        let mut table = write_lock(&self.table);
         let segment = table.segments.last_mut().expect("the active segment is in the table");
         for entry in entries {
             segment.grow(HEADER_BYTES + (PREFIX_BYTES + entry.len()) as u64);
@@ -241,7 +242,7 @@ impl Writer {
 
     /// Begins a new segment if there is none, or if the last one is full or was cut.
     fn roll(&mut self, first: u64) -> io::Result<()> {
-        let mut table = lock::write(&self.table);
+        let mut table = write_lock(&self.table);
         let end = table.segments.last().map_or(0, |segment| segment.end);
         let is_usable = self.active.as_ref().is_some_and(|active| !active.is_cut)
             && end < self.config.segment_bytes;
@@ -256,7 +257,7 @@ impl Writer {
 
     fn truncate(&mut self, index: u64) -> io::Result<()> {
         let table = self.table.clone();
-        let mut table = lock::write(&table);
+        let mut table = write_lock(&table);
         let range = table.range();
         let index = index.max(range.start);
         if index >= range.end {
@@ -282,7 +283,7 @@ impl Writer {
 
     fn purge(&mut self, index: u64) -> io::Result<()> {
         let table = self.table.clone();
-        let mut table = lock::write(&table);
+        let mut table = write_lock(&table);
         let range = table.range();
         if index <= range.start {
             return Ok(());

@@ -101,7 +101,8 @@ impl DiskFile for MemoryFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{frame::HEADER_BYTES, lock::lock};
+    use crate::frame::HEADER_BYTES;
+    use concurrency::lock;
     use std::sync::Mutex;
 
     /// Records the largest number of bytes that was read at a time, which is the memory that the

@@ -9,9 +9,9 @@ use super::record::{CID_BYTES, Record};
 use crate::{
     Error,
     frame::{FILE_HEADER_BYTES, FileHeader, Framing, HEADER_BYTES},
-    lock::lock,
 };
 use bytes::Bytes;
+use concurrency::lock;
 use disk::{Disk, DiskFile, OpenMode};
 use objects::Cid;
 use std::{

@@ -2,10 +2,11 @@
 //! times.
 
 use bytes::Bytes;
+use concurrency::lock;
 use objects::Cid;
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::Mutex,
 };
 
 /// Size of all blobs in the cache.
@@ -37,7 +38,7 @@ pub(super) fn copy_small<'a>(
 
 impl RecentBlobs {
     pub(super) fn insert(&self, blobs: Vec<(Cid, Bytes)>) {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         for (cid, bytes) in blobs {
             state.size_bytes += bytes.len();
             match state.blobs.insert(cid, bytes) {
@@ -54,7 +55,7 @@ impl RecentBlobs {
 
     /// Drops blobs that the store does not have any more.
     pub(super) fn forget<'a>(&self, cids: impl Iterator<Item = &'a Cid>) {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         let mut is_any = false;
         for cid in cids {
             if let Some(bytes) = state.blobs.remove(cid) {
@@ -69,17 +70,17 @@ impl RecentBlobs {
     }
 
     pub(super) fn has(&self, cid: &Cid) -> bool {
-        self.state().blobs.contains_key(cid)
+        lock(&self.0).blobs.contains_key(cid)
     }
 
     pub(super) fn get(&self, cid: &Cid) -> Option<Bytes> {
-        self.state().blobs.get(cid).cloned()
+        lock(&self.0).blobs.get(cid).cloned()
     }
 
     /// The first of these blobs, at least one and at most `limit_bytes` together; `None` if the
     /// first one is not in the cache.
     pub(super) fn get_some(&self, cids: &[Cid], limit_bytes: usize) -> Option<Vec<Bytes>> {
-        let state = self.state();
+        let state = lock(&self.0);
         let (mut found, mut size_bytes) = (Vec::with_capacity(cids.len()), 0);
         for cid in cids {
             let Some(bytes) = state.blobs.get(cid) else { break };
@@ -90,11 +91,6 @@ impl RecentBlobs {
             found.push(bytes.clone());
         }
         (!found.is_empty()).then_some(found)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // The state is consistent between any two statements.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

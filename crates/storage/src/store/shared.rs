@@ -1,7 +1,8 @@
 //! The state that all threads of a store share, and the signal that ends them.
 
 use super::{index::Index, pack::Packs, recent_blobs::RecentBlobs};
-use crate::{Config, lock::lock};
+use crate::Config;
+use concurrency::lock;
 use std::{
     fmt,
     sync::{Arc, Condvar, Mutex, PoisonError},

@@ -6,8 +6,9 @@ mod writer;
 use super::{Delivery, Sink, utc};
 use crate::{
     Error, Part,
-    local::{Blocking, check_absolute, unblock},
+    local::{Blocking, check_absolute},
 };
+use concurrency::try_blocking;
 use protocol::{Time, port::Answer};
 use writer::Writer;
 
@@ -33,7 +34,7 @@ impl FileSink {
 
     pub(super) async fn open(path: &str, part: &Part) -> Result<Self, Error> {
         let (path, directory) = (path.to_string(), part.directory.clone());
-        let writer = unblock(move || Writer::open(path, directory)).await?;
+        let writer = try_blocking(move || Writer::open(path, directory)).await??;
         Ok(Self { lines_held: writer.lines(), writer: Blocking::new(writer) })
     }
 }

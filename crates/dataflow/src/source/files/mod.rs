@@ -6,10 +6,8 @@ mod selection;
 mod watcher;
 
 use super::{Chunk, Source};
-use crate::{
-    Error, Part,
-    local::{Blocking, unblock},
-};
+use crate::{Error, Part, local::Blocking};
+use concurrency::try_blocking;
 use progress::Progress;
 use protocol::{flow::Format, port::Answer};
 use reader::{Reader, Reading};
@@ -43,11 +41,11 @@ impl FileSource {
             .map(|watcher| Receiver::from_owned_fd_unchecked(watcher.descriptor()?));
         let changes = changes.transpose().map_err(cannot_wait)?;
         let (directory, position) = (part.directory.clone(), position.map(str::to_string));
-        let reader = unblock(move || {
+        let reader = try_blocking(move || {
             let progress = Progress::open(directory, position.as_deref())?;
             Reader::open(selection, follow, format, progress, watcher)
         });
-        Ok(Self { reader: Blocking::new(reader.await?), changes })
+        Ok(Self { reader: Blocking::new(reader.await??), changes })
     }
 }
 

@@ -9,8 +9,9 @@ use super::{
     name::Name,
     *,
 };
-use crate::{exchange::Serve, lock::lock};
+use crate::exchange::Serve;
 use bytes::Bytes;
+use concurrency::lock;
 use futures::{StreamExt, future};
 use identity::{PublicKey, SecretKey};
 use objects::{Block, Cid, Codec};

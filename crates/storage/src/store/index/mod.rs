@@ -10,8 +10,9 @@ mod tables;
 pub(super) use change::Reclaimed;
 pub(super) use query::PackUsage;
 
-use crate::{Error, lock};
+use crate::Error;
 use backend::Backend;
+use concurrency::{read_lock, write_lock};
 use disk::{Disk, OpenMode};
 use protocol::port::BlobError;
 use redb::{Database, ReadableDatabase};
@@ -116,7 +117,7 @@ impl Index {
 
     /// Opens the file again after a failure. Changes since the last checkpoint are lost.
     pub(super) fn reopen(&self) -> Result<(), IndexError> {
-        let mut open = lock::write(&self.open);
+        let mut open = write_lock(&self.open);
         open.close();
         open.database = Some(open_database(&self.disk, &self.path, self.cache_bytes)?);
         Ok(())
@@ -124,7 +125,7 @@ impl Index {
 
     /// Deletes the whole index and creates an empty one.
     pub(super) fn clear(&self) -> Result<(), IndexError> {
-        let mut open = lock::write(&self.open);
+        let mut open = write_lock(&self.open);
         open.close();
         self.disk.remove(&self.path).map_err(redb::StorageError::from)?;
         open.database = Some(open_database(&self.disk, &self.path, self.cache_bytes)?);
@@ -133,7 +134,7 @@ impl Index {
 
     /// Whether the index must be opened again.
     pub(super) fn is_closed(&self) -> bool {
-        lock::read(&self.open).database.is_none()
+        read_lock(&self.open).database.is_none()
     }
 
     fn with<T>(
@@ -141,7 +142,7 @@ impl Index {
         run: impl FnOnce(&Database) -> Result<T, IndexError>,
     ) -> Result<T, IndexError> {
         let (result, generation) = {
-            let open = lock::read(&self.open);
+            let open = read_lock(&self.open);
             let database = open.database.as_ref().ok_or_else(IndexError::closed)?;
             (catch_panic(|| run(database)), open.generation)
         };
@@ -152,7 +153,7 @@ impl Index {
     }
 
     fn discard(&self, generation: u64) {
-        let mut open = lock::write(&self.open);
+        let mut open = write_lock(&self.open);
         if open.generation != generation {
             return;
         }

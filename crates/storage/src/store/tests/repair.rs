@@ -124,8 +124,8 @@ async fn verification_reports_its_progress() {
     let store = open(dir.path(), small()).expect("open");
     let reports = Arc::new(Mutex::new(Vec::new()));
     let sink = reports.clone();
-    let report = store.verify(move |progress| crate::lock::lock(&sink).push(progress)).await;
-    let reports = crate::lock::lock(&reports);
+    let report = store.verify(move |progress| concurrency::lock(&sink).push(progress)).await;
+    let reports = concurrency::lock(&reports);
     assert!(reports.windows(2).all(|pair| pair[0].bytes <= pair[1].bytes));
     let last = reports.last().expect("a report");
     assert_eq!(last.bytes, report.expect("read").bytes);

@@ -1,0 +1,10 @@
+//! Keeps concurrent tasks out of each other's way: locks, threads for blocking work, and limits on
+//! the streams of peers.
+
+mod locks;
+mod stream_permits;
+mod threads;
+
+pub use locks::{get_mut, lock, read_lock, write_lock};
+pub use stream_permits::{IsAdmitted, StreamLimits, StreamPermit, StreamPermits};
+pub use threads::{Interrupted, block_in_place, blocking, try_blocking};
