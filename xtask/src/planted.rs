@@ -49,7 +49,7 @@ impl PlantedBug {
 const BUGS: &[PlantedBug] = &[
     PlantedBug {
         effect: "a reveal need not open its commitment",
-        file: "protocol/src/agreement.rs",
+        file: "protocol/src/results/agreement.rs",
         original: "if !opened {",
         replacement: "if false {",
     },
@@ -97,7 +97,7 @@ const BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         effect: "executors audit themselves",
-        file: "protocol/src/draw.rs",
+        file: "protocol/src/jobs/draw.rs",
         original: ".filter(|candidate| !theirs.contains(&candidate.party));",
         replacement: ".filter(|candidate| theirs.contains(&candidate.party));",
     },
@@ -109,13 +109,13 @@ const BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         effect: "two equal statements are a contradiction",
-        file: "protocol/src/contradiction.rs",
+        file: "protocol/src/disputes/contradiction.rs",
         original: "if first.leaf.hidden == second.leaf.hidden {",
         replacement: "if first.leaf.hidden != first.leaf.hidden {",
     },
     PlantedBug {
         effect: "sanctioned owners are drawn",
-        file: "protocol/src/roster.rs",
+        file: "protocol/src/members/roster.rs",
         original: "if !barred.contains(&party) {",
         replacement: "if !barred.contains(&party) || !barred.is_empty() {",
     },
@@ -139,13 +139,13 @@ const BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         effect: "a receipt shows other tasks than those that ran in a standing order",
-        file: "protocol/src/receipt.rs",
+        file: "protocol/src/receipts/receipt.rs",
         original: "if ids.get(task.task) != Some(task.statement_id) {",
         replacement: "if ids.get(task.task).is_none() {",
     },
     PlantedBug {
         effect: "statements about one added task count for another one",
-        file: "protocol/src/agreement.rs",
+        file: "protocol/src/results/agreement.rs",
         original: "if let Some((by, _)) = commits.chain(reveals).find(|(_, ours)| !ours) {",
         replacement: "if let Some((by, _)) = commits.chain(reveals).find(|_| false) {",
     },
@@ -163,7 +163,7 @@ const BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         effect: "a receipt needs no certificate",
-        file: "protocol/src/parallel_check.rs",
+        file: "protocol/src/receipts/parallel_check.rs",
         original: "check_final(parts, network, validators)),",
         replacement: "check_final(&parts[..0], network, validators)),",
     },

@@ -16,102 +16,85 @@
 #[cfg(test)]
 extern crate self as protocol;
 
-mod addition;
-mod admission;
-mod agreement;
 mod batch_check;
-pub mod beacon;
-mod block;
 pub mod catalog;
-mod certificate;
-mod checksummed_file;
-mod contradiction;
-mod cover;
-mod dispute;
-pub mod draw;
+mod chain;
+mod disputes;
 pub mod durability;
+mod encoding;
 mod error;
-mod event;
-mod evidence;
 pub mod fleet;
 pub mod flow;
-mod genesis;
 mod ids;
-mod job;
-mod job_tables;
-mod kind;
+mod jobs;
 pub mod limits;
 mod machine;
-pub mod merkle;
+mod members;
 mod message;
-mod outcome;
-mod owner_keys;
 mod packed;
-pub mod pairs;
-mod parallel_check;
 pub mod port;
-mod printable;
-mod profile;
-mod progress;
-mod proven_leaf;
-mod receipt;
-mod receipt_error;
-mod recovery;
-mod roster;
-mod rules;
-mod sanction;
-mod scheduling;
+mod receipts;
+mod results;
 pub mod service;
-mod statement;
 mod store_stats;
 mod table;
 mod time;
-mod validators;
-mod vote;
 
-pub use addition::{Addition, HomeSignature, StatementIds, TaskSource};
-pub use admission::{
+pub use chain::beacon;
+pub use chain::block::{Block, Finality, HashedBlock, HashedTx, Header, Tx, validators_digest};
+pub use chain::certificate::{Certificate, CertificateError};
+pub use chain::genesis::{Distinct, Founder, Genesis, Params};
+pub use chain::recovery::{Recovery, RecoveryReport};
+pub use chain::rules::{ADOPTION_BLOCKS, RULES, RulesAdoption, RulesVote};
+pub use chain::validators::{
+    CHECKPOINT_BLOCKS, HAND_OVER_BLOCKS, HandOver, ProvenValidators, ValidatorChange,
+    ValidatorsVote,
+};
+pub use chain::vote::{Proposal, Vote, VoteKind, VotePair};
+pub use disputes::contradiction::{Accusation, Contradiction};
+#[expect(deprecated, reason = "the earlier name stays available")]
+pub use disputes::dispute::dispute_name;
+pub use disputes::dispute::{Audit, Claim, Claimed, Dispute, Ruling, Verdicts, dispute_id};
+pub use disputes::evidence::{Accused, Decided, Evidence, EvidenceError, EvidenceReport, Proof};
+pub use disputes::sanction::{Cause, Finding, Right, Sanction};
+pub use durability::{Durability, Groups, Manifest};
+pub use encoding::printable::{is_printable, printable};
+pub use encoding::{merkle, pairs};
+pub use error::Error;
+pub use ids::{Attempt, Height, JobId, OutcomeDigest, TaskIndex, TaskKey};
+pub use jobs::addition::{Addition, HomeSignature, StatementIds, TaskSource};
+pub use jobs::draw;
+pub use jobs::event::JobEvent;
+pub use jobs::job::{Job, Limits, Placement, Verification};
+pub use jobs::job_tables::JobTables;
+pub use jobs::kind::Kind;
+pub use jobs::progress::{
+    AuditCount, Factors, Ineligible, JobTimes, NodeLoad, Quota, QuotaInfo, ReplicaDetail,
+    ReplicaState, Totals,
+};
+pub use jobs::scheduling::{Class, NodeRequirements, Priority, Scheduling, check_labels};
+pub use machine::Machine;
+pub use members::admission::{
     Admission, Consent, Endorsement, Invitation, InvitationKind, Removal, Voucher,
 };
-pub use agreement::{Agreed, AgreementError, Agreements, CommitBatch, RevealBatch, Settled};
-pub use block::{Block, Finality, HashedBlock, HashedTx, Header, Tx, validators_digest};
-pub use certificate::{Certificate, CertificateError};
-pub use contradiction::{Accusation, Contradiction};
-pub use cover::{AgreedTask, Cover, UnrecordedPart};
-#[expect(deprecated, reason = "the earlier name stays available")]
-pub use dispute::dispute_name;
-pub use dispute::{Audit, Claim, Claimed, Dispute, Ruling, Verdicts, dispute_id};
-pub use durability::{Durability, Groups, Manifest};
-pub use error::Error;
-pub use event::JobEvent;
-pub use evidence::{Accused, Decided, Evidence, EvidenceError, EvidenceReport, Proof};
-pub use genesis::{Distinct, Founder, Genesis, Params};
-pub use ids::{Attempt, Height, JobId, OutcomeDigest, TaskIndex, TaskKey};
-pub use job::{Job, Limits, Placement, Verification};
-pub use job_tables::JobTables;
-pub use kind::Kind;
-pub use machine::Machine;
+pub use members::owner_keys::{KeyChange, KeyPurpose, NewKey};
+pub use members::profile::{Profile, Speed};
+pub use members::roster::{NodeRecord, OwnerRecord, Roster};
 pub use message::{
     ChainReply, ChainRequest, CheckpointHead, CheckpointRequest, PeerInfo, PeerReport, PeerStatus,
     ProgressReply, ProgressRequest, ReplicaProgress, ToHome, ToWorker,
 };
-pub use outcome::{End, NoResult, Outcome, Output, Trap};
-pub use owner_keys::{KeyChange, KeyPurpose, NewKey};
-pub use printable::{is_printable, printable};
-pub use profile::{Profile, Speed};
-pub use progress::{
-    AuditCount, Factors, Ineligible, JobTimes, NodeLoad, Quota, QuotaInfo, ReplicaDetail,
-    ReplicaState, Totals,
+pub use receipts::cover::{AgreedTask, Cover, UnrecordedPart};
+pub use receipts::receipt::{
+    Body, NotAgreed, Part, Receipt, Report, Ruled, Seal, SettledTask, Warning,
 };
-pub use proven_leaf::{Batched, ProvenCommitment, ProvenLeaf, ProvenReveal};
-pub use receipt::{Body, NotAgreed, Part, Receipt, Report, Ruled, Seal, SettledTask, Warning};
-pub use receipt_error::ReceiptError;
-pub use recovery::{Recovery, RecoveryReport};
-pub use roster::{NodeRecord, OwnerRecord, Roster};
-pub use rules::{ADOPTION_BLOCKS, RULES, RulesAdoption, RulesVote};
-pub use sanction::{Cause, Finding, Right, Sanction};
-pub use scheduling::{Class, NodeRequirements, Priority, Scheduling, check_labels};
-pub use statement::{
+pub use receipts::receipt_error::ReceiptError;
+pub use results::agreement::{
+    Agreed, AgreementError, Agreements, CommitBatch, RevealBatch, Settled,
+};
+pub use results::outcome::{End, NoResult, Outcome, Output, Trap};
+pub use results::proven_leaf::{Batched, ProvenCommitment, ProvenLeaf, ProvenReveal};
+pub use results::statement::{
     Commitment, Commits, Member, Reveal, Reveals, Salt, commitment_of, set_digest,
 };
 pub use store_stats::StoreStats;
@@ -120,11 +103,6 @@ pub use table::{
     is_param_name, is_variable_name,
 };
 pub use time::Time;
-pub use validators::{
-    CHECKPOINT_BLOCKS, HAND_OVER_BLOCKS, HandOver, ProvenValidators, ValidatorChange,
-    ValidatorsVote,
-};
-pub use vote::{Proposal, Vote, VoteKind, VotePair};
 
 /// The earlier name of [`Scheduling`].
 #[deprecated(note = "use `Scheduling`")]

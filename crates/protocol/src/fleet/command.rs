@@ -2,7 +2,7 @@
 
 use super::{Access, GrantChain, check_absolute_path};
 use crate::{Error, Job, JobId, NodeRequirements, Placement, Scheduling, limits};
-use crate::{scheduling::is_default, table::check_file_name};
+use crate::{jobs::scheduling::is_default, table::check_file_name};
 use identity::PublicKey;
 use objects::Cid;
 use serde::{Deserialize, Serialize};

@@ -6,12 +6,12 @@
 use super::{Action, DeviceRecord, EdgeVoucher, FleetTx};
 use crate::{
     Admission, Error, Finality, Genesis, HandOver, Header, Height, Job, JobId, KeyChange, Output,
-    ProvenValidators, ReceiptError, TaskTable, Time, Tx, Warning, checksummed_file,
-    checksummed_file::FileError,
-    evidence::{owners_of, warnings_of},
+    ProvenValidators, ReceiptError, TaskTable, Time, Tx, Warning,
+    disputes::evidence::{owners_of, warnings_of},
+    encoding::{checksummed_file, checksummed_file::FileError},
     limits,
+    members::owner_keys::ProvenKeys,
     merkle::Inclusion,
-    owner_keys::ProvenKeys,
 };
 use identity::{Immediate, NetworkId, PublicKey, Signed};
 use objects::Cid;

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     Agreed, Agreements, Body, CommitBatch, Commitment, Commits, JobId, JobTables, Outcome, Part,
-    Receipt, Reveal, RevealBatch, Reveals, TaskSpec, agreement::root_of,
+    Receipt, Reveal, RevealBatch, Reveals, TaskSpec, results::agreement::root_of,
 };
 use identity::{Digest, PublicKey, Signed};
 use objects::Cid;

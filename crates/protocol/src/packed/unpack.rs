@@ -9,7 +9,7 @@ use super::{
 use crate::{
     Agreed, Agreements, Body, CommitBatch, Commitment, Commits, Input, Job, JobId, JobTables,
     Outcome, OutcomeDigest, Output, Part, Receipt, Reveal, RevealBatch, Reveals, TaskIndex,
-    TaskSpec, TaskTable, agreement::root_of, port::Parallel,
+    TaskSpec, TaskTable, port::Parallel, results::agreement::root_of,
 };
 use identity::{Digest, PublicKey, Signed};
 use objects::Cid;

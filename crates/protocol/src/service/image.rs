@@ -1,7 +1,7 @@
 //! The root file system of a box: a sorted list of directories, files and links.
 
 use super::require;
-use crate::{Error, printable, scheduling::is_default};
+use crate::{Error, jobs::scheduling::is_default, printable};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! The object that describes a service. Its CID is the same wherever it is packed.
 
 use super::{NetworkRule, USER_IDS, check_name, require};
-use crate::{Error, printable, scheduling::is_default};
+use crate::{Error, jobs::scheduling::is_default, printable};
 use identity::canonical;
 use objects::Cid;
 use serde::{Deserialize, Serialize};

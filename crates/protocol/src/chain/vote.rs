@@ -13,7 +13,7 @@
 //! as in [`Certificate`], which is a quorum of votes to finalize. A test in the crate `consensus`
 //! checks that the engine signs the same bytes.
 
-use crate::{Certificate, Error, certificate::put_varint};
+use crate::{Certificate, Error, chain::certificate::put_varint};
 use identity::{Digest, NetworkId, PublicKey, Signature};
 use serde::{Deserialize, Serialize};
 

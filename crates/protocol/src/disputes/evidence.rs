@@ -3,8 +3,12 @@
 use crate::{
     Admission, Cause, Certificate, Contradiction, Dispute, Error, Genesis, HandOver, Invitation,
     JobId, KeyChange, OutcomeDigest, ProvenValidators, StatementIds, TaskIndex, TaskTable,
-    Verdicts, Warning, checksummed_file, checksummed_file::FileError, dispute::verdicts_of, limits,
-    owner_keys::ProvenKeys, validators::is_first_epoch,
+    Verdicts, Warning,
+    chain::validators::is_first_epoch,
+    disputes::dispute::verdicts_of,
+    encoding::{checksummed_file, checksummed_file::FileError},
+    limits,
+    members::owner_keys::ProvenKeys,
 };
 use identity::{NetworkId, PublicKey, Signed};
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! The profile of a node: its hardware, labels, price and measured speed.
 
-use crate::{Error, Time, limits, scheduling::check_labels};
+use crate::{Error, Time, jobs::scheduling::check_labels, limits};
 use identity::{NetworkId, Sign, Signed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

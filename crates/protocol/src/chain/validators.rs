@@ -5,7 +5,9 @@
 //! commits to the next set, and the old validators certify that block. So these blocks alone lead a
 //! reader from the genesis to the validators of any epoch.
 
-use crate::{Certificate, Error, Genesis, Header, Height, Time, block::validators_digest, limits};
+use crate::{
+    Certificate, Error, Genesis, Header, Height, Time, chain::block::validators_digest, limits,
+};
 use identity::{Digest, NetworkId, PublicKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

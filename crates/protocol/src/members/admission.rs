@@ -4,7 +4,7 @@
 //! hands over contains the secret half. The holder of that line can join once. An observer of the
 //! admission cannot reuse it, because the one-time key signs which owner and node join.
 
-use crate::{Error, Time, genesis::check_name};
+use crate::{Error, Time, chain::genesis::check_name};
 use identity::{NetworkId, PublicKey, Sign, Signed};
 use serde::{Deserialize, Serialize};
 

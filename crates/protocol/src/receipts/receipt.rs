@@ -9,17 +9,19 @@ use crate::{
     Admission, AgreedTask, Agreements, Claim, Distinct, Error, Finality, Genesis, HandOver, Header,
     Height, Job, JobId, JobTables, KeyChange, Outcome, OutcomeDigest, Placement, ProvenValidators,
     ReceiptError, RevealBatch, Settled, StatementIds, TaskIndex, TaskTable, UnrecordedPart,
-    Verdicts, checksummed_file,
-    checksummed_file::FileError,
-    dispute::verdicts_of,
-    evidence::{owners_of, warnings_of},
+    Verdicts,
+    chain::validators::is_first_epoch,
+    disputes::{
+        dispute::verdicts_of,
+        evidence::{owners_of, warnings_of},
+    },
+    encoding::{checksummed_file, checksummed_file::FileError},
     limits,
+    members::owner_keys::ProvenKeys,
     merkle::Inclusion,
-    owner_keys::ProvenKeys,
     packed::Packed,
-    parallel_check,
     port::{Parallel, Sequential},
-    validators::is_first_epoch,
+    receipts::parallel_check,
 };
 use identity::{Digest, NetworkId, PublicKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};

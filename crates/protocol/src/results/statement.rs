@@ -6,7 +6,7 @@
 //! set.
 
 use crate::{
-    Attempt, CommitBatch, JobId, OutcomeDigest, RevealBatch, TaskIndex, agreement::root_of,
+    Attempt, CommitBatch, JobId, OutcomeDigest, RevealBatch, TaskIndex, results::agreement::root_of,
 };
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed};
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
 //! A job: an owner's signed order to run the tasks of a table.
 
 use crate::{
-    Error, JobId, Kind, Scheduling, TaskIndex, TaskKey, TaskSpec, TaskTable, Time, limits,
-    scheduling::is_default,
+    Error, JobId, Kind, Scheduling, TaskIndex, TaskKey, TaskSpec, TaskTable, Time,
+    jobs::scheduling::is_default, limits,
 };
 use identity::{
     Digest, Immediate, NetworkId, PublicKey, Sign, SignatureVerifier, Signed, canonical,

@@ -3,10 +3,9 @@
 
 use crate::{
     Body, CommitBatch, Error, JobId, Outcome, OutcomeDigest, Part, ProvenValidators, RevealBatch,
-    Settled, Tx,
-    agreement::{check_commits, check_reveals},
-    batch_check,
+    Settled, Tx, batch_check,
     port::Parallel,
+    results::agreement::{check_commits, check_reveals},
 };
 use identity::{Batch, Digest, NetworkId};
 use std::{collections::HashSet, hash::Hash};

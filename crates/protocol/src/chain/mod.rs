@@ -1,0 +1,10 @@
+//! The chain of the ledger: its genesis, its blocks, and the validators that make them final.
+
+pub mod beacon;
+pub(crate) mod block;
+pub(crate) mod certificate;
+pub(crate) mod genesis;
+pub(crate) mod recovery;
+pub(crate) mod rules;
+pub(crate) mod validators;
+pub(crate) mod vote;

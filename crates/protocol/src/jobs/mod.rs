@@ -1,0 +1,10 @@
+//! Jobs: the order, the nodes that run its tasks, and its progress.
+
+pub(crate) mod addition;
+pub mod draw;
+pub(crate) mod event;
+pub(crate) mod job;
+pub(crate) mod job_tables;
+pub(crate) mod kind;
+pub(crate) mod progress;
+pub(crate) mod scheduling;

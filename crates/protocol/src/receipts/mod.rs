@@ -1,0 +1,6 @@
+//! Receipts, and their verification without a node.
+
+pub(crate) mod cover;
+pub(crate) mod parallel_check;
+pub(crate) mod receipt;
+pub(crate) mod receipt_error;
