@@ -21,7 +21,7 @@ impl Work {
         self.now = before.follow(now);
         if let Some(jump) = self.jump_since(before) {
             self.timers.shift(jump);
-            self.fleet.shift(jump);
+            self.workers.shift(jump);
             self.jobs.values_mut().for_each(|record| record.shift(jump));
         }
     }

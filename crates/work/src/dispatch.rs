@@ -59,10 +59,10 @@ impl Work {
         queue: &mut QueueSnapshot,
         step: &mut StepContext<'_>,
     ) {
-        while self.fleet.has_slot(&node) {
-            let fair = (self.fleet.turns(&node) + 1).is_multiple_of(FAIR_TURN);
+        while self.workers.has_slot(&node) {
+            let fair = (self.workers.turns(&node) + 1).is_multiple_of(FAIR_TURN);
             let Some((at, assignment)) = self.next_assignment(&node, queue, fair) else { return };
-            self.fleet.count_turn(&node);
+            self.workers.count_turn(&node);
             let job = queue.entries()[at].job;
             let now = self.count_job_turn(job);
             match assignment {
@@ -93,7 +93,7 @@ impl Work {
             let job = queue.entries()[at].job;
             let Some(record) = self.jobs.get(&job) else { continue };
             let is_ready = self.readiness_of(record, node) == Readiness::Free;
-            let queued = self.fleet.queued(node, &job).filter(|_| is_ready);
+            let queued = self.workers.queued(node, &job).filter(|_| is_ready);
             if let Some(task) = queued {
                 best = Some((rank, at, Assignment::Queued(task)));
             } else if let Some(assignment) =
@@ -184,7 +184,7 @@ impl Work {
         (job, task): (JobId, TaskIndex),
         step: &mut StepContext<'_>,
     ) {
-        self.fleet.dequeue(node, (job, task));
+        self.workers.dequeue(node, (job, task));
         if let Some(record) = self.jobs.get_mut(&job)
             && let Some(candidate) = record.candidate(node)
             && let Some((attempts, _)) = record.attempts_mut(task)
@@ -197,7 +197,7 @@ impl Work {
     /// Free nodes that may run a job, the best first.
     fn ranked_nodes(&self, record: &JobRecord) -> RankedNodes {
         let scale = self.scale(record);
-        let nodes = self.fleet.with_slots().filter(|node| {
+        let nodes = self.workers.with_slots().filter(|node| {
             self.readiness_of(record, node) == Readiness::Free && self.is_eligible(record, node)
         });
         let scored = |node| (self.score(record, node, &scale).total, Reverse(*node));

@@ -111,7 +111,7 @@ impl Work {
             .map(|candidate| (*candidate, record.node(*candidate)))
             .collect();
         for (candidate, node) in waiting {
-            let up = self.fleet.is_up(&node);
+            let up = self.workers.is_up(&node);
             let reason = if up { SkipReason::Busy } else { SkipReason::Offline };
             self.skip((job, task), candidate, reason, step);
         }

@@ -6,7 +6,7 @@ use protocol::{Class, Ineligible, NodeRequirements, Roster};
 
 impl Work {
     pub fn is_cordoned(&self, node: &PublicKey) -> bool {
-        self.fleet.cordon(node).is_some()
+        self.workers.cordon(node).is_some()
     }
 
     /// Whether a node may run a replica of a job now, regardless of its load.
@@ -37,11 +37,11 @@ impl Work {
         node: &PublicKey,
     ) -> Option<Ineligible> {
         let needs = &record.order.payload.terms.needs;
-        if let Some(reason) = self.fleet.cordon(node) {
+        if let Some(reason) = self.workers.cordon(node) {
             return Some(Ineligible::Cordoned { reason: reason.into() });
         }
         let span_ms = || self.span_ms(record, node);
-        if self.fleet.in_window(node, self.now, span_ms) {
+        if self.workers.in_window(node, self.now, span_ms) {
             return Some(Ineligible::Window);
         }
         let kind = record.order.payload.kind;
@@ -61,7 +61,7 @@ impl Work {
 
     fn too_far(&self, needs: &NodeRequirements, node: &PublicKey) -> Option<Ineligible> {
         let near_ms = needs.near_ms?;
-        let rtt_ms = if *node == self.me { Some(0) } else { self.fleet.rtt_ms(node) };
+        let rtt_ms = if *node == self.me { Some(0) } else { self.workers.rtt_ms(node) };
         rtt_ms.is_none_or(|rtt_ms| rtt_ms > near_ms).then_some(Ineligible::Far)
     }
 
@@ -74,7 +74,7 @@ impl Work {
         if !asks && needs.arch.is_none() && needs.labels.is_empty() {
             return None;
         }
-        let Some(profile) = self.fleet.profile(node) else { return Some(Ineligible::Unknown) };
+        let Some(profile) = self.workers.profile(node) else { return Some(Ineligible::Unknown) };
         let (name, value) = Class::RESTRICTED;
         let own = restricted.then_some((name, value));
         let asked = needs.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));

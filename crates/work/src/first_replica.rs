@@ -70,8 +70,8 @@ impl Work {
         let can_run = |candidate: &CandidateIndex| {
             let node = record.node(*candidate);
             !attempts.skips.contains_key(candidate)
-                && self.fleet.is_up(&node)
-                && matches!(self.fleet.readiness(&node), Readiness::Free | Readiness::Wait)
+                && self.workers.is_up(&node)
+                && matches!(self.workers.readiness(&node), Readiness::Free | Readiness::Wait)
                 && self.is_eligible(record, &node)
         };
         record.candidates().iter().any(can_run)
@@ -138,7 +138,7 @@ impl Work {
         let free = |node: &&PublicKey| {
             self.readiness_of(record, node) == Readiness::Free && self.is_eligible(record, node)
         };
-        let candidates = self.fleet.with_slots().filter(free).filter_map(|node| {
+        let candidates = self.workers.with_slots().filter(free).filter_map(|node| {
             let candidate = record.candidate(node)?;
             let fresh =
                 attempts.first != Some(candidate) && !attempts.skips.contains_key(&candidate);
@@ -177,7 +177,7 @@ impl Work {
         if let Some(due) = replica.due.take() {
             self.timers.remove(due, Timer::Lease(job, task, attempt));
         }
-        self.fleet.remove_replica(&node, (job, task), committed);
+        self.workers.remove_replica(&node, (job, task), committed);
         step.free_nodes.insert(node);
         step.close((node, job), task);
     }

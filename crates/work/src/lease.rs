@@ -16,7 +16,7 @@ const OF_MEAN: u64 = 20;
 impl Work {
     /// How long a replica of this job may be silent on a node.
     pub(crate) fn lease_ms(&self, record: &JobRecord, node: &PublicKey) -> u64 {
-        let class = self.fleet.class_of(node);
+        let class = self.workers.class_of(node);
         lease_ms(&self.config, &self.runtime_stats, &class, &record.order.payload)
     }
 }

@@ -76,7 +76,7 @@ pub use view::{Included, NodeView, PlacementView, QueueView, ScoredNode, TaskSta
 use identity::{Digest, NetworkId, PublicKey};
 use protocol::{Attempt, Height, JobId, Machine, Quota, Roster, TaskIndex, Time, pairs};
 use serde::{Deserialize, Serialize};
-use state::{Fleet, RuntimeStats, Timers};
+use state::{RuntimeStats, Timers, Workers};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use step::StepContext;
 
@@ -96,7 +96,8 @@ pub struct Work {
     rosters: BTreeMap<Digest, Roster>,
     /// Nodes that the latest roster excludes from draws, because their party is sanctioned.
     barred: BTreeSet<PublicKey>,
-    fleet: Fleet,
+    #[serde(rename = "fleet")]
+    workers: Workers,
     timers: Timers,
     #[serde(with = "pairs")]
     jobs: BTreeMap<JobId, JobRecord>,
@@ -141,7 +142,7 @@ impl Work {
     /// Fields of the config for which [`Config::check`] refuses zero are taken as one.
     pub fn new(config: Config, me: PublicKey, network: NetworkId) -> Self {
         let config = config.without_zeros();
-        let fleet = Fleet::new(me, config.slots(), config.peers);
+        let workers = Workers::new(me, config.slots(), config.peers);
         Self {
             config,
             me,
@@ -150,7 +151,7 @@ impl Work {
             roster: None,
             rosters: BTreeMap::new(),
             barred: BTreeSet::new(),
-            fleet,
+            workers,
             timers: Timers::default(),
             jobs: BTreeMap::new(),
             additions: BTreeMap::new(),

@@ -103,20 +103,20 @@ impl Work {
         attempts.skips.insert(candidate, reason);
         attempts.candidate_skipped(candidate, attempt.map(|attempt| usize::from(attempt.0)));
         if attempts.waiting.remove(&candidate) {
-            self.fleet.dequeue(&node, (job, task));
+            self.workers.dequeue(&node, (job, task));
         }
         if let Some(attempt) = attempt {
             let replica = attempts.replica_mut(attempt);
             replica.live = false;
             replica.failed |= matches!(reason, SkipReason::Lost | SkipReason::NoResult);
-            self.fleet.remove_replica(&node, (job, task), replica.commit.is_some());
+            self.workers.remove_replica(&node, (job, task), replica.commit.is_some());
             step.free_nodes.insert(node);
             if let Some(due) = replica.due.take() {
                 self.timers.remove(due, Timer::Lease(job, task, attempt));
             }
         }
         if reason == SkipReason::Lost
-            && let Some(history) = self.fleet.history_mut(&node)
+            && let Some(history) = self.workers.history_mut(&node)
         {
             history.lost += 1;
             history.add_fault(fault_weight::LOST_REPLICA);
@@ -187,7 +187,7 @@ impl Work {
         if let Some((attempts, _)) = record.attempts_mut(task)
             && attempts.waiting.insert(candidate)
         {
-            self.fleet.enqueue(&node, (job, task));
+            self.workers.enqueue(&node, (job, task));
         }
     }
 
@@ -206,7 +206,7 @@ impl Work {
             (record.node(candidate), record.attempt(task, candidate), record.resources());
         let Some((attempts, assigned)) = record.attempts_mut(task) else { return };
         if attempts.waiting.remove(&candidate) {
-            self.fleet.dequeue(&node, (job, task));
+            self.workers.dequeue(&node, (job, task));
         }
         let attempt = previous_attempt.unwrap_or_else(|| {
             assigned.push(candidate);
@@ -227,7 +227,7 @@ impl Work {
             self.timers.set(due, Timer::Lease(job, task, attempt));
         }
         if !revealed {
-            self.fleet.add_replica(&node, (job, task), (resources, committed));
+            self.workers.add_replica(&node, (job, task), (resources, committed));
             step.assign((node, job), (task, attempt));
         }
         if shown && !revealed {
@@ -305,12 +305,13 @@ impl Work {
         let allowed: Vec<_> =
             allowed.into_iter().map(|candidate| (*candidate, record.node(*candidate))).collect();
         // Only a retry round is reason enough to ask a node that stopped answering.
-        let found =
-            allowed.into_iter().find(|(_, node)| match (readmission, self.fleet.readiness(node)) {
-                (_, Readiness::Free | Readiness::Wait) => self.fleet.is_up(node),
-                (Readmission::Round, Readiness::Stalled) => self.fleet.try_again(node),
+        let found = allowed.into_iter().find(|(_, node)| {
+            match (readmission, self.workers.readiness(node)) {
+                (_, Readiness::Free | Readiness::Wait) => self.workers.is_up(node),
+                (Readmission::Round, Readiness::Stalled) => self.workers.try_again(node),
                 (_, Readiness::Stalled | Readiness::Offline) => false,
-            });
+            }
+        });
         let Some((candidate, _)) = found else { return false };
         if let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task)) {
             attempts.skips.remove(&candidate);

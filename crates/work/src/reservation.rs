@@ -105,7 +105,7 @@ impl Work {
 
     /// Whether a node has the capacity for a replica of a job now.
     pub(crate) fn readiness_of(&self, record: &JobRecord, node: &PublicKey) -> Readiness {
-        self.fleet.readiness_for(node, record.resources(), self.held_back(record, node))
+        self.workers.readiness_for(node, record.resources(), self.held_back(record, node))
     }
 
     /// Resources that the replicas of a submitter use on a node.
@@ -113,7 +113,7 @@ impl Work {
         let of_submitter = |(job, _): &(JobId, TaskIndex)| {
             self.jobs.get(job).is_some_and(|record| record.submitter() == *submitter)
         };
-        let Some(state) = self.fleet.state(node) else { return Resources::default() };
+        let Some(state) = self.workers.state(node) else { return Resources::default() };
         let taken = state.taken.iter().filter(|(at, _)| of_submitter(at));
         taken.fold(Resources::default(), |sum, (_, resources)| sum.plus(*resources))
     }

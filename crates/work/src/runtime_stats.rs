@@ -34,12 +34,12 @@ impl Work {
         if replica.assignment_count == 1 {
             self.runtime_stats.record(
                 program,
-                self.fleet.class_of(node),
+                self.workers.class_of(node),
                 took_ms,
                 self.config.learned,
             );
         }
-        self.fleet.record_run(node, program);
+        self.workers.record_run(node, program);
     }
 
     /// Records the speed of the nodes that agree on an outcome, from the run time of each.
@@ -47,11 +47,11 @@ impl Work {
         for (node, took_ms) in nodes.iter().zip(took_ms) {
             let measurable = took_ms >= MEASURABLE_MS && fuel >= MEASURABLE_FUEL;
             if measurable && !self.is_impossible(fuel, took_ms) {
-                self.fleet.record_fuel_rate(node, fuel / took_ms);
+                self.workers.record_fuel_rate(node, fuel / took_ms);
             }
         }
         for node in nodes {
-            if let Some(history) = self.fleet.history_mut(node) {
+            if let Some(history) = self.workers.history_mut(node) {
                 history.add_success();
             }
         }
@@ -60,7 +60,7 @@ impl Work {
     /// Checks that a node can have burned this much fuel in the time that it had.
     pub(crate) fn check_speed(&mut self, node: &PublicKey, fuel: u64, took_ms: Option<u64>) {
         if took_ms.is_some_and(|took_ms| self.is_impossible(fuel, took_ms))
-            && let Some(history) = self.fleet.history_mut(node)
+            && let Some(history) = self.workers.history_mut(node)
         {
             history.impossible += 1;
             history.add_fault(fault_weight::IMPOSSIBLE_SPEED);
@@ -74,7 +74,7 @@ impl Work {
         what: impl FnOnce(&mut crate::NodeHistory),
         weight: u32,
     ) {
-        if let Some(history) = self.fleet.history_mut(node) {
+        if let Some(history) = self.workers.history_mut(node) {
             what(history);
             history.add_fault(weight);
         }
@@ -83,7 +83,7 @@ impl Work {
     /// Whether the speed is impossible, compared with the home's own node, the only machine that
     /// the home can trust. While the home does not know its own speed, every speed is possible.
     fn is_impossible(&self, fuel: u64, took_ms: u64) -> bool {
-        let Some(own) = self.fleet.fuel_ms(&self.me) else { return false };
+        let Some(own) = self.workers.fuel_ms(&self.me) else { return false };
         // Plus one, because timestamps are whole milliseconds.
         fuel / took_ms.saturating_add(1) > own.max(1).saturating_mul(BELIEVED)
     }

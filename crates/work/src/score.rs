@@ -81,7 +81,7 @@ impl Work {
     /// The values to which the nodes of a job are compared.
     pub(crate) fn scale(&self, record: &JobRecord) -> Scale {
         Scale {
-            fuel_ms: self.fleet.fastest(),
+            fuel_ms: self.workers.fastest(),
             shortest_ms: self.runtime_stats.shortest_ms(&record.order.payload.program),
         }
     }
@@ -91,19 +91,19 @@ impl Work {
         let program = &record.order.payload.program;
         let factors = Factors {
             speed: self.speed_of(record, node, scale),
-            load: self.fleet.free_share(node),
-            history: self.fleet.history(node).map_or(MIDDLE, |history| history.factor()),
-            latency: match self.fleet.rtt_ms(node) {
+            load: self.workers.free_share(node),
+            history: self.workers.history(node).map_or(MIDDLE, |history| history.factor()),
+            latency: match self.workers.rtt_ms(node) {
                 _ if *node == self.me => BEST,
                 Some(rtt_ms) => halving(u64::from(rtt_ms), HALF_RTT_MS),
                 None => MIDDLE,
             },
-            locality: match (self.fleet.has_run(node, program), *node == self.me) {
+            locality: match (self.workers.has_run(node, program), *node == self.me) {
                 (true, _) => BEST,
                 (false, true) => MIDDLE,
                 (false, false) => 0,
             },
-            price: halving(self.fleet.profile(node).map_or(0, |p| p.price), HALF_PRICE),
+            price: halving(self.workers.profile(node).map_or(0, |p| p.price), HALF_PRICE),
         };
         let weights = &self.config.weights;
         let sum = factors.speed * weights.speed
@@ -117,11 +117,11 @@ impl Work {
 
     fn speed_of(&self, record: &JobRecord, node: &PublicKey, scale: &Scale) -> u32 {
         let program = &record.order.payload.program;
-        let expected = self.runtime_stats.expected_ms(program, &self.fleet.class_of(node));
+        let expected = self.runtime_stats.expected_ms(program, &self.workers.class_of(node));
         if let (Some(expected), Some(least)) = (expected, scale.shortest_ms) {
             return share(least.max(1), expected.max(1));
         }
-        match self.fleet.fuel_ms(node) {
+        match self.workers.fuel_ms(node) {
             Some(fuel_ms) => share(fuel_ms, scale.fuel_ms),
             None => MIDDLE,
         }
@@ -135,7 +135,7 @@ impl Work {
     /// Expected time of a task on a node, from its start to its commitment.
     pub(crate) fn expected_ms(&self, record: &JobRecord, node: &PublicKey) -> Option<u64> {
         let program = &record.order.payload.program;
-        self.runtime_stats.expected_ms(program, &self.fleet.class_of(node))
+        self.runtime_stats.expected_ms(program, &self.workers.class_of(node))
     }
 }
 

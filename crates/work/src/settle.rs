@@ -187,7 +187,7 @@ impl Work {
         record.progress.running -= 1;
         for (candidate, replica) in assigned.iter().zip(&mut attempts.replicas) {
             let node = record.node(*candidate);
-            self.fleet.remove_replica(&node, (job, task), replica.commit.is_some());
+            self.workers.remove_replica(&node, (job, task), replica.commit.is_some());
             step.free_nodes.insert(node);
             step.close((node, job), task);
             if let Some(due) = replica.due.take()
@@ -197,7 +197,7 @@ impl Work {
             }
         }
         for candidate in &attempts.waiting {
-            self.fleet.dequeue(&record.node(*candidate), (job, task));
+            self.workers.dequeue(&record.node(*candidate), (job, task));
         }
         if let Some(due) = attempts.retry.take() {
             self.timers.remove(due, Timer::Retry(job, task));

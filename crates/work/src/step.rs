@@ -91,7 +91,7 @@ impl Work {
     pub(crate) fn send_messages(&self, step: StepContext<'_>) {
         let StepContext { effects, assigns, sets, closes, .. } = step;
         for ((to, job), replicas) in assigns {
-            let Some(record) = self.jobs.get(&job).filter(|_| self.fleet.is_up(&to)) else {
+            let Some(record) = self.jobs.get(&job).filter(|_| self.workers.is_up(&to)) else {
                 continue;
             };
             let Some(drawn) = record.drawn() else { continue };
@@ -110,7 +110,7 @@ impl Work {
         }
         for ((to, job), tasks) in sets {
             for (id, tasks) in self.by_statement_id(job, tasks) {
-                if self.fleet.is_up(&to) {
+                if self.workers.is_up(&to) {
                     let messages = self.set_messages(&to, (job, id), tasks);
                     let sent = messages.into_iter().map(|message| Effect::Send { to, message });
                     effects.extend(sent);
@@ -120,7 +120,7 @@ impl Work {
         for ((to, job), tasks) in closes {
             for (job, tasks) in self.by_statement_id(job, tasks) {
                 let tasks: Vec<_> = tasks.into_iter().collect();
-                for chunk in tasks.chunks(NAMED).filter(|_| self.fleet.is_up(&to)) {
+                for chunk in tasks.chunks(NAMED).filter(|_| self.workers.is_up(&to)) {
                     let message = ToWorker::Close { job, tasks: chunk.to_vec() };
                     effects.push(Effect::Send { to, message });
                 }

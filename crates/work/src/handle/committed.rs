@@ -55,7 +55,7 @@ impl Work {
         self.counts.late += sorted.late.len() as u64;
         self.counts.contradictory += sorted.contradictory.len() as u64;
         let (again, differs) = (sorted.again.len() as u64, !sorted.contradictory.is_empty());
-        self.fleet.note_message(&node, step.now);
+        self.workers.note_message(&node, step.now);
         sorted.late.iter().for_each(|task| step.close((node, job), *task));
         // The node lost the commitment set that the home showed it, or never received it.
         sorted.again.iter().for_each(|task| self.show_again(node, job, *task, step));
@@ -98,7 +98,7 @@ impl Work {
                 self.timers.remove(due, Timer::Lease(job, leaf.task, leaf.attempt));
             }
             if replica.live {
-                self.fleet.committed(&node, (job, leaf.task));
+                self.workers.committed(&node, (job, leaf.task));
                 step.free_nodes.insert(node);
             }
         }

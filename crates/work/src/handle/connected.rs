@@ -6,7 +6,7 @@ use protocol::{JobId, TaskIndex};
 
 impl Work {
     pub(crate) fn on_connected(&mut self, node: PublicKey, step: &mut StepContext<'_>) {
-        let Some(waited) = self.fleet.connect(node, step.now) else {
+        let Some(waited) = self.workers.connect(node, step.now) else {
             self.counts.over_bounds += 1;
             return;
         };
@@ -23,7 +23,7 @@ impl Work {
 
     /// Sends a node all messages about its open replicas again, because it may have missed them.
     pub(crate) fn resend_all(&self, node: &PublicKey, step: &mut StepContext<'_>) {
-        for (job, task) in self.fleet.open_replicas(node) {
+        for (job, task) in self.workers.open_replicas(node) {
             self.resend(node, (job, task), step);
         }
     }

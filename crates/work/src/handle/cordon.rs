@@ -14,7 +14,7 @@ impl Work {
         step: &mut StepContext<'_>,
     ) {
         let reason = reason.map(|reason| reason.chars().take(REASON).collect());
-        if self.fleet.set_cordon(node, reason) {
+        if self.workers.set_cordon(node, reason) {
             self.eligibility_changed(node, step);
         } else {
             self.counts.over_bounds += 1;

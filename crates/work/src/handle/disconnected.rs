@@ -6,7 +6,7 @@ use identity::PublicKey;
 impl Work {
     pub(crate) fn on_disconnected(&mut self, node: PublicKey, step: &StepContext<'_>) {
         let until = step.now.after_ms(self.config.grace_ms);
-        if self.fleet.disconnect(&node, until) {
+        if self.workers.disconnect(&node, until) {
             self.timers.set(until, Timer::Away(node));
         }
     }

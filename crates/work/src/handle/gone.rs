@@ -11,7 +11,7 @@ impl Work {
             return;
         }
         let until = step.now;
-        if let Some(before) = self.fleet.leave(&node, until) {
+        if let Some(before) = self.workers.leave(&node, until) {
             self.timers.remove(before, Timer::Away(node));
         }
         self.on_away(node, until, step);

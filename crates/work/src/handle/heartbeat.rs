@@ -22,11 +22,11 @@ impl Work {
         if replicas.is_empty() {
             return;
         }
-        self.fleet.note_message(&node, step.now);
+        self.workers.note_message(&node, step.now);
         let (all_ms, longest_ms) = self.may_take_ms(&node);
         let deadline = step.now.after_ms(all_ms.saturating_mul(TURNS));
         let progress = step.now.after_ms(longest_ms.saturating_mul(OF_OTHERS));
-        self.fleet.expect_progress(&node, progress);
+        self.workers.expect_progress(&node, progress);
         for (job, task, attempt) in replicas {
             let job = self.job_of(*job);
             let Some(record) = self.jobs.get_mut(&job) else { continue };
@@ -51,7 +51,7 @@ impl Work {
             let is_open = record.attempts(task)?.replica(attempt).commit.is_none();
             is_open.then_some(record.order.payload.limits.wall_ms)
         };
-        let all = self.fleet.open_replicas(node).into_iter().filter_map(wall_ms);
+        let all = self.workers.open_replicas(node).into_iter().filter_map(wall_ms);
         all.map(|ms| ms.saturating_add(self.config.lease_ms))
             .fold((0, 0), |(sum, longest): (u64, u64), ms| {
                 (sum.saturating_add(ms), longest.max(ms))

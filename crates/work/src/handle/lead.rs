@@ -13,7 +13,7 @@ impl Work {
     pub(crate) fn on_led(&mut self, by: PublicKey, step: &mut StepContext<'_>) {
         if by != self.me {
             self.me = by;
-            self.fleet.set_own_node(by);
+            self.workers.set_own_node(by);
         }
         self.on_lead(step);
         step.free_nodes.insert(by);
@@ -23,7 +23,7 @@ impl Work {
     /// connect and then sends them their messages again.
     pub(crate) fn on_lead(&mut self, step: &mut StepContext<'_>) {
         let until = step.now.after_ms(self.config.grace_ms);
-        for (node, before) in self.fleet.await_all(step.now, until) {
+        for (node, before) in self.workers.await_all(step.now, until) {
             if let Some(before) = before {
                 self.timers.remove(before, Timer::Away(node));
             }

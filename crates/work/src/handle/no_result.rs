@@ -22,7 +22,7 @@ impl Work {
             self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
             return;
         };
-        self.fleet.note_message(&node, step.now);
+        self.workers.note_message(&node, step.now);
         for (task, attempt, reason) in replicas {
             let Some(record) = self.jobs.get(&job) else { return };
             if record.attempt(*task, candidate) != Some(*attempt)
@@ -37,7 +37,7 @@ impl Work {
                 self.counts.late += 1;
                 continue;
             }
-            self.fleet.made_progress(&node);
+            self.workers.made_progress(&node);
             if let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(*task))
             {
                 attempts.replica_mut(*attempt).no_result = Some(*reason);

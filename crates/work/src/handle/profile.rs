@@ -12,7 +12,7 @@ impl Work {
         rtt_ms: Option<u32>,
         step: &mut StepContext<'_>,
     ) {
-        match self.fleet.set_profile(node, profile, rtt_ms) {
+        match self.workers.set_profile(node, profile, rtt_ms) {
             Some(true) => self.eligibility_changed(node, step),
             Some(false) => {}
             None => self.counts.over_bounds += 1,

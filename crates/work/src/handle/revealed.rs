@@ -62,7 +62,7 @@ impl Work {
             self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
             return;
         };
-        self.fleet.note_message(&node, step.now);
+        self.workers.note_message(&node, step.now);
         let mut free_bytes = self.config.outcome_limit_bytes(record.task_count());
         free_bytes = free_bytes.saturating_sub(record.outcome_bytes);
         let mut fresh = Vec::new();
@@ -142,7 +142,7 @@ impl Work {
                 record.outcome_bytes += size_bytes;
             }
             if live {
-                self.fleet.remove_replica(&node, (job, task), true);
+                self.workers.remove_replica(&node, (job, task), true);
             }
             if first {
                 step.event(job, JobEvent::Outcome { task, node, end });

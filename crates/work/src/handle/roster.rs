@@ -26,7 +26,7 @@ impl Work {
             }
             self.review_reassigned(step);
             // Released nodes may get first replicas again.
-            step.free_nodes.extend(self.fleet.with_slots().copied());
+            step.free_nodes.extend(self.workers.with_slots().copied());
         }
     }
 

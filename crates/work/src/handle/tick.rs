@@ -33,7 +33,7 @@ impl Work {
     /// Gives up a node that did not return in time: its replicas are lost, and its queued tasks go
     /// to other nodes.
     pub(crate) fn on_away(&mut self, node: PublicKey, until: Time, step: &mut StepContext<'_>) {
-        for (job, task) in self.fleet.give_up(&node, until) {
+        for (job, task) in self.workers.give_up(&node, until) {
             let Some(record) = self.jobs.get(&job) else { continue };
             let (Some(candidate), Some(attempts)) =
                 (record.candidate(&node), record.attempts(task))
@@ -60,7 +60,7 @@ impl Work {
         let assigned = record.tasks.assigned(task);
         let Some(candidate) = assigned.get(usize::from(attempt.0)).copied() else { return };
         let node = record.node(candidate);
-        let activity = self.fleet.activity(&node);
+        let activity = self.workers.activity(&node);
         let lease_ms = self.lease_ms(record, &node);
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let Some((attempts, _)) = record.attempts_mut(task) else { return };
@@ -87,11 +87,11 @@ impl Work {
 
     /// Skips a connected node that does not answer for all tasks that wait for it.
     fn on_stall(&mut self, node: PublicKey, step: &mut StepContext<'_>) {
-        if let Some(history) = self.fleet.history_mut(&node) {
+        if let Some(history) = self.workers.history_mut(&node) {
             history.silent += 1;
             history.add_fault(fault_weight::SILENCE);
         }
-        for (job, task) in self.fleet.stall(&node) {
+        for (job, task) in self.workers.stall(&node) {
             if let Some(candidate) = self.jobs.get(&job).and_then(|record| record.candidate(&node))
             {
                 self.skip((job, task), candidate, SkipReason::Busy, step);

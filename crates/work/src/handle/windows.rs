@@ -11,10 +11,10 @@ impl Work {
         windows: Vec<Window>,
         step: &mut StepContext<'_>,
     ) {
-        if let Some(due) = self.fleet.next_change(&node, step.now) {
+        if let Some(due) = self.workers.next_change(&node, step.now) {
             self.timers.remove(due, Timer::Window(node));
         }
-        if self.fleet.set_windows(node, windows, step.now) {
+        if self.workers.set_windows(node, windows, step.now) {
             self.eligibility_changed(node, step);
         } else {
             self.counts.over_bounds += 1;
@@ -24,10 +24,10 @@ impl Work {
     /// Updates queued tasks after the eligibility of a node changed: jobs that it may no longer run
     /// skip it, and jobs that it may now run can use it.
     pub(crate) fn eligibility_changed(&mut self, node: PublicKey, step: &mut StepContext<'_>) {
-        if let Some(due) = self.fleet.next_change(&node, step.now) {
+        if let Some(due) = self.workers.next_change(&node, step.now) {
             self.timers.set(due, Timer::Window(node));
         }
-        for (job, task) in self.fleet.queue(&node) {
+        for (job, task) in self.workers.queue(&node) {
             let Some(record) = self.jobs.get(&job) else { continue };
             let Some(candidate) = record.candidate(&node) else { continue };
             if self.unmet_requirement(record, &node).is_some() {

@@ -4,7 +4,6 @@ mod batch_store;
 mod counts;
 mod draw;
 pub(crate) mod fault_weight;
-mod fleet;
 mod job;
 mod node_history;
 mod node_info;
@@ -18,6 +17,7 @@ mod task_attempts;
 mod tasks;
 mod timers;
 mod times;
+mod workers;
 
 pub use batch_store::WASTE_BYTES;
 pub use counts::Counts;
@@ -29,7 +29,6 @@ pub use times::{JobTimes, TaskTimes, UnfinishedTask};
 
 pub(crate) use batch_store::{BatchStore, CONTRADICTIONS};
 pub(crate) use draw::{CandidateIndex, Draw};
-pub(crate) use fleet::{Fleet, Readiness};
 pub(crate) use job::AddedTasks;
 pub(crate) use node_state::{Link, NodeActivity, NodeState, Resources};
 pub(crate) use pending_tx::{PendingTx, PendingTxState, Settlement};
@@ -39,3 +38,4 @@ pub(crate) use runtime_stats::{NodeClass, RuntimeStats};
 pub(crate) use task_attempts::{CommitmentSet, Replica, TaskAttempts, attempt_of};
 pub(crate) use tasks::{TaskRecord, TaskState, Tasks};
 pub(crate) use timers::{Jump, Timer, Timers};
+pub(crate) use workers::{Readiness, Workers};

@@ -1,6 +1,6 @@
 //! Profiles, cordons, windows and measurements of nodes.
 
-use super::{Fleet, Link, NodeClass, NodeHistory, Window, node_state::WINDOWS};
+use super::{Link, NodeClass, NodeHistory, Window, Workers, node_state::WINDOWS};
 use identity::PublicKey;
 use objects::Cid;
 use protocol::{Profile, Time};
@@ -8,7 +8,7 @@ use protocol::{Profile, Time};
 /// The latest speed counts for one part in this many of the moving average.
 const SHARE: u64 = 8;
 
-impl Fleet {
+impl Workers {
     /// Stores the profile of a node. Returns whether anything but its time has changed, or `None`
     /// if there are too many nodes to remember this one.
     pub(crate) fn set_profile(

@@ -22,17 +22,17 @@ pub struct NodeView {
 impl Work {
     /// The state of a node; `None` if the home does not know it.
     pub fn node(&self, node: &PublicKey) -> Option<NodeView> {
-        self.fleet.state(node).map(|state| self.view_of(node, state))
+        self.workers.state(node).map(|state| self.view_of(node, state))
     }
 
     /// The state of all known nodes, sorted by key.
     pub fn nodes(&self) -> impl Iterator<Item = NodeView> {
-        self.fleet.nodes().map(|(node, state)| self.view_of(node, state))
+        self.workers.nodes().map(|(node, state)| self.view_of(node, state))
     }
 
     /// The history of a node, if the home knows it.
     pub fn history(&self, node: &PublicKey) -> Option<&NodeHistory> {
-        self.fleet.history(node)
+        self.workers.history(node)
     }
 
     fn view_of(&self, node: &PublicKey, state: &NodeState) -> NodeView {
@@ -43,7 +43,7 @@ impl Work {
             connected: state.link == Link::Up,
             load: NodeLoad {
                 used: state.outstanding,
-                slots: self.fleet.slots(),
+                slots: self.workers.slots(),
                 waiting: u32::try_from(waiting).unwrap_or(u32::MAX),
                 fuel_ms: state.fuel_ms(),
                 history: info.history.factor(),

@@ -82,7 +82,7 @@ impl Work {
         }
         match self.readiness_of(record, node) {
             Readiness::Free => None,
-            Readiness::Wait if self.fleet.is_up(node) => Some(Ineligible::Busy),
+            Readiness::Wait if self.workers.is_up(node) => Some(Ineligible::Busy),
             Readiness::Wait => Some(Ineligible::Returning),
             Readiness::Stalled => Some(Ineligible::Silent),
             Readiness::Offline => Some(Ineligible::Offline),

@@ -36,7 +36,7 @@ impl Work {
         let tasks_before =
             ahead.iter().map(|at| u64::from(queue.entries()[*at].tasks_to_start)).sum();
         let shortest_ms = self.runtime_stats.shortest_ms(&record.order.payload.program);
-        let slots = self.fleet.up_slots();
+        let slots = self.workers.up_slots();
         let wait = |shortest_ms: u64| shortest_ms.saturating_mul(tasks_before) / slots.max(1);
         let terms = &record.order.payload.terms;
         Some(QueueView {

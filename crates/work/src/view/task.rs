@@ -48,7 +48,7 @@ impl Work {
 
     fn lease_end_of(&self, record: &JobRecord, replica: &Replica, node: &PublicKey) -> Time {
         let lease_ms = self.lease_ms(record, node);
-        lease_end(&self.config, lease_ms, replica, self.fleet.activity(node))
+        lease_end(&self.config, lease_ms, replica, self.workers.activity(node))
     }
 }
 

@@ -19,7 +19,7 @@ impl Work {
             replica.live && replica.started < until && !waits_for_others && replica.reveal.is_none()
         };
         let mut unanswered = BTreeMap::new();
-        for (node, state) in self.fleet.nodes().filter(|(_, s)| s.link == Link::Up) {
+        for (node, state) in self.workers.nodes().filter(|(_, s)| s.link == Link::Up) {
             let owed = |(job, task): &(JobId, TaskIndex)| {
                 let record = self.jobs.get(job)?;
                 let attempt = record.attempt(*task, record.candidate(node)?)?;
@@ -41,7 +41,8 @@ impl Work {
         node: &PublicKey,
         replicas: &[(JobId, TaskIndex)],
     ) -> Vec<ToWorker> {
-        let (held, mut effects) = (BTreeSet::from_iter(self.fleet.open_replicas(node)), Vec::new());
+        let (held, mut effects) =
+            (BTreeSet::from_iter(self.workers.open_replicas(node)), Vec::new());
         let mut step = StepContext::new(self.now, &mut effects);
         let replicas = replicas.iter().map(|(id, task)| (self.job_of(*id), *task));
         for replica in replicas.filter(|replica| held.contains(replica)) {

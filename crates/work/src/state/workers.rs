@@ -26,7 +26,7 @@ pub(crate) enum Readiness {
 /// about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Fleet {
+pub(crate) struct Workers {
     me: PublicKey,
     /// The most uncommitted replicas that one node may have.
     slots: u32,
@@ -36,7 +36,7 @@ pub(crate) struct Fleet {
     nodes: BTreeMap<PublicKey, NodeState>,
 }
 
-impl Fleet {
+impl Workers {
     pub(crate) fn new(me: PublicKey, slots: u32, peers: usize) -> Self {
         Self { me, slots, peers, nodes: own(me) }
     }
@@ -378,25 +378,25 @@ mod tests {
     #[test]
     fn a_home_waits_for_a_full_node_but_not_for_a_disconnected_one() {
         let (me, other) = (PublicKey([1; 32]), PublicKey([2; 32]));
-        let mut fleet = Fleet::new(me, 1, 8);
-        assert_eq!(fleet.readiness(&me), Readiness::Free);
-        assert_eq!(fleet.readiness(&other), Readiness::Offline);
-        fleet.add_replica(&me, (job(1), TaskIndex(0)), (Resources::default(), false));
-        assert_eq!(fleet.readiness(&me), Readiness::Wait);
-        assert_eq!(fleet.connect(other, Time(5)), Some(None));
-        assert_eq!(fleet.readiness(&other), Readiness::Free);
-        assert!(fleet.disconnect(&other, Time(9)));
-        assert_eq!(fleet.readiness(&other), Readiness::Wait);
-        assert!(fleet.give_up(&other, Time(9)).is_empty());
-        assert_eq!(fleet.readiness(&other), Readiness::Offline);
-        assert!(!fleet.disconnect(&me, Time(9)), "a node is never away from itself");
+        let mut workers = Workers::new(me, 1, 8);
+        assert_eq!(workers.readiness(&me), Readiness::Free);
+        assert_eq!(workers.readiness(&other), Readiness::Offline);
+        workers.add_replica(&me, (job(1), TaskIndex(0)), (Resources::default(), false));
+        assert_eq!(workers.readiness(&me), Readiness::Wait);
+        assert_eq!(workers.connect(other, Time(5)), Some(None));
+        assert_eq!(workers.readiness(&other), Readiness::Free);
+        assert!(workers.disconnect(&other, Time(9)));
+        assert_eq!(workers.readiness(&other), Readiness::Wait);
+        assert!(workers.give_up(&other, Time(9)).is_empty());
+        assert_eq!(workers.readiness(&other), Readiness::Offline);
+        assert!(!workers.disconnect(&me, Time(9)), "a node is never away from itself");
     }
 
     #[test]
     fn nodes_beyond_the_limit_are_not_stored() {
-        let mut fleet = Fleet::new(PublicKey([0; 32]), 1, 2);
-        assert!(fleet.connect(PublicKey([1; 32]), Time(0)).is_some());
-        assert!(fleet.connect(PublicKey([2; 32]), Time(0)).is_none());
-        assert!(fleet.connect(PublicKey([1; 32]), Time(0)).is_some());
+        let mut workers = Workers::new(PublicKey([0; 32]), 1, 2);
+        assert!(workers.connect(PublicKey([1; 32]), Time(0)).is_some());
+        assert!(workers.connect(PublicKey([2; 32]), Time(0)).is_none());
+        assert!(workers.connect(PublicKey([1; 32]), Time(0)).is_some());
     }
 }
