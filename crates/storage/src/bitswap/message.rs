@@ -5,13 +5,11 @@
 
 use super::{
     name::Name,
-    protobuf::{
-        Fields, VARINT_BYTES, Value, put_bytes, put_head, put_number, put_varint, read_varint,
-        varint_bytes,
-    },
+    protobuf::{self, Fields, VARINT_BYTES, Value, message, read_varint, wantlist},
 };
 use bytes::Bytes;
 use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use prost::{DecodeError, Message as _, encoding};
 use std::io;
 
 /// Size of the largest message, without its length, in bytes.
@@ -68,83 +66,99 @@ pub(super) struct Message {
     pub(super) presences: Vec<Presence>,
 }
 
+/// Why a message is refused.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(super) enum Malformed {
+    #[error(transparent)]
+    Protobuf(#[from] DecodeError),
+    #[error("a name is missing, or is not a CID")]
+    Name,
+    #[error("too much in one message")]
+    TooMany,
+}
+
 impl Message {
     /// The encoded message with its length, in parts, so that blocks are not copied.
     pub(super) fn encode(&self) -> Vec<Bytes> {
         let mut parts = Vec::with_capacity(2 * self.blocks.len() + 2);
         let mut head = Vec::new();
         if self.full || !self.wants.is_empty() {
-            put_bytes(&mut head, 1, &self.wantlist());
+            encoding::bytes::encode(message::WANTLIST, &self.wantlist(), &mut head);
         }
-        for block in &self.blocks {
-            let (prefix, data) = (&block.prefix, &block.data);
-            let size = |length: usize| 1 + varint_bytes(length as u64) + length;
-            put_head(&mut head, 3, size(prefix.len()) + size(data.len()));
-            put_bytes(&mut head, 1, prefix);
-            put_head(&mut head, 2, data.len());
+        for Payload { prefix, data } in self.blocks.iter().cloned() {
+            let block = protobuf::Block { prefix, data };
+            block.encode_head(message::BLOCK, &mut head);
             parts.push(Bytes::from(std::mem::take(&mut head)));
-            parts.push(data.clone());
+            parts.push(block.data);
         }
-        for presence in &self.presences {
-            let mut one = Vec::new();
-            put_bytes(&mut one, 1, presence.name.bytes());
-            put_number(&mut one, 2, u64::from(!presence.here));
-            put_bytes(&mut head, 4, &one);
+        for Presence { name, here } in &self.presences {
+            let presence =
+                protobuf::Presence { cid: name.to_bytes(), presence_type: (!here).into() };
+            encoding::message::encode(message::PRESENCE, &presence, &mut head);
         }
         parts.push(Bytes::from(head));
         let mut length = Vec::new();
-        put_varint(&mut length, parts.iter().map(Bytes::len).sum::<usize>() as u64);
+        encoding::encode_varint(parts.iter().map(Bytes::len).sum::<usize>() as u64, &mut length);
         parts.insert(0, Bytes::from(length));
         parts
     }
 
     fn wantlist(&self) -> Vec<u8> {
         let mut list = Vec::new();
-        for entry in &self.wants {
-            let mut one = Vec::new();
-            put_bytes(&mut one, 1, entry.name.bytes());
-            // Protobuf encodes a negative number in ten bytes.
-            put_number(&mut one, 2, i64::from(entry.priority) as u64);
-            put_number(&mut one, 3, u64::from(entry.cancel));
-            put_number(&mut one, 4, u64::from(entry.kind == Kind::Have));
-            put_number(&mut one, 5, u64::from(entry.send_dont_have));
-            put_bytes(&mut list, 1, &one);
+        for want in &self.wants {
+            let entry = protobuf::Entry {
+                cid: want.name.to_bytes(),
+                priority: want.priority,
+                cancel: want.cancel,
+                want_type: (want.kind == Kind::Have).into(),
+                send_dont_have: want.send_dont_have,
+            };
+            encoding::message::encode(wantlist::ENTRY, &entry, &mut list);
         }
-        put_number(&mut list, 2, u64::from(self.full));
+        if self.full {
+            encoding::bool::encode(wantlist::FULL, &true, &mut list);
+        }
         list
     }
 
     /// Decodes a message without its length. Blocks share its memory.
-    pub(super) fn decode(bytes: Bytes) -> Result<Self, &'static str> {
-        let mut message = Self::default();
+    pub(super) fn decode(bytes: Bytes) -> Result<Self, Malformed> {
+        let mut decoded = Self::default();
         let mut cancelled = 0;
         let mut fields = Fields(bytes);
         while let Some((field, value)) = fields.next()? {
             match (field, value) {
-                (1, Value::Bytes(list)) => message.read_wantlist(list, &mut cancelled)?,
-                // Blocks of version 1.0. They all have the same kind of CID.
-                (2, Value::Bytes(data)) => {
-                    let prefix = Bytes::from_static(&[0, 0x70, 0x12, 0x20]);
-                    message.blocks.push(Payload { prefix, data });
+                (message::WANTLIST, Value::Bytes(list)) => {
+                    decoded.read_wantlist(list, &mut cancelled)?
                 }
-                (3, Value::Bytes(block)) => message.blocks.push(read_block(block)?),
-                (4, Value::Bytes(presence)) => message.presences.extend(read_presence(presence)?),
+                // Blocks of version 1.0. They all have the same kind of CID.
+                (message::BARE_BLOCK, Value::Bytes(data)) => {
+                    let prefix = Bytes::from_static(&[0, 0x70, 0x12, 0x20]);
+                    decoded.blocks.push(Payload { prefix, data });
+                }
+                (message::BLOCK, Value::Bytes(block)) => {
+                    let protobuf::Block { prefix, data } = protobuf::Block::decode(block)?;
+                    decoded.blocks.push(Payload { prefix, data });
+                }
+                (message::PRESENCE, Value::Bytes(presence)) => {
+                    decoded.presences.extend(read_presence(presence)?)
+                }
                 _ => {}
             }
-            if message.blocks.len().max(message.presences.len()) > MAX_ITEMS {
-                return Err("too much in one message");
+            if decoded.blocks.len().max(decoded.presences.len()) > MAX_ITEMS {
+                return Err(Malformed::TooMany);
             }
         }
-        Ok(message)
+        Ok(decoded)
     }
 
     /// Reads a wantlist. Entries past the limits are left out: peers do not know them.
     /// `cancelled` counts the cancelled wants of the message, which can have many wantlists.
-    fn read_wantlist(&mut self, bytes: Bytes, cancelled: &mut usize) -> Result<(), &'static str> {
+    fn read_wantlist(&mut self, bytes: Bytes, cancelled: &mut usize) -> Result<(), Malformed> {
         let mut fields = Fields(bytes);
         while let Some((field, value)) = fields.next()? {
             match (field, value) {
-                (1, Value::Bytes(entry)) => {
+                (wantlist::ENTRY, Value::Bytes(entry)) => {
                     let Some(entry) = read_entry(entry)? else { continue };
                     let wanted = self.wants.len() - *cancelled;
                     if entry.cancel && *cancelled < MAX_CANCELLED {
@@ -154,7 +168,7 @@ impl Message {
                         self.wants.push(entry);
                     }
                 }
-                (2, Value::Number(full)) => self.full = full != 0,
+                (wantlist::FULL, Value::Number(full)) => self.full = full != 0,
                 _ => {}
             }
         }
@@ -162,59 +176,27 @@ impl Message {
     }
 }
 
-fn read_name(bytes: &[u8]) -> Result<Name, &'static str> {
-    Name::parse(bytes).ok_or("a name that is no CID")
+/// Reads a CID; `None` if it is too long for anything that is here. Some implementations ask for
+/// such CIDs, because the whole block is in them.
+fn read_name(bytes: &[u8]) -> Result<Option<Name>, Malformed> {
+    if Name::is_too_long(bytes) {
+        return Ok(None);
+    }
+    Name::parse(bytes).map(Some).ok_or(Malformed::Name)
 }
 
-/// Reads an entry of a wantlist; `None` if its CID is too long for anything that is here. Some
-/// implementations ask for such CIDs, because the whole block is in them.
-fn read_entry(bytes: Bytes) -> Result<Option<Entry>, &'static str> {
-    let mut fields = Fields(bytes);
-    let mut name = None;
-    let (mut priority, mut cancel, mut kind, mut send_dont_have) = (0, false, Kind::Block, false);
-    while let Some((field, value)) = fields.next()? {
-        match (field, value) {
-            (1, Value::Bytes(bytes)) if Name::is_too_long(&bytes) => return Ok(None),
-            (1, Value::Bytes(bytes)) => name = Some(read_name(&bytes)?),
-            (2, Value::Number(number)) => priority = number as i32,
-            (3, Value::Number(number)) => cancel = number != 0,
-            (4, Value::Number(number)) => {
-                kind = if number == 1 { Kind::Have } else { Kind::Block };
-            }
-            (5, Value::Number(number)) => send_dont_have = number != 0,
-            _ => {}
-        }
-    }
-    let name = name.ok_or("a want without a name")?;
-    Ok(Some(Entry { name, priority, cancel, kind, send_dont_have }))
-}
-
-fn read_block(bytes: Bytes) -> Result<Payload, &'static str> {
-    let mut fields = Fields(bytes);
-    let mut block = Payload { prefix: Bytes::new(), data: Bytes::new() };
-    while let Some((field, value)) = fields.next()? {
-        match (field, value) {
-            (1, Value::Bytes(prefix)) => block.prefix = prefix,
-            (2, Value::Bytes(data)) => block.data = data,
-            _ => {}
-        }
-    }
-    Ok(block)
+/// Reads an entry of a wantlist; `None` if its CID is too long.
+fn read_entry(bytes: Bytes) -> Result<Option<Entry>, Malformed> {
+    let protobuf::Entry { cid, priority, cancel, want_type, send_dont_have } =
+        protobuf::Entry::decode(bytes)?;
+    let kind = if want_type == 1 { Kind::Have } else { Kind::Block };
+    Ok(read_name(&cid)?.map(|name| Entry { name, priority, cancel, kind, send_dont_have }))
 }
 
 /// Reads a presence; `None` if its CID is too long.
-fn read_presence(bytes: Bytes) -> Result<Option<Presence>, &'static str> {
-    let mut fields = Fields(bytes);
-    let (mut name, mut here) = (None, true);
-    while let Some((field, value)) = fields.next()? {
-        match (field, value) {
-            (1, Value::Bytes(bytes)) if Name::is_too_long(&bytes) => return Ok(None),
-            (1, Value::Bytes(bytes)) => name = Some(read_name(&bytes)?),
-            (2, Value::Number(number)) => here = number == 0,
-            _ => {}
-        }
-    }
-    Ok(Some(Presence { name: name.ok_or("a presence without a name")?, here }))
+fn read_presence(bytes: Bytes) -> Result<Option<Presence>, Malformed> {
+    let protobuf::Presence { cid, presence_type } = protobuf::Presence::decode(bytes)?;
+    Ok(read_name(&cid)?.map(|name| Presence { name, here: presence_type == 0 }))
 }
 
 /// Reads the length of the next message; `None` at a clean end of the stream.

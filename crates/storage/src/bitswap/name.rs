@@ -1,7 +1,7 @@
 //! CIDs as peers write them: of both versions, and with codecs and hashes that this node does not
 //! know. An answer repeats the CID in the bytes that the peer used.
 
-use super::protobuf::{put_varint, read_varint};
+use super::protobuf::read_varint;
 use bytes::Bytes;
 use objects::{Checked, Cid};
 
@@ -11,7 +11,8 @@ const MAX_BYTES: usize = 168;
 /// The first bytes of a CIDv0: sha2-256 and the length of the digest.
 const V0: [u8; 2] = [0x12, 0x20];
 const V0_BYTES: usize = 34;
-const DAG_PB: u64 = 0x70;
+/// The codec of a CIDv0, as a varint.
+const DAG_PB: u8 = 0x70;
 
 /// A CID in the bytes of a peer.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -45,16 +46,14 @@ impl Name {
         let digest_bytes = digest_bytes(&self.0).unwrap_or_default();
         let head = &self.0[..self.0.len() - digest_bytes];
         if head == V0 {
-            let mut prefix = vec![0];
-            put_varint(&mut prefix, DAG_PB);
-            prefix.extend(V0);
-            return prefix;
+            return [[0, DAG_PB], V0].concat();
         }
         head.to_vec()
     }
 
-    pub(super) fn bytes(&self) -> &[u8] {
-        &self.0
+    /// Cheap: the bytes are shared.
+    pub(super) fn to_bytes(&self) -> Bytes {
+        self.0.clone()
     }
 }
 
@@ -124,7 +123,7 @@ mod tests {
         let inline = [1, 0x55, 0, 3, 1, 2, 3];
         for other in [&sha512[..], &git, &inline] {
             let name = Name::parse(other).expect("a CID of another kind");
-            assert_eq!((name.cid(), name.bytes()), (None, other));
+            assert_eq!((name.cid(), &name.to_bytes()[..]), (None, other));
             assert_eq!(named(&name.prefix(), b"data"), None);
         }
     }

@@ -1,70 +1,91 @@
-//! The part of the protobuf wire format that bitswap uses: varints and byte strings. Other fields
-//! are skipped.
+//! The protobuf schema of bitswap, which `prost` reads and writes.
 //!
-//! Source: Protocol Buffers documentation, "Encoding". Unlike blocks, where every value has exactly
-//! one encoding, messages may have fields that a later version added.
+//! A derived decoder stores all entries of a repeated field before its caller can count them, and
+//! an entry of two bytes takes dozens in memory. So only the messages without repeated fields are
+//! derived. [`Fields`] reads the two others one field at a time, and its caller keeps the limits.
 
 use bytes::Bytes;
+use prost::{
+    DecodeError,
+    encoding::{self, DecodeContext, WireType},
+};
 
 /// Bytes of the longest varint of 64 bits.
 pub(super) const VARINT_BYTES: usize = 10;
 
-pub(super) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
+/// The field numbers of the outermost message.
+pub(super) mod message {
+    pub(crate) const WANTLIST: u32 = 1;
+    /// A block of version 1.0, which has no prefix.
+    pub(crate) const BARE_BLOCK: u32 = 2;
+    pub(crate) const BLOCK: u32 = 3;
+    pub(crate) const PRESENCE: u32 = 4;
+}
+
+/// The field numbers of a wantlist.
+pub(super) mod wantlist {
+    pub(crate) const ENTRY: u32 = 1;
+    pub(crate) const FULL: u32 = 2;
+}
+
+#[derive(prost::Message)]
+pub(super) struct Entry {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(super) cid: Bytes,
+    #[prost(int32, tag = "2")]
+    pub(super) priority: i32,
+    #[prost(bool, tag = "3")]
+    pub(super) cancel: bool,
+    /// 0: the block. 1: only whether the peer has it.
+    #[prost(int32, tag = "4")]
+    pub(super) want_type: i32,
+    #[prost(bool, tag = "5")]
+    pub(super) send_dont_have: bool,
+}
+
+#[derive(prost::Message)]
+pub(super) struct Block {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(super) prefix: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(super) data: Bytes,
+}
+
+impl Block {
+    /// Appends the block as a field of a message, except for the bytes of `data`, which must follow.
+    pub(super) fn encode_head(&self, field: u32, out: &mut Vec<u8>) {
+        let Self { prefix, data } = self;
+        let length =
+            encoding::bytes::encoded_len(1, prefix) + encoding::bytes::encoded_len(2, data);
+        encoding::encode_key(field, WireType::LengthDelimited, out);
+        encoding::encode_varint(length as u64, out);
+        encoding::bytes::encode(1, prefix, out);
+        encoding::encode_key(2, WireType::LengthDelimited, out);
+        encoding::encode_varint(data.len() as u64, out);
     }
-    out.push(value as u8);
 }
 
-/// Appends a number field, unless the number is 0: protobuf leaves out zeros.
-pub(super) fn put_number(out: &mut Vec<u8>, field: u64, value: u64) {
-    if value != 0 {
-        put_varint(out, field << 3);
-        put_varint(out, value);
-    }
-}
-
-/// Appends the key and the length of a field of `length` bytes.
-pub(super) fn put_head(out: &mut Vec<u8>, field: u64, length: usize) {
-    put_varint(out, field << 3 | 2);
-    put_varint(out, length as u64);
-}
-
-/// Appends a field with a byte string.
-pub(super) fn put_bytes(out: &mut Vec<u8>, field: u64, value: &[u8]) {
-    put_head(out, field, value.len());
-    out.extend_from_slice(value);
-}
-
-/// The length of a varint, in bytes.
-pub(super) fn varint_bytes(value: u64) -> usize {
-    (64 - (value | 1).leading_zeros() as usize).div_ceil(7)
+#[derive(prost::Message)]
+pub(super) struct Presence {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(super) cid: Bytes,
+    /// 0: the peer has the block. 1: it does not.
+    #[prost(int32, tag = "2")]
+    pub(super) presence_type: i32,
 }
 
 /// Reads a varint from the beginning of `bytes`, and returns the rest.
-pub(super) fn read_varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let mut value = 0_u64;
-    for (at, byte) in bytes.iter().enumerate().take(VARINT_BYTES) {
-        let part = u64::from(byte & 0x7f);
-        if at == VARINT_BYTES - 1 && part > 1 {
-            return None;
-        }
-        value |= part << (7 * at);
-        if byte & 0x80 == 0 {
-            return Some((value, &bytes[at + 1..]));
-        }
-    }
-    None
+pub(super) fn read_varint(mut bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let value = encoding::decode_varint(&mut bytes).ok()?;
+    Some((value, bytes))
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Value {
-    /// Wire type 0.
     Number(u64),
-    /// Wire type 2. Shares the memory of the message.
+    /// Shares the memory of the message.
     Bytes(Bytes),
-    /// A fixed-width number, which bitswap does not use.
+    /// A wire type that bitswap does not use.
     Other,
 }
 
@@ -73,36 +94,22 @@ pub(super) struct Fields(pub(super) Bytes);
 
 impl Fields {
     /// The number and value of the next field; `None` at the end.
-    pub(super) fn next(&mut self) -> Result<Option<(u64, Value)>, &'static str> {
-        if self.0.is_empty() {
+    pub(super) fn next(&mut self) -> Result<Option<(u32, Value)>, DecodeError> {
+        let (rest, context) = (&mut self.0, DecodeContext::default());
+        if rest.is_empty() {
             return Ok(None);
         }
-        let key = self.varint()?;
-        let value = match key & 7 {
-            0 => Value::Number(self.varint()?),
-            1 => self.take(8).map(|_| Value::Other)?,
-            2 => {
-                let length = self.varint()?;
-                Value::Bytes(self.take(length)?)
+        let (field, wire_type) = encoding::decode_key(rest)?;
+        let value = match wire_type {
+            WireType::Varint => Value::Number(encoding::decode_varint(rest)?),
+            WireType::LengthDelimited => {
+                let mut bytes = Bytes::new();
+                encoding::bytes::merge(wire_type, &mut bytes, rest, context)?;
+                Value::Bytes(bytes)
             }
-            5 => self.take(4).map(|_| Value::Other)?,
-            _ => return Err("a field of a wire type that does not exist"),
+            _ => encoding::skip_field(wire_type, field, rest, context).map(|()| Value::Other)?,
         };
-        Ok(Some((key >> 3, value)))
-    }
-
-    fn varint(&mut self) -> Result<u64, &'static str> {
-        let (value, rest) = read_varint(&self.0).ok_or("a varint that does not decode")?;
-        let used = self.0.len() - rest.len();
-        self.0 = self.0.split_off(used);
-        Ok(value)
-    }
-
-    fn take(&mut self, length: u64) -> Result<Bytes, &'static str> {
-        match usize::try_from(length) {
-            Ok(length) if length <= self.0.len() => Ok(self.0.split_to(length)),
-            _ => Err("it ends too early"),
-        }
+        Ok(Some((field, value)))
     }
 }
 
@@ -114,8 +121,8 @@ mod tests {
     fn varints_are_decoded_as_they_were_encoded() {
         for value in [0, 1, 127, 128, 300, 1 << 35, u64::MAX] {
             let mut bytes = Vec::new();
-            put_varint(&mut bytes, value);
-            assert_eq!(bytes.len(), varint_bytes(value));
+            encoding::encode_varint(value, &mut bytes);
+            assert_eq!(bytes.len(), encoding::encoded_len_varint(value));
             bytes.push(9);
             assert_eq!(read_varint(&bytes), Some((value, &[9][..])));
         }

@@ -1,7 +1,7 @@
 //! Tests of the encoding of messages.
 
 use super::{
-    super::message::{MAX_CANCELLED, MAX_ITEMS, MESSAGE_BYTES, Presence},
+    super::message::{MAX_CANCELLED, MAX_ITEMS, MESSAGE_BYTES, Malformed, Presence},
     *,
 };
 use futures::io::Cursor;
@@ -85,11 +85,40 @@ fn the_wantlists_of_one_message_share_their_limits() {
     assert_eq!(message.wants.len(), MAX_CANCELLED + MAX_ITEMS);
 }
 
+#[test]
+fn decoding_stops_at_the_first_item_above_the_limit() {
+    let name = Name::of(&Cid::of(Codec::Raw, b"a"));
+    let presence = Message { presences: vec![Presence { name, here: true }], ..Message::default() };
+    for item in [vec![0x1a, 0], presence.encode()[1..].concat()] {
+        // A decoder that read all items before it counted them would report the broken end.
+        let with_broken_end =
+            |count| Message::decode([item.repeat(count), vec![0x1a]].concat().into());
+        assert!(matches!(with_broken_end(MAX_ITEMS), Err(Malformed::Protobuf(_))));
+        assert_eq!(with_broken_end(MAX_ITEMS + 1), Err(Malformed::TooMany));
+    }
+}
+
+#[test]
+fn deeply_nested_groups_are_refused() {
+    let groups = [vec![0x7b; MESSAGE_BYTES / 2], vec![0x7c; MESSAGE_BYTES / 2]].concat();
+    assert!(matches!(Message::decode(groups.into()), Err(Malformed::Protobuf(_))));
+}
+
+#[test]
+fn the_data_of_blocks_is_copied_in_neither_direction() {
+    let block = payload(&blob(0));
+    let parts = Message { blocks: vec![block.clone()], ..Message::default() }.encode();
+    assert!(parts.iter().any(|part| part.as_ptr_range() == block.data.as_ptr_range()));
+    let bytes = Bytes::from(parts[1..].concat());
+    let decoded = Message::decode(bytes.clone()).expect("a message");
+    assert!(bytes.as_ptr_range().contains(&decoded.blocks[0].data.as_ptr()));
+}
+
 #[tokio::test]
 async fn a_length_above_the_limit_is_refused_before_the_body_is_read() {
     let over = (MESSAGE_BYTES + 1) as u64;
     let mut bytes = Vec::new();
-    super::super::protobuf::put_varint(&mut bytes, over);
+    prost::encoding::encode_varint(over, &mut bytes);
     for wrong in [&bytes[..], &[0xff; 12]] {
         let error = read_length(&mut Cursor::new(wrong)).await.expect_err("too long");
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
