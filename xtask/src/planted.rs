@@ -68,7 +68,7 @@ const BUGS: &[PlantedBug] = &[
     PlantedBug {
         effect: "a refuted replica still counts",
         file: "work/src/dispute.rs",
-        original: "self.refute((job, task), &refuted, step);\n        self.advance(job, task, step);",
+        original: "self.refute(job, task, &refuted, step);\n        self.advance(job, task, step);",
         replacement: "self.advance(job, task, step);",
     },
     PlantedBug {

@@ -251,7 +251,7 @@ impl JobOrder {
         }
         let name = |at, task: &TaskOrder| task.default_name(at, tasks.len());
         let common = common_of(&self.inputs, &self.environment, &size_of);
-        table_of((&self.arguments, common), tasks, name, size_of)
+        table_of(&self.arguments, common, tasks, name, size_of)
     }
 }
 
@@ -275,7 +275,8 @@ fn inputs_of(named: &[(String, Cid)], size_of: impl Fn(&Cid) -> u64) -> Vec<Inpu
 
 /// The task table of some tasks. `default_name` names those without a name.
 fn table_of(
-    (arguments, common): (&[String], Common),
+    arguments: &[String],
+    common: Common,
     tasks: &[TaskOrder],
     default_name: impl Fn(usize, &TaskOrder) -> String,
     size_of: impl Fn(&Cid) -> u64,
@@ -309,7 +310,7 @@ pub fn table_of_added(
 ) -> Result<TaskTable, ApiError> {
     let name = |at: usize, _: &TaskOrder| (u64::from(first.0) + at as u64).to_string();
     let common = common_of(&request.inputs, &request.environment, &size_of);
-    table_of((&request.arguments, common), &request.tasks, name, size_of)
+    table_of(&request.arguments, common, &request.tasks, name, size_of)
 }
 
 /// Tasks that a standing order has taken.

@@ -155,8 +155,9 @@ impl<M: Replicated> LogClient<M> {
             let silent = silent_ms(history, metrics, &Member(*key));
             is_new_leader || silent.is_some_and(|ms| ms <= replace_ms)
         };
-        let by = (self.voter_policy.max_voters, &*self.voter_policy.domains);
-        let wanted = voters::choose(&all, self.wire.me, by, may_stay);
+        let policy = &self.voter_policy;
+        let wanted =
+            voters::choose(&all, self.wire.me, policy.max_voters, &policy.domains, may_stay);
         let now: BTreeSet<_> = membership.voter_ids().map(|member| member.0).collect();
         if wanted == now {
             return Ok(());

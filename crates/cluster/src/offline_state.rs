@@ -117,8 +117,8 @@ impl<M: Replicated> OfflineState<M> {
         let vote = log.value(VOTE).await?.map(|bytes| record::decode_vote(&bytes)).transpose()?;
         let last_vote_term = vote.map_or(0, |vote| vote.leader_id.term);
         let Some(applied) = content.applied else { return Ok(None) };
-        let (named, previous) = ((cluster, cluster_identity.name), cluster_identity.previous);
-        Ok(Some(Self::new(applied, named, content, machine, (origin, last_vote_term), previous)))
+        let state = Self::new(applied, cluster, cluster_identity.name, content, machine, origin);
+        Ok(Some(Self { last_vote_term, previous: cluster_identity.previous, ..state }))
     }
 
     /// Reads the state from a copy.
@@ -135,17 +135,17 @@ impl<M: Replicated> OfflineState<M> {
             let reason = format!("it does not end at entry {}", image.index);
             return Err(Error::Unreadable { what, reason });
         };
-        let (named, origin) = ((image.cluster, image.name), image.origin);
-        Ok(Self::new(applied, named, content, machine, (origin, 0), Vec::new()))
+        Ok(Self::new(applied, image.cluster, image.name, content, machine, image.origin))
     }
 
+    /// The state without what only a log has: the last vote, and earlier clusters.
     fn new(
         applied: LogId,
-        (cluster, name): (ClusterId, String),
+        cluster: ClusterId,
+        name: String,
         content: SnapshotContent,
         machine: M,
-        (origin, last_vote_term): (Bytes, u64),
-        previous: Vec<PreviousCluster>,
+        origin: Bytes,
     ) -> Self {
         let membership = content.members.membership();
         let voters: BTreeSet<Member> = membership.voter_ids().collect();
@@ -162,8 +162,8 @@ impl<M: Replicated> OfflineState<M> {
             mind: machine,
             content,
             origin,
-            last_vote_term,
-            previous,
+            last_vote_term: 0,
+            previous: Vec::new(),
         }
     }
 

@@ -91,10 +91,17 @@ pub async fn start<M: Replicated>(
     tasks.spawn(opened.writer.run());
 
     let cluster_identity =
-        load_cluster_identity(&*log, me, &begin, (clock.now(), life), opened.last).await?;
+        load_cluster_identity(&*log, me, &begin, clock.now(), life, opened.last).await?;
     let election_timeout = Duration::from_millis(config.election_ms);
-    let life = (opened.log_status, life, clock.now());
-    let wire = Wire::new(streams, me, cluster_identity, life, election_timeout);
+    let wire = Wire::new(
+        streams,
+        me,
+        cluster_identity,
+        opened.log_status,
+        life,
+        clock.now(),
+        election_timeout,
+    );
     let wire = Arc::new(wire);
     if wire.cluster().is_none() {
         join::join_cluster(&wire, &*log, &mut opened.store, &*clock, &labels).await?;
@@ -213,7 +220,8 @@ async fn load_cluster_identity(
     log: &dyn Log,
     me: PublicKey,
     begin: &Begin,
-    (now, life): (Time, u64),
+    now: Time,
+    life: u64,
     last: Option<u64>,
 ) -> Result<ClusterIdentity, Error> {
     if let Some(bytes) = log.value(CLUSTER_IDENTITY).await? {

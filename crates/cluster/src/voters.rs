@@ -51,7 +51,8 @@ pub(crate) fn voter_count(members: usize, max_voters: usize) -> usize {
 pub(crate) fn choose(
     candidates: &[VoterCandidate],
     me: PublicKey,
-    (max_voters, domains): (usize, &[String]),
+    max_voters: usize,
+    domains: &[String],
     may_stay: impl Fn(&PublicKey) -> bool,
 ) -> BTreeSet<PublicKey> {
     let staying: Vec<_> = candidates.iter().filter(|candidate| !candidate.leaving).collect();
@@ -102,7 +103,7 @@ mod tests {
 
     fn chosen(candidates: &[VoterCandidate], max_voters: usize) -> Vec<u8> {
         let domains = ["zone".to_string()];
-        let all = choose(candidates, key(1), (max_voters, &domains), |_| false);
+        let all = choose(candidates, key(1), max_voters, &domains, |_| false);
         all.iter().map(|key| key.0[0]).collect()
     }
 
@@ -136,7 +137,7 @@ mod tests {
             voter.votes = true;
         }
         all[1].ready = false;
-        let with = |patient: bool| choose(&all, key(1), (3, &[]), |_| patient);
+        let with = |patient: bool| choose(&all, key(1), 3, &[], |_| patient);
         assert_eq!(with(true), BTreeSet::from([key(1), key(2), key(3)]));
         assert_eq!(with(false), BTreeSet::from([key(1), key(3), key(4)]));
     }

@@ -180,7 +180,8 @@ impl Delivery {
 /// Moves the engine's store forward to blocks that the application got elsewhere. It takes one such
 /// block at a time, `first` before all others, and waits until the application has confirmed it.
 pub(crate) async fn advance(
-    (mut first, mut floors): (Option<Floor>, mpsc::Receiver<Floor>),
+    mut first: Option<Floor>,
+    mut floors: mpsc::Receiver<Floor>,
     store: Store,
     applied: Arc<AtomicU64>,
     mut progress: watch::Receiver<Progress>,

@@ -265,9 +265,10 @@ impl<E: Runtime> EngineBuilder<E> {
             context.spawn(move |clock| delivery.run(clock, processed, delivered)),
         );
         let floors = std::mem::replace(&mut self.setup.floors, mpsc::channel(1).1);
-        let floors = (self.setup.first_floor.take(), floors);
+        let first_floor = self.setup.first_floor.take();
         let progress = self.setup.progress.subscribe();
-        let advance = deliver::advance(floors, store.clone(), applied.clone(), progress);
+        let advance =
+            deliver::advance(first_floor, floors, store.clone(), applied.clone(), progress);
         let context = self.context.child("advance");
         self.add_task("advance", context.spawn(move |_| advance));
         Ok((store, applied))

@@ -155,8 +155,8 @@ async fn root(
 ) -> Result<(), String> {
     let links = context.child("links");
     let (validators, events) = (setup.validators.clone(), setup.events.clone());
-    let of = (validators, &setup.epochs);
-    let (channels, mut ended) = links::open(&links, ports, of, first_vote, events);
+    let (channels, mut ended) =
+        links::open(&links, ports, validators, &setup.epochs, first_vote, events);
     let engine = context.child("engine");
     select! {
         // Dropping the handle also stops the engine.

@@ -76,7 +76,9 @@ impl Audits {
     /// of each chosen task.
     pub(crate) fn pick(
         &mut self,
-        (height, time, beacon): (Height, Time, &Digest),
+        height: Height,
+        time: Time,
+        beacon: &Digest,
         roster: &Roster,
         params: &Params,
     ) -> Vec<JobId> {

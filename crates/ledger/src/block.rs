@@ -2,6 +2,7 @@
 
 use crate::{
     CheckedTx, Effect, Error, Ledger, PastEpoch, Refusal, effort, handle, handle::verdict,
+    tx_stamp::TxStamp,
 };
 use identity::{Digest, PublicKey, SecretKey};
 use protocol::{Block, Header, Height, Time, Tx, beacon, limits, merkle, validators_digest};
@@ -24,7 +25,7 @@ impl Ledger {
         let (beacon_proof, beacon) =
             beacon::contribute(key, self.network, &self.tip.beacon, height);
         let mut unused = Vec::new();
-        let mut next = self.start_block((height, time, beacon), Some(key.public()), &mut unused);
+        let mut next = self.start_block(height, time, beacon, Some(key.public()), &mut unused);
         let (mut taken, mut refused, mut size_bytes) = (Vec::new(), Vec::new(), HEADER_BYTES);
         let mut effort = 0;
         for checked in candidates {
@@ -109,7 +110,7 @@ impl Ledger {
         }
         let mut effects = Vec::new();
         let mut next =
-            self.start_block((height, header.time, header.beacon), header.proposer, &mut effects);
+            self.start_block(height, header.time, header.beacon, header.proposer, &mut effects);
         for tx in checked() {
             handle::tx(&mut next, height, header.time, tx, &mut effects)
                 .map_err(|refusal| Error::Tx { height, digest: tx.digest(), refusal })?;
@@ -144,7 +145,9 @@ impl Ledger {
     /// The state before the first transaction of a block.
     pub(crate) fn start_block(
         &self,
-        (height, time, beacon): (Height, Time, Digest),
+        height: Height,
+        time: Time,
+        beacon: Digest,
         proposer: Option<PublicKey>,
         effects: &mut Vec<Effect>,
     ) -> Self {
@@ -165,15 +168,14 @@ impl Ledger {
             next.release(height, time, effects);
         }
         if !next.audits.recent.is_empty() {
-            let at = (height, time, &beacon);
-            for job in next.audits.pick(at, &next.roster, &next.params) {
+            for job in next.audits.pick(height, time, &beacon, &next.roster, &next.params) {
                 next.jobs.add_picked(&job);
             }
         }
         for (job, task) in next.disputes.overdue(time) {
             let filed = next.disputes.get(&job, task).and_then(|r| r.txs.first().copied());
             let (tx, _) = filed.unwrap_or_default();
-            next.end_undecided((job, task), (tx, height, time), effects);
+            next.end_undecided(job, task, TxStamp { tx, height, time }, effects);
         }
         if next.disputes.is_stale(time) {
             next.disputes.prune(time);
@@ -208,7 +210,7 @@ impl Ledger {
         self.election.next = None;
         self.election.votes.clear();
         self.election.past.push(PastEpoch { last, validators: before.to_vec(), recovery });
-        verdict::forget_former_validators(self, (last, time), effects);
+        verdict::forget_former_validators(self, last, time, effects);
     }
 
     /// Drops everything that has expired. Parts without expired entries stay shared with other

@@ -95,7 +95,8 @@ impl Ledger {
 
     pub(crate) fn attest(
         &mut self,
-        (height, time): (Height, Time),
+        height: Height,
+        time: Time,
         signed: &Signed<Attestation>,
         checked: &CheckedTx,
     ) -> Result<(), Refusal> {

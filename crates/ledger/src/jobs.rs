@@ -60,7 +60,8 @@ impl Jobs {
     pub(crate) fn settle(
         &mut self,
         job: &JobId,
-        (tasks, expires): (u32, Time),
+        tasks: u32,
+        expires: Time,
         settled: impl Iterator<Item = TaskIndex>,
     ) {
         let key = key(job);

@@ -27,6 +27,7 @@ mod standing;
 mod state;
 mod time;
 mod trie;
+mod tx_stamp;
 
 pub use audits::PendingAudit;
 pub use catalog::Attested;

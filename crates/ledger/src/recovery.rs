@@ -51,7 +51,7 @@ impl Ledger {
         validators.iter().try_for_each(|node| self.owner_of(node).map(drop))?;
         let (height, time) = (self.tip.height.next(), self.tip.time.after_ms(1));
         let beacon = Digest::of("polity beacon of a recovery", &[self.tip.beacon.as_bytes()]);
-        let mut next = self.start_block((height, time, beacon), None, effects);
+        let mut next = self.start_block(height, time, beacon, None, effects);
         let id = self.recovery(validators.to_vec()).id();
         next.hand_over(validators.to_vec(), Some(id), effects);
         let txs = vec![Tx::Recover(validators.to_vec())];

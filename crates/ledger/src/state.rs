@@ -16,6 +16,7 @@ use crate::{
     rules::Rules,
     standing::Standing,
     trie::Trie,
+    tx_stamp::TxStamp,
 };
 use identity::{Digest, NetworkId, PublicKey};
 use protocol::{
@@ -307,7 +308,7 @@ impl Ledger {
         &mut self,
         node: PublicKey,
         cause: &Cause,
-        (tx, height, time): (Digest, Height, Time),
+        TxStamp { tx, height, time }: TxStamp,
         effects: &mut Vec<Effect>,
     ) {
         let Ok(owner) = self.liable_owner(&node) else { return };
@@ -327,12 +328,13 @@ impl Ledger {
     /// many.
     pub(crate) fn record_failure(
         &mut self,
-        (owner, node): (PublicKey, PublicKey),
-        at: (Digest, Height, Time),
+        owner: PublicKey,
+        node: PublicKey,
+        at: TxStamp,
         effects: &mut Vec<Effect>,
     ) {
         if let Some(failed) = self.standing.record_failure(&owner, &self.params) {
-            let (tx, height, time) = at;
+            let TxStamp { tx, height, time } = at;
             let cause = Cause::Unfounded { failed };
             let finding = Finding { node, owner, cause, tx, height, time };
             self.standing.record_finding(finding, &self.params, effects);
@@ -342,19 +344,21 @@ impl Ledger {
     /// Ends a dispute that the validators could not decide.
     pub(crate) fn end_undecided(
         &mut self,
-        (job, task): (JobId, TaskIndex),
-        at: (Digest, Height, Time),
+        job: JobId,
+        task: TaskIndex,
+        at: TxStamp,
         effects: &mut Vec<Effect>,
     ) {
         let validators = self.validators.len();
         let Some(record) = self.disputes.get_mut(&job, task) else { return };
-        let (home, filer, filed_by, height) = (record.home, record.filer, record.filed_by, at.1);
+        let (home, filer, filed_by, height) =
+            (record.home, record.filer, record.filed_by, at.height);
         let unfounded = record.is_not_runnable(validators);
         record.status = DisputeStatus::Undecided { height };
         let refuted = Vec::new();
         effects.push(Effect::Ruled { job, task, home, outcome: None, refuted, height });
         if unfounded {
-            self.record_failure((filer, filed_by), at, effects);
+            self.record_failure(filer, filed_by, at, effects);
         }
     }
 

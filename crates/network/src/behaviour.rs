@@ -53,7 +53,8 @@ impl Behaviour {
         names: &Names,
         key: &Keypair,
         acceptors: Arc<Acceptors>,
-        (relay_client, members): (libp2p::relay::client::Behaviour, &Members),
+        relay_client: libp2p::relay::client::Behaviour,
+        members: &Members,
     ) -> Result<Self, Error> {
         let guests = if config.guests.allowed { config.guests.max } else { 0 };
         let limits = ConnectionLimits::default()

@@ -150,7 +150,8 @@ impl ForeignKeys {
         &mut self,
         store: &mut store::MemoryStore,
         record: kad::ProviderRecord,
-        (limit, now): (usize, Instant),
+        limit: usize,
+        now: Instant,
     ) -> Result<(), store::Error> {
         while let Some((_, key)) = self.expiries.pop_front_if(|(expires, _)| *expires <= now) {
             match remove_expired(store, &key, now) {
@@ -267,7 +268,7 @@ mod tests {
         let mut keep = |name: u8, seconds, at| {
             let mut record = kad::ProviderRecord::new(vec![name], other, Vec::new());
             record.expires = Some(later(seconds));
-            keys.store(&mut store, record, (2, later(at))).is_ok()
+            keys.store(&mut store, record, 2, later(at)).is_ok()
         };
         assert!(keep(1, 10, 0) && keep(2, 10, 0));
         assert!(!keep(3, 10, 0), "there are two keys");

@@ -20,16 +20,16 @@ fn second() -> Vec<PublicKey> {
 }
 
 /// The end of an epoch at this height.
-fn hand_over(height: u64, (epoch, before): (u64, &[PublicKey]), after: &[PublicKey]) -> HandOver {
+fn hand_over(height: u64, epoch: u64, before: &[PublicKey], after: &[PublicKey]) -> HandOver {
     let mut header = header(height, Digest([6; 32]), &[]);
     header.validators = validators_digest(before);
     header.next_validators = Some(validators_digest(after));
-    let certificate = certificate_of((epoch, before), &header, &[0, 1, 2]);
+    let certificate = certificate_of(epoch, before, &header, &[0, 1, 2]);
     HandOver { header, certificate, validators: after.to_vec() }
 }
 
 fn first() -> HandOver {
-    hand_over(3, (0, &genesis().validators), &second())
+    hand_over(3, 0, &genesis().validators, &second())
 }
 
 /// A receipt whose only part was certified in epoch 1.
@@ -37,7 +37,7 @@ fn later_body() -> Body {
     let mut part = part_with(agreements());
     part.header.validators = validators_digest(&second());
     part.finality.above = Vec::new();
-    part.finality.certificate = certificate_of((1, &second()), &part.header, &[1, 2, 3]);
+    part.finality.certificate = certificate_of(1, &second(), &part.header, &[1, 2, 3]);
     Body { parts: vec![part], hand_overs: vec![first()], ..body() }
 }
 
@@ -71,11 +71,11 @@ fn forged_and_replayed_hand_overs_are_refused() {
     let forged = HandOver { validators: third.clone(), ..good.clone() };
     assert!(refusal(&[forged]).contains("other validators"));
     // The first validators try to end an epoch that is not theirs.
-    let again = hand_over(9, (0, &genesis.validators), &third);
+    let again = hand_over(9, 0, &genesis.validators, &third);
     assert!(refusal(&[good.clone(), again]).contains("another epoch"));
     let few = HandOver { certificate: certificate(&good.header, &[0, 1]), ..good.clone() };
     assert!(refusal(&[few]).contains("2 validators signed, 3 are needed"));
-    let back = hand_over(9, (1, &second()), &genesis.validators);
+    let back = hand_over(9, 1, &second(), &genesis.validators);
     let proven = ProvenValidators::new(&genesis, &[good.clone(), back]).unwrap();
     assert_eq!(proven.epochs()[2], genesis.validators);
     let mut foreign = good;

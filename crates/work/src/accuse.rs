@@ -12,7 +12,8 @@ impl Work {
     /// Stores a contradiction and accuses its node, once for each node of a job.
     pub(crate) fn accuse(
         &mut self,
-        (job, candidate): (JobId, CandidateIndex),
+        job: JobId,
+        candidate: CandidateIndex,
         found: Contradiction,
         step: &mut StepContext<'_>,
     ) {

@@ -75,7 +75,7 @@ impl Work {
             step.show((record.node(candidate), job), task);
         }
         for attempt in unseen {
-            self.set_reveal_deadline((job, task), attempt, step);
+            self.set_reveal_deadline(job, task, attempt, step);
         }
     }
 }

@@ -66,9 +66,9 @@ impl Work {
             let job = queue.entries()[at].job;
             let now = self.count_job_turn(job);
             match assignment {
-                Assignment::Queued(task) => self.assign_queued(&node, (job, task), step),
+                Assignment::Queued(task) => self.assign_queued(&node, job, task, step),
                 Assignment::Reassigned(task) | Assignment::New(task) => {
-                    if !self.start_first_replica((job, task), node, step) {
+                    if !self.start_first_replica(job, task, node, step) {
                         return;
                     }
                 }
@@ -181,7 +181,8 @@ impl Work {
     fn assign_queued(
         &mut self,
         node: &PublicKey,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         step: &mut StepContext<'_>,
     ) {
         self.workers.dequeue(node, (job, task));
@@ -223,7 +224,7 @@ impl Work {
                 Some(assignment @ Assignment::Reassigned(task)) => (assignment, task),
                 _ => continue,
             };
-            let began = self.start_first_replica((job, assignment.1), node, step);
+            let began = self.start_first_replica(job, assignment.1, node, step);
             if let Some(record) = self.jobs.get(&job)
                 && self.readiness_of(record, &node) == Readiness::Free
             {
@@ -257,7 +258,8 @@ impl Work {
     /// Assigns the first replica of a task to a node.
     fn start_first_replica(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         node: PublicKey,
         step: &mut StepContext<'_>,
     ) -> bool {
@@ -274,8 +276,8 @@ impl Work {
         let Some((attempts, _)) = record.attempts_mut(task) else { return false };
         attempts.first = Some(candidate);
         attempts.reassign = false;
-        self.start((job, task), candidate, step);
-        self.watch_for_straggler((job, task), &node, step);
+        self.start(job, task, candidate, step);
+        self.watch_for_straggler(job, task, &node, step);
         self.advance(job, task, step);
         true
     }

@@ -42,7 +42,7 @@ impl Work {
             record.rulings.entry(task).and_modify(|ruling| ruling.late = true);
             step.effect(Effect::Dispute(Box::new(dispute)));
         }
-        self.refute((job, task), &refuted, step);
+        self.refute(job, task, &refuted, step);
     }
 
     /// Sends the dispute about a task to the ledger with all current claims, and schedules the next
@@ -69,7 +69,8 @@ impl Work {
     /// Applies the verdict on a dispute that this home filed.
     pub(crate) fn decide(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         outcome: OutcomeDigest,
         step: &mut StepContext<'_>,
     ) {
@@ -84,7 +85,7 @@ impl Work {
             record.rulings.entry(task).and_modify(|ruling| ruling.late = true);
             step.effect(Effect::Dispute(Box::new(dispute)));
         }
-        self.refute((job, task), &refuted, step);
+        self.refute(job, task, &refuted, step);
         self.advance(job, task, step);
     }
 
@@ -92,7 +93,8 @@ impl Work {
     /// started.
     fn refute(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         refuted: &[CandidateIndex],
         step: &mut StepContext<'_>,
     ) {
@@ -101,7 +103,7 @@ impl Work {
             {
                 attempts.skips.remove(candidate);
             }
-            self.skip((job, task), *candidate, SkipReason::Refuted, step);
+            self.skip(job, task, *candidate, SkipReason::Refuted, step);
         }
         let Some(record) = self.jobs.get(&job) else { return };
         let Some(attempts) = record.attempts(task) else { return };
@@ -113,7 +115,7 @@ impl Work {
         for (candidate, node) in waiting {
             let up = self.workers.is_up(&node);
             let reason = if up { SkipReason::Busy } else { SkipReason::Offline };
-            self.skip((job, task), candidate, reason, step);
+            self.skip(job, task, candidate, reason, step);
         }
     }
 
@@ -147,7 +149,7 @@ impl Work {
         let passed: Vec<_> =
             attempts.candidate_order[..end].iter().filter(barred).copied().collect();
         for candidate in passed {
-            self.skip((job, task), candidate, SkipReason::Sanctioned, step);
+            self.skip(job, task, candidate, SkipReason::Sanctioned, step);
         }
     }
 }

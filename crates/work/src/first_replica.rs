@@ -88,7 +88,8 @@ impl Work {
     /// is known.
     pub(crate) fn watch_for_straggler(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         node: &PublicKey,
         step: &StepContext<'_>,
     ) {
@@ -128,7 +129,7 @@ impl Work {
             attempts.copy = Some(candidate);
         }
         self.counts.copies += 1;
-        self.start((job, task), candidate, step);
+        self.start(job, task, candidate, step);
     }
 
     fn best_for_copy(&self, job: &JobId, task: TaskIndex) -> Option<CandidateIndex> {
@@ -151,7 +152,8 @@ impl Work {
     /// Stops the other replica after a replica or its copy committed.
     pub(crate) fn end_copy(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         by: CandidateIndex,
         step: &mut StepContext<'_>,
     ) {

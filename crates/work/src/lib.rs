@@ -76,7 +76,7 @@ pub use view::{Included, NodeView, PlacementView, QueueView, ScoredNode, TaskSta
 use identity::{Digest, NetworkId, PublicKey};
 use protocol::{Attempt, Height, JobId, Machine, Quota, Roster, TaskIndex, Time, pairs};
 use serde::{Deserialize, Serialize};
-use state::{RuntimeStats, Timers, Workers};
+use state::{AddedTasks, RuntimeStats, Timers, Workers};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use step::StepContext;
 
@@ -255,12 +255,12 @@ impl Machine for Work {
         match input {
             Input::Roster { height, roster } => self.on_roster(height, roster, &mut step),
             Input::Submit { order, drawn, beacon } => {
-                self.on_submit(order, (drawn, beacon), &mut step);
+                self.on_submit(order, drawn, beacon, &mut step);
             }
             Input::Seal { order } => self.on_seal(order, &mut step),
             Input::Hold { order, after } => self.on_hold(order, &after, &mut step),
             Input::Drawn { job, drawn, beacon, roster } => {
-                self.on_drawn(job, (drawn, beacon), roster, &mut step);
+                self.on_drawn(job, drawn, beacon, roster, &mut step);
             }
             Input::Connected(node) => self.on_connected(node, &mut step),
             Input::Disconnected(node) => self.on_disconnected(node, &step),
@@ -287,7 +287,9 @@ impl Machine for Work {
             }
             Input::Cancel { job } => self.on_cancel(job, &mut step),
             Input::AddTasks { job, addition, tasks, size_bytes, cover } => {
-                self.on_add_tasks(job, (addition, cover), (tasks, size_bytes), &mut step);
+                let added =
+                    AddedTasks { id: addition.id(&job), addition, tasks, size_bytes, cover };
+                self.on_add_tasks(job, added, &mut step);
             }
             Input::Close { job } => self.on_close(job, &mut step),
             Input::Pause { job } => self.on_pause(job, &mut step),

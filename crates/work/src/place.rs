@@ -89,7 +89,8 @@ impl Work {
     /// Skips a candidate for this task, and releases its replica.
     pub(crate) fn skip(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         candidate: CandidateIndex,
         reason: SkipReason,
         step: &mut StepContext<'_>,
@@ -159,21 +160,21 @@ impl Work {
             match self.readiness_of(record, &node) {
                 _ if live => {}
                 _ if self.barred.contains(&node) => {
-                    self.skip((job, task), candidate, SkipReason::Sanctioned, step);
+                    self.skip(job, task, candidate, SkipReason::Sanctioned, step);
                     continue;
                 }
                 _ if self.unmet_requirement(record, &node).is_some() => {
-                    self.skip((job, task), candidate, SkipReason::Unfit, step);
+                    self.skip(job, task, candidate, SkipReason::Unfit, step);
                     continue;
                 }
-                Readiness::Free => self.start((job, task), candidate, step),
-                Readiness::Wait => self.queue((job, task), candidate),
+                Readiness::Free => self.start(job, task, candidate, step),
+                Readiness::Wait => self.queue(job, task, candidate),
                 Readiness::Stalled => {
-                    self.skip((job, task), candidate, SkipReason::Busy, step);
+                    self.skip(job, task, candidate, SkipReason::Busy, step);
                     continue;
                 }
                 Readiness::Offline => {
-                    self.skip((job, task), candidate, SkipReason::Offline, step);
+                    self.skip(job, task, candidate, SkipReason::Offline, step);
                     continue;
                 }
             }
@@ -181,7 +182,7 @@ impl Work {
         }
     }
 
-    fn queue(&mut self, (job, task): (JobId, TaskIndex), candidate: CandidateIndex) {
+    fn queue(&mut self, job: JobId, task: TaskIndex, candidate: CandidateIndex) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let node = record.node(candidate);
         if let Some((attempts, _)) = record.attempts_mut(task)
@@ -195,7 +196,8 @@ impl Work {
     /// earlier answers still count.
     pub(crate) fn start(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         candidate: CandidateIndex,
         step: &mut StepContext<'_>,
     ) {
@@ -227,11 +229,11 @@ impl Work {
             self.timers.set(due, Timer::Lease(job, task, attempt));
         }
         if !revealed {
-            self.workers.add_replica(&node, (job, task), (resources, committed));
+            self.workers.add_replica(&node, (job, task), resources, committed);
             step.assign((node, job), (task, attempt));
         }
         if shown && !revealed {
-            self.set_reveal_deadline((job, task), attempt, step);
+            self.set_reveal_deadline(job, task, attempt, step);
             step.show((node, job), task);
         }
         step.event(job, JobEvent::Started { task, attempt, node });
@@ -240,7 +242,8 @@ impl Work {
     /// Sets the deadline for the reveal of a replica that received a commitment set.
     pub(crate) fn set_reveal_deadline(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         attempt: Attempt,
         step: &StepContext<'_>,
     ) {

@@ -20,8 +20,10 @@ impl Work {
     /// Records the run time of a replica that has committed.
     pub(crate) fn record_time(
         &mut self,
-        (job, task): (JobId, TaskIndex),
-        (node, candidate): (&PublicKey, CandidateIndex),
+        job: JobId,
+        task: TaskIndex,
+        node: &PublicKey,
+        candidate: CandidateIndex,
         now: Time,
     ) {
         let Some(record) = self.jobs.get_mut(&job) else { return };

@@ -111,7 +111,7 @@ impl Work {
         for ((to, job), tasks) in sets {
             for (id, tasks) in self.by_statement_id(job, tasks) {
                 if self.workers.is_up(&to) {
-                    let messages = self.set_messages(&to, (job, id), tasks);
+                    let messages = self.set_messages(&to, job, id, tasks);
                     let sent = messages.into_iter().map(|message| Effect::Send { to, message });
                     effects.extend(sent);
                 }
@@ -153,7 +153,8 @@ impl Work {
     fn set_messages(
         &self,
         to: &PublicKey,
-        (job, id): (JobId, JobId),
+        job: JobId,
+        id: JobId,
         tasks: BTreeSet<TaskIndex>,
     ) -> Vec<ToWorker> {
         let Some(record) = self.jobs.get(&job) else { return Vec::new() };

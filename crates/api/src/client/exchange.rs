@@ -72,7 +72,8 @@ pub(super) async fn exchange(stream: Stream, request: Request) -> Result<Respons
 pub(super) async fn upgrade(
     mut stream: Stream,
     path: &str,
-    (host, token): (&str, &str),
+    host: &str,
+    token: &str,
 ) -> Result<Result<Stream, Response>, ApiError> {
     let request = Zeroizing::new(format!(
         "GET {path} HTTP/1.1\r\nhost: {host}\r\nauthorization: Bearer {token}\r\n\

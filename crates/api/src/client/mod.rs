@@ -167,7 +167,7 @@ impl<C: Connect> NodeApi for Client<C> {
             crate::request::escaped(&service)
         );
         Box::pin(async move {
-            match exchange::upgrade(self.open().await?, &path, (&self.host, &self.token)).await? {
+            match exchange::upgrade(self.open().await?, &path, &self.host, &self.token).await? {
                 Ok(stream) => Ok(stream),
                 Err(response) => Err(error_of(response).await),
             }

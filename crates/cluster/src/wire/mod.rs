@@ -57,7 +57,9 @@ impl Wire {
         streams: Arc<dyn Streams>,
         me: PublicKey,
         cluster_identity: ClusterIdentity,
-        (log_status, life, since): (LogStatus, u64, Time),
+        log_status: LogStatus,
+        life: u64,
+        since: Time,
         election_timeout: Duration,
     ) -> Self {
         let cluster_identity = RwLock::new(cluster_identity);

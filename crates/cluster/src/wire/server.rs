@@ -115,13 +115,13 @@ impl<M: Replicated> Server<M> {
         let Ok(Ok(Some(hello))) = hello else { return };
         let hello = match self.decode_from::<Hello>(peer, &hello, HELLO_BYTES) {
             Some(Ok(hello)) => hello,
-            Some(Err(refused)) => return refuse(&refused, (reader, writer), time_limit).await,
+            Some(Err(refused)) => return refuse(&refused, reader, writer, time_limit).await,
             None => return,
         };
         if let Some(refused) = self.refusal(peer, &hello) {
             let reason = refused.reason();
             tracing::warn!(member = %peer.short(), reason, "refused a node");
-            return refuse(&refused, (reader, writer), time_limit).await;
+            return refuse(&refused, reader, writer, time_limit).await;
         }
         // A peer opens a stream for a request, so the first one must come soon. Later ones may take
         // any time.
@@ -131,7 +131,7 @@ impl<M: Replicated> Server<M> {
             let response = match request {
                 // The leader uses this stream for entries only from here on.
                 Ok(Request::Append(first)) if hello.cluster.is_some() => {
-                    return self.append(peer, first, (reader, writer)).await;
+                    return self.append(peer, first, reader, writer).await;
                 }
                 Ok(request) => self.respond(peer, &hello, request).await,
                 Err(refused) => refused,
@@ -286,7 +286,7 @@ impl<M: Replicated> Server<M> {
     }
 
     /// Appends entries as long as each request follows the last one.
-    async fn append(&self, peer: PublicKey, first: Append, (reader, mut writer): (Reader, Writer)) {
+    async fn append(&self, peer: PublicKey, first: Append, reader: Reader, mut writer: Writer) {
         let first = match self.check_append(peer, first).await {
             Ok(first) => first,
             Err(refused) => {
@@ -424,11 +424,7 @@ impl<M: Replicated> Server<M> {
 
 /// Sends the reason, then reads the little that the peer may have sent already: closing the stream
 /// earlier could lose the response.
-async fn refuse(
-    refused: &Response,
-    (mut reader, mut writer): (Reader, Writer),
-    time_limit: Duration,
-) {
+async fn refuse(refused: &Response, mut reader: Reader, mut writer: Writer, time_limit: Duration) {
     let refusing = async {
         write_frame(&mut writer, &encode(refused)).await?;
         read_frame(&mut reader, HELLO_BYTES).await

@@ -72,14 +72,14 @@ impl ValidatorStreams {
 pub(crate) fn open<E: Spawner + Clock>(
     context: &E,
     ports: ValidatorStreams,
-    (validators, epochs): (Set<Key>, &Epochs),
+    validators: Set<Key>,
+    epochs: &Epochs,
     first_vote: FirstVote,
     events: mpsc::Sender<Event>,
 ) -> (Channels<Links>, mpsc::Receiver<String>) {
     let (small, large) = message_limits(validators.len());
     let ValidatorStreams { streams, mut incoming } = ports;
-    let table =
-        Arc::new(PeerTable::new(streams, &validators, epochs.clone(), (small, large), events));
+    let table = Arc::new(PeerTable::new(streams, &validators, epochs.clone(), events));
     for peer in table.peers() {
         let (table, peer) = (table.clone(), peer.clone());
         context.child("dial").spawn(move |clock| dial::keep_connected(clock, table, peer));

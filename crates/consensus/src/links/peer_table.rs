@@ -1,7 +1,7 @@
 //! The other validators, and the state of the connection to each.
 
 use super::{channel_kind::ChannelKind, queue::Queue};
-use crate::{Event, convert, convert::Key, epochs::Epochs};
+use crate::{Event, convert, convert::Key, engine::message_limits, epochs::Epochs};
 use commonware_utils::{channel::ring, ordered::Set, sync::Mutex};
 use identity::PublicKey;
 use protocol::port::{Offence, Streams};
@@ -57,10 +57,10 @@ impl PeerTable {
         streams: Arc<dyn Streams>,
         validators: &Set<Key>,
         epochs: Epochs,
-        (small, large): (usize, usize),
         events: mpsc::Sender<Event>,
     ) -> Self {
         let me = streams.me();
+        let (small, large) = message_limits(validators.len());
         let peer = |key: &Key| {
             let peer = Peer {
                 key: key.clone(),

@@ -146,7 +146,8 @@ fn archive_config() -> prunable::Config<EightCap, ()> {
 async fn import(
     context: &Sim,
     store: BlockStore<Sim>,
-    (blocks, bytes): (u64, u64),
+    blocks: u64,
+    bytes: u64,
     ledger: u64,
 ) -> BlockStore<Sim> {
     let limits = ImportLimits { blocks, bytes, ledger };
@@ -172,7 +173,7 @@ fn an_interrupted_import_of_an_old_archive_is_completed() {
         write_old_archive(&context, &blocks).await;
         // A crash during the copy.
         drop(put(open(&context).await, &blocks[100..130]).await);
-        let store = import(&context, open(&context).await, (100, u64::MAX), 200).await;
+        let store = import(&context, open(&context).await, 100, u64::MAX, 200).await;
         let expected: Vec<u64> = (101..=200).collect();
         assert_eq!(heights(&store, &blocks).await, expected);
         assert!(context.scan("blocks-keys").await.is_err(), "the old archive is deleted");
@@ -182,7 +183,7 @@ fn an_interrupted_import_of_an_old_archive_is_completed() {
         write_old_archive(&context, &blocks).await;
         context.open("blocks-values-copied", b"all").await.unwrap();
         context.remove("blocks-keys", None).await.unwrap();
-        let store = import(&context, open(&context).await, (100, u64::MAX), 200).await;
+        let store = import(&context, open(&context).await, 100, u64::MAX, 200).await;
         assert_eq!(heights(&store, &blocks).await, expected);
         for partition in ["blocks-values", "blocks-metadata", "blocks-values-copied"] {
             assert!(context.scan(partition).await.is_err(), "{partition}");
@@ -195,12 +196,12 @@ fn an_import_takes_no_more_blocks_than_the_limits() {
     deterministic::Runner::default().start(|context| async move {
         let blocks = chain(200, 1 << 10);
         write_old_archive(&context, &blocks).await;
-        let store = import(&context, open(&context).await, (10_000, 100 << 10), 200).await;
+        let store = import(&context, open(&context).await, 10_000, 100 << 10, 200).await;
         let kept = heights(&store, &blocks).await.len();
         assert!((65..100).contains(&kept), "{kept}");
         drop(store);
         write_old_archive(&context, &blocks).await;
-        let store = import(&context, open_as(&context, "other").await, (1, 1), 200).await;
+        let store = import(&context, open_as(&context, "other").await, 1, 1, 200).await;
         assert_eq!(
             heights(&store, &blocks).await.len(),
             64,
@@ -219,7 +220,7 @@ fn an_unreadable_old_block_does_not_stop_the_import_of_later_ones() {
         values.write_at(20 << 10, vec![0; 8], WriteOptions::default()).await.unwrap();
         values.sync().await.unwrap();
         drop(values);
-        let store = import(&context, open(&context).await, (10_000, u64::MAX), 200).await;
+        let store = import(&context, open(&context).await, 10_000, u64::MAX, 200).await;
         let kept = heights(&store, &blocks).await;
         assert!((170..200).contains(&kept.len()) && kept.ends_with(&[199, 200]), "{kept:?}");
     });
@@ -230,12 +231,12 @@ fn an_import_takes_every_block_that_the_ledger_lacks() {
     deterministic::Runner::default().start(|context| async move {
         let blocks = chain(200, 0);
         write_old_archive(&context, &blocks).await;
-        let store = import(&context, open(&context).await, (1, 1), 90).await;
+        let store = import(&context, open(&context).await, 1, 1, 90).await;
         let expected: Vec<u64> = (90 - 63..=200).collect();
         assert_eq!(heights(&store, &blocks).await, expected);
         drop(store);
         write_old_archive(&context, &blocks).await;
-        let store = import(&context, open_as(&context, "lost").await, (1, 1), 0).await;
+        let store = import(&context, open_as(&context, "lost").await, 1, 1, 0).await;
         assert_eq!(heights(&store, &blocks).await.len(), 200, "the ledger is lost");
     });
 }

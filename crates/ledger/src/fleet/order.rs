@@ -23,8 +23,10 @@ const FOLLOW_UPS: usize = 64;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
-    (job, order): (&JobId, &Signed<Job>),
+    height: Height,
+    time: Time,
+    job: &JobId,
+    order: &Signed<Job>,
     command: &Command,
 ) -> Result<(), Refusal> {
     if ledger.fleet.command(job).is_some() {
@@ -40,7 +42,7 @@ pub(crate) fn apply(
         check_follow_up(ledger, original, order, command)?;
         kept_until = kept_until.max(original.kept_until);
         let original = original.job;
-        join_family(ledger, (&original, job), command, kept_until);
+        join_family(ledger, &original, job, command, kept_until);
     }
     let mut devices = Trie::default();
     for (device, wave) in command.devices_by_wave() {
@@ -159,7 +161,8 @@ fn check_follow_up(
 /// records. A rollback ends the command and its reruns.
 fn join_family(
     ledger: &mut Ledger,
-    (original, follow_up): (&JobId, &JobId),
+    original: &JobId,
+    follow_up: &JobId,
     command: &Command,
     kept_until: Time,
 ) {
@@ -214,7 +217,7 @@ mod tests {
             command: Some(command.clone().into()),
         };
         let (id, order) = (job.id(), Signed::new(job, ledger.network(), &key_of(n)));
-        apply(ledger, (Height(1), Time(1)), (&id, &order), &command).map(|()| id)
+        apply(ledger, Height(1), Time(1), &id, &order, &command).map(|()| id)
     }
 
     #[test]

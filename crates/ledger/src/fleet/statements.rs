@@ -15,17 +15,22 @@ use protocol::{
 };
 use std::sync::Arc;
 
-pub(crate) fn apply(ledger: &mut Ledger, at: (Height, Time), tx: &FleetTx) -> Result<(), Refusal> {
+pub(crate) fn apply(
+    ledger: &mut Ledger,
+    height: Height,
+    time: Time,
+    tx: &FleetTx,
+) -> Result<(), Refusal> {
     if ledger.rules() < FLEET_RULES {
         return Err(Refusal::OlderRules(FLEET_RULES));
     }
     match tx {
-        FleetTx::Start(signed) => start(ledger, at, signed),
-        FleetTx::Record(signed) => record(ledger, at, signed),
-        FleetTx::Control(signed) => control(ledger, at, signed),
+        FleetTx::Start(signed) => start(ledger, height, time, signed),
+        FleetTx::Record(signed) => record(ledger, height, time, signed),
+        FleetTx::Control(signed) => control(ledger, height, time, signed),
         FleetTx::Labels(signed) => ledger.set_labels(signed),
-        FleetTx::Edge(signed) => ledger.set_edge(signed, at.1),
-        FleetTx::Revoke(signed) => ledger.revoke(signed, at.1),
+        FleetTx::Edge(signed) => ledger.set_edge(signed, time),
+        FleetTx::Revoke(signed) => ledger.revoke(signed, time),
     }
 }
 
@@ -46,7 +51,8 @@ fn unrecorded<'a>(
 
 fn start(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
+    height: Height,
+    time: Time,
     signed: &Signed<Start>,
 ) -> Result<(), Refusal> {
     let (Start { job, attempt, nonce }, device) = (signed.payload, signed.by);
@@ -67,7 +73,8 @@ fn start(
 
 fn record(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
+    height: Height,
+    time: Time,
     signed: &Signed<DeviceRecord>,
 ) -> Result<(), Refusal> {
     let (DeviceRecord { job, end, .. }, device) = (&signed.payload, signed.by);
@@ -97,7 +104,8 @@ fn pause_on_failures(record: &mut LedgerCommand) {
 
 fn control(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
+    height: Height,
+    time: Time,
     signed: &Signed<Control>,
 ) -> Result<(), Refusal> {
     let Control { job, after, action } = signed.payload;

@@ -1,17 +1,18 @@
 //! A node accuses another node of contradicting itself.
 
 use super::order;
-use crate::{CheckedTx, Effect, Ledger, Refusal};
+use crate::{Effect, Ledger, Refusal, tx_stamp::TxStamp};
 use identity::{Digest, Signed, canonical};
-use protocol::{Accusation, Cause, Height, Right, Time};
+use protocol::{Accusation, Cause, Right};
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
-    (accusation, proven): (&Signed<Accusation>, Option<&Cause>),
-    checked: &CheckedTx,
+    at: TxStamp,
+    accusation: &Signed<Accusation>,
+    proven: Option<&Cause>,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
+    let TxStamp { height, time, .. } = at;
     let author = ledger.owner_of(&accusation.by)?;
     let Accusation { against, issued, .. } = &accusation.payload;
     if let Some(sanction) = ledger.standing.active(&author, Right::Dispute) {
@@ -27,7 +28,6 @@ pub(crate) fn apply(
         let of_validators = matches!(cause, Cause::Votes { .. } | Cause::Verdicts { .. });
         !of_validators || ledger.was_validator(against)
     };
-    let at = (checked.digest(), height, time);
     match proven.filter(only_validators) {
         Some(cause)
             if ledger.standing.has_finding(against, cause)
@@ -49,7 +49,7 @@ pub(crate) fn apply(
                 return Err(Refusal::NothingNew);
             }
             effects.push(Effect::Unfounded { by: accusation.by, against: *against, height });
-            ledger.record_failure((author, accusation.by), at, effects);
+            ledger.record_failure(author, accusation.by, at, effects);
             Ok(())
         }
     }

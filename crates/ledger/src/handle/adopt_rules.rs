@@ -6,7 +6,8 @@ use protocol::{ADOPTION_BLOCKS, Distinct, Height, RULES, RulesAdoption, RulesVot
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
+    height: Height,
+    time: Time,
     adoption: &RulesAdoption,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {

@@ -1,25 +1,27 @@
 //! Agreements on tasks: the checks that need the state.
 
 use super::order;
-use crate::{CheckedTx, DisputeStatus, Effect, Ledger, Refusal, audits::RecentTask};
+use crate::{DisputeStatus, Effect, Ledger, Refusal, audits::RecentTask, tx_stamp::TxStamp};
 use identity::{PublicKey, Signed, canonical};
 use protocol::{
-    Agreements, Height, Job, JobId, Roster, Settled, Time, draw,
+    Agreements, Height, Job, JobId, Roster, Settled, draw,
     draw::{Candidate, SkipReason},
 };
 use std::sync::Arc;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
-    (id, agreements, settled): (&JobId, &Agreements, &[Settled]),
-    checked: &CheckedTx,
+    at: TxStamp,
+    id: &JobId,
+    agreements: &Agreements,
+    settled: &[Settled],
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
+    let TxStamp { tx, height, time } = at;
     let job = &agreements.order.payload;
     order::check(ledger, &agreements.order, time)?;
     let drawn = agreements.drawn;
-    order::check_drawn(ledger, (id, job), drawn, height)?;
+    order::check_drawn(ledger, id, job, drawn, height)?;
     let unknown = Refusal::Drawn(drawn);
     let beacon = ledger.beacon_at(drawn).ok_or(unknown.clone())?;
     let roster = ledger.roster_at(drawn).ok_or(unknown)?.clone();
@@ -44,7 +46,7 @@ pub(crate) fn apply(
         check_draw(ledger, drawn, task, &candidates)?;
     }
     let tasks = settled.iter().map(|task| task.task);
-    ledger.jobs.settle(id, (job.tasks, job.expires), tasks);
+    ledger.jobs.settle(id, job.tasks, job.expires, tasks);
     let recent = Arc::make_mut(&mut ledger.audits.recent);
     for task in settled {
         ledger.settled.push(&canonical::encode(&(id, task.task, task.outcome)));
@@ -56,7 +58,7 @@ pub(crate) fn apply(
             task: task.task,
             outcome: task.outcome,
             executors: task.executors.clone(),
-            tx: checked.digest(),
+            tx,
             standing: job.kind.accepts_tasks().then_some(*id),
         });
     }
@@ -64,7 +66,7 @@ pub(crate) fn apply(
         job: *id,
         home: job.home,
         tasks: settled.iter().map(|task| task.task).collect(),
-        tx: checked.digest(),
+        tx,
         height,
     });
     Ok(())

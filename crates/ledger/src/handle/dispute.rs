@@ -1,33 +1,32 @@
 //! Disputes: replicas have different outcomes, so the validators run the task again.
 
 use super::order;
-use crate::{CheckedTx, DisputeRecord, DisputeStatus, Effect, Ledger, Refusal};
-use identity::{Digest, PublicKey, Signed};
+use crate::{DisputeRecord, DisputeStatus, Effect, Ledger, Refusal, tx_stamp::TxStamp};
+use identity::{PublicKey, Signed};
 use protocol::{Cause, Claimed, Dispute, Height, OutcomeDigest, Right, Time};
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
-    (dispute, claimed): (&Signed<Dispute>, &Claimed),
-    checked: &CheckedTx,
+    at: TxStamp,
+    dispute: &Signed<Dispute>,
+    claimed: &Claimed,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let filer = ledger.owner_of(&dispute.by)?;
     if let Some(sanction) = ledger.standing.active(&filer, Right::Dispute) {
         return Err(Refusal::Barred { owner: filer, until: sanction.until });
     }
-    check(ledger, height, time, &dispute.payload, claimed)?;
+    check(ledger, at.height, at.time, &dispute.payload, claimed)?;
     let (job, task) = (dispute.payload.statement_id(), dispute.payload.task);
-    let tx = (checked.digest(), height);
     let Some(record) = ledger.disputes.get(&job, task) else {
-        return open(ledger, time, (filer, dispute), claimed, tx, effects);
+        return open(ledger, at, filer, dispute, claimed, effects);
     };
     let fresh = new_claims(record, claimed);
     match record.status {
         DisputeStatus::Undecided { .. } => Err(Refusal::Undecided { job, task }),
         DisputeStatus::Open if fresh.is_empty() => Err(Refusal::NothingNew),
         DisputeStatus::Open => {
-            add(ledger, &dispute.payload, fresh, tx);
+            add(ledger, &dispute.payload, fresh, at);
             Ok(())
         }
         DisputeStatus::Decided { outcome, .. } => {
@@ -36,11 +35,9 @@ pub(crate) fn apply(
                 return Err(Refusal::NothingNew);
             }
             let nodes: Vec<_> = refuted.iter().map(|(node, _)| *node).collect();
-            add(ledger, &dispute.payload, refuted, tx);
+            add(ledger, &dispute.payload, refuted, at);
             let cause = Cause::Refuted { job, task };
-            nodes
-                .iter()
-                .for_each(|n| ledger.record_finding(*n, &cause, (tx.0, height, time), effects));
+            nodes.iter().for_each(|n| ledger.record_finding(*n, &cause, at, effects));
             Ok(())
         }
     }
@@ -56,7 +53,7 @@ fn check(
 ) -> Result<(), Refusal> {
     let job = &dispute.order.payload;
     order::check(ledger, &dispute.order, time)?;
-    order::check_drawn(ledger, (&job.id(), job), dispute.drawn, height)?;
+    order::check_drawn(ledger, &job.id(), job, dispute.drawn, height)?;
     order::check_additions(ledger, job, dispute.addition.as_slice())?;
     if !job.kind.is_compared() {
         return Err(Refusal::NotCompared(job.id()));
@@ -88,10 +85,10 @@ fn verdict_time_ms(ledger: &Ledger) -> u64 {
 
 fn open(
     ledger: &mut Ledger,
-    time: Time,
-    (filer, filed): (PublicKey, &Signed<Dispute>),
+    TxStamp { tx, height, time }: TxStamp,
+    filer: PublicKey,
+    filed: &Signed<Dispute>,
     claimed: &Claimed,
-    tx: (Digest, Height),
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let most = ledger.params.open_disputes;
@@ -99,7 +96,7 @@ fn open(
         return Err(Refusal::TooManyDisputes { owner: filer, most });
     }
     let Dispute { order, task, .. } = &filed.payload;
-    let (order, task, height) = (&order.payload, *task, tx.1);
+    let (order, task) = (&order.payload, *task);
     let (id, job, home) = (order.id(), filed.payload.statement_id(), order.home);
     let mut record = DisputeRecord {
         job,
@@ -113,7 +110,7 @@ fn open(
         claims: Vec::new(),
         rulings: Vec::new(),
         status: DisputeStatus::Open,
-        txs: vec![tx],
+        txs: vec![(tx, height)],
         after_final: ledger.is_final(&id, task),
         standing: filed.payload.addition.is_some().then_some(id),
     };
@@ -139,10 +136,10 @@ fn add(
     ledger: &mut Ledger,
     dispute: &Dispute,
     claims: Vec<(PublicKey, OutcomeDigest)>,
-    tx: (Digest, Height),
+    at: TxStamp,
 ) {
     if let Some(record) = ledger.disputes.get_mut(&dispute.statement_id(), dispute.task) {
         record.claims.extend(claims);
-        record.txs.push(tx);
+        record.txs.push((at.tx, at.height));
     }
 }

@@ -11,7 +11,8 @@ const ELECTION_RULES: u32 = 4;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
+    height: Height,
+    time: Time,
     vote: &Signed<ValidatorsVote>,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {

@@ -13,7 +13,7 @@ pub(crate) mod order;
 mod remove;
 pub(crate) mod verdict;
 
-use crate::{CheckedTx, Effect, Ledger, Refusal, checked::CheckResult, fleet};
+use crate::{CheckedTx, Effect, Ledger, Refusal, checked::CheckResult, fleet, tx_stamp::TxStamp};
 use protocol::{Height, Time, Tx};
 
 /// Applies one transaction of the block at `height`. If it is refused, the state is unchanged.
@@ -24,31 +24,31 @@ pub(crate) fn tx(
     checked: &CheckedTx,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
-    let at = (height, time);
+    let at = TxStamp { tx: checked.digest(), height, time };
     match (checked.tx(), checked.result()) {
         (Tx::Admit(admission), _) => admit::apply(ledger, height, time, admission, effects),
         (Tx::Second(endorsement), _) => endorse::apply(ledger, height, endorsement, effects),
-        (Tx::Remove(removal), _) => remove::apply(ledger, at, removal, effects),
+        (Tx::Remove(removal), _) => remove::apply(ledger, height, time, removal, effects),
         (Tx::Order(order), CheckResult::Ordered(id)) => match &order.payload.command {
-            Some(command) => fleet::apply_order(ledger, at, (id, order), command),
-            None => order::apply(ledger, at, (id, order), effects),
+            Some(command) => fleet::apply_order(ledger, height, time, id, order, command),
+            None => order::apply(ledger, height, time, id, order, effects),
         },
-        (Tx::Fleet(tx), _) => fleet::apply(ledger, at, tx),
-        (Tx::Attest(signed), _) => ledger.attest(at, signed, checked),
+        (Tx::Fleet(tx), _) => fleet::apply(ledger, height, time, tx),
+        (Tx::Attest(signed), _) => ledger.attest(height, time, signed, checked),
         (Tx::Key(change), _) => change_key::apply(ledger, time, change),
         (Tx::Recover(_), _) => Err(Refusal::RecoveryInOrdinaryBlock),
         (Tx::Audit(audit), _) => audit::apply(ledger, audit, effects),
-        (Tx::Rules(adoption), _) => adopt_rules::apply(ledger, at, adoption, effects),
-        (Tx::Validators(vote), _) => elect::apply(ledger, at, vote, effects),
-        (Tx::Verdict(verdicts), _) => verdict::apply(ledger, at, verdicts, checked, effects),
+        (Tx::Rules(adoption), _) => adopt_rules::apply(ledger, height, time, adoption, effects),
+        (Tx::Validators(vote), _) => elect::apply(ledger, height, time, vote, effects),
+        (Tx::Verdict(verdicts), _) => verdict::apply(ledger, at, verdicts, effects),
         (Tx::Agree(agreements), CheckResult::Settled(id, settled)) => {
-            agree::apply(ledger, at, (id, agreements, settled), checked, effects)
+            agree::apply(ledger, at, id, agreements, settled, effects)
         }
         (Tx::Dispute(dispute), CheckResult::Claimed(claimed)) => {
-            dispute::apply(ledger, at, (dispute, claimed), checked, effects)
+            dispute::apply(ledger, at, dispute, claimed, effects)
         }
         (Tx::Accuse(accusation), CheckResult::Proven(proven)) => {
-            accuse::apply(ledger, at, (accusation, proven.as_ref()), checked, effects)
+            accuse::apply(ledger, at, accusation, proven.as_ref(), effects)
         }
         (Tx::Order(_) | Tx::Agree(_) | Tx::Dispute(_) | Tx::Accuse(_), _) => {
             Err(Refusal::Unchecked)

@@ -7,8 +7,10 @@ use protocol::{Addition, Height, Job, JobId, Time};
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
-    (id, order): (&JobId, &Signed<Job>),
+    height: Height,
+    time: Time,
+    id: &JobId,
+    order: &Signed<Job>,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let job = &order.payload;
@@ -83,7 +85,8 @@ pub(crate) fn check_issued(ledger: &Ledger, issued: Time, time: Time) -> Result<
 /// order for a sealed job.
 pub(crate) fn check_drawn(
     ledger: &Ledger,
-    (id, job): (&JobId, &Job),
+    id: &JobId,
+    job: &Job,
     drawn: Height,
     height: Height,
 ) -> Result<(), Refusal> {

@@ -9,7 +9,8 @@ const REMOVAL_RULES: u32 = 4;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
+    height: Height,
+    time: Time,
     removal: &Signed<Removal>,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {

@@ -1,14 +1,13 @@
 //! The rulings of a validator about disputed tasks.
 
-use crate::{CheckedTx, DisputeStatus, Effect, Ledger, Refusal};
-use identity::{Digest, Signed};
+use crate::{DisputeStatus, Effect, Ledger, Refusal, tx_stamp::TxStamp};
+use identity::Signed;
 use protocol::{Cause, Height, JobId, OutcomeDigest, TaskIndex, Time, Verdicts};
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
-    (height, time): (Height, Time),
+    at: TxStamp,
     verdicts: &Signed<Verdicts>,
-    checked: &CheckedTx,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let by = verdicts.by;
@@ -33,12 +32,10 @@ pub(crate) fn apply(
             record.rulings.push((by, ruling.outcome));
             match record.count(ledger.validators.len()) {
                 Ok(Some(outcome)) => {
-                    decide(ledger, (job, task), outcome, (checked.digest(), height, time), effects);
+                    decide(ledger, job, task, outcome, at, effects);
                 }
                 Ok(None) => {}
-                Err(_) => {
-                    ledger.end_undecided((job, task), (checked.digest(), height, time), effects)
-                }
+                Err(_) => ledger.end_undecided(job, task, at, effects),
             }
         }
     }
@@ -48,7 +45,8 @@ pub(crate) fn apply(
 /// Drops the rulings of nodes that no longer are validators, and counts the others again.
 pub(crate) fn forget_former_validators(
     ledger: &mut Ledger,
-    (last, time): (Height, Time),
+    last: Height,
+    time: Time,
     effects: &mut Vec<Effect>,
 ) {
     // What is decided here, the new validators decide.
@@ -60,11 +58,11 @@ pub(crate) fn forget_former_validators(
         let Some(record) = ledger.disputes.get_mut(&job, task) else { continue };
         record.rulings.retain(|(validator, _)| validators.binary_search(validator).is_ok());
         let (filed, _) = record.txs.first().copied().unwrap_or_default();
-        let at = (filed, height, time);
+        let at = TxStamp { tx: filed, height, time };
         match record.count(validators.len()) {
-            Ok(Some(outcome)) => decide(ledger, (job, task), outcome, at, effects),
+            Ok(Some(outcome)) => decide(ledger, job, task, outcome, at, effects),
             Ok(None) => {}
-            Err(_) => ledger.end_undecided((job, task), at, effects),
+            Err(_) => ledger.end_undecided(job, task, at, effects),
         }
     }
 }
@@ -73,18 +71,20 @@ pub(crate) fn forget_former_validators(
 /// another one.
 fn decide(
     ledger: &mut Ledger,
-    (job, task): (JobId, TaskIndex),
+    job: JobId,
+    task: TaskIndex,
     outcome: OutcomeDigest,
-    (tx, height, time): (Digest, Height, Time),
+    at: TxStamp,
     effects: &mut Vec<Effect>,
 ) {
     let Some(record) = ledger.disputes.get_mut(&job, task) else { return };
+    let height = at.height;
     record.status = DisputeStatus::Decided { outcome, height };
     let (home, filer, refuted) = (record.home, record.filer, record.refuted_nodes(outcome));
     ledger.standing.reset_failures(&filer);
     let cause = Cause::Refuted { job, task };
     for node in &refuted {
-        ledger.record_finding(*node, &cause, (tx, height, time), effects);
+        ledger.record_finding(*node, &cause, at, effects);
     }
     let outcome = Some(outcome);
     effects.push(Effect::Ruled { job, task, home, outcome, refuted, height });

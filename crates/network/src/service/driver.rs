@@ -96,9 +96,15 @@ impl Driver {
         let config = &shared.config;
         let me = keypair.public().to_peer_id();
         let (relays, relay_client) = relay::client::new(me);
-        let relaying = (relay_client, &shared.members);
         let acceptors = shared.acceptors.clone();
-        let behaviour = Behaviour::new(config, &shared.names, keypair, acceptors, relaying)?;
+        let behaviour = Behaviour::new(
+            config,
+            &shared.names,
+            keypair,
+            acceptors,
+            relay_client,
+            &shared.members,
+        )?;
         let transport = with_relays(transport(config, keypair)?, relays, config, keypair)?;
         let settings = swarm::Config::with_tokio_executor()
             .with_max_negotiating_inbound_streams(config.max_streams_per_peer as usize);

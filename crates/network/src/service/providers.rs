@@ -98,8 +98,8 @@ impl Driver {
     /// it cannot be asked itself.
     fn keep_record(&mut self, record: ProviderRecord) {
         let Some(kad) = self.swarm.behaviour_mut().providers.as_mut() else { return };
-        let bounds = (self.shared.config.providers.max_records, Instant::now());
-        if let Err(error) = self.foreign_keys.store(kad.store_mut(), record, bounds) {
+        let (limit, now) = (self.shared.config.providers.max_records, Instant::now());
+        if let Err(error) = self.foreign_keys.store(kad.store_mut(), record, limit, now) {
             tracing::debug!(%error, "no room for the provider record of another node");
         }
     }

@@ -344,7 +344,8 @@ impl Finality {
     pub(crate) fn queue(
         &self,
         header: &Header,
-        (network, validators): (NetworkId, &[PublicKey]),
+        network: NetworkId,
+        validators: &[PublicKey],
         batch: &mut Batch,
     ) -> Result<(), Error> {
         self.check_chain(header, network, validators)?;

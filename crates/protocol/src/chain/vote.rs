@@ -161,7 +161,7 @@ mod tests {
 
     const NETWORK: NetworkId = NetworkId(Digest([3; 32]));
 
-    fn signed(seed: u8, (epoch, view): (u64, u64), kind: VoteKind) -> Vote {
+    fn signed(seed: u8, epoch: u64, view: u64, kind: VoteKind) -> Vote {
         let key = SecretKey::from_seed([seed; 32]);
         let (by, signature) = (key.public(), Signature([0; 64]));
         let mut vote = Vote { epoch, view, kind, by, signature };
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn signed_bytes_are_those_of_the_engine() {
-        let nullify = signed(1, (0, 300), VoteKind::Nullify).signing_bytes(NETWORK);
+        let nullify = signed(1, 0, 300, VoteKind::Nullify).signing_bytes(NETWORK);
         let mut expected = vec![57];
         expected.extend(b"polity consensus ");
         expected.extend([3; 32]);
@@ -197,7 +197,7 @@ mod tests {
         expected.extend([0, 0xac, 0x02]);
         assert_eq!(nullify, expected);
 
-        let notarize = signed(1, (0, 300), kinds()[0]).signing_bytes(NETWORK);
+        let notarize = signed(1, 0, 300, kinds()[0]).signing_bytes(NETWORK);
         let mut expected = vec![58];
         expected.extend(b"polity consensus ");
         expected.extend([3; 32]);
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_vote_to_finalize_signs_the_bytes_of_a_certificate() {
-        let vote = signed(1, (7, 300), VoteKind::Finalize(proposal(9)));
+        let vote = signed(1, 7, 300, VoteKind::Finalize(proposal(9)));
         let certificate = Certificate {
             epoch: 7,
             view: 300,
@@ -226,7 +226,7 @@ mod tests {
         let kinds = kinds();
         for (i, first) in kinds.iter().enumerate() {
             for (j, second) in kinds.iter().enumerate() {
-                let pair = pair(&signed(1, (0, 300), *first), &signed(1, (0, 300), *second));
+                let pair = pair(&signed(1, 0, 300, *first), &signed(1, 0, 300, *second));
                 let expected = matches!((i.min(j), i.max(j)), (0, 1) | (2, 3) | (2, 4) | (3, 4));
                 assert_eq!(pair.check(NETWORK).is_ok(), expected, "{first:?} {second:?}");
                 if expected {
@@ -239,31 +239,30 @@ mod tests {
     #[test]
     fn one_payload_on_two_parents_is_a_contradiction() {
         let other = Proposal { parent_view: 298, ..proposal(1) };
-        let first = signed(1, (0, 300), VoteKind::Notarize(proposal(1)));
-        let second = signed(1, (0, 300), VoteKind::Notarize(other));
+        let first = signed(1, 0, 300, VoteKind::Notarize(proposal(1)));
+        let second = signed(1, 0, 300, VoteKind::Notarize(other));
         assert!(pair(&first, &second).check(NETWORK).is_ok());
     }
 
     #[test]
     fn votes_of_two_keys_views_epochs_or_networks_are_no_evidence() {
         let [one, two, ..] = kinds();
-        let first = signed(1, (0, 300), one);
-        assert!(pair(&first, &signed(1, (0, 300), two)).check(NETWORK).is_ok());
-        for second in [signed(2, (0, 300), two), signed(1, (0, 301), two), signed(1, (1, 300), two)]
-        {
+        let first = signed(1, 0, 300, one);
+        assert!(pair(&first, &signed(1, 0, 300, two)).check(NETWORK).is_ok());
+        for second in [signed(2, 0, 300, two), signed(1, 0, 301, two), signed(1, 1, 300, two)] {
             assert!(pair(&first, &second).check(NETWORK).is_err(), "{second:?}");
         }
         let elsewhere = NetworkId(Digest([4; 32]));
-        assert!(pair(&first, &signed(1, (0, 300), two)).check(elsewhere).is_err());
+        assert!(pair(&first, &signed(1, 0, 300, two)).check(elsewhere).is_err());
     }
 
     #[test]
     fn a_vote_with_the_signature_of_another_key_or_vote_is_refused() {
-        let mut named = signed(1, (0, 300), kinds()[1]);
+        let mut named = signed(1, 0, 300, kinds()[1]);
         named.by = SecretKey::from_seed([2; 32]).public();
-        let first = signed(2, (0, 300), kinds()[0]);
+        let first = signed(2, 0, 300, kinds()[0]);
         assert!(pair(&first, &named).check(NETWORK).is_err());
-        let mut other = signed(2, (0, 300), kinds()[0]);
+        let mut other = signed(2, 0, 300, kinds()[0]);
         other.kind = kinds()[1];
         assert!(pair(&first, &other).check(NETWORK).is_err(), "a signature of another vote");
     }
@@ -271,7 +270,7 @@ mod tests {
     #[test]
     fn every_flipped_bit_of_evidence_is_refused() {
         let key = SecretKey::from_seed([1; 32]).public();
-        let good = pair(&signed(1, (0, 300), kinds()[2]), &signed(1, (0, 300), kinds()[3]));
+        let good = pair(&signed(1, 0, 300, kinds()[2]), &signed(1, 0, 300, kinds()[3]));
         let bytes = canonical::encode(&good);
         let read = |bytes: &[u8]| canonical::decode::<VotePair>(bytes, bytes.len());
         assert_eq!(read(&bytes).map(|p| p.check(NETWORK)), Ok(Ok(key)));
@@ -285,7 +284,7 @@ mod tests {
 
     #[test]
     fn a_vote_to_nullify_cannot_contain_a_proposal() {
-        let bytes = canonical::encode(&signed(1, (0, 300), VoteKind::Nullify));
+        let bytes = canonical::encode(&signed(1, 0, 300, VoteKind::Nullify));
         assert!(canonical::decode::<Vote>(&bytes, bytes.len()).is_ok());
         let text = "\"nullify\"";
         assert_eq!(serde_json::to_string(&VoteKind::Nullify).expect("it holds"), text);

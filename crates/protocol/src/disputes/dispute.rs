@@ -270,7 +270,8 @@ pub(crate) fn verdicts_of<'a>(
     verdicts: impl IntoIterator<Item = &'a Signed<Verdicts>>,
     ids: &StatementIds,
     network: NetworkId,
-    (validators, epoch_of): (&ProvenValidators, &dyn Fn(TaskIndex) -> u64),
+    validators: &ProvenValidators,
+    epoch_of: &dyn Fn(TaskIndex) -> u64,
 ) -> Result<BTreeMap<TaskIndex, OutcomeDigest>, Error> {
     let mut found: BTreeMap<(TaskIndex, OutcomeDigest), BTreeSet<PublicKey>> = BTreeMap::new();
     for verdict in verdicts {

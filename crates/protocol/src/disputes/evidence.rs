@@ -243,7 +243,7 @@ impl Decided {
         }
         let id = first.statement_id();
         let ids = StatementIds::new(job, &job.id(), &addition).ok_or(EvidenceError::Table)?;
-        let found = verdicts_of(&self.verdicts, &ids, network, (validators, &|_| self.epoch))?;
+        let found = verdicts_of(&self.verdicts, &ids, network, validators, &|_| self.epoch)?;
         Ok((id, task, *found.get(&task).ok_or(EvidenceError::NoVerdict)?))
     }
 

@@ -63,7 +63,7 @@ pub fn candidates(
     task: TaskIndex,
     roster: &Roster,
 ) -> Vec<Candidate> {
-    ranked("polity draw", beacon, (job, task), roster).collect()
+    ranked("polity draw", beacon, job, task, roster).collect()
 }
 
 /// The first candidates of a task, until all `named` nodes are among them. They are enough to check
@@ -75,7 +75,7 @@ pub fn first_candidates(
     named: impl Iterator<Item = PublicKey>,
 ) -> Vec<Candidate> {
     let mut missing: BTreeSet<_> = named.collect();
-    let mut ranked = ranked("polity draw", beacon, (job, task), roster);
+    let mut ranked = ranked("polity draw", beacon, job, task, roster);
     let mut first = Vec::new();
     while !missing.is_empty()
         && let Some(candidate) = ranked.next()
@@ -91,7 +91,8 @@ pub fn first_candidates(
 fn ranked(
     domain: &str,
     beacon: &Digest,
-    (job, task): (&JobId, TaskIndex),
+    job: &JobId,
+    task: TaskIndex,
     roster: &Roster,
 ) -> impl Iterator<Item = Candidate> {
     // All ranks begin with the same parts, which are hashed once.
@@ -135,7 +136,7 @@ pub fn auditors(
     count: usize,
 ) -> Vec<PublicKey> {
     let theirs: Vec<_> = executors.iter().filter_map(|node| roster.party_of_node(node)).collect();
-    let others = ranked("polity auditors", beacon, (job, task), roster)
+    let others = ranked("polity auditors", beacon, job, task, roster)
         .filter(|candidate| !theirs.contains(&candidate.party));
     let mut chosen: Vec<Candidate> = Vec::new();
     for candidate in others {

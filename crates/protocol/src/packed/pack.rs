@@ -27,7 +27,7 @@ impl Packed {
         let outcomes = body
             .outcomes
             .iter()
-            .map(|outcome| pack_outcome(outcome, (&ids, body, &tables), &mut cids));
+            .map(|outcome| pack_outcome(outcome, &ids, body, &tables, &mut cids));
         let outcomes = outcomes.collect();
         let mut commits = BatchIndex::default();
         let mut reveals = BatchIndex::default();
@@ -198,7 +198,9 @@ fn pack_task(task: &TaskSpec, cids: &mut CidTable) -> PackedTask {
 
 fn pack_outcome(
     outcome: &Outcome,
-    (ids, body, tables): (&JobIds, &Body, &JobTables<'_>),
+    ids: &JobIds,
+    body: &Body,
+    tables: &JobTables<'_>,
     cids: &mut CidTable,
 ) -> PackedOutcome {
     let order = &body.order.payload;

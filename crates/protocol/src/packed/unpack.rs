@@ -53,7 +53,7 @@ impl Packed {
         let ids = JobIds::new(&self.order.payload, &tables);
         let outcomes = self.outcomes.into_iter();
         let outcomes: Vec<Outcome> = outcomes
-            .map(|outcome| unpack_outcome(outcome, (&ids, &self.order.payload), &tables, &mut cids))
+            .map(|outcome| unpack_outcome(outcome, &ids, &self.order.payload, &tables, &mut cids))
             .collect::<Unpacked<_>>()?;
         cids.finish()?;
         let known = outcome_digests(&outcomes, workers);
@@ -84,7 +84,7 @@ impl Packed {
         all_differ(&reveals)?;
 
         let parts = workers.map(&self.parts, |part| {
-            unpack_part(part, (&self.order, &ids), (&commits, &reveals), &known)
+            unpack_part(part, &self.order, &ids, &commits, &reveals, &known)
         });
         let body = Body {
             parts: parts.into_iter().collect::<Unpacked<_>>()?,
@@ -209,7 +209,8 @@ fn unpack_task(task: PackedTask, cids: &mut CidReader<'_>) -> Unpacked<TaskSpec>
 
 fn unpack_outcome(
     outcome: PackedOutcome,
-    (ids, order): (&JobIds, &Job),
+    ids: &JobIds,
+    order: &Job,
     tables: &JobTables<'_>,
     cids: &mut CidReader<'_>,
 ) -> Unpacked<Outcome> {
@@ -316,8 +317,10 @@ fn statement<L: Serialize>(
 
 fn unpack_part(
     part: &PackedPart,
-    (order, ids): (&Signed<Job>, &JobIds),
-    (commits, reveals): (&[CommitBatch], &[RevealBatch]),
+    order: &Signed<Job>,
+    ids: &JobIds,
+    commits: &[CommitBatch],
+    reveals: &[RevealBatch],
     known: &BTreeMap<TaskIndex, OutcomeDigest>,
 ) -> Unpacked<Part> {
     let firsts = unpack_firsts(&part.firsts, part.tasks.len())?;

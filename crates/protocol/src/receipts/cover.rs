@@ -4,11 +4,11 @@
 //! the last steps of a period go on the ledger. The ledger then has their table by its CID, so nobody
 //! can change the earlier outcomes afterwards. Their signed agreements are in the receipt alone.
 
+use super::receipt::CheckedFacts;
 use crate::{
-    Agreements, Body, Error, Genesis, Height, Outcome, OutcomeDigest, ReceiptError, SettledTask,
-    StatementIds, TaskIndex,
+    Agreements, Body, Error, Height, Outcome, OutcomeDigest, ReceiptError, SettledTask, TaskIndex,
 };
-use identity::{Digest, NetworkId, PublicKey, canonical};
+use identity::{Digest, PublicKey, canonical};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -59,11 +59,10 @@ impl Body {
     }
 
     /// Checks the tasks that are agreed but not final, as far as that is possible without the ledger.
-    pub(crate) fn agreed(
+    pub(super) fn agreed(
         &self,
         settled: &BTreeMap<TaskIndex, SettledTask>,
-        (genesis, network): (&Genesis, NetworkId),
-        (owners, ids): (&BTreeMap<PublicKey, PublicKey>, &StatementIds),
+        facts: CheckedFacts<'_>,
     ) -> Result<BTreeMap<TaskIndex, AgreedTask>, ReceiptError> {
         let mut agreed = BTreeMap::new();
         for UnrecordedPart { agreements, outcomes } in &self.unrecorded {
@@ -71,13 +70,13 @@ impl Body {
             if !is_own || outcomes.len() != agreements.tasks.len() {
                 return Err(ReceiptError::Surplus);
             }
-            for (task, outcome) in agreements.check(network)?.into_iter().zip(outcomes) {
+            for (task, outcome) in agreements.check(facts.network)?.into_iter().zip(outcomes) {
                 // Only the ledger has verdicts.
                 if task.decided {
                     return Err(ReceiptError::NoVerdict(task.task));
                 }
-                let executors = self.executors_of(&task, genesis, (owners, ids))?;
-                if outcome.digest() != task.outcome || !self.fits(outcome, task.task, ids) {
+                let executors = self.executors_of(&task, facts)?;
+                if outcome.digest() != task.outcome || !self.fits(outcome, task.task, facts.ids) {
                     return Err(ReceiptError::Outcome(task.task));
                 }
                 let entry = AgreedTask { outcome: task.outcome, executors, covered_at: None };

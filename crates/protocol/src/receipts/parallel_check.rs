@@ -99,7 +99,7 @@ fn check_final(
 ) -> Result<(), Error> {
     let of = |part: &Part| validators.of_header(&part.header, part.finality.certificate.epoch);
     let queue = |part: &Part, batch: &mut Batch| {
-        part.finality.queue(&part.header, (network, of(part)?), batch)
+        part.finality.queue(&part.header, network, of(part)?, batch)
     };
     batch_check::check(parts, queue, |part| part.finality.check(&part.header, network, of(part)?))
 }

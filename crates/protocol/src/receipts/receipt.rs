@@ -270,12 +270,12 @@ impl Receipt {
         if !of_home || self.seal.payload.digest != checked.digest {
             return Err(ReceiptError::Seal);
         }
-        let settled = body.settled(checked.settled?, &genesis, (&owners, &ids))?;
-        let agreed = body.agreed(&settled, (&genesis, network), (&owners, &ids))?;
+        let facts = CheckedFacts { genesis: &genesis, network, owners: &owners, ids: &ids };
+        let settled = body.settled(checked.settled?, facts)?;
+        let agreed = body.agreed(&settled, facts)?;
         let has_result = |task: &TaskIndex| settled.contains_key(task) || agreed.contains_key(task);
-        let unsettled = body.unsettled(has_result, (tables.len(), &ids), network)?;
-        let refuted =
-            body.refuted(&settled, &unsettled, (&validators, network), (&owners, &ids))?;
+        let unsettled = body.unsettled(has_result, tables.len(), facts)?;
+        let refuted = body.refuted(&settled, &unsettled, &validators, facts)?;
         body.check_outcomes(&settled, &checked.outcomes, &ids)?;
         let sealed = [sealer, job.home].into_iter().filter(|_| sealer != job.home);
         let unrecorded = agreed.values().flat_map(|task| &task.executors).map(|(node, _)| *node);
@@ -293,6 +293,16 @@ impl Receipt {
             warnings: body.warnings(&validators, pinned),
         })
     }
+}
+
+/// What a verification has established before it looks at single tasks.
+#[derive(Clone, Copy)]
+pub(super) struct CheckedFacts<'a> {
+    genesis: &'a Genesis,
+    pub(super) network: NetworkId,
+    /// The owner of every node that the receipt vouches for.
+    owners: &'a BTreeMap<PublicKey, PublicKey>,
+    pub(super) ids: &'a StatementIds,
 }
 
 impl Body {
@@ -356,13 +366,12 @@ impl Body {
     fn settled(
         &self,
         parts: Vec<Vec<Settled>>,
-        genesis: &Genesis,
-        (owners, ids): (&BTreeMap<PublicKey, PublicKey>, &StatementIds),
+        facts: CheckedFacts<'_>,
     ) -> Result<BTreeMap<TaskIndex, SettledTask>, ReceiptError> {
         let mut settled = BTreeMap::new();
         for (part, tasks) in self.parts.iter().zip(parts) {
             for task in tasks {
-                let executors = self.executors_of(&task, genesis, (owners, ids))?;
+                let executors = self.executors_of(&task, facts)?;
                 let Settled { outcome, decided, first, .. } = task;
                 let height = part.header.height;
                 let entry = SettledTask { outcome, executors, height, decided, first };
@@ -375,11 +384,10 @@ impl Body {
     }
 
     /// Node and owner of the executors of a task. Checks that there are enough different owners.
-    pub(crate) fn executors_of(
+    pub(super) fn executors_of(
         &self,
         task: &Settled,
-        genesis: &Genesis,
-        (owners, ids): (&BTreeMap<PublicKey, PublicKey>, &StatementIds),
+        CheckedFacts { genesis, owners, ids, .. }: CheckedFacts<'_>,
     ) -> Result<Vec<(PublicKey, PublicKey)>, ReceiptError> {
         if ids.get(task.task) != Some(task.statement_id) {
             return Err(ReceiptError::Addition(task.task));
@@ -405,8 +413,8 @@ impl Body {
     fn unsettled(
         &self,
         has_result: impl Fn(&TaskIndex) -> bool,
-        (tasks, ids): (u32, &StatementIds),
-        network: NetworkId,
+        tasks: u32,
+        CheckedFacts { network, ids, .. }: CheckedFacts<'_>,
     ) -> Result<BTreeMap<TaskIndex, NotAgreed>, ReceiptError> {
         let mut unsettled = BTreeMap::new();
         for (task, why) in &self.unsettled {
@@ -452,13 +460,13 @@ impl Body {
         &self,
         settled: &BTreeMap<TaskIndex, SettledTask>,
         unsettled: &BTreeMap<TaskIndex, NotAgreed>,
-        (validators, network): (&ProvenValidators, NetworkId),
-        (owners, ids): (&BTreeMap<PublicKey, PublicKey>, &StatementIds),
+        validators: &ProvenValidators,
+        CheckedFacts { network, owners, ids, .. }: CheckedFacts<'_>,
     ) -> Result<BTreeMap<TaskIndex, Vec<(PublicKey, PublicKey)>>, ReceiptError> {
         let mut refuted = BTreeMap::new();
         let epochs: BTreeMap<_, _> = self.ruled.iter().map(|r| (r.task, r.epoch)).collect();
         let epoch_of = |task| epochs.get(&task).copied().unwrap_or(0);
-        let found = verdicts_of(&self.verdicts, ids, network, (validators, &epoch_of))?;
+        let found = verdicts_of(&self.verdicts, ids, network, validators, &epoch_of)?;
         for Ruled { task, outcome, claims, .. } in &self.ruled {
             let other = settled.get(task).is_some_and(|agreed| agreed.outcome != *outcome);
             if other || found.get(task) != Some(outcome) {

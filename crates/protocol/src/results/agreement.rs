@@ -171,7 +171,7 @@ impl CommitBatch {
         let Signed { payload, by, .. } = &self.statement;
         verifier.see(&self.statement, network)?;
         let replicas: Vec<_> = self.leaves.iter().map(|l| (l.task, l.attempt)).collect();
-        check_batch(*by, (&payload.job, job), payload.count, &replicas)?;
+        check_batch(*by, &payload.job, job, payload.count, &replicas)?;
         check_root(*by, payload.root, &self.leaves)
     }
 }
@@ -195,7 +195,7 @@ impl RevealBatch {
         let Signed { payload, by, .. } = &self.statement;
         verifier.see(&self.statement, network)?;
         let replicas: Vec<_> = self.leaves.iter().map(|l| (l.task, l.attempt)).collect();
-        check_batch(*by, (&payload.job, job), payload.count, &replicas)?;
+        check_batch(*by, &payload.job, job, payload.count, &replicas)?;
         check_root(*by, payload.root, &self.leaves)
     }
 }
@@ -218,7 +218,8 @@ pub(crate) fn check_reveals(batches: &[&RevealBatch], network: NetworkId) -> Res
 
 fn check_batch(
     by: PublicKey,
-    (named, job): (&JobId, &JobId),
+    named: &JobId,
+    job: &JobId,
     count: u32,
     replicas: &[(TaskIndex, Attempt)],
 ) -> Result<(), Error> {

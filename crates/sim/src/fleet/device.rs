@@ -112,7 +112,7 @@ impl Simulation {
             DeviceStep::Ask(start) => {
                 self.survive(number, "crashes before asking")?;
                 let signed = self.chain.sign(*start, &self.devices[number].key);
-                self.submit_step(number, (job, &step), FleetTx::Start(signed));
+                self.submit_step(number, job, &step, FleetTx::Start(signed));
                 self.survive(number, "crashes after asking")?;
             }
             DeviceStep::Run(start) => self.begin_program(number, *start)?,
@@ -122,7 +122,7 @@ impl Simulation {
                 journal.extend(entry.map(|entry| (job, entry)));
                 self.survive(number, "crashes before publishing")?;
                 let signed = self.chain.sign(record.as_ref().clone(), &self.devices[number].key);
-                self.submit_step(number, (job, &step), FleetTx::Record(signed));
+                self.submit_step(number, job, &step, FleetTx::Record(signed));
                 self.survive(number, "crashes after publishing")?;
             }
         }
@@ -150,7 +150,7 @@ impl Simulation {
         (!waits).then_some(step)
     }
 
-    fn submit_step(&mut self, number: usize, (job, step): (JobId, &DeviceStep), tx: FleetTx) {
+    fn submit_step(&mut self, number: usize, job: JobId, step: &DeviceStep, tx: FleetTx) {
         self.devices[number].sent.insert(job, (step.clone(), self.now));
         self.submit(tx);
         self.schedule(RETRY_MS, Event::Wake(number));

@@ -38,7 +38,8 @@ impl Liar for Colluders {
     fn rulings(
         &self,
         _context: &NodeContext<'_>,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         _truth: Option<OutcomeDigest>,
     ) -> Vec<Option<OutcomeDigest>> {
         vec![Some(invented(job, task, MARK))]
@@ -96,8 +97,8 @@ fn about_nothing(context: &NodeContext<'_>, other: &SecretKey, height: u64) -> T
     };
     let id = job.id();
     let mut claims = vec![
-        claim(context.network, context.key, id, (Attempt(0), " (one)")),
-        claim(context.network, other, id, (Attempt(1), " (other)")),
+        claim(context.network, context.key, id, Attempt(0), " (one)"),
+        claim(context.network, other, id, Attempt(1), " (other)"),
     ];
     claims.sort_by_key(Claim::node);
     let order = Signed::new(job, context.network, context.owner);
@@ -108,20 +109,16 @@ fn about_nothing(context: &NodeContext<'_>, other: &SecretKey, height: u64) -> T
 }
 
 /// A claim about the first task of a job, with valid signatures.
-fn claim(
-    network: NetworkId,
-    key: &SecretKey,
-    job: JobId,
-    (attempt, mark): (Attempt, &str),
-) -> Claim {
-    claim_of(network, key, (job, TaskIndex(0)), attempt, invented(job, TaskIndex(0), mark))
+fn claim(network: NetworkId, key: &SecretKey, job: JobId, attempt: Attempt, mark: &str) -> Claim {
+    claim_of(network, key, job, TaskIndex(0), attempt, invented(job, TaskIndex(0), mark))
 }
 
 /// A claim of this outcome, with valid signatures.
 pub(super) fn claim_of(
     network: NetworkId,
     key: &SecretKey,
-    (job, task): (JobId, TaskIndex),
+    job: JobId,
+    task: TaskIndex,
     attempt: Attempt,
     outcome: OutcomeDigest,
 ) -> Claim {

@@ -9,7 +9,8 @@ impl Liar for DoubleVoter {
     fn rulings(
         &self,
         _context: &NodeContext<'_>,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         truth: Option<OutcomeDigest>,
     ) -> Vec<Option<OutcomeDigest>> {
         vec![Some(invented(job, task, " (by my word)")), truth]

@@ -60,7 +60,8 @@ fn dispute(context: &NodeContext<'_>, agreements: &Agreements) -> Option<Tx> {
     let mut claims = vec![claim_of(
         context.network,
         context.key,
-        (job, task),
+        job,
+        task,
         Attempt(60),
         invented(job, task, " (I say)"),
     )];

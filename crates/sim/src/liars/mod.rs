@@ -274,7 +274,8 @@ pub trait Liar: Sync {
     fn rulings(
         &self,
         _context: &NodeContext<'_>,
-        _at: (JobId, TaskIndex),
+        _job: JobId,
+        _task: TaskIndex,
         truth: Option<OutcomeDigest>,
     ) -> Vec<Option<OutcomeDigest>> {
         vec![truth]

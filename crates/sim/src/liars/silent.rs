@@ -13,7 +13,8 @@ impl Liar for Silent {
     fn rulings(
         &self,
         _context: &NodeContext<'_>,
-        _at: (JobId, TaskIndex),
+        _job: JobId,
+        _task: TaskIndex,
         _truth: Option<OutcomeDigest>,
     ) -> Vec<Option<OutcomeDigest>> {
         Vec::new()

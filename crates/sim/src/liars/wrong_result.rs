@@ -23,7 +23,8 @@ impl Liar for WrongResult {
     fn rulings(
         &self,
         context: &NodeContext<'_>,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         _truth: Option<OutcomeDigest>,
     ) -> Vec<Option<OutcomeDigest>> {
         vec![Some(invented(job, task, &context.key.public().short()))]

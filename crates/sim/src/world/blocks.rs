@@ -85,7 +85,7 @@ impl World {
         let ledger = self.chain.tip().clone();
         let want = |tx: &Tx| left_out.is_none_or(|owner| !is_of(&ledger, tx, &owner));
         let key = self.nodes[index].key.clone();
-        let made = self.chain.make_block(&key, self.now, (&voters, self.overdue), want);
+        let made = self.chain.make_block(&key, self.now, &voters, self.overdue, want);
         if left_out.is_some() {
             self.statistics.count("censored turns");
             self.chain.skip_view();

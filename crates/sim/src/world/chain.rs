@@ -175,7 +175,8 @@ impl Chain {
         &mut self,
         key: &SecretKey,
         now: Time,
-        (voters, empty): (&BTreeSet<PublicKey>, bool),
+        voters: &BTreeSet<PublicKey>,
+        empty: bool,
         want: impl Fn(&Tx) -> bool,
     ) -> BlockAttempt {
         let me = key.public();

@@ -111,7 +111,7 @@ impl World {
         let mut batches: Vec<Vec<Ruling>> = Vec::new();
         for ((job, task), found) in due {
             let outcomes = match owner.liar() {
-                Some(liar) => liar.rulings(&owner.context(), (*job, *task), *found),
+                Some(liar) => liar.rulings(&owner.context(), *job, *task, *found),
                 None => vec![*found],
             };
             for (nth, outcome) in outcomes.into_iter().enumerate() {

@@ -271,8 +271,8 @@ impl World {
         let name = self.home_name(home);
         self.log(format_args!("n{from} > {name} {}", describe::to_home(&message)));
         let by = self.nodes[from].public();
-        for lie in self.find_lies(&message) {
-            self.lie_records.record(by, lie, Reach::NotReceived);
+        for (at, lie) in self.find_lies(&message) {
+            self.lie_records.record(by, at, lie, Reach::NotReceived);
         }
         let incarnation = self.nodes[home].incarnation;
         self.deliver(home, from, Event::ToHome { home, from, incarnation, message });
@@ -331,7 +331,7 @@ impl World {
                 Some(TaskStatus::Running { .. }) => Reach::Received,
                 _ => Reach::Late,
             };
-            self.lie_records.record(by, ((job, task), lie), reach);
+            self.lie_records.record(by, (job, task), lie, reach);
         }
     }
 

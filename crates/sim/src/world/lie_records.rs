@@ -77,7 +77,7 @@ impl LieRecords {
     }
 
     /// Records how far a lie got, unless it got further before.
-    pub(super) fn record(&mut self, by: PublicKey, (at, lie): (TaskId, Lie), reach: Reach) {
+    pub(super) fn record(&mut self, by: PublicKey, at: TaskId, lie: Lie, reach: Reach) {
         let known = self.lies.entry((by, at, lie)).or_insert(reach);
         *known = (*known).max(reach);
     }

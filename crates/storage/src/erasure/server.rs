@@ -62,8 +62,9 @@ impl RequestHandler {
     async fn answer_all(self, mut stream: Stream) -> io::Result<()> {
         let parts = &self.inner.parts;
         let (clock, limit_ms) = (&*parts.steady, parts.config.request_ms);
-        let peer = (clock, &*parts.streams, self.peer);
-        while let Some(request) = receive(peer, limit_ms, &mut stream).await? {
+        while let Some(request) =
+            receive(clock, &*parts.streams, self.peer, limit_ms, &mut stream).await?
+        {
             let reply = self.answer(request, &mut stream).await?;
             send(clock, limit_ms, &mut stream, &reply).await?;
         }

@@ -177,8 +177,7 @@ impl Inner {
         request: &KeepRequest,
     ) -> Result<KeepReply, Error> {
         let Parts { clock, streams, config, .. } = &self.parts;
-        let limits_ms = (config.request_ms, config.progress_ms);
-        wire::ask(&**clock, &**streams, node, request, limits_ms).await
+        wire::ask(&**clock, &**streams, node, request, config.request_ms, config.progress_ms).await
     }
 
     /// The code for groups of this size. The cache is bounded, because there are few group sizes.

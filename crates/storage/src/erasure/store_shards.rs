@@ -82,6 +82,13 @@ impl ProgressMeter<'_> {
     }
 }
 
+/// The nodes that may have shards as they are.
+struct CopySources {
+    nodes: Vec<PublicKey>,
+    /// False once they had no shard of a chunk.
+    may_copy: AtomicBool,
+}
+
 impl Inner {
     /// Stores and pins the shards of all slots that a placement gives to this node. Returns their
     /// size once they are durable.
@@ -170,11 +177,11 @@ impl Inner {
     ) -> Result<(), Error> {
         let collector = ShardCollector::new(self, placement);
         sources.retain(|node| *node != self.me());
-        let may_copy = AtomicBool::new(!sources.is_empty());
+        let sources =
+            CopySources { may_copy: AtomicBool::new(!sources.is_empty()), nodes: sources };
         let mut pages = Pages::new(manifest);
         while let Some((number, page)) = pages.next(&*self.parts.blobs).await? {
-            let from = (&sources[..], &may_copy);
-            self.copy_page(&page, slots, placement, from, meter).await?;
+            self.copy_page(&page, slots, placement, &sources, meter).await?;
             let lost = self.missing_shards(&page, slots, placement).await?;
             let config = &self.parts.config;
             let made = stream::iter(batches(lost, config.batch_bytes))
@@ -198,7 +205,7 @@ impl Inner {
         page: &Groups,
         slots: &[usize],
         placement: &Placement,
-        (sources, may_copy): (&[PublicKey], &AtomicBool),
+        sources: &CopySources,
         meter: &mut ProgressMeter<'_>,
     ) -> Result<(), Error> {
         let own: Vec<(Cid, u64)> = shards(page, placement.slots.len())
@@ -207,7 +214,7 @@ impl Inner {
             .collect();
         let chunks: Vec<_> = own.chunks(SHARDS_PER_REQUEST).map(<[_]>::to_vec).collect();
         let chunks = stream::iter(chunks)
-            .map(|own| self.copy_chunk(own, sources, may_copy))
+            .map(|own| self.copy_chunk(own, sources))
             .buffered(self.parts.config.batches_at_once.max(1));
         let mut chunks = std::pin::pin!(chunks);
         while let Some((stored, transferred)) = chunks.try_next().await? {
@@ -222,20 +229,19 @@ impl Inner {
     async fn copy_chunk(
         &self,
         own: Vec<(Cid, u64)>,
-        sources: &[PublicKey],
-        may_copy: &AtomicBool,
+        sources: &CopySources,
     ) -> Result<(u64, u64), Error> {
         let cids: Vec<Cid> = own.iter().map(|(cid, _)| *cid).collect();
         let before = self.parts.blobs.has(cids.clone()).await?;
         let mut after = before.clone();
-        if may_copy.load(Ordering::Relaxed) && before.contains(&false) {
-            match self.parts.fetcher.fetch_all(&cids, sources).await {
+        if sources.may_copy.load(Ordering::Relaxed) && before.contains(&false) {
+            match self.parts.fetcher.fetch_all(&cids, &sources.nodes).await {
                 Ok(()) | Err(FetchError::NotFound { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
             after = self.parts.blobs.has(cids).await?;
             if after == before {
-                may_copy.store(false, Ordering::Relaxed);
+                sources.may_copy.store(false, Ordering::Relaxed);
             }
         }
         let bytes = |is: &[bool]| -> u64 {

@@ -31,7 +31,9 @@ pub(super) async fn send<T: Serialize>(
 /// Receives a message; `None` if the stream ended. A message that is too large or malformed is an
 /// offence of the peer.
 pub(super) async fn receive<T: Serialize + DeserializeOwned>(
-    (clock, streams, peer): (&dyn Clock, &dyn Streams, PublicKey),
+    clock: &dyn Clock,
+    streams: &dyn Streams,
+    peer: PublicKey,
     limit_ms: u64,
     stream: &mut Stream,
 ) -> io::Result<Option<T>> {
@@ -60,14 +62,15 @@ pub(super) async fn ask(
     streams: &dyn Streams,
     node: PublicKey,
     request: &KeepRequest,
-    (request_ms, progress_ms): (u64, u64),
+    request_ms: u64,
+    progress_ms: u64,
 ) -> Result<KeepReply, Error> {
     let broken = |error: io::Error| Error::Peer { node, reason: error.to_string() };
     let mut stream = streams.open(node, PROTOCOL).await?;
     send(clock, request_ms, &mut stream, request).await.map_err(broken)?;
     let mut done = None;
     loop {
-        let reply = receive((clock, streams, node), progress_ms, &mut stream).await;
+        let reply = receive(clock, streams, node, progress_ms, &mut stream).await;
         match reply.map_err(broken)? {
             // Each progress report must name more bytes than the last one. Otherwise a node could
             // delay the final reply for ever.

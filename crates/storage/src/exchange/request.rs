@@ -47,7 +47,8 @@ pub(super) struct OpenStream {
 /// `has_received` whenever bytes arrive.
 pub(super) async fn request(
     inner: &Arc<Inner>,
-    (peer, mut open): (PublicKey, Option<OpenStream>),
+    peer: PublicKey,
+    mut open: Option<OpenStream>,
     wants: Vec<Cid>,
     has_received: &AtomicBool,
 ) -> Reply {

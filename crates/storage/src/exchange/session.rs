@@ -80,7 +80,7 @@ impl Session {
         while let Some(cid) = wants.first().copied() {
             if asks_next && let Some(peer) = unasked.next() {
                 let open = self.open.take().filter(|open| open.peer() == peer);
-                requests.push(request(&inner, (peer, open), wants.clone(), &has_received));
+                requests.push(request(&inner, peer, open, wants.clone(), &has_received));
                 awaited.push(peer);
             }
             let hedge = match unasked.len() > 0 && awaited.len() < MAX_REQUESTS {

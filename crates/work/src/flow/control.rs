@@ -91,7 +91,7 @@ impl Flow {
 
     pub(super) fn start_trial(&mut self, start: TrialStart) -> Result<(), FlowRefusal> {
         let TrialStart { stage, epoch, code, step, cursors, states } = start;
-        require(self.stage_in_epoch((&stage, epoch))?.trial.is_none())?;
+        require(self.stage_in_epoch(&stage, epoch)?.trial.is_none())?;
         let mut inputs = self.stage_spec(&stage).inputs.iter().zip(&cursors);
         let is_kept = inputs.all(|(input, cursor)| *cursor >= self.streams[&input.stream].start);
         if !is_kept || step < self.streams[&stage].first_batch() {

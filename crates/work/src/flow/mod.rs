@@ -68,7 +68,7 @@ impl Work {
         if self.flow_answer(request).is_some() {
             return;
         }
-        let answer = self.update_flow((&name, id), update, step);
+        let answer = self.update_flow(&name, id, update, step);
         self.close_unneeded_orders(&name, step);
         if self.flows.answers.len() == ANSWERS {
             self.flows.answers.pop_front();
@@ -79,7 +79,8 @@ impl Work {
 
     fn update_flow(
         &mut self,
-        (name, id): (&str, u64),
+        name: &str,
+        id: u64,
         update: FlowUpdate,
         step: &mut StepContext<'_>,
     ) -> Result<(), FlowRefusal> {
@@ -95,7 +96,7 @@ impl Work {
             return Ok(());
         }
         if let FlowUpdate::Order { number, order } = update {
-            return self.add_order((name, id), number, *order, step);
+            return self.add_order(name, id, number, *order, step);
         }
         let flow = flows.get_mut(name).filter(|flow| flow.id == id).ok_or(FlowRefusal::NoFlow)?;
         if update != FlowUpdate::Remove {
@@ -120,15 +121,15 @@ impl Flow {
             FlowUpdate::Append(append) => self.append(*append, now)?,
             FlowUpdate::Step(step) => self.accept_step(*step, now)?,
             FlowUpdate::Confirm { stage, epoch, first, steps } => {
-                self.confirm((&stage, epoch), first, steps)?;
+                self.confirm(&stage, epoch, first, steps)?;
             }
-            FlowUpdate::Refute { stage, epoch, step } => self.refute((&stage, epoch), step)?,
+            FlowUpdate::Refute { stage, epoch, step } => self.refute(&stage, epoch, step)?,
             FlowUpdate::Delivered { sink, correction, offset, closed } => {
-                self.delivered((&sink, correction), offset, closed)?;
+                self.delivered(&sink, correction, offset, closed)?;
             }
-            FlowUpdate::TakenBack { sink, correction } => self.taken_back((&sink, correction))?,
+            FlowUpdate::TakenBack { sink, correction } => self.taken_back(&sink, correction)?,
             FlowUpdate::Seal { stream, first, corrections, cid } => {
-                self.seal(&stream, (first, corrections), cid)?;
+                self.seal(&stream, first, corrections, cid)?;
             }
             FlowUpdate::Trim => self.trim(now),
             FlowUpdate::Problem { part, problem } => self.set_problem(part, problem),

@@ -67,7 +67,8 @@ impl Flow {
 impl Work {
     pub(super) fn add_order(
         &mut self,
-        (name, id): (&str, u64),
+        name: &str,
+        id: u64,
         number: u64,
         order: FlowOrder,
         step: &mut StepContext<'_>,

@@ -30,7 +30,7 @@ impl Flow {
 
     pub(super) fn accept_step(&mut self, new: AcceptedStep, now: Time) -> Result<(), FlowRefusal> {
         let AcceptedStep { stage: name, number, step, is_early, .. } = new;
-        let stage = self.stage_in_epoch((&name, new.epoch))?;
+        let stage = self.stage_in_epoch(&name, new.epoch)?;
         let output = &self.streams[&name];
         require(self.state == RunState::Running && output.batches == number && !output.ended)?;
         require(step.inputs.iter().map(|span| &span.start).eq(&stage.cursors))?;
@@ -65,12 +65,13 @@ impl Flow {
 
     pub(super) fn confirm(
         &mut self,
-        (name, epoch): (&str, u64),
+        name: &str,
+        epoch: u64,
         first: u64,
         steps: Vec<Vec<StepTask>>,
     ) -> Result<(), FlowRefusal> {
         let end = first + steps.len() as u64;
-        let stage = self.stage_in_epoch((name, epoch))?;
+        let stage = self.stage_in_epoch(name, epoch)?;
         require(stage.confirmed == first && end <= self.streams[name].batches)?;
         self.stage_mut(name).confirmed = end;
         let recent = &mut self.stream_mut(name).recent;
@@ -84,12 +85,8 @@ impl Flow {
         Ok(())
     }
 
-    pub(super) fn refute(
-        &mut self,
-        (name, epoch): (&str, u64),
-        step: u64,
-    ) -> Result<(), FlowRefusal> {
-        let stage = self.stage_in_epoch((name, epoch))?;
+    pub(super) fn refute(&mut self, name: &str, epoch: u64, step: u64) -> Result<(), FlowRefusal> {
+        let stage = self.stage_in_epoch(name, epoch)?;
         require(stage.confirmed == step && step < self.streams[name].batches)?;
         self.rewind_stage(name, step)?;
         self.stage_mut(name).refuted = Some(step);
@@ -98,22 +95,23 @@ impl Flow {
 
     pub(super) fn delivered(
         &mut self,
-        (name, correction): (&str, u64),
+        name: &str,
+        correction: u64,
         offset: Offset,
         closed: bool,
     ) -> Result<(), FlowRefusal> {
         let input = self.spec.sinks.get(name).map(|sink| &self.streams[&sink.input]);
         let input = input.filter(|input| offset <= input.end).ok_or(FlowRefusal::Outdated)?;
         let has_all = input.ended && offset == input.end;
-        let sink = self.sink_in_correction((name, correction))?;
+        let sink = self.sink_in_correction(name, correction)?;
         sink.cursor = sink.cursor.max(offset);
         sink.closed |= closed && has_all;
         self.problems.remove(name);
         Ok(())
     }
 
-    pub(super) fn taken_back(&mut self, sink: (&str, u64)) -> Result<(), FlowRefusal> {
-        self.sink_in_correction(sink)?.take_back = None;
+    pub(super) fn taken_back(&mut self, sink: &str, correction: u64) -> Result<(), FlowRefusal> {
+        self.sink_in_correction(sink, correction)?.take_back = None;
         Ok(())
     }
 
@@ -127,13 +125,14 @@ impl Flow {
         };
     }
 
-    pub(super) fn stage_in_epoch(&self, (name, epoch): (&str, u64)) -> Result<&Stage, FlowRefusal> {
+    pub(super) fn stage_in_epoch(&self, name: &str, epoch: u64) -> Result<&Stage, FlowRefusal> {
         self.stages.get(name).filter(|stage| stage.epoch == epoch).ok_or(FlowRefusal::Outdated)
     }
 
     fn sink_in_correction(
         &mut self,
-        (name, correction): (&str, u64),
+        name: &str,
+        correction: u64,
     ) -> Result<&mut Sink, FlowRefusal> {
         let sink = self.sinks.get_mut(name);
         sink.filter(|sink| sink.correction == correction).ok_or(FlowRefusal::Outdated)

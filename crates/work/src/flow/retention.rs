@@ -32,7 +32,8 @@ impl Flow {
     pub(super) fn seal(
         &mut self,
         name: &str,
-        (first_batch, corrections): (u64, u64),
+        first_batch: u64,
+        corrections: u64,
         cid: Cid,
     ) -> Result<(), FlowRefusal> {
         let stream = self.streams.get(name).filter(|stream| stream.corrections == corrections);

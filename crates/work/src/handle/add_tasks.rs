@@ -1,24 +1,23 @@
 //! The home adds tasks to a standing order, or closes it.
 
 use crate::{Error, Work, state::AddedTasks, step::StepContext};
-use protocol::{Addition, Cover, JobEvent, JobId, TaskIndex, limits};
+use protocol::{JobEvent, JobId, TaskIndex, limits};
 
 impl Work {
     pub(crate) fn on_add_tasks(
         &mut self,
         job: JobId,
-        (addition, cover): (Addition, Option<Cover>),
-        (tasks, size_bytes): (u32, u32),
+        added: AddedTasks,
         step: &mut StepContext<'_>,
     ) {
+        let AddedTasks { addition, id, tasks, size_bytes, .. } = added;
         // The node has checked this too. Meanwhile the order may have changed.
         if self.check_addition(&job, addition.first, (tasks, size_bytes)).is_err() {
             self.counts.late += 1;
             return;
         }
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let id = addition.id(&job);
-        record.additions.push(AddedTasks { addition, id, tasks, size_bytes, cover });
+        record.additions.push(added);
         record.tasks.add(tasks);
         record.progress.waiting += tasks;
         self.additions.insert(id, job);

@@ -62,7 +62,7 @@ impl Work {
         if let Some(leaf) = sorted.contradictory.first()
             && let Some(found) = contradiction(record, leaf, &batch)
         {
-            self.accuse((job, candidate), found, step);
+            self.accuse(job, candidate, found, step);
         }
         self.record_fault(&node, |history| history.repeated += again, fault_weight::REPETITION);
         if differs {
@@ -72,20 +72,21 @@ impl Work {
                 fault_weight::CONTRADICTION,
             );
         }
-        self.take_commitments((node, candidate), job, batch, &sorted.fresh, step);
+        self.take_commitments(node, candidate, job, batch, &sorted.fresh, step);
     }
 
     fn take_commitments(
         &mut self,
-        (node, candidate): (PublicKey, CandidateIndex),
+        node: PublicKey,
+        candidate: CandidateIndex,
         job: JobId,
         batch: CommitBatch,
         fresh: &[Commitment],
         step: &mut StepContext<'_>,
     ) {
         let Some(record) = self.jobs.get_mut(&job).filter(|_| !fresh.is_empty()) else { return };
-        let share = (fresh.len(), batch.leaves.len());
-        let Some(number) = record.commits.keep(candidate, batch, share) else {
+        let leaves = batch.leaves.len();
+        let Some(number) = record.commits.keep(candidate, batch, fresh.len(), leaves) else {
             self.counts.over_bounds += 1;
             return;
         };
@@ -103,8 +104,8 @@ impl Work {
             }
         }
         for leaf in fresh {
-            self.record_time((job, leaf.task), (&node, candidate), step.now);
-            self.end_copy((job, leaf.task), candidate, step);
+            self.record_time(job, leaf.task, &node, candidate, step.now);
+            self.end_copy(job, leaf.task, candidate, step);
             self.readmit_and_place(job, leaf.task, Readmission::Responded(node), step);
             self.advance(job, leaf.task, step);
         }

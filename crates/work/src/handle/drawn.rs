@@ -9,7 +9,8 @@ impl Work {
     pub(crate) fn on_drawn(
         &mut self,
         job: JobId,
-        (drawn, beacon): (Height, Digest),
+        drawn: Height,
+        beacon: Digest,
         roster: Roster,
         step: &mut StepContext<'_>,
     ) {
@@ -28,7 +29,7 @@ impl Work {
         }
         let root = roster.root();
         let scored = self.config.weights != Weights::DRAWN;
-        record.draw = Some(Draw::new((drawn, beacon), (root, &roster), scored));
+        record.draw = Some(Draw::new(drawn, beacon, root, &roster, scored));
         let parties = roster.parties();
         self.rosters.insert(root, roster);
         self.stop_draw_requests(job);

@@ -45,7 +45,7 @@ impl Work {
             if skip_reason(*reason) == SkipReason::NoResult {
                 self.record_fault(&node, |history| history.no_result += 1, fault_weight::NO_RESULT);
             }
-            self.skip((job, *task), candidate, skip_reason(*reason), step);
+            self.skip(job, *task, candidate, skip_reason(*reason), step);
             self.advance(job, *task, step);
         }
     }

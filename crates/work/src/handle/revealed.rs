@@ -71,7 +71,7 @@ impl Work {
         let leaves = batch.leaves.clone();
         for (leaf, outcome) in leaves.into_iter().zip(outcomes) {
             let Some(record) = self.jobs.get(&job) else { return };
-            match check_leaf(record, (node, statement_id), &leaf, &outcome, free_bytes) {
+            match check_leaf(record, node, statement_id, &leaf, &outcome, free_bytes) {
                 LeafCheck::Fresh(size) => {
                     free_bytes = free_bytes.saturating_sub(size);
                     fresh.push((leaf, outcome, size));
@@ -100,26 +100,27 @@ impl Work {
             }
         }
         if let Some(first_contradiction) = first_contradiction {
-            self.accuse((job, candidate), first_contradiction, step);
+            self.accuse(job, candidate, first_contradiction, step);
         }
-        self.take_reveals((node, candidate), job, batch, fresh, step);
+        self.take_reveals(node, candidate, job, batch, fresh, step);
         for (task, reason) in refused {
-            self.skip((job, task), candidate, reason, step);
+            self.skip(job, task, candidate, reason, step);
             self.advance(job, task, step);
         }
     }
 
     fn take_reveals(
         &mut self,
-        (node, candidate): (PublicKey, CandidateIndex),
+        node: PublicKey,
+        candidate: CandidateIndex,
         job: JobId,
         batch: RevealBatch,
         fresh: Vec<(Reveal, Outcome, u64)>,
         step: &mut StepContext<'_>,
     ) {
         let Some(record) = self.jobs.get_mut(&job).filter(|_| !fresh.is_empty()) else { return };
-        let share = (fresh.len(), batch.leaves.len());
-        let Some(number) = record.reveals.keep(candidate, batch, share) else {
+        let leaves = batch.leaves.len();
+        let Some(number) = record.reveals.keep(candidate, batch, fresh.len(), leaves) else {
             self.counts.over_bounds += 1;
             return;
         };
@@ -162,7 +163,8 @@ impl Work {
 
 fn check_leaf(
     record: &JobRecord,
-    (node, statement_id): (PublicKey, JobId),
+    node: PublicKey,
+    statement_id: JobId,
     leaf: &Reveal,
     outcome: &Outcome,
     free_bytes: u64,

@@ -38,7 +38,7 @@ impl Work {
                 // reveal a different outcome.
                 record.rulings.insert(task, Ruling { outcome, claims: Vec::new(), late: false });
                 if self.end_dispute(job, task) {
-                    self.decide((job, task), outcome, step);
+                    self.decide(job, task, outcome, step);
                 }
             }
             None if disputed => self.leave_undecided(job, task, step),

@@ -12,14 +12,15 @@ impl Work {
     pub(crate) fn on_submit(
         &mut self,
         order: Signed<Job>,
-        drawn: (Height, Digest),
+        drawn: Height,
+        beacon: Digest,
         step: &mut StepContext<'_>,
     ) {
         let job = order.payload.id();
         let (_, root) = self.roster.unwrap_or_default();
         let roster = self.rosters.entry(root).or_default();
         let parties = roster.parties();
-        let draw = Draw::new(drawn, (root, roster), self.config.weights != Weights::DRAWN);
+        let draw = Draw::new(drawn, beacon, root, roster, self.config.weights != Weights::DRAWN);
         if self.admit(order, Some(draw), step) {
             self.start_job(job, parties, step);
         }
@@ -47,7 +48,7 @@ impl Work {
             return false;
         }
         self.timers.set(order.payload.expires, Timer::Expiry(job));
-        let record = JobRecord::new(order, draw, (step.now, self.turns));
+        let record = JobRecord::new(order, draw, step.now, self.turns);
         let drawn = record.drawn();
         self.jobs.insert(job, record);
         step.event(job, JobEvent::Admitted { job, tasks, drawn, verification });

@@ -15,7 +15,7 @@ impl Work {
         while let Some((at, timer)) = self.timers.take_due(step.now) {
             match timer {
                 Timer::Away(node) => self.on_away(node, at, step),
-                Timer::Lease(job, task, attempt) => self.on_lease((job, task), attempt, at, step),
+                Timer::Lease(job, task, attempt) => self.on_lease(job, task, attempt, at, step),
                 Timer::Retry(job, task) => self.on_retry(job, task, step),
                 Timer::Expiry(job) => self.unsettle_all(job, &NotAgreed::Expired, step),
                 Timer::Publish(job, tx) => self.publish_again(job, tx, step),
@@ -42,7 +42,7 @@ impl Work {
             };
             let waited = attempts.waiting.contains(&candidate);
             let reason = if waited { SkipReason::Offline } else { SkipReason::Lost };
-            self.skip((job, task), candidate, reason, step);
+            self.skip(job, task, candidate, reason, step);
             self.advance(job, task, step);
         }
         self.review_reassigned(step);
@@ -51,7 +51,8 @@ impl Work {
     /// Ends the lease of a replica, unless its node has sent something useful since.
     fn on_lease(
         &mut self,
-        (job, task): (JobId, TaskIndex),
+        job: JobId,
+        task: TaskIndex,
         attempt: Attempt,
         at: Time,
         step: &mut StepContext<'_>,
@@ -81,7 +82,7 @@ impl Work {
         if silent {
             self.on_stall(node, step);
         }
-        self.skip((job, task), candidate, SkipReason::Lost, step);
+        self.skip(job, task, candidate, SkipReason::Lost, step);
         self.advance(job, task, step);
     }
 
@@ -94,7 +95,7 @@ impl Work {
         for (job, task) in self.workers.stall(&node) {
             if let Some(candidate) = self.jobs.get(&job).and_then(|record| record.candidate(&node))
             {
-                self.skip((job, task), candidate, SkipReason::Busy, step);
+                self.skip(job, task, candidate, SkipReason::Busy, step);
                 self.advance(job, task, step);
             }
         }

@@ -31,7 +31,7 @@ impl Work {
             let Some(record) = self.jobs.get(&job) else { continue };
             let Some(candidate) = record.candidate(&node) else { continue };
             if self.unmet_requirement(record, &node).is_some() {
-                self.skip((job, task), candidate, SkipReason::Unfit, step);
+                self.skip(job, task, candidate, SkipReason::Unfit, step);
                 self.advance(job, task, step);
             }
         }

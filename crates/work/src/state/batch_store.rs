@@ -42,7 +42,8 @@ impl<B: Serialize> BatchStore<B> {
         &mut self,
         from: CandidateIndex,
         batch: B,
-        (useful, leaves): (usize, usize),
+        useful: usize,
+        leaves: usize,
     ) -> Option<u32> {
         let size_bytes = identity::canonical::encode(&batch).len() as u64;
         let useless = (leaves - useful) as u64 * size_bytes / leaves.max(1) as u64;
@@ -75,12 +76,12 @@ mod tests {
         let mut store = BatchStore::default();
         let batch = || vec![0_u64; 1_000];
         let kept =
-            (0..2_000).filter_map(|_| store.keep(CandidateIndex(1), batch(), (1, 1_000))).count();
+            (0..2_000).filter_map(|_| store.keep(CandidateIndex(1), batch(), 1, 1_000)).count();
         assert!((1_000..1_100).contains(&kept), "{kept}");
         assert!(
-            store.keep(CandidateIndex(1), batch(), (1_000, 1_000)).is_some(),
+            store.keep(CandidateIndex(1), batch(), 1_000, 1_000).is_some(),
             "useful ones go on"
         );
-        assert!(store.keep(CandidateIndex(2), batch(), (1, 1_000)).is_some(), "others go on");
+        assert!(store.keep(CandidateIndex(2), batch(), 1, 1_000).is_some(), "others go on");
     }
 }

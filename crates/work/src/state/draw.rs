@@ -28,8 +28,10 @@ pub(crate) struct Draw {
 
 impl Draw {
     pub(crate) fn new(
-        (height, beacon): (Height, Digest),
-        (root, roster): (Digest, &Roster),
+        height: Height,
+        beacon: Digest,
+        root: Digest,
+        roster: &Roster,
         scored: bool,
     ) -> Self {
         let nodes: Vec<_> = roster

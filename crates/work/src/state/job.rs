@@ -127,7 +127,8 @@ impl JobRecord {
     pub(crate) fn new(
         order: Signed<Job>,
         draw: Option<Draw>,
-        (admitted, last_turn): (Time, u64),
+        admitted: Time,
+        last_turn: u64,
     ) -> Self {
         let (count, open) = (order.payload.tasks, order.payload.kind.accepts_tasks());
         Self {

@@ -251,7 +251,8 @@ impl Workers {
         &mut self,
         node: &PublicKey,
         at: (JobId, TaskIndex),
-        (resources, committed): (Resources, bool),
+        resources: Resources,
+        committed: bool,
     ) {
         let state = self.nodes.entry(*node).or_default();
         if state.open_replicas.insert(at) && !committed {
@@ -381,7 +382,7 @@ mod tests {
         let mut workers = Workers::new(me, 1, 8);
         assert_eq!(workers.readiness(&me), Readiness::Free);
         assert_eq!(workers.readiness(&other), Readiness::Offline);
-        workers.add_replica(&me, (job(1), TaskIndex(0)), (Resources::default(), false));
+        workers.add_replica(&me, (job(1), TaskIndex(0)), Resources::default(), false);
         assert_eq!(workers.readiness(&me), Readiness::Wait);
         assert_eq!(workers.connect(other, Time(5)), Some(None));
         assert_eq!(workers.readiness(&other), Readiness::Free);

@@ -35,7 +35,7 @@ fn start() -> (World, Vec<PublicKey>) {
 }
 
 fn submit(world: &mut World, needs: NodeRequirements) -> JobId {
-    world.submit_as(0, (1, "single"), Scheduling { needs, ..Scheduling::default() })
+    world.submit_as(0, 1, "single", Scheduling { needs, ..Scheduling::default() })
 }
 
 fn why(world: &World, job: JobId, node: &PublicKey) -> Option<Ineligible> {
@@ -203,7 +203,7 @@ fn reserved_resources_are_exclusive_while_a_replica_runs() {
         needs: NodeRequirements { cpus: 2, ..NodeRequirements::default() },
         ..Scheduling::default()
     };
-    let job = world.submit_as(0, (20, "single"), terms);
+    let job = world.submit_as(0, 20, "single", terms);
     let held = |world: &World, node: &PublicKey| world.work.node(node).unwrap().cpus_taken;
     assert_eq!((held(&world, &others[0]), held(&world, &others[1])), (4, 2));
     assert_eq!(world.started().len(), 3, "2 GiB are four times the memory of one, cores are less");
@@ -249,10 +249,10 @@ fn a_reservation_keeps_capacity_for_its_submitter_until_it_ends() {
     assert_eq!(world.started().last().unwrap().0, one);
     // Jobs that reserve nothing have a quarter of the slots.
     let terms = Scheduling { needs: needs(0), ..Scheduling::default() };
-    let many = world.submit_as(0, (40, "single"), terms.clone());
+    let many = world.submit_as(0, 40, "single", terms.clone());
     assert_eq!(world.work.job(&many).unwrap().progress().running, 7);
     let own = Scheduling { needs: needs(3), ..Scheduling::default() };
-    let own = world.submit_as(1, (1, "single"), own);
+    let own = world.submit_as(1, 1, "single", own);
     assert_eq!(world.started().last().unwrap().0, own, "the submitter can use its reservation");
     world.restart();
     world.connect_all();

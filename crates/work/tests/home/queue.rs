@@ -36,8 +36,8 @@ fn order(world: &mut World) -> Vec<JobId> {
 #[test]
 fn urgent_tasks_overtake_all_unassigned_tasks() {
     let mut world = busy();
-    let slow = world.submit_as(1, (10, "single"), terms(Priority::Background, None));
-    let fast = world.submit_as(2, (5, "single"), terms(Priority::Critical, None));
+    let slow = world.submit_as(1, 10, "single", terms(Priority::Background, None));
+    let fast = world.submit_as(2, 5, "single", terms(Priority::Critical, None));
     assert_eq!(world.work.job(&slow).unwrap().progress().waiting, 10, "no task has started");
     let view = world.work.position(&slow).unwrap();
     assert_eq!((view.jobs_before, view.tasks_before), (1, 5));
@@ -47,16 +47,16 @@ fn urgent_tasks_overtake_all_unassigned_tasks() {
 #[test]
 fn within_a_priority_the_earliest_deadline_goes_first() {
     let mut world = busy();
-    let none = world.submit_as(1, (3, "single"), terms(Priority::Normal, None));
-    let late = world.submit_as(1, (3, "single"), terms(Priority::Normal, Some(9_000)));
-    let soon = world.submit_as(1, (3, "single"), terms(Priority::Normal, Some(5_000)));
+    let none = world.submit_as(1, 3, "single", terms(Priority::Normal, None));
+    let late = world.submit_as(1, 3, "single", terms(Priority::Normal, Some(9_000)));
+    let soon = world.submit_as(1, 3, "single", terms(Priority::Normal, Some(5_000)));
     assert_eq!(order(&mut world), [vec![soon; 3], vec![late; 3], vec![none; 3]].concat());
 }
 
 #[test]
 fn a_job_runs_even_after_its_deadline() {
     let mut world = busy();
-    let job = world.submit_as(1, (2, "single"), terms(Priority::Normal, Some(10)));
+    let job = world.submit_as(1, 2, "single", terms(Priority::Normal, Some(10)));
     world.now = world.now.after_ms(50);
     world.finish(job);
     assert!((0..2).all(|task| world.is_final(job, task)));
@@ -65,8 +65,8 @@ fn a_job_runs_even_after_its_deadline() {
 #[test]
 fn a_job_inherits_the_priority_of_orders_that_are_held_for_it() {
     let mut world = busy();
-    let first = world.submit_as(1, (2, "single"), terms(Priority::Low, None));
-    let usual = world.submit_as(2, (2, "single"), Scheduling::default());
+    let first = world.submit_as(1, 2, "single", terms(Priority::Low, None));
+    let usual = world.submit_as(2, 2, "single", Scheduling::default());
     let mut urgent = world.order(1, "single".parse().unwrap()).payload;
     urgent.terms = terms(Priority::Critical, None);
     let order_of_urgent = world.sign(urgent);
@@ -82,8 +82,8 @@ fn slots_are_shared_equally_between_submitters() {
     world.submit(4, "single");
     // One submitter has four jobs, the other has one.
     let many: Vec<_> =
-        (0..4).map(|_| world.submit_as(1, (40, "single"), Scheduling::default())).collect();
-    let one = world.submit_as(2, (40, "single"), Scheduling::default());
+        (0..4).map(|_| world.submit_as(1, 40, "single", Scheduling::default())).collect();
+    let one = world.submit_as(2, 40, "single", Scheduling::default());
     let order = order(&mut world);
     let of_one = order[..64].iter().filter(|job| **job == one).count();
     assert!((28..=36).contains(&of_one), "{of_one} of 64");
@@ -132,9 +132,9 @@ fn an_urgent_job_starts_although_others_use_up_the_open_task_limit() {
     let config = Config { open_tasks: 20, open_least: 3, ..Config::default() };
     let mut world = World::with(&[Honest; 3], &[0, 1, 2], config);
     world.connect_all();
-    let slow = world.submit_as(1, (100, "2of3"), terms(Priority::Background, None));
+    let slow = world.submit_as(1, 100, "2of3", terms(Priority::Background, None));
     assert_eq!(world.work.job(&slow).unwrap().progress().running, 20);
-    let fast = world.submit_as(2, (100, "2of3"), terms(Priority::Critical, None));
+    let fast = world.submit_as(2, 100, "2of3", terms(Priority::Critical, None));
     assert_eq!(world.work.job(&fast).unwrap().progress().running, 3);
     let totals = world.work.totals();
     assert_eq!((totals.running, totals.queued), (23, [97, 0, 0, 0, 80]));
@@ -147,8 +147,8 @@ fn drawn_replicas_that_wait_for_a_node_follow_the_queue_order() {
     let config = Config { node_tasks: 1, ..Config::default() };
     let mut world = World::with(&[Honest; 2], &[0, 1], config);
     world.connect_all();
-    let low = world.submit_as(0, (6, "2of2"), terms(Priority::Low, None));
-    let high = world.submit_as(1, (6, "2of2"), terms(Priority::High, None));
+    let low = world.submit_as(0, 6, "2of2", terms(Priority::Low, None));
+    let high = world.submit_as(1, 6, "2of2", terms(Priority::High, None));
     let begun = order(&mut world);
     let last = begun.iter().rposition(|job| *job == high).unwrap();
     let low_before = begun[..last].iter().filter(|job| **job == low).count();
@@ -184,7 +184,7 @@ proptest! {
         let mut world = busy();
         let mut left = BTreeMap::new();
         for Wanted { owner, tasks, priority, deadline } in &wanted {
-            let job = world.submit_as(*owner, (*tasks, "single"), terms(*priority, *deadline));
+            let job = world.submit_as(*owner, *tasks, "single", terms(*priority, *deadline));
             left.insert(job, (*tasks, (*priority, deadline.unwrap_or(u64::MAX))));
         }
         let order = order(&mut world);

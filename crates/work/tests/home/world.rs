@@ -177,7 +177,8 @@ impl World {
     pub(crate) fn submit_as(
         &mut self,
         owner: u8,
-        (tasks, verification): (u32, &str),
+        tasks: u32,
+        verification: &str,
         terms: Scheduling,
     ) -> JobId {
         let job = Job { terms, ..self.order(tasks, verification.parse().unwrap()).payload };
