@@ -115,18 +115,17 @@ pub enum Refusal {
     #[error("outcomes of {0} are not compared")]
     NotCompared(JobId),
     /// Too few validators voted for the rules, or other nodes did.
-    #[error("no quorum of validators voted for the rules {0}")]
+    #[error("no quorum of validators voted for the new rules")]
     NoQuorum(u32),
     /// The validators adopted rules that this version cannot follow.
     #[error(
-        "the network adopted its rules {0}, which this version of polity cannot follow; install a \
-         newer one"
+        "the network adopted rules that this version of polity cannot follow; update this node"
     )]
     NewerRules(u32),
     /// The transaction needs newer rules.
     #[error(
-        "this network still follows rules older than {0}; it adopts them once every node is updated, \
-         see: polity doctor"
+        "the network can do this a minute or two after all nodes are updated; update the nodes with \
+         an older version, which this command lists: polity doctor"
     )]
     OlderRules(u32),
     #[error("the key {0} was replaced, and no longer signs for its owner")]

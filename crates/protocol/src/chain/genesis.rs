@@ -238,11 +238,9 @@ impl Genesis {
         }
         let p = &self.params;
         if p.rules == 0 || p.rules > RULES {
-            return wrong(format!(
-                "the network follows rules {}, this version of polity at most {RULES}; install a \
-                 newer one",
-                p.rules
-            ));
+            let reason = "the network follows rules that this version of polity does not know; \
+                          install a newer version";
+            return wrong(reason.into());
         }
         if [p.leader_timeout_ms, p.heartbeat_ms, p.job_lifetime_ms, p.checkpoint_blocks]
             .contains(&0)
