@@ -120,10 +120,10 @@ mod tests {
         assert!(!recent.has(&blob(0, SMALL_BYTES).0));
         assert!(recent.has(&blob(1, SMALL_BYTES).0));
         recent.insert(small_of(&[blob(1, SMALL_BYTES)]));
-        assert_eq!(recent.state().size_bytes, MAX_BYTES, "the same one counts once");
+        assert_eq!(lock(&recent.0).size_bytes, MAX_BYTES, "the same one counts once");
         recent.forget([blob(1, SMALL_BYTES).0].iter());
         assert!(!recent.has(&blob(1, SMALL_BYTES).0));
-        assert_eq!(recent.state().size_bytes, MAX_BYTES - SMALL_BYTES);
+        assert_eq!(lock(&recent.0).size_bytes, MAX_BYTES - SMALL_BYTES);
     }
 
     #[test]
