@@ -15,7 +15,7 @@ mod name;
 #[path = "../crates/storage/src/bitswap/protobuf.rs"]
 mod protobuf;
 
-use message::{MAX_ITEMS, MESSAGE_BYTES, Message, read_body, read_length};
+use message::{MAX_CANCELLED, MAX_ITEMS, MESSAGE_BYTES, Message, read_body, read_length};
 
 /// Every decoder with its name.
 pub(crate) const DECODERS: &[(&str, Decoder)] =
@@ -27,7 +27,9 @@ fn single_message(bytes: &[u8]) -> bool {
     let Ok(message) = Message::decode(Bytes::copy_from_slice(bytes)) else { return false };
     let blocks: usize = message.blocks.iter().map(|block| block.data.len()).sum();
     assert!(blocks <= bytes.len(), "the blocks are larger than the input");
-    for items in [message.wants.len(), message.blocks.len(), message.presences.len()] {
+    let cancelled = message.wants.iter().filter(|want| want.cancel).count();
+    assert!(cancelled <= MAX_CANCELLED, "{cancelled} cancellations in one message");
+    for items in [message.wants.len() - cancelled, message.blocks.len(), message.presences.len()] {
         assert!(items <= MAX_ITEMS, "{items} items in one message");
     }
     for name in message.wants.iter().map(|want| &want.name) {

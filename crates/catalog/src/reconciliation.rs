@@ -91,7 +91,7 @@ impl Reconciliation {
             let record = |id: &Digest| catalog.records.get(id);
             let is_gone = |id: &mut Digest| {
                 record(id)
-                    .is_some_and(|it| it.may_be_deleted((&peer.clock, peer.began), self.started))
+                    .is_some_and(|it| it.may_be_deleted(&peer.clock, peer.began, self.started))
             };
             let ids: Vec<_> = self.to_put.extract_if(.., is_gone).collect();
             let is_unsent = |it: &&Arc<CheckedRecord>| {
@@ -177,7 +177,7 @@ impl Reconciliation {
     /// Whether to take a record of the peer. An outdated peer may still have deleted ones.
     pub fn wants(&self, record: &CheckedRecord) -> bool {
         let is_gone = |it: &Hellos| {
-            it.peer.outdated && record.may_be_deleted((&it.own.clock, it.own.began), self.started)
+            it.peer.outdated && record.may_be_deleted(&it.own.clock, it.own.began, self.started)
         };
         !self.hellos.as_ref().is_some_and(is_gone)
     }

@@ -113,7 +113,7 @@ impl CheckedRecord {
 
     /// Whether a replica may lack the record because it was deleted: the replica has seen later records
     /// of the writer, and both are so old that a deletion can be gone.
-    pub fn may_be_deleted(&self, (clock, began): (&VectorClock, Time), now: Time) -> bool {
+    pub fn may_be_deleted(&self, clock: &VectorClock, began: Time, now: Time) -> bool {
         now.since_ms(self.number.time().max(began)) > DELETION_KEPT_MS
             && clock.of(&self.writer) >= self.number
     }

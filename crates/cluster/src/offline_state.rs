@@ -179,7 +179,8 @@ impl<M: Replicated> OfflineState<M> {
         log: &dyn Log,
         me: PublicKey,
         labels: BTreeMap<String, String>,
-        (now, number): (Time, u64),
+        now: Time,
+        number: u64,
     ) -> Result<ClusterId, Error> {
         let is_new = log.range().is_empty() && log.value(CLUSTER_IDENTITY).await?.is_none();
         let Some(applied) = self.content.applied.filter(|_| is_new) else {

@@ -29,8 +29,6 @@ pub use running_box::{BoxEnd, RunningBox};
 pub use sockets::Sockets;
 pub use state::{flush_changed_since, remove_tree, state_bytes};
 
-use std::io;
-
 /// Adds to an error what was being done.
 trait IoContext<T> {
     fn context(self, what: impl std::fmt::Display) -> io::Result<T>;
@@ -46,14 +44,4 @@ impl<T, E: Into<io::Error>> IoContext<T> for Result<T, E> {
 /// The exit code of a process, or 128 and the number of the signal that ended it, as a shell has it.
 fn exit_code(code: Option<i32>, signal: Option<i32>) -> u8 {
     code.or(signal.map(|signal| 128 + signal)).unwrap_or(255) as u8
-}
-
-/// Runs work that waits for the disk or for a process, on a thread for that.
-///
-/// # Errors
-/// That of the work.
-pub async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    concurrency::blocking(work).await?
 }

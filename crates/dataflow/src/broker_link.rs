@@ -73,7 +73,8 @@ impl BrokerLink {
     /// If the broker is away, or refuses the user or the subscription.
     pub async fn open(
         BrokerAddress(address): &BrokerAddress,
-        (client_id, password): (&str, &str),
+        client_id: &str,
+        password: &str,
         filter: &str,
         most_payload_bytes: usize,
     ) -> Result<Self, Error> {

@@ -101,7 +101,8 @@ pub async fn serve(
 /// [`Error::Listen`].
 pub async fn serve_tls(
     config: &Config,
-    (addr, tls): (SocketAddr, ServerConfig),
+    addr: SocketAddr,
+    tls: ServerConfig,
     api: Arc<dyn NodeApi>,
     token: &str,
     stop: oneshot::Receiver<()>,

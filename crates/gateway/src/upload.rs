@@ -9,9 +9,10 @@ use api::{
     request::{Caller, Format, Json, Scope},
 };
 use axum::{Extension, body::Body, extract::State, http::header, response::IntoResponse};
+use concurrency::lock;
 use futures::{StreamExt, TryStreamExt, stream};
 use objects::{Block, FileBuilder, FileRoot};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 pub(crate) async fn file(
     State(state): State<ApiState>,
@@ -47,7 +48,7 @@ pub(crate) async fn store(
     let blocks = blocks.flat_map(|blocks: Vec<Result<Block, ApiError>>| stream::iter(blocks));
     let blocks = blocks.map(|block| block.map(|block| (block.cid, block.bytes)));
     state.api.put(blocks.boxed()).await?;
-    let root = root.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let root = lock(&root).take();
     let FileRoot { cid, size_bytes, .. } = root
         .ok_or_else(|| ApiError::new(Code::Internal, "the node stored only a part of the file"))?;
     Ok(StoredFile { cid, size_bytes })
@@ -77,7 +78,7 @@ impl Upload {
     fn finish(self) -> Vec<Block> {
         let mut blocks = Vec::new();
         let root = self.builder.finish(&mut blocks);
-        *self.root.lock().unwrap_or_else(PoisonError::into_inner) = Some(root);
+        *lock(&self.root) = Some(root);
         blocks
     }
 }

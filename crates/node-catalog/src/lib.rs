@@ -190,7 +190,7 @@ impl CatalogService {
         let now = self.home().clock.now();
         let state = self.lock().sync_state().clone();
         let wanted =
-            |record: &CheckedRecord| !record.may_be_deleted((&state.clock, state.began), now);
+            |record: &CheckedRecord| !record.may_be_deleted(&state.clock, state.began, now);
         let merged = self.merge_all(vec![record.clone()], wanted).await?.remove(0);
         let is_new = merged.map_err(refused)?;
         if is_new {

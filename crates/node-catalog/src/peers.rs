@@ -3,12 +3,10 @@
 use crate::{CatalogService, Merged};
 use api::{CatalogStatus, ReplicaAgreement, ReplicaInfo};
 use catalog::Refusal;
+use concurrency::lock;
 use identity::PublicKey;
 use protocol::port::Offence;
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Mutex};
 
 /// Has an entry for admitted nodes only.
 #[derive(Default)]
@@ -26,13 +24,7 @@ impl Peers {
             forged: 0,
             problem: None,
         };
-        change(
-            self.0
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .entry(node)
-                .or_insert_with(unknown),
-        );
+        change(lock(&self.0).entry(node).or_insert_with(unknown));
     }
 
     pub(crate) fn note_problem(&self, node: PublicKey, problem: String) {
@@ -61,7 +53,7 @@ impl CatalogService {
     pub(crate) fn confirm_by_majority(&self) {
         let nodes = self.home().chain.ledger().roster().nodes().count();
         let root = self.lock().root();
-        let peers = self.peers.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let peers = lock(&self.peers.0);
         let equal = 1 + peers.values().filter(|peer| peer.root == Some(root)).count();
         drop(peers);
         if 2 * equal > nodes {
@@ -81,7 +73,7 @@ impl CatalogService {
             };
             Some(ReplicaInfo { owner_name: owner.name.clone(), state, ..info.clone() })
         };
-        let peers = self.peers.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let peers = lock(&self.peers.0);
         let peers = peers.values().filter_map(with_name).collect();
         let mut catalog = self.lock();
         let clock = catalog.sync_state().clock.0.iter();

@@ -5,8 +5,8 @@ use crate::{
     sync::{CATALOG, Connection, SESSION_TIMEOUT},
 };
 use anyhow::ensure;
+use concurrency::{StreamLimits, StreamPermits};
 use identity::PublicKey;
-use node_core::stream_permits::{StreamLimits, StreamPermits};
 use protocol::{
     catalog::sync::{REQUEST_ITEMS, SyncReply, SyncRequest},
     port::{Incoming, StreamError},

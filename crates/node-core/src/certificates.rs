@@ -6,6 +6,7 @@ use client::{
     data::DataDir,
     tls::{self, Authority, CERTIFICATE_LIFETIME_MS},
 };
+use concurrency::lock;
 use gateway::TlsConfig;
 use network::Network;
 use protocol::{Time, port::Clock};
@@ -18,7 +19,7 @@ use rustls::{
 use std::{
     fmt,
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// How often a handshake looks whether the files, the owner's key or the addresses have changed.
@@ -125,7 +126,7 @@ fn read_files(
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let now = self.clock.now();
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = lock(&self.current);
         if current.as_ref().is_none_or(|it| now.0.abs_diff(it.checked.0) >= REFRESH_MS) {
             if let Err(error) = self.refresh(&mut current) {
                 tracing::warn!(error = format!("{error:#}"), "the API keeps its old certificate");

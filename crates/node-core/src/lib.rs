@@ -27,7 +27,6 @@ pub mod peer_info_cache;
 mod routes;
 pub mod rules_upgrade;
 pub mod sources;
-pub mod stream_permits;
 mod task_set;
 pub mod worker;
 

@@ -237,7 +237,7 @@ impl RulesUpgrade {
             if self.is_outdated() {
                 bail!(
                     "this version of polity is too old for the network, which follows newer rules; \
-                     install a newer one"
+                     update this node"
                 );
             }
             if let Some(tx) = self.adoption()

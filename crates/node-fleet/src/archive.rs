@@ -1,10 +1,6 @@
 //! Keeps the receipts and outputs of the commands whose home this node is, after the ledger drops them.
 
-use crate::{
-    Fleet, has_ended,
-    job_files::{read_files, remove_file, write_file},
-    objects_of, summary_of,
-};
+use crate::{Fleet, has_ended, job_files::{read_files, remove_file, write_file}, objects_of, summary_of};
 use api::{ApiError, Code, CommandSummary};
 use bytes::Bytes;
 use identity::canonical;
@@ -13,12 +9,8 @@ use node_core::errors::{blob_error, internal};
 use objects::{Block, Cid, Codec};
 use protocol::{JobId, fleet::CommandStatus, limits, port::Blobs};
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::BTreeMap,
-    path::PathBuf,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, path::PathBuf, sync::{Mutex, MutexGuard}, time::{Duration, Instant}};
+use concurrency::lock;
 
 /// Commands in the archive. The oldest ones go, once the ledger has dropped them.
 const COMMANDS: usize = 10_000;
@@ -56,7 +48,7 @@ impl Archive {
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<JobId, ArchivedCommand>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.entries)
     }
 
     pub(crate) fn get(&self, job: &JobId) -> Option<ArchivedCommand> {

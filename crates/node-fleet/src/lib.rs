@@ -33,16 +33,9 @@ use ledger::{Ledger, LedgerCommand};
 use native::AccessRules;
 use node_core::{Capability, NodeContext, Routes, TaskSet, home::Home, sources::sources};
 use objects::Cid;
-use protocol::{
-    Job, JobId, Time,
-    fleet::{CommandStatus, DeviceInfo, Labels},
-    port::Streams,
-};
-use std::{
-    collections::BTreeSet,
-    future::ready,
-    sync::{Arc, Mutex, PoisonError},
-};
+use protocol::{Job, JobId, Time, fleet::{CommandStatus, DeviceInfo, Labels}, port::Streams};
+use std::{collections::BTreeSet, future::ready, sync::{Arc, Mutex}};
+use concurrency::lock;
 
 /// Peers that are asked for the files of a command.
 const SOURCES: usize = 16;
@@ -144,7 +137,7 @@ impl Fleet {
     pub(crate) fn presence(&self) -> impl Fn(&DeviceInfo) -> Option<bool> + use<'_> {
         let me = self.home().key.public();
         let connected: BTreeSet<_> = self.home().streams.peers().into_iter().chain([me]).collect();
-        let edges = self.edges_online.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let edges = lock(&self.edges_online).clone();
         let dials_all = self.context.network.dials_all_peers();
         let of_node = move |node: &PublicKey| match connected.contains(node) {
             true => Some(true),

@@ -1,7 +1,8 @@
 //! Takes the lines that clients send to a source.
 
-use crate::{Fault, FlowHandle, content::blocking, no_part, source::room_bytes};
+use crate::{Fault, FlowHandle, no_part, source::room_bytes};
 use api::{ApiError, AppendedLines, Code, request::list::AppendLines};
+use concurrency::blocking;
 use dataflow::{Chunk, decode_message};
 use protocol::flow::{Format, SourceAddress};
 use serde::{Deserialize, Serialize};

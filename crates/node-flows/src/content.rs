@@ -2,6 +2,7 @@
 
 use crate::{Fault, Flows};
 use bytes::Bytes;
+use concurrency::blocking;
 use dataflow::count_lines;
 use identity::PublicKey;
 use node_core::{errors::blob_error, sources::sources};
@@ -88,15 +89,4 @@ fn missing(file: Cid, error: impl std::fmt::Display) -> Fault {
 /// The size of a text of whole lines.
 pub(crate) fn measure(text: &[u8]) -> Offset {
     Offset { lines: count_lines(text), bytes: text.len() as u64 }
-}
-
-/// Runs a computation whose time grows with a batch on a thread where it delays no other task.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Fault> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
-        Ok(panic) => std::panic::resume_unwind(panic),
-        // The node stops.
-        Err(_) => Fault::Outdated,
-    })
 }

@@ -1,6 +1,7 @@
 //! Why a part of a flow could not do something.
 
 use api::{ApiError, Code};
+use concurrency::Interrupted;
 use work::flow::{FlowRefusal, Problem};
 
 /// Characters of a problem in the cluster's log.
@@ -73,5 +74,12 @@ impl From<Fault> for ApiError {
             }
             Fault::Problem(code, Problem { message, next, .. }) => Self { code, message, next },
         }
+    }
+}
+
+/// The node stops.
+impl From<Interrupted> for Fault {
+    fn from(_: Interrupted) -> Self {
+        Self::Outdated
     }
 }

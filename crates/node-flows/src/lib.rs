@@ -31,6 +31,7 @@ mod trace;
 mod trial;
 
 use api::{ApiError, Code, FlowInfo, NodeApi, Reply};
+use concurrency::lock;
 use fault::Fault;
 use futures::{FutureExt, TryFutureExt};
 use handle::FlowHandle;
@@ -40,7 +41,7 @@ use objects::Cid;
 use protocol::port::Runtime;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Instant,
 };
 use tokio::sync::Semaphore;
@@ -112,7 +113,7 @@ impl Flows {
         let id = self.home().cluster.read(|work| work.flow(name).map(|flow| flow.id));
         let id = id.await.map_err(unavailable)?.ok_or_else(|| no_flow(name))?;
         let handle = self.handle(name, id);
-        *handle.shared.last_request.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *lock(&handle.shared.last_request) = Instant::now();
         Ok(handle)
     }
 
@@ -121,7 +122,7 @@ impl Flows {
             let (adding_tasks, appending) = (Semaphore::new(1), Semaphore::new(1));
             Arc::new(Shared { adding_tasks, appending, last_request: Mutex::new(Instant::now()) })
         };
-        let mut all = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.shared);
         let shared = all.entry(id).or_insert_with(new).clone();
         FlowHandle { flows: self.clone(), name: name.into(), id, shared }
     }

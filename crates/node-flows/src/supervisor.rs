@@ -4,12 +4,13 @@
 use crate::{Fault, FlowHandle, Flows, id_text};
 use api::NodeApi;
 use cluster::Leading;
+use concurrency::lock;
 use identity::PublicKey;
 use protocol::flow::{SinkAddress, SourceAddress};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 use tokio::task::{AbortHandle, JoinSet};
@@ -112,7 +113,7 @@ impl Flows {
 
     /// Removes what this machine has kept for a flow that is gone.
     pub(crate) fn forget(&self, id: u64) {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        lock(&self.shared).remove(&id);
         let directory = self.directory().join(id_text(id));
         match fs::remove_dir_all(&directory) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -157,8 +158,7 @@ impl FlowHandle {
     }
 
     async fn remove_when_abandoned(&self) -> Result<(), Fault> {
-        let last_request =
-            || *self.shared.last_request.lock().unwrap_or_else(PoisonError::into_inner);
+        let last_request = || *lock(&self.shared.last_request);
         while let Some(rest) = ABANDONED.checked_sub(last_request().elapsed()) {
             tokio::time::sleep(rest).await;
         }

@@ -5,6 +5,7 @@ use api::{
     ApiError, Code, LineRange, LineTrace, TracedBatch, TracedStep, TracedTask, VersionStart,
     request::list::TraceLine,
 };
+use concurrency::blocking;
 use protocol::{
     Height, JobId, Receipt, TaskIndex,
     flow::{Batch, Origin, Span, StepTask, producer_of},
@@ -212,7 +213,7 @@ impl FlowHandle {
         })?;
         if let Some(receipt) = receipt.filter(|_| !heights.contains_key(&task.job)) {
             let bytes = self.flows.load(receipt).await?;
-            let receipt = super::content::blocking(move || Receipt::decode(&bytes)).await?;
+            let receipt = blocking(move || Receipt::decode(&bytes)).await?;
             let receipt =
                 receipt.map_err(|error| Fault::failed(format!("a receipt is damaged: {error}")))?;
             let settled = receipt.body.parts.iter().flat_map(|part| {

@@ -4,12 +4,13 @@
 //! never renews an instance that it has just given to another node.
 
 use crate::{
-    Services, lock, propagate_panic,
+    Services, propagate_panic,
     state_replication::{StateTask, due_tasks},
 };
 use anyhow::{Context, anyhow};
 use api::{ApiError, Code};
 use cluster::Leading;
+use concurrency::lock;
 use futures::future::try_join_all;
 use identity::{Digest, PublicKey, canonical};
 use node_core::errors::unavailable;

@@ -38,7 +38,7 @@ use objects::Cid;
 use protocol::{fleet::Labels, port::Blobs, service::Service};
 use std::{
     ops::Deref,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
+    sync::{Arc, Mutex, MutexGuard, atomic::AtomicUsize},
 };
 use work::Work;
 
@@ -187,10 +187,6 @@ impl Services {
         }
         self.boxes.support().await
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Passes the panic of a task on, which ends the node.

@@ -1,9 +1,9 @@
 //! Carries requests to hosts, and the bytes of connections.
 
-use crate::{Services, lock, propagate_panic};
+use crate::{Services, propagate_panic};
 use anyhow::{Context, bail};
+use concurrency::{StreamLimits, StreamPermits, lock};
 use identity::{PublicKey, canonical};
-use node_core::stream_permits::{StreamLimits, StreamPermits};
 use protocol::{
     port::{Incoming, Protocol, Stream, StreamError, read_frame, write_frame},
     printable,

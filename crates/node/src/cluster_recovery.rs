@@ -206,8 +206,8 @@ impl StoppedNode {
         let mut random = [0; 8];
         getrandom::fill(&mut random).context("no randomness")?;
         let log = Journal::open(draft)?;
-        let new = (self.now, u64::from_be_bytes(random));
-        Ok(held.create_recovered_log(&log, self.me, self.labels.clone(), new).await?)
+        let number = u64::from_be_bytes(random);
+        Ok(held.create_recovered_log(&log, self.me, self.labels.clone(), self.now, number).await?)
     }
 }
 

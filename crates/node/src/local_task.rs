@@ -2,6 +2,7 @@
 
 use anyhow::bail;
 use client::verify::RerunOrder;
+use concurrency::lock;
 use execution::{Engine, GuestInterface, RunResult};
 use futures::StreamExt;
 use identity::Digest;
@@ -13,7 +14,7 @@ use protocol::{
     Outcome,
     port::{Preparation, Runtime},
 };
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// Engines for tasks of receipts. They keep the programs that they have compiled, so that the next task
 /// starts at once.
@@ -22,7 +23,7 @@ pub struct LocalEngines(Mutex<Vec<(GuestInterface, Arc<Engine>)>>);
 
 impl LocalEngines {
     fn get(&self, interface: GuestInterface) -> anyhow::Result<Arc<Engine>> {
-        let mut engines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut engines = lock(&self.0);
         if let Some((_, engine)) = engines.iter().find(|(known, _)| *known == interface) {
             return Ok(engine.clone());
         }

@@ -2,6 +2,7 @@
 //! help people to find faults, and the measured performance, by which homes choose workers.
 
 use api::PeerStatusInfo;
+use concurrency::{StreamLimits, StreamPermits};
 use futures::{StreamExt, stream};
 use identity::{Digest, PublicKey, canonical};
 use node_core::{
@@ -9,7 +10,6 @@ use node_core::{
     measure::OwnProfiles,
     peer_info_cache::{CachedPeerInfo, PeerInfoCache},
     rules_upgrade::{RulesAnswer, RulesUpgrade},
-    stream_permits::{StreamLimits, StreamPermits},
 };
 use protocol::{
     PeerInfo, PeerReport, PeerStatus, Profile, RULES, Time, limits,

@@ -69,7 +69,7 @@ pub async fn serve_view(
     };
     let (stop, stopped) = oneshot::channel();
     let handle =
-        gateway::web::serve((addr, tls), view, stopped).await.map_err(|error| match error {
+        gateway::web::serve(addr, tls, view, stopped).await.map_err(|error| match error {
             gateway::Error::Listen { source, .. } => anyhow!(
                 "the view cannot listen at {addr}: {}; name another port with --listen",
                 client::whole_file::plain(&source)

@@ -81,7 +81,8 @@ impl Work {
         &self,
         submitter: &PublicKey,
         tasks: u32,
-        (now, deadline): (Time, Option<Time>),
+        now: Time,
+        deadline: Option<Time>,
     ) -> Result<(), Error> {
         self.check_capacity(tasks)?;
         let QuotaInfo { quota, jobs: live_jobs, tasks: live_tasks, .. } =

@@ -2,6 +2,7 @@
 
 use super::tree::{ItemKind, Tree};
 use crate::{failure::Failure, job::content::Content, text};
+use concurrency::lock;
 use objects::{
     Attributes, Block, Cid, DirectoryBuilder, Entry, FileBuilder, FileRoot, file_with_attributes,
     symlink_with_attributes,
@@ -11,7 +12,7 @@ use std::{
     collections::HashMap,
     io::Read,
     path::Path,
-    sync::{Mutex, OnceLock, PoisonError},
+    sync::{Mutex, OnceLock},
 };
 
 /// Bytes that are read from a stream at a time.
@@ -39,7 +40,7 @@ pub fn split_tree(
 ) -> Result<ContentRoot, Failure> {
     let named: Vec<OnceLock<ContentRoot>> = tree.items().iter().map(|_| OnceLock::new()).collect();
     let failed: Mutex<Option<Failure>> = Mutex::new(None);
-    let fault = || failed.lock().unwrap_or_else(PoisonError::into_inner);
+    let fault = || lock(&failed);
     let files = tree.files();
     pool.each(files.len(), &|at| {
         // After the first failure the remaining files are skipped.

@@ -3,12 +3,13 @@
 use crate::failure::Failure;
 use api::{ApiError, Code, NodeApi, path};
 use bytes::Bytes;
+use concurrency::lock;
 use futures::{Stream, StreamExt, stream};
 use objects::{Block, Cid};
 use std::{
     collections::HashSet,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -63,7 +64,7 @@ pub async fn send_missing<T: Send + 'static>(
             Err(error) => stream::iter(vec![Err(error)]),
         });
     let received = node.put(missing.boxed()).await;
-    let result = result.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let result = lock(&result).take();
     match (received, result) {
         (Ok(_), Some(Ok(result))) => Ok((result, counts.sent())),
         (Ok(_), None) => {
@@ -117,7 +118,7 @@ fn groups<T: Send + 'static>(
                 }
                 let end = producer.await.unwrap_or_else(|error| Err(Failure::internal(error)));
                 let failed = end.is_err();
-                *result.lock().unwrap_or_else(PoisonError::into_inner) = Some(end);
+                *lock(&result) = Some(end);
                 let cut = || ApiError::new(Code::Cut, "reading failed");
                 return Some((if failed { Err(cut()) } else { Ok(group) }, None));
             }

@@ -16,7 +16,7 @@ use std::{collections::BTreeMap, sync::Arc};
 async fn recovered_log(offline: OfflineState<TestMachine>, me: u8) -> Arc<TestLog> {
     let log = TestLog::new();
     let labels = BTreeMap::from([("zone".to_string(), "north".to_string())]);
-    offline.create_recovered_log(&*log, key(me), labels, (Time(1_000), 7)).await.unwrap();
+    offline.create_recovered_log(&*log, key(me), labels, Time(1_000), 7).await.unwrap();
     log
 }
 
@@ -85,7 +85,7 @@ async fn a_log_in_use_is_not_overwritten() {
     let (snapshot, ()) = node.cluster.snapshot(|_| ()).await.unwrap();
     drop(node);
     let offline = OfflineState::<TestMachine>::of(snapshot.clone()).unwrap();
-    let begun = offline.create_recovered_log(&*log, key(1), BTreeMap::new(), (Time(1), 1)).await;
+    let begun = offline.create_recovered_log(&*log, key(1), BTreeMap::new(), Time(1), 1).await;
     assert!(matches!(begun, Err(Error::Unreadable { .. })));
     let wrong = ClusterSnapshot { index: snapshot.index + 1, ..snapshot };
     assert!(matches!(OfflineState::<TestMachine>::of(wrong), Err(Error::Unreadable { .. })));
@@ -187,7 +187,7 @@ async fn a_running_cluster_ignores_a_recovery_that_was_not_needed() {
     let offline = OfflineState::<TestMachine>::read(&*log, key(3)).await.unwrap().unwrap();
     let late = Time(u64::MAX);
     let log = TestLog::new();
-    offline.create_recovered_log(&*log, key(3), BTreeMap::new(), (late, 7)).await.unwrap();
+    offline.create_recovered_log(&*log, key(3), BTreeMap::new(), late, 7).await.unwrap();
     let third = test_cluster.start(3, found(), log).await;
     third.add(300).await;
     for number in 200..220 {

@@ -10,12 +10,9 @@ use axum::{
     extract::{self, MatchedPath},
     http::{Method, StatusCode, header},
 };
+use concurrency::lock;
 use protocol::printable;
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Mutex, time::Duration};
 use tokio::time::Instant;
 
 /// Anybody can cause refusals, so only this many are logged in each [`WINDOW`].
@@ -55,7 +52,7 @@ impl AuditLog {
 
     /// Counts a refusal, and tells whether it gets a line.
     fn has_room_for_refusal(&self) -> bool {
-        let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refusals = lock(&self.refusals);
         let (began, count) = &mut *refusals;
         if began.elapsed() >= WINDOW {
             if *count > MAX_REFUSAL_LINES {

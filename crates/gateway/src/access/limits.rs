@@ -2,10 +2,11 @@
 //! The rate follows the generic cell rate algorithm (GCRA).
 
 use api::{ApiError, Code};
+use concurrency::lock;
 use identity::PublicKey;
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 use tokio::{
@@ -35,7 +36,7 @@ impl CallerLimits {
     /// Counts a request, which is under way until the permit is dropped.
     pub(super) fn admit(&self, holder: PublicKey) -> Result<OwnedSemaphorePermit, ApiError> {
         let now = Instant::now();
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         if all.len() >= MAX_IDLE_HOLDERS && !all.contains_key(&holder) {
             all.retain(|_, usage| {
                 usage.due > now || usage.open.available_permits() < MAX_OPEN_REQUESTS

@@ -12,6 +12,7 @@ use api::{
     request::list::{GetStatus, RemoveName, SetName},
 };
 use axum::{body::Body, extract::State, http::Method};
+use concurrency::lock;
 use data_encoding::{BASE64, HEXLOWER};
 use identity::Digest;
 use objects::Cid;
@@ -19,7 +20,7 @@ use protocol::catalog::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 const CHUNK_BYTES: usize = 64 << 20;
 /// A chunk of 64 MiB in Base64, with line breaks and the other fields.
@@ -160,11 +161,9 @@ async fn put_object(mut call: Call) -> HandlerResult {
     node.caller.check_write(&name)?;
     let hasher = Arc::new(Mutex::new(Sha256::new()));
     let shared = hasher.clone();
-    let see =
-        move |piece: &[u8]| shared.lock().unwrap_or_else(PoisonError::into_inner).update(piece);
+    let see = move |piece: &[u8]| lock(&shared).update(piece);
     let file = upload::store(&node.state, request.into_body(), see).await?;
-    let hash =
-        HEXLOWER.encode(&hasher.lock().unwrap_or_else(PoisonError::into_inner).finalize_reset());
+    let hash = HEXLOWER.encode(&lock(&hasher).finalize_reset());
     let is_hash = id.len() == hash.len() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     if (is_hash && !id.eq_ignore_ascii_case(&hash))
         || id.parse().is_ok_and(|cid: Cid| cid != file.cid)

@@ -59,7 +59,8 @@ pub struct View {
 /// # Errors
 /// [`Error`], which says what the operator can do.
 pub async fn serve(
-    (addr, tls): (SocketAddr, Option<ServerConfig>),
+    addr: SocketAddr,
+    tls: Option<ServerConfig>,
     view: View,
     stop: oneshot::Receiver<()>,
 ) -> Result<ServerHandle, Error> {

@@ -2,11 +2,12 @@
 //! the node's own token, and a session ends with the server.
 
 use crate::auth::digest;
+use concurrency::lock;
 use identity::Digest;
 use std::{
     collections::VecDeque,
     io,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::Duration,
 };
 use tokio::time::Instant;
@@ -54,7 +55,7 @@ impl Sessions {
     }
 
     fn secrets(&self) -> MutexGuard<'_, Secrets> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -5,7 +5,7 @@ use super::{
     checkpoint::{StoredCheckpoint, all_nodes},
     run_to_end,
 };
-use crate::stream_permits::{StreamLimits, StreamPermits};
+use concurrency::{StreamLimits, StreamPermits};
 use futures::{AsyncWriteExt, io::BufReader};
 use identity::{PublicKey, canonical};
 use ledger::{Checkpoint, Ledger};

@@ -34,9 +34,9 @@ pub use recovery_exchange::{OpenRecovery, RecoveryExchange};
 pub(crate) use serve::ask;
 pub use serve::{Submit, serve, submit_to_validators};
 
-use crate::stream_permits::IsAdmitted;
 use bytes::Bytes;
 use checked_txs::CheckedTxCache;
+use concurrency::IsAdmitted;
 use history::History;
 use identity::{Digest, NetworkId, PublicKey, canonical};
 use ledger::{CheckedTx, Ledger};

@@ -2,8 +2,8 @@
 //! once enough validators have signed it.
 
 use super::{Chain, ChainError, catch_up, run_to_end};
-use crate::stream_permits::{StreamLimits, StreamPermits};
 use api::RecoveryInfo;
+use concurrency::{StreamLimits, StreamPermits};
 use futures::{AsyncWriteExt, future::join_all};
 use identity::{Digest, PublicKey, SecretKey, Signature, canonical};
 use ledger::Ledger;

@@ -1,7 +1,7 @@
 //! Answers requests for blocks and submitted transactions, and sends such requests to peers.
 
 use super::{Chain, ChainError};
-use crate::stream_permits::{StreamLimits, StreamPermits};
+use concurrency::{StreamLimits, StreamPermits};
 use futures::{AsyncWriteExt, future::join_all, io::BufReader};
 use identity::{PublicKey, canonical};
 use protocol::{

@@ -7,12 +7,10 @@ use crate::{
     errors::{blob_error, internal, missing},
 };
 use api::{ApiError, Code};
+use concurrency::lock;
 use objects::{Cid, FileWalker};
 use protocol::{limits, port::Blobs};
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::VecDeque, sync::Mutex};
 
 /// The maximum number of programs that are remembered.
 const PROGRAMS: usize = 256;
@@ -23,11 +21,11 @@ pub(super) struct CheckedPrograms(Mutex<VecDeque<Cid>>);
 
 impl CheckedPrograms {
     fn has(&self, program: &Cid) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(program)
+        lock(&self.0).contains(program)
     }
 
     fn add(&self, program: Cid) {
-        let mut programs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut programs = lock(&self.0);
         if programs.len() == PROGRAMS {
             programs.pop_front();
         }

@@ -62,7 +62,7 @@ impl Home {
             }
             self.check_draw(order.drawn)?;
             let size_bytes = u32::try_from(block.bytes.len()).unwrap_or(u32::MAX);
-            let check = move |work: &Work| work.check_addition(&job, place, (tasks, size_bytes));
+            let check = move |work: &Work| work.check_addition(&job, place, tasks, size_bytes);
             match self.cluster.read_local(check).0 {
                 // Another client was faster.
                 Err(work::Error::NotNext { .. }) if first.is_none() => continue,
@@ -162,7 +162,7 @@ impl Home {
             names.join(", ")
         );
         Err(ApiError::new(Code::Unavailable, message)
-            .next("start them with this version of polity, or remove them: polity cluster status"))
+            .next("start or update these nodes, or remove them: polity cluster status"))
     }
 }
 

@@ -157,7 +157,7 @@ impl OrderChecker<'_> {
         let shown: Vec<_> = outdated.iter().take(8).map(name).collect();
         let more = outdated.len() - shown.len();
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("install a newer version of polity on {}{more} first", shown.join(", "))
+        format!("update these nodes first: {}{more}", shown.join(", "))
     }
 
     fn check_times(&self, job: &Job) -> Result<(), Refused> {
@@ -219,7 +219,7 @@ impl Home {
         }
         let read_queue = |work: &Work| {
             let unknown = after.iter().find(|other| !work.knows(other)).copied();
-            (work.knows(&id), unknown, work.check_submission(&by, tasks, (now, deadline)))
+            (work.knows(&id), unknown, work.check_submission(&by, tasks, now, deadline))
         };
         let (known, unknown, capacity) =
             self.cluster.read(read_queue).await.map_err(unavailable)?;

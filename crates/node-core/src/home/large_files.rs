@@ -1,10 +1,11 @@
 //! Remembers which blocks large files consist of, so that the home reads a program that many jobs
 //! use only once.
 
+use concurrency::lock;
 use objects::Cid;
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// Files that are remembered. Each has at most a few thousand blocks.
@@ -19,7 +20,7 @@ pub(crate) struct LargeFiles(Mutex<VecDeque<(Cid, Arc<[Cid]>)>>);
 impl LargeFiles {
     /// All blocks of a file, if it is known.
     pub(super) fn blocks(&self, root: &Cid) -> Option<Arc<[Cid]>> {
-        let files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let files = lock(&self.0);
         files.iter().find(|(known, _)| known == root).map(|(_, blocks)| blocks.clone())
     }
 
@@ -27,7 +28,7 @@ impl LargeFiles {
         if blocks.len() < MIN_BLOCKS {
             return;
         }
-        let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = lock(&self.0);
         files.retain(|(known, _)| *known != root);
         files.push_front((root, blocks.into()));
         files.truncate(MAX_FILES);

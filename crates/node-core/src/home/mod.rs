@@ -43,6 +43,7 @@ use crate::{
 };
 use changes::Changes;
 use cluster::{Applied, Cluster, Leading};
+use concurrency::Interrupted;
 use effects::EffectRunner;
 use identity::{PublicKey, SecretKey};
 use large_files::LargeFiles;
@@ -111,6 +112,12 @@ pub enum HomeError {
     Streams(#[from] StreamError),
 }
 
+impl From<Interrupted> for HomeError {
+    fn from(_: Interrupted) -> Self {
+        Self::Cluster(cluster::Error::Stopped)
+    }
+}
+
 /// Runs the home until its channels close. Some tasks run on every member of the cluster, others
 /// only while this node leads it.
 ///
@@ -160,13 +167,6 @@ fn ignore_lost_leadership(done: Result<(), HomeError>) -> Result<(), HomeError> 
         }
         done => done,
     }
-}
-
-/// Runs a long computation on a thread where it does not block async tasks.
-async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, HomeError> {
-    tokio::task::spawn_blocking(work).await.map_err(resume_panic)
 }
 
 fn resume_panic(error: tokio::task::JoinError) -> HomeError {

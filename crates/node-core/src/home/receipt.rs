@@ -5,10 +5,10 @@ use super::{
     jobs_in_progress::InProgress,
     mirror::copy_to_majority,
     result_cache::{self, entries_of},
-    run_blocking,
 };
 use crate::chain::ChainError;
 use api::Step;
+use concurrency::blocking;
 use identity::{NetworkId, PublicKey, Signed};
 use ledger::DisputeStatus;
 use objects::{Block, Cid};
@@ -62,7 +62,7 @@ impl Home {
         let parts = loop {
             head.borrow_and_update();
             let of = record.clone();
-            let included = run_blocking(move || of.included()).await?;
+            let included = blocking(move || of.included()).await?;
             if let Some(parts) = self.parts_of(included).await? {
                 break parts;
             }
@@ -81,7 +81,7 @@ impl Home {
         let body = self.body_of(&record, table, added, parts).await?;
         let (network, key) = (self.chain.network(), self.key.clone());
         let written =
-            run_blocking(move || BuiltReceipt::of(Receipt::seal(body, network, &key), network));
+            blocking(move || BuiltReceipt::of(Receipt::seal(body, network, &key), network));
         let BuiltReceipt { file, blocks, mut cache_entries, settled, unsettled } = written.await?;
         // The cache would keep the state after every step.
         cache_entries.retain(|_| !record.is_of_flow());

@@ -4,7 +4,7 @@
 mod merge;
 mod transport;
 
-use crate::stream_permits::IsAdmitted;
+use concurrency::IsAdmitted;
 use identity::PublicKey;
 use merge::{DeliveryWaiters, OutgoingMessage, merge_messages};
 use protocol::{

@@ -5,7 +5,7 @@ use super::{
     DeliveryWaiters, LocalInboxes, MAX_UNACKNOWLEDGED, OutgoingMessage, QueuedMessage, WORK,
     merge_messages, report_lost,
 };
-use crate::stream_permits::{IsAdmitted, StreamLimits, StreamPermit, StreamPermits};
+use concurrency::{IsAdmitted, StreamLimits, StreamPermit, StreamPermits};
 use futures::{
     AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, StreamExt,
     io::{BufReader, ReadHalf, WriteHalf},

@@ -1,7 +1,7 @@
 //! The programs that this node is compiling, and the protocol in which homes ask how far it is.
 
-use crate::stream_permits::{IsAdmitted, StreamLimits, StreamPermits};
 use bytes::Bytes;
+use concurrency::{IsAdmitted, StreamLimits, StreamPermits, lock};
 use futures::StreamExt;
 use identity::{PublicKey, canonical};
 use objects::Cid;
@@ -15,7 +15,7 @@ use protocol::{
 use std::{
     collections::BTreeMap,
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -128,7 +128,7 @@ impl Compilations {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Cid, Entry>> {
-        self.0.programs.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.programs)
     }
 }
 

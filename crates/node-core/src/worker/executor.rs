@@ -7,8 +7,8 @@ use super::{
     preparing_jobs::PreparingJobs,
     task_tables::TaskTables,
 };
-use crate::stream_permits::IsAdmitted;
 use bytes::Bytes;
+use concurrency::IsAdmitted;
 use identity::{Digest, PublicKey, Signed};
 use objects::{Block, Cid, Codec};
 use protocol::{

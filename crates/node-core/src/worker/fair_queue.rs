@@ -1,10 +1,11 @@
 //! A queue that serves submitters in turn, so that a submitter with many items does not delay the
 //! others.
 
+use concurrency::lock;
 use identity::PublicKey;
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 use tokio::sync::Notify;
 
@@ -67,7 +68,7 @@ impl<T> FairQueue<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queues<T>> {
-        self.0.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.queues)
     }
 }
 

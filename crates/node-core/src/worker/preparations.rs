@@ -2,11 +2,12 @@
 //! of programs.
 
 use bytes::Bytes;
+use concurrency::lock;
 use objects::Cid;
 use protocol::NoResult;
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Mutex, Weak},
 };
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
@@ -33,7 +34,7 @@ impl Preparations {
     }
 
     fn lock_of(&self, program: Cid) -> Arc<tokio::sync::Mutex<()>> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turns = lock(&self.turns);
         if let Some(lock) = turns.get(&program).and_then(Weak::upgrade) {
             return lock;
         }

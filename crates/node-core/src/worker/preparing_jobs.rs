@@ -1,10 +1,11 @@
 //! The jobs whose tasks wait until a worker of this node has prepared their program. The home asks
 //! about its own executors, and answers other homes.
 
+use concurrency::lock;
 use protocol::JobId;
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 /// For each job the number of tasks that wait. Cheap to clone.
@@ -23,7 +24,7 @@ impl PreparingJobs {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<JobId, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

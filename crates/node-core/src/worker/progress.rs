@@ -1,7 +1,7 @@
 //! Answers homes that ask for the progress of the replicas that they assigned to this worker.
 
 use super::{Worker, acts_for};
-use crate::stream_permits::{StreamLimits, StreamPermits};
+use concurrency::{StreamLimits, StreamPermits};
 use identity::{PublicKey, canonical};
 use protocol::{
     ProgressReply, ProgressRequest, ReplicaProgress, limits,

@@ -1,9 +1,10 @@
 //! Keeps the task tables of recent jobs in memory.
 
+use concurrency::lock;
 use protocol::{JobId, TaskTable};
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// Jobs whose tables stay in memory. A table has at most `limits::TABLE_BYTES`.
@@ -15,12 +16,12 @@ pub(super) struct TaskTables(Mutex<VecDeque<(JobId, Arc<TaskTable>)>>);
 
 impl TaskTables {
     pub(super) fn get(&self, id: &JobId) -> Option<Arc<TaskTable>> {
-        let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let tables = lock(&self.0);
         tables.iter().find(|(job, _)| job == id).map(|(_, table)| table.clone())
     }
 
     pub(super) fn insert(&self, id: JobId, table: TaskTable) -> Arc<TaskTable> {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = lock(&self.0);
         if let Some((_, loaded)) = tables.iter().find(|(job, _)| *job == id) {
             // Another task of this job has loaded it meanwhile.
             return loaded.clone();

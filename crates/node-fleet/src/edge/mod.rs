@@ -16,21 +16,12 @@ use gateway::BlockServer;
 use identity::{Digest, PublicKey, Signed, canonical};
 use ledger::Ledger;
 use programs::Programs;
-use protocol::{
-    Job, JobId,
-    fleet::{FleetTx, edge::MESSAGE_BYTES},
-    port::Blobs,
-};
+use protocol::{Job, JobId, fleet::{FleetTx, edge::MESSAGE_BYTES}, port::Blobs};
 use relay::{OpenCommand, Relay};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::{
-    collections::{BTreeSet, HashMap},
-    convert::Infallible,
-    net::SocketAddr,
-    sync::{Arc, PoisonError},
-    time::{Duration, Instant},
-};
+use std::{collections::{BTreeSet, HashMap}, convert::Infallible, net::SocketAddr, sync::Arc, time::{Duration, Instant}};
 use tokio::{sync::watch, time::sleep_until};
+use concurrency::lock;
 
 /// The longest client id that every MQTT broker must accept.
 const CLIENT_ID_CHARS: usize = 23;
@@ -167,11 +158,10 @@ impl EdgeService {
         };
         let secret = self.config.secret.as_ref().map(read).transpose()?;
         let me = self.fleet.home().key.public().to_string();
-        let login = (
+        Ok(BrokerLink::open(&self.broker, 
             &me[me.len() - CLIENT_ID_CHARS..],
             secret.as_ref().map_or("", |secret| secret.as_str()),
-        );
-        Ok(BrokerLink::open(&self.broker, login, &format!("{me}/from/+"), MESSAGE_BYTES).await?)
+        , &format!("{me}/from/+"), MESSAGE_BYTES).await?)
     }
 
     /// Starts the server for blocks unless it listens at the right address, and returns its URL.
@@ -260,7 +250,7 @@ impl EdgeService {
 
     fn share_state(&mut self) {
         if let Some(online) = self.relay.changed_presence() {
-            *self.fleet.edges_online.lock().unwrap_or_else(PoisonError::into_inner) = online;
+            *lock(&self.fleet.edges_online) = online;
         }
         if let Some(txs) = self.relay.changed_txs() {
             self.outstanding.send_replace(txs);

@@ -5,24 +5,11 @@ use anyhow::Context;
 use gateway::BlockSource;
 use identity::{PublicKey, Signed, canonical};
 use objects::{Cid, Codec, FileWalker};
-use protocol::{
-    Job, JobId, TaskTable,
-    fleet::{
-        Launch,
-        edge::{Program, SCRIPT_BYTES, Script},
-    },
-    port::{BlobError, Blobs},
-};
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use protocol::{Job, JobId, TaskTable, fleet::{Launch, edge::{Program, SCRIPT_BYTES, Script}}, port::{BlobError, Blobs}};
+use std::{collections::{BTreeMap, BTreeSet, HashMap, HashSet}, sync::{Arc, Mutex}, time::Duration};
 use storage::exchange::FetchError;
-use tokio::{
-    sync::Semaphore,
-    task::{AbortHandle, JoinSet},
-};
+use tokio::{sync::Semaphore, task::{AbortHandle, JoinSet}};
+use concurrency::lock;
 
 /// All files of one command.
 const FILES_BYTES: u64 = 1 << 30;
@@ -85,7 +72,7 @@ impl Programs {
     pub(super) fn source(&self) -> BlockSource {
         let (offered, store) = (self.offered.clone(), self.fleet.home().store.clone());
         Arc::new(move |cid| {
-            let offered = offered.lock().unwrap_or_else(PoisonError::into_inner);
+            let offered = lock(&offered);
             match offered.values().any(|blocks| blocks.contains(&cid)) {
                 true => store.get(cid),
                 false => Box::pin(async { Ok(None) }),
@@ -105,7 +92,7 @@ impl Programs {
     pub(super) fn keep_only(&mut self, jobs: BTreeSet<JobId>) {
         for (job, entry) in self.entries.extract_if(|job, _| !jobs.contains(job)) {
             entry.task.abort();
-            self.offered.lock().unwrap_or_else(PoisonError::into_inner).remove(&job);
+            lock(&self.offered).remove(&job);
         }
     }
 
@@ -120,7 +107,7 @@ impl Programs {
         let Some(entry) = self.entries.get_mut(&job) else { return };
         if let ProgramState::Ready(Program::Script(script)) = &state {
             let blocks = script.files.values().flatten().chain(&script.stdin).copied().collect();
-            self.offered.lock().unwrap_or_else(PoisonError::into_inner).insert(job, blocks);
+            lock(&self.offered).insert(job, blocks);
         }
         if state == ProgramState::Unavailable {
             let order = entry.order.clone();

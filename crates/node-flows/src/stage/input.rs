@@ -3,10 +3,10 @@
 use super::plan::StepPlan;
 use crate::{
     Fault, FlowHandle,
-    content::blocking,
     history::{Piece, Seek},
 };
 use bytes::Bytes;
+use concurrency::blocking;
 use dataflow::{DeadLine, Shards};
 use objects::Cid;
 use protocol::flow::Span;

@@ -1,8 +1,9 @@
 //! Collects what the tasks of a step have written, and copies it to the cluster.
 
 use super::tasks::TaskResult;
-use crate::{Fault, FlowHandle, content::blocking};
+use crate::{Fault, FlowHandle};
 use bytes::Bytes;
+use concurrency::blocking;
 use dataflow::{DeadLine, count_lines, decode_message};
 use futures::future::try_join_all;
 use protocol::{

@@ -10,11 +10,12 @@ use super::{
     proxy::AfterResponse,
 };
 use crate::{
-    lock, propagate_panic,
+    propagate_panic,
     routes::{CONNECT_WAIT, RETRY_PAUSE},
     wire::{accept_all, as_stream, carry},
 };
 use anyhow::{Context, anyhow};
+use concurrency::lock;
 use containers::Sockets;
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming, header};

@@ -3,7 +3,8 @@
 use super::{box_api::BoxApi, box_config::configure_box, hosted::Endpoint, life::PreparedInstance};
 use anyhow::{Context, bail, ensure};
 use client::text::format_size;
-use containers::{BoxEnd, BoxSpec, LimitsReached, RunningBox, blocking};
+use concurrency::blocking;
+use containers::{BoxEnd, BoxSpec, LimitsReached, RunningBox};
 use protocol::service::{Phase, message::Assignment};
 use std::{
     collections::BTreeMap,
@@ -124,7 +125,7 @@ impl PreparedInstance {
     async fn check_disk(&self) -> anyhow::Result<()> {
         let dir = self.services.state_dir(&self.hosted);
         let most = self.limits.disk_bytes;
-        let used = blocking(move || containers::state_bytes(&dir)).await?;
+        let used = blocking(move || containers::state_bytes(&dir)).await??;
         ensure!(
             used <= most,
             "its state has {}, more than {}; raise --disk",

@@ -1,11 +1,9 @@
 //! One instance on this node: what its home wants, how it is, and how to reach it.
 
 use super::{FORGOTTEN, HomeId, HomeSignals, log::Log};
-use crate::{
-    lock,
-    wire::{as_stream, counted},
-};
+use crate::wire::{as_stream, counted};
 use anyhow::{Context, bail, ensure};
+use concurrency::lock;
 use containers::Sockets;
 use identity::PublicKey;
 use objects::Cid;

@@ -3,6 +3,7 @@
 use super::hosted::Hosted;
 use crate::Services;
 use anyhow::{Context, anyhow, ensure};
+use concurrency::lock;
 use containers::UnpackedImage;
 use objects::Cid;
 use protocol::service::{Allowance, InstancePath, Phase, Program, Resources, Service};
@@ -141,7 +142,7 @@ impl Services {
 
     fn reserve_memory(&self, hosted: &Hosted, memory_bytes: u64) -> anyhow::Result<()> {
         let all = self.memory_bytes;
-        let table = crate::lock(&self.host.table);
+        let table = lock(&self.host.table);
         let reserved =
             table.instances.values().filter(|it| it.is_assigned()).map(|it| it.reserved_bytes());
         ensure!(

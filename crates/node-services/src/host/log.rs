@@ -1,7 +1,7 @@
 //! The last bytes that an instance has printed.
 
-use crate::lock;
 use bytes::Bytes;
+use concurrency::lock;
 use std::{collections::VecDeque, sync::Mutex};
 
 const KEPT_BYTES: usize = 256 << 10;

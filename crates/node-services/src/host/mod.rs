@@ -16,8 +16,9 @@ mod proxy;
 mod state_dirs;
 mod supervision;
 
-use crate::{Services, lock, wire::Answer};
+use crate::{Services, wire::Answer};
 use anyhow::{Context, anyhow, ensure};
+use concurrency::lock;
 use hosted::Hosted;
 use identity::{Digest, PublicKey};
 use objects::Cid;

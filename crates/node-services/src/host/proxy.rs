@@ -5,10 +5,8 @@ use super::{
     egress::DialError,
     http::{self, Body, Refusal},
 };
-use crate::{
-    lock,
-    wire::{as_stream, carry},
-};
+use crate::wire::{as_stream, carry};
+use concurrency::lock;
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 use hyper_util::rt::TokioIo;

@@ -3,7 +3,7 @@
 use super::{HomeId, hosted::Hosted};
 use crate::{Services, state_replication::series};
 use anyhow::{Context, anyhow, ensure};
-use containers::blocking;
+use concurrency::blocking;
 use disk::if_present;
 use identity::{Digest, canonical};
 use protocol::service::{InstanceId, Resources, SavedState, Service};
@@ -44,7 +44,7 @@ impl Services {
                 .map(|entry| Ok(entry?.path()))
                 .collect()
         };
-        let mut dirs: Vec<PathBuf> = blocking(list).await?;
+        let mut dirs: Vec<PathBuf> = blocking(list).await??;
         dirs.retain(|dir| homes.iter().all(|home| self.dir_of_home(home) != *dir));
         Ok(dirs)
     }
@@ -131,7 +131,7 @@ impl Services {
             fs::rename(&partial, &dir)?;
             fs::File::open(disk::parent_dir(&dir))?.sync_all()
         };
-        Ok(blocking(finish).await?)
+        Ok(blocking(finish).await??)
     }
 
     /// Takes a snapshot, if the instance has a state here. No process of it may run meanwhile.
@@ -146,11 +146,10 @@ impl Services {
         let flushed = dir.clone();
         // The times of files come from a coarser clock.
         let since = last.map_or(0, |state| (state.taken.0 / 1_000).cast_signed() - 2);
-        blocking(move || containers::flush_changed_since(&flushed, since)).await?;
+        blocking(move || containers::flush_changed_since(&flushed, since)).await??;
         let series = series(hosted.id.service, &assignment.path);
         let parent = last.or(assignment.state).map(|state| state.root);
-        let root =
-            snapshot::create_unnamed(node, &self.context.data, (&series, dir), parent).await?;
+        let root = snapshot::create_unnamed(node, &self.context.data, &series, dir, parent).await?;
         hosted.update(|status| status.saved = Some(SavedState { root, taken }));
         Ok(())
     }
@@ -170,7 +169,7 @@ impl Services {
                 Ok(())
             };
             if let Err(error) =
-                blocking(remove).await.context("the state of an ended instance stays")
+                blocking(remove).await?.context("the state of an ended instance stays")
             {
                 tracing::warn!("{error:#}");
             }

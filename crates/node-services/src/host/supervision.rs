@@ -1,7 +1,8 @@
 //! Starts what homes have assigned to this node, and removes what they no longer want.
 
 use super::{FORGOTTEN, HomeId, Table};
-use crate::{Services, lock, propagate_panic};
+use crate::{Services, propagate_panic};
+use concurrency::{blocking, lock};
 use futures::future::try_join_all;
 use objects::Cid;
 use protocol::service::{InstanceId, Settings};
@@ -124,7 +125,7 @@ impl Services {
                     if unused_since.entry(dir.clone()).or_insert_with(Instant::now).elapsed()
                         > STATES_KEPT
                     {
-                        containers::blocking(move || containers::remove_tree(&dir)).await?;
+                        blocking(move || containers::remove_tree(&dir)).await??;
                     }
                 }
                 std::io::Result::Ok(())

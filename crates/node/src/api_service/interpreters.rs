@@ -6,6 +6,7 @@ use client::job::{
     content::{BlockReader, Content},
     interpreter::Interpreter,
 };
+use concurrency::lock;
 use node_core::errors::{blob_error, internal};
 use objects::{Block, Cid};
 use protocol::port::Blobs;
@@ -13,7 +14,7 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
     time::SystemTime,
 };
 
@@ -29,11 +30,11 @@ pub(crate) struct StoredInterpreters(Mutex<BTreeMap<FileVersion, Cid>>);
 
 impl StoredInterpreters {
     fn get(&self, version: &FileVersion) -> Option<Cid> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(version).copied()
+        lock(&self.0).get(version).copied()
     }
 
     fn insert(&self, version: FileVersion, cid: Cid) {
-        let mut stored = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stored = lock(&self.0);
         stored.retain(|(path, ..), _| *path != version.0);
         stored.insert(version, cid);
     }

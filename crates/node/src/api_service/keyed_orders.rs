@@ -6,12 +6,10 @@
 //! and the same order is the same job however often it is submitted.
 
 use api::{ApiError, Code};
+use concurrency::lock;
 use identity::{Digest, Signed};
 use protocol::{Job, JobId};
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::VecDeque, sync::Mutex};
 use work::have_same_key;
 
 /// The most orders that are kept.
@@ -33,7 +31,7 @@ impl KeyedOrders {
     /// [`Code::Duplicate`] if the key was used with another request.
     pub(super) fn first(&self, order: Signed<Job>) -> Result<Signed<Job>, ApiError> {
         let nonce = order.payload.nonce;
-        let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut orders = lock(&self.0);
         let earlier = orders.iter().find(|earlier| have_same_key(&earlier.payload.nonce, &nonce));
         if let Some(earlier) = earlier {
             return match earlier.payload.nonce == nonce {
@@ -50,7 +48,7 @@ impl KeyedOrders {
 
     /// Forgets an order that was refused, so that a corrected one can have its key.
     pub(super) fn forget(&self, nonce: &Digest) {
-        let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut orders = lock(&self.0);
         orders.retain(|order| order.payload.nonce != *nonce);
     }
 }

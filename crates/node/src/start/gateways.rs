@@ -64,7 +64,7 @@ async fn serve_api(
         let tls = certificates::server_config(tls, data.clone(), startup.clock.clone(), addresses)?;
         let (stop, stopped) = oneshot::channel();
         let mut running =
-            gateway::serve_tls(config, (addr, tls), api.clone(), &token, stopped).await?;
+            gateway::serve_tls(config, addr, tls, api.clone(), &token, stopped).await?;
         tracing::info!(addr = %running.addr(), "the API answers with TLS");
         tasks.spawn("the API for other machines", async move {
             running.ended().await;

@@ -4,6 +4,7 @@
 use super::{SharedParts, polity, tx_routes::TxRoutes};
 use crate::{misbehave, startup::StartupContext, vote};
 use anyhow::anyhow;
+use concurrency::lock;
 use consensus::{Handle, Stage};
 use identity::SecretKey;
 use node_core::{
@@ -16,7 +17,7 @@ use protocol::{
 };
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// Starts to serve the ledger, and then to vote or follow. Validators ask each other before their
@@ -48,7 +49,7 @@ pub(super) struct RunningEngine(Arc<Mutex<Option<Arc<Handle>>>>);
 
 impl RunningEngine {
     fn replace(&self, with: Option<Arc<Handle>>) -> Option<Arc<Handle>> {
-        std::mem::replace(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner), with)
+        std::mem::replace(&mut *lock(&self.0), with)
     }
 
     /// Stops the engine, if there is one, and waits until its journals are closed.

@@ -186,7 +186,8 @@ pub async fn create(
 pub async fn create_unnamed(
     node: &Node,
     data: &DataDir,
-    (series, dir): (&str, PathBuf),
+    series: &str,
+    dir: PathBuf,
     last: Option<Cid>,
 ) -> Result<Cid, Failure> {
     let series = format::series_of(series);

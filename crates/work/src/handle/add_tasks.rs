@@ -12,7 +12,7 @@ impl Work {
     ) {
         let AddedTasks { addition, id, tasks, size_bytes, .. } = added;
         // The node has checked this too. Meanwhile the order may have changed.
-        if self.check_addition(&job, addition.first, (tasks, size_bytes)).is_err() {
+        if self.check_addition(&job, addition.first, tasks, size_bytes).is_err() {
             self.counts.late += 1;
             return;
         }
@@ -46,7 +46,8 @@ impl Work {
         &self,
         job: &JobId,
         first: TaskIndex,
-        (tasks, size_bytes): (u32, u32),
+        tasks: u32,
+        size_bytes: u32,
     ) -> Result<(), Error> {
         let record = self.jobs.get(job).filter(|record| record.open).ok_or(Error::Closed)?;
         let count = record.task_count();

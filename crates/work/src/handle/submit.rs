@@ -42,8 +42,7 @@ impl Work {
         let (tasks, verification) = (order.payload.tasks, order.payload.verification);
         // The deadline may have passed since the node admitted the order. The job runs anyway,
         // late.
-        if let Err(error) = self.check_submission(&Job::submitter(&order), tasks, (step.now, None))
-        {
+        if let Err(error) = self.check_submission(&Job::submitter(&order), tasks, step.now, None) {
             step.effect(Effect::Refused { job, error });
             return false;
         }

@@ -115,7 +115,7 @@ fn a_job_beyond_a_quota_is_refused_with_the_reason() {
     let submitter = world.work.job(&job).unwrap().order().by;
     let now = world.now;
     let error = |world: &World, tasks, deadline| {
-        world.work.check_submission(&submitter, tasks, (now, deadline)).unwrap_err()
+        world.work.check_submission(&submitter, tasks, now, deadline).unwrap_err()
     };
     assert_eq!(error(&world, 7, None), Error::QuotaOfTasks { live: 4, allowed: 10 });
     let deadline = Time(now.0 - 1);

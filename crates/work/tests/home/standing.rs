@@ -169,7 +169,7 @@ fn tasks_are_added_only_at_the_end_of_an_open_order() {
     let sweep = world.submit(1, "2of2");
     add(&mut world, job, 3);
     let check =
-        |world: &World, job, first| world.work.check_addition(&job, TaskIndex(first), (1, 100));
+        |world: &World, job, first| world.work.check_addition(&job, TaskIndex(first), 1, 100);
     assert_eq!(check(&world, job, 3), Ok(()));
     let next = Error::NotNext { next: TaskIndex(3) };
     assert_eq!([2, 4].map(|first| check(&world, job, first).unwrap_err()), [next.clone(), next]);
@@ -179,9 +179,9 @@ fn tasks_are_added_only_at_the_end_of_an_open_order() {
         world.step(Input::AddTasks { job, addition, tasks: 1, size_bytes: 9, cover: None });
     }
     assert_eq!(world.work.job(&job).unwrap().task_count(), 3);
-    let too_large = world.work.check_addition(&job, TaskIndex(3), (1, u32::MAX));
+    let too_large = world.work.check_addition(&job, TaskIndex(3), 1, u32::MAX);
     assert_eq!(too_large, Err(Error::FullOrder { tasks: 3 }));
-    let too_many = world.work.check_addition(&job, TaskIndex(3), (u32::MAX, 1));
+    let too_many = world.work.check_addition(&job, TaskIndex(3), u32::MAX, 1);
     assert_eq!(too_many, Err(Error::FullOrder { tasks: 3 }));
     world.step(Input::Close { job });
     assert_eq!(check(&world, job, 3), Err(Error::Closed));

@@ -2,10 +2,11 @@
 
 use super::written_files::DirContent;
 use crate::failure::Failure;
+use concurrency::lock;
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::{Mutex, OnceLock, PoisonError},
+    sync::{Mutex, OnceLock},
 };
 
 /// The results in one output directory that are in the way of new ones.
@@ -44,11 +45,11 @@ impl ChangedResults {
         let mut free = free.filter(|below| !dir.join(below).exists());
         let kept = free.next().expect("the numbers do not end");
         fs::rename(&path, dir.join(&kept)).map_err(|error| Failure::file(&path, &error))?;
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).push(kept);
+        lock(&self.kept).push(kept);
         Ok(())
     }
 
     pub(super) fn kept(&self) -> Vec<PathBuf> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.kept).clone()
     }
 }

@@ -1,7 +1,8 @@
 //! Adds results from receipts that another member of the cluster wrote.
 
 use super::entries_of;
-use crate::home::{Home, HomeError, mirror::other_voters, run_blocking};
+use crate::home::{Home, HomeError, mirror::other_voters};
+use concurrency::blocking;
 use objects::Cid;
 use protocol::{JobId, Receipt};
 
@@ -47,7 +48,7 @@ impl Home {
             }
         };
         let network = self.chain.network();
-        let found = run_blocking(move || {
+        let found = blocking(move || {
             let read = Receipt::decode(&bytes).map_err(|error| error.to_string())?;
             let report = read.verify(Some(network)).map_err(|error| error.to_string())?;
             Ok::<_, String>(entries_of(&read, &report, receipt))

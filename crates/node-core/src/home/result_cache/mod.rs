@@ -15,6 +15,7 @@ pub(crate) use entry::{CacheEntry, entries_of};
 
 use super::jobs_in_progress::{InProgress, JobsInProgress};
 use anyhow::Context;
+use concurrency::lock;
 use index::{Index, RowLocation};
 use objects::Cid;
 use protocol::{
@@ -26,7 +27,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 use storage::{Journal, JournalConfig};
 use tokio::sync::{OnceCell, Semaphore};
@@ -217,9 +218,4 @@ impl ResultCache {
         }
         Ok(Mutex::new(index))
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Between any two statements the data is consistent, so a poisoned lock can be used.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
