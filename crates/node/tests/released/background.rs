@@ -1,5 +1,6 @@
 //! Data of a node in the background, whose user has configured nothing.
 
+use super::f90a517;
 use super::{ARCHIVES, User, files};
 use serde_json::Value;
 use std::{collections::BTreeSet, fs};
@@ -69,6 +70,30 @@ fn json_output_still_has_all_released_fields() {
         let fields =
             released.lines().filter_map(|line| line.strip_prefix(call)?.strip_prefix('\t'));
         missing.extend(fields.filter(|f| !current.contains(*f)).map(|f| format!("{call}: {f}")));
+    }
+    assert!(missing.is_empty(), "scripts of users read these fields: {missing:#?}");
+}
+
+#[test]
+fn json_output_still_has_all_fields_of_f90a517() {
+    let user = f90a517::user();
+    user.polity(&["service", "call", "echo"]).ok();
+    // `polity doctor` wants a recent block.
+    user.polity(&["run", "job.toml", "--fresh", "-o", "new"]).ok();
+    let mut missing: BTreeSet<_> = include_str!("f90a517/shapes.txt").lines().collect();
+    let calls: Vec<_> = missing.iter().filter_map(|line| line.strip_suffix("\texit 0")).collect();
+    for call in calls {
+        let argument = match call {
+            "job describe" | "job explain" | "job logs" => Some(f90a517::JOB),
+            "ls" | "stat" => Some(f90a517::KEPT),
+            _ => None,
+        };
+        let args: Vec<_> = call.split(' ').chain(argument).chain(["--json"]).collect();
+        let mut current = BTreeSet::from(["exit 0".to_string()]);
+        paths(&user.polity(&args).ok().json(), "", &mut current);
+        for field in current {
+            missing.remove(format!("{call}\t{field}").as_str());
+        }
     }
     assert!(missing.is_empty(), "scripts of users read these fields: {missing:#?}");
 }

@@ -1,10 +1,12 @@
 //! Compatibility with released versions: their data directories, results, receipts, evidence files,
 //! saved jobs, and the JSON that scripts read. `d399c3e/` holds data that the release of that
 //! commit wrote.
+//! `f90a517/` holds the data of the next release, and its tests.
 
 use crate::test_network;
 
 mod background;
+mod f90a517;
 mod owners;
 
 use std::{

@@ -1,5 +1,6 @@
 //! Linux namespaces for tests: networks that can be disconnected, and disks that can be full.
 
+use super::POLITY;
 use std::{
     io::{BufRead, BufReader, Read},
     path::Path,
@@ -83,6 +84,19 @@ impl Namespace {
         disk.prefix =
             CommandPrefix(enter(disk.pid, &["--user", "--mount", &format!("--wd={above}")]));
         disk
+    }
+
+    /// A namespace with the network of the test, in which `dir` is `/tmp`. That may hide the
+    /// program under test, so it is also at `/tmp/program`.
+    pub(crate) fn with_tmp(dir: &Path) -> Self {
+        let at = dir.display();
+        let setup = format!(
+            "touch '{at}/program'; mount --bind '{POLITY}' '{at}/program'; mount --rbind '{at}' /tmp"
+        );
+        let kinds = ["--user", "--map-root-user", "--mount"];
+        let mut tmp = Self::new(&CommandPrefix::default(), &kinds, &setup);
+        tmp.prefix = CommandPrefix(enter(tmp.pid, &["--user", "--mount"]));
+        tmp
     }
 
     /// `kinds` are the arguments of `unshare`.

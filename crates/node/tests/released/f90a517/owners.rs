@@ -1,0 +1,49 @@
+//! Data of a network of four owners, all of them validators, with a grant, a rotated key and a
+//! snapshot that is spread over three nodes.
+
+use super::unpacked;
+use crate::{
+    catalog::known,
+    released::files,
+    test_network::{Node, namespace::Namespace},
+};
+
+#[test]
+fn old_validators_continue_with_their_names_grants_keys_and_snapshots() {
+    let dir = unpacked("owners");
+    let dir = dir.path();
+    // The addresses of the nodes are in the genesis, so the test needs a loopback of its own.
+    let namespace = Namespace::network();
+    let homes = (0..4).map(|n| dir.join(format!("owner-{n}")));
+    let mut nodes: Vec<_> =
+        homes.map(|home| Node::up_with(namespace.prefix(), &home, &[], None)).collect();
+    nodes.iter_mut().for_each(|node| node.ready(4));
+
+    for (node, results) in nodes.iter().zip(["out", "fleet", "rotated"]) {
+        node.polity(&["verify", results]).ok();
+    }
+    let jobs = nodes[0].polity(&["job", "list", "--json"]).ok().json();
+    nodes[0].polity(&["job", "get", jobs[0]["job"].as_str().unwrap(), "-o", "again"]).ok();
+    assert_eq!(files(&dir.join("again")), files(&dir.join("out")));
+
+    // Owner 2 signs with its rotated key, and finds the program by a name of owner 1.
+    let key = nodes[2].polity(&["key", "show", "--json"]).ok().json();
+    assert!(key["owner_key"].is_string() && key["owner_key"] != key["owner"], "{key}");
+    known(&nodes[2], "Lab 1/tool@1.0.0");
+    let job = ["run", "Lab 1/tool@1.0.0", "--arg", "args", "--verify", "2of3", "--fresh"];
+    nodes[2].polity(&[&job[..], &["-o", "new"]].concat()).ok();
+    nodes[0].polity(&["verify", "new"]).ok();
+
+    // Owner 1 gives a command to the device of owner 0, under a grant that lasts until 2036.
+    let command = ["run", "tool.wasm", "--all-nodes", "--arg", "args", "-o", "new-fleet"];
+    nodes[1].polity(&command).ok();
+    let report = nodes[0].polity(&["verify", "new-fleet"]).ok().out;
+    assert!(report.contains("Grant") && report.contains("of Lab 0"), "{report}");
+
+    // The snapshot survives the loss of the node that took it.
+    known(&nodes[0], "Lab 3/out");
+    nodes.pop().unwrap().kill();
+    nodes[0].polity(&["snapshot", "restore", "Lab 3/out", "-o", "restored"]).ok();
+    assert_eq!(files(&dir.join("restored")), files(&dir.join("out")));
+    let _all: Vec<_> = nodes.into_iter().map(Node::stop).collect();
+}
