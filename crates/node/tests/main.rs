@@ -10,6 +10,7 @@ mod edge;
 mod explain;
 mod faults;
 mod fleet;
+mod garbage_collection;
 mod helia;
 mod json_orders;
 mod liars;
