@@ -3,8 +3,8 @@
 use crate::{project::Project, steps::Steps};
 use std::path::PathBuf;
 
-/// Cargo's options for the build of the demonstration, the examples and single tests. It is quick
-/// after a change.
+/// Cargo's options for the build of the demonstration and the examples, which single tests share.
+/// It is quick after a change.
 pub(crate) const PLAIN: &str = "--locked --workspace";
 /// Cargo's options for a run of all tests. This build fails on a lint warning, and optimises the
 /// busiest crates.

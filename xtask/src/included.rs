@@ -22,10 +22,9 @@ pub(crate) struct Included {
     built: &'static str,
     /// A name that ends with `.gz` gets the program compressed.
     committed: &'static str,
-    /// Files and directories whose change makes the program out of date.
+    /// Files and directories whose change makes the program out of date. The program carries their
+    /// digest, unless there are none.
     sources: &'static [&'static str],
-    /// Packages of the workspace's lock file whose update does so, too.
-    libraries: &'static [&'static str],
 }
 
 /// The ready-made stages of flows.
@@ -38,10 +37,9 @@ pub(crate) const STAGES: Included = Included {
     built: "release/stages.wasm",
     committed: "crates/client/src/flow/stages.wasm",
     sources: &["src", "Cargo.toml", "Cargo.lock"],
-    libraries: &[],
 };
 
-/// The program inside `verify.html`.
+/// The program inside `verify.html`. `crates/execution/tests/verifier.rs` says when it is out of date.
 pub(crate) const VERIFIER: Included = Included {
     command: "verifier",
     directory: "crates",
@@ -49,8 +47,7 @@ pub(crate) const VERIFIER: Included = Included {
     rustc_flag: "-Ctarget-feature=+bulk-memory",
     built: "browser/examples/verifier.wasm",
     committed: "web/verify/verifier.wasm.gz",
-    sources: &["identity/src", "objects/src", "protocol/src", "offline"],
-    libraries: &["curve25519-dalek", "ed25519-zebra", "serde_ipld_dagcbor", "sha2"],
+    sources: &[],
 };
 
 impl Included {
@@ -78,7 +75,9 @@ impl Included {
                 "the program contains {shown}"
             );
         }
-        program.extend(self.digest_section(&project.root)?);
+        if !self.sources.is_empty() {
+            program.extend(self.digest_section(&project.root)?);
+        }
         let plain = project.root.join(self.committed.trim_end_matches(".gz"));
         fs::write(&plain, program).context(self.committed)?;
         if self.committed.ends_with(".gz") {
@@ -95,12 +94,6 @@ impl Included {
         let directory = root.join(self.directory);
         let mut paths: Vec<_> = self.sources.iter().map(|name| directory.join(name)).collect();
         let mut bytes = self.rustc_flag.as_bytes().to_vec();
-        let lock = String::from_utf8(read(&root.join("Cargo.lock"))?)?;
-        for library in self.libraries {
-            let name = format!("name = \"{library}\"\n");
-            let versions = lock.split(&name).skip(1).filter_map(|rest| rest.lines().next());
-            bytes.extend(versions.flat_map(str::bytes));
-        }
         while let Some(path) = paths.pop() {
             let below = path.strip_prefix(&directory)?;
             let ending = path.extension().and_then(|ending| ending.to_str());
@@ -117,7 +110,7 @@ impl Included {
     }
 }
 
-fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub(crate) fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let listed = fs::read_dir(directory).with_context(|| directory.display().to_string())?;
     let mut paths = listed.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
     paths.sort();
@@ -130,23 +123,18 @@ fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Included, STAGES, VERIFIER};
-    use std::{path::PathBuf, process::Command};
+    use super::{STAGES, read};
+    use std::path::PathBuf;
 
     #[test]
-    fn the_included_programs_are_built_from_the_present_sources() {
+    fn the_stages_are_built_from_the_present_sources() -> anyhow::Result<()> {
         let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
         let root = here.join("..");
-        for included @ Included { committed, command, .. } in [STAGES, VERIFIER] {
-            let section = included.digest_section(&root).expect("the sources can be read");
-            // With --force, gzip copies a file that is not compressed.
-            let mut read = Command::new("gzip");
-            read.args(["--decompress", "--stdout", "--force"]).arg(root.join(committed));
-            let program = read.output().expect("gzip runs").stdout;
-            assert!(
-                program.ends_with(&section),
-                "{committed} is out of date; type: cargo xtask {command}"
-            );
-        }
+        assert!(
+            read(&root.join(STAGES.committed))?.ends_with(&STAGES.digest_section(&root)?),
+            "{} is out of date; type: cargo xtask stages",
+            STAGES.committed
+        );
+        Ok(())
     }
 }

@@ -10,6 +10,7 @@ mod demo;
 mod durable;
 mod example;
 mod failover;
+mod features;
 mod fix;
 mod fuzz;
 mod guest_tools;
@@ -43,9 +44,12 @@ const HELP: &str = "\
 Every project command.
 
     cargo xtask test            runs all checks and tests, as the continuous integration does
-    cargo xtask test NAME…      runs only the Rust tests whose names contain one of these
+    cargo xtask test NAME…      builds and runs only the Rust tests whose names contain one of these
+    cargo xtask test --quick    leaves out whole nodes, Python and browsers
+    cargo xtask test --peers    runs the long comparisons with outside programs, such as Helia
     cargo xtask check           checks formatting, lints and project rules; changes nothing
     cargo xtask fix             corrects formatting, and lints that clippy can correct
+    cargo xtask features        updates the list of features that the tests of all crates share
     cargo xtask guests          builds examples/guests to Wasm and prints their directory
     cargo xtask stages          builds the ready-made stages of flows to the file that polity includes
     cargo xtask verifier        builds the program inside verify.html to the file that polity includes
@@ -124,6 +128,7 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         "test" => test::run(&project, &mut steps, rest)?,
         "check" => check::run(&project, &mut steps)?,
         "fix" => fix::run(&project, &mut steps)?,
+        "features" => features::run(&project)?,
         "guests" => guests::run(&project, &mut steps)?,
         "stages" => included::STAGES.build(&project, &mut steps)?,
         "verifier" => included::VERIFIER.build(&project, &mut steps)?,

@@ -4,7 +4,7 @@
 //! Tests that never failed prove little. Every bug removes one rule. If no test fails, the tests
 //! must be improved. The checkout stays unchanged.
 
-use crate::{project::Project, steps::Steps};
+use crate::{features, project::Project, steps::Steps};
 use anyhow::{Context as _, bail, ensure};
 use std::{
     fs,
@@ -216,6 +216,9 @@ impl SourceCopy {
             fs::remove_dir_all(&stand_ins).context("the previous copy cannot be removed")?;
         }
         copy_dir(&root.join("stand-ins"), &stand_ins)?;
+        // The copy has its own build, which needs few of the libraries that this crate lists.
+        copy_dir(&root.join(features::DIRECTORY), &self.dir.join(features::DIRECTORY))?;
+        features::write_empty(&self.dir)?;
         let manifest = fs::read_to_string(root.join("Cargo.toml"))?;
         let (all, copied) = (r#"members = ["crates/*", "xtask"]"#, r#"members = ["crates/*"]"#);
         ensure!(manifest.contains(all), "Cargo.toml does not contain the line {all}");

@@ -1,16 +1,58 @@
-//! The directories of this checkout: sources, target directory, and built guests.
+//! The crates of this checkout, and its directories: sources, target directory, and built guests.
 
 use anyhow::{Context as _, ensure};
+use serde::Deserialize;
 use std::{ffi::OsString, path::PathBuf, process::Command};
 
-/// The checkout and its target directory.
+/// The checkout, its crates and its target directory, as `cargo metadata` describes them.
+#[derive(Deserialize)]
 pub(crate) struct Project {
+    #[serde(rename = "workspace_root")]
     pub(crate) root: PathBuf,
+    #[serde(rename = "target_directory")]
     pub(crate) target: PathBuf,
+    #[serde(rename = "packages")]
+    pub(crate) members: Vec<Member>,
+}
+
+/// A crate of the workspace.
+#[derive(Deserialize)]
+pub(crate) struct Member {
+    pub(crate) name: String,
+    targets: Vec<Target>,
+}
+
+/// A library, program, test, example or bench of a crate.
+#[derive(Deserialize)]
+pub(crate) struct Target {
+    pub(crate) name: String,
+    kind: Vec<String>,
+    /// Its first source file.
+    pub(crate) src_path: PathBuf,
+    /// Whether `cargo test` makes a test program of it.
+    test: bool,
+}
+
+impl Member {
+    pub(crate) fn test_programs(&self) -> impl Iterator<Item = &Target> {
+        self.targets.iter().filter(|target| target.test)
+    }
+}
+
+impl Target {
+    /// The option of cargo that selects it.
+    pub(crate) fn option(&self) -> String {
+        match self.kind.first().map(String::as_str) {
+            Some(kind @ ("bin" | "test" | "example" | "bench")) => {
+                format!("--{kind} {}", self.name)
+            }
+            _ => "--lib".into(),
+        }
+    }
 }
 
 impl Project {
-    /// Asks `cargo metadata` for the directories.
+    /// Asks `cargo metadata` about the checkout.
     pub(crate) fn find() -> anyhow::Result<Self> {
         let here = std::env::var_os("CARGO_MANIFEST_DIR")
             .context("run this program as `cargo xtask`, so that it finds the checkout")?;
@@ -24,14 +66,7 @@ impl Project {
             "cargo metadata failed:\n{}",
             String::from_utf8_lossy(&output.stderr)
         );
-        let metadata: serde_json::Value =
-            serde_json::from_slice(&output.stdout).context("cargo metadata printed no JSON")?;
-        let path = |key: &str| {
-            let text =
-                metadata[key].as_str().with_context(|| format!("cargo metadata: no {key}"))?;
-            anyhow::Ok(PathBuf::from(text))
-        };
-        Ok(Self { root: path("workspace_root")?, target: path("target_directory")? })
+        serde_json::from_slice(&output.stdout).context("the output of cargo metadata")
     }
 
     /// The directory with the sources of the guests.

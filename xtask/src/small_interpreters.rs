@@ -1,7 +1,7 @@
 //! Interpreters that need not be made: CPython without scientific packages, with which tests run scripts,
 //! and QuickJS-ng.
 
-use crate::{project::Project, steps::Steps, wheels};
+use crate::{included::entries, project::Project, steps::Steps, wheels};
 use anyhow::Context as _;
 use std::{
     fs,
@@ -10,6 +10,7 @@ use std::{
 };
 
 const PYTHON: &str = "python.wasm";
+const COMPILED: &str = "small-python.aot";
 pub(crate) const JAVASCRIPT: &str = "quickjs.wasm";
 
 /// Fetches them once, and returns their directory.
@@ -44,13 +45,35 @@ pub(crate) fn compile_ahead(
     steps.run("the program that compiles ahead", &mut build)?;
     let compiler = project.target.join("debug/examples/interpreter");
     let installed = project.interpreters();
-    let compiled = installed.join("small-python.aot");
+    let compiled = installed.join(COMPILED);
     if compiled.exists() && modified(&compiled)? > modified(&compiler)?.max(modified(&program)?) {
-        return Ok(());
+        // The new time tells `is_compiled` that the file is still good.
+        let file = fs::File::open(&compiled).with_context(|| compiled.display().to_string())?;
+        return Ok(file.set_modified(SystemTime::now())?);
     }
     fs::create_dir_all(&installed).with_context(|| installed.display().to_string())?;
     let mut package = steps.command(compiler);
     steps.run("CPython, compiled ahead", package.arg("package").arg(program).arg(compiled))
+}
+
+/// Whether CPython was compiled ahead after the last change of the engine or of the libraries. This
+/// needs no build, unlike [`compile_ahead`]. A node that cannot use the file compiles CPython itself.
+pub(crate) fn is_compiled(project: &Project) -> anyhow::Result<bool> {
+    let compiled = project.interpreters().join(COMPILED);
+    if !compiled.exists() {
+        return Ok(false);
+    }
+    let compiled = modified(&compiled)?;
+    let mut paths =
+        vec![project.root.join("crates/execution/src"), project.root.join("Cargo.lock")];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(entries(&path)?);
+        } else if modified(&path)? > compiled {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 fn modified(path: &Path) -> anyhow::Result<SystemTime> {

@@ -60,8 +60,9 @@ pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes sure that the tests of connectors can start an MQTT broker, PostgreSQL and an S3 server.
-pub(crate) fn find_or_install_servers(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+/// Makes sure that the tests of connectors can start an MQTT broker and PostgreSQL, and those of
+/// services their boxes.
+pub(crate) fn find_or_install_servers(steps: &mut Steps) -> anyhow::Result<()> {
     let missing = || {
         let has_clients = ["mosquitto_pub", "openssl", "curl"].into_iter().all(has_program);
         let servers = SERVERS.into_iter().filter(|server| !has_server(server));
@@ -78,6 +79,11 @@ pub(crate) fn find_or_install_servers(project: &Project, steps: &mut Steps) -> a
             packages.join(" ")
         );
     }
+    Ok(())
+}
+
+/// Installs the S3 server of the tests of connectors.
+pub(crate) fn install_s3_server(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let (directory, requirements) =
         (project.target.join("s3-server"), project.root.join(S3_REQUIREMENTS));
     let versions = fs::read_to_string(&requirements).context(S3_REQUIREMENTS)?;

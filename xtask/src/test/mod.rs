@@ -1,45 +1,75 @@
-//! The command `test`: installs tools, builds the guests, and runs all checks and tests.
+//! The command `test`: installs tools, and builds and runs all checks and tests, or some of them.
+
+mod names;
+mod selection;
+mod tools;
 
 use crate::{
-    c_compiler::CCompiler,
     check,
     debug_build::{LINTED, PLAIN},
-    guest_tools, guests, helia,
-    project::{Project, cargo},
+    guests,
+    project::{Member, Project, Target, cargo},
     python, python_package, setup, small_interpreters,
     steps::{Priority, Steps, succeeds},
-    test_tools,
     web::WebTools,
 };
-use anyhow::ensure;
-use std::{path::PathBuf, process::Command, thread};
+use anyhow::{bail, ensure};
+use selection::Selection;
+use std::{collections::BTreeSet, process::Command, thread};
+use tools::{Environment, Tool};
 
-/// Variables that tell the tests where their tools are.
-type Environment = Vec<(&'static str, PathBuf)>;
+const USAGE: &str = "usage: cargo xtask test [--quick | --peers | NAME…]";
+/// The comparisons with outside programs that take over 30 s each, by a part of their names. Only
+/// `--peers` and their names run them.
+const LONG_PEER_TESTS: &[&str] = &["helia::content_is_exchanged_over_"];
+/// The test program with the tests of whole nodes.
+const WHOLE_NODES: &str = "processes";
 
-/// Leaves out the examples, which would add a minute to `cargo xtask test NAME`.
-const TESTS: &str = "--lib --bins --tests";
-
-/// Runs everything that the continuous integration runs. With `names`, it runs only the Rust tests
-/// whose names contain one of them.
-pub(crate) fn run(project: &Project, steps: &mut Steps, names: &[String]) -> anyhow::Result<()> {
-    ensure!(!names.iter().any(|name| name.starts_with('-')), "usage: cargo xtask test [NAME]…");
-    setup::targets(project, steps)?;
-    if names.is_empty() { run_all(project, steps) } else { run_named(project, steps, names) }
+/// The test programs of one cargo command.
+struct Build {
+    /// Cargo's options for the crates and the compiler.
+    options: String,
+    /// An option for each program, such as `--lib` or `--test rules`.
+    programs: BTreeSet<String>,
 }
 
+impl Build {
+    /// Cargo's options for some of the programs.
+    fn line(&self, is_wanted: impl Fn(&str) -> bool) -> String {
+        let programs = self.programs.iter().filter(|program| is_wanted(program));
+        programs.fold(self.options.clone(), |line, program| line + " " + program)
+    }
+}
+
+pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyhow::Result<()> {
+    let args: Vec<_> = args.iter().map(String::as_str).collect();
+    setup::targets(project, steps)?;
+    match args[..] {
+        [] => run_all(project, steps),
+        ["--quick"] => run_quick(project, steps),
+        ["--peers"] => run_peers(project, steps),
+        _ if args.iter().any(|name| name.starts_with('-')) => bail!(USAGE),
+        _ => run_named(project, steps, &args),
+    }
+}
+
+/// Runs everything that the continuous integration runs.
 fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     // Installations wait for the network, and the build uses that time.
     let build = format!("build {LINTED} --all-targets --keep-going");
     let title = "build, lints and links in the documentation";
     let (environment, web) = steps.while_cargo_runs(title, &build, |steps| {
         check::formatting(steps)?;
-        set_up(project, steps)
+        let environment = tools::set_up(project, steps, Tool::ALL)?;
+        guests::test(project, steps)?;
+        Ok((environment, WebTools::find_or_install(project, steps)?))
     })?;
     small_interpreters::compile_ahead(project, steps, LINTED)?;
     python::install_if_outdated(project, steps, LINTED)?;
     let tests = |steps: &mut Steps| {
-        test_rust(steps, LINTED, &environment, &[])?;
+        let programs = ["--lib", "--bins", "--test *"].map(String::from).into();
+        let build = Build { options: LINTED.into(), programs };
+        test_rust(steps, &build, &environment, &without_long_peer_tests())?;
         steps.side_by_side(
             |steps| {
                 web.test(project, steps, &environment)?;
@@ -50,60 +80,88 @@ fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         )
     };
     // Tests of whole nodes often wait for timeouts and disks, and the checks use that time.
-    steps.side_by_side(tests, Priority::Lowest, |steps| {
-        check::guests_and_pure_crates(project, steps)?;
-        let mut examples = steps.cargo(&format!("test {LINTED} --doc --quiet"));
-        steps.run("examples in the documentation", &mut examples)
-    })
+    steps.side_by_side(tests, Priority::Lowest, |steps| run_other_checks(project, steps))
 }
 
-fn run_named(project: &Project, steps: &mut Steps, names: &[String]) -> anyhow::Result<()> {
-    let build = format!("test {PLAIN} {TESTS} --no-run");
-    let (environment, _) =
-        steps.while_cargo_runs("build of the tests", &build, |steps| set_up(project, steps))?;
-    small_interpreters::compile_ahead(project, steps, PLAIN)?;
-    test_rust(steps, PLAIN, &environment, names)
+/// As [`run_all`], without whole nodes, Python and browsers.
+fn run_quick(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    let programs = project.members.iter().flat_map(Member::test_programs);
+    let programs = programs.filter(|program| program.name != WHOLE_NODES);
+    let build = Build { options: LINTED.into(), programs: programs.map(Target::option).collect() };
+    let line = format!("test {} --no-run", build.line(|_| true));
+    let title = "build, lints and links in the documentation";
+    let environment = steps.while_cargo_runs(title, &line, |steps| {
+        check::formatting(steps)?;
+        let needed = [Tool::Namespaces, Tool::Servers, Tool::S3Server, Tool::Guests];
+        let environment = tools::set_up(project, steps, needed)?;
+        guests::test(project, steps)?;
+        Ok(environment)
+    })?;
+    steps.side_by_side(
+        |steps| test_rust(steps, &build, &environment, &without_long_peer_tests()),
+        Priority::Lowest,
+        |steps| run_other_checks(project, steps),
+    )
 }
 
-/// Installs the tools that are missing, and builds and tests the guests.
-fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<(Environment, WebTools)> {
-    let compiler = CCompiler::find_or_install(project, steps)?;
-    test_tools::find_or_install(steps)?;
-    test_tools::find_or_install_servers(project, steps)?;
-    let web = WebTools::find_or_install(project, steps)?;
-    guests::build_rust(project, steps)?;
-    guests::build_c(project, steps, &compiler)?;
-    guest_tools::set_up(project, steps, &compiler)?;
-    guests::test(project, steps)?;
-    helia::set_up(project, steps)?;
-    // The tests of edge devices run the client with the Python of these tools.
-    python_package::install(project, steps)?;
-    let mut environment =
-        vec![("POLITY_GUESTS", project.guests()), ("POLITY_HELIA", project.helia())];
-    environment.extend(small_interpreters::set_up(project, steps)?);
-    Ok((environment, web))
+/// These tests move much data, so they use the build of [`run_all`], which is partly optimised.
+fn run_peers(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    let needed = Selection::of(project, LONG_PEER_TESTS)?.tools;
+    let environment = tools::set_up(project, steps, needed)?;
+    let build =
+        Build { options: LINTED.into(), programs: [format!("--test {WHOLE_NODES}")].into() };
+    test_rust(steps, &build, &environment, LONG_PEER_TESTS)
 }
 
+/// Runs the Rust tests whose names contain one of `names`, and builds only their programs.
+fn run_named(project: &Project, steps: &mut Steps, names: &[&str]) -> anyhow::Result<()> {
+    let selection = Selection::of(project, names)?;
+    let environment = tools::set_up(project, steps, selection.tools.iter().copied())?;
+    if selection.tools.contains(&Tool::Interpreters) && !small_interpreters::is_compiled(project)? {
+        small_interpreters::compile_ahead(project, steps, PLAIN)?;
+    }
+    // One command for all crates would build the unit tests of each, if it needs those of one.
+    let run = |build| test_rust(steps, build, &environment, names).err();
+    let failures: Vec<_> =
+        selection.builds.iter().filter_map(run).map(|error| format!("{error:#}")).collect();
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+fn run_other_checks(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    check::guests_and_pure_crates(project, steps)?;
+    let mut examples = steps.cargo(&format!("test {LINTED} --doc --quiet"));
+    steps.run("examples in the documentation", &mut examples)
+}
+
+fn without_long_peer_tests() -> Vec<&'static str> {
+    LONG_PEER_TESTS.iter().flat_map(|name| ["--skip", name]).collect()
+}
+
+/// Builds and runs test programs. `filters` are their arguments.
 fn test_rust(
     steps: &mut Steps,
-    options: &str,
+    build: &Build,
     environment: &Environment,
-    names: &[String],
+    filters: &[&str],
 ) -> anyhow::Result<()> {
     let lines = if succeeds(Command::new(cargo()).args(["nextest", "--version"])) {
         // One test more than there are processors, because tests of whole nodes often wait.
         let threads = thread::available_parallelism().map_or(1, usize::from) + 1;
-        vec![format!("nextest run {options} {TESTS} --test-threads {threads}")]
+        vec![format!("nextest run {} --test-threads {threads} --", build.line(|_| true))]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
         // A test of whole nodes is many threads, so integration tests run one at a time.
-        ["--lib --bins --", "--test * -- --test-threads 1"]
-            .map(|targets| format!("test {options} {targets}"))
-            .into()
+        let kinds = [(false, "--"), (true, "-- --test-threads 1")].into_iter();
+        let line = |(is_integration, end)| {
+            let options = build.line(|program| program.starts_with("--test ") == is_integration);
+            (options != build.options).then(|| format!("test {options} {end}"))
+        };
+        kinds.filter_map(line).collect()
     };
     for line in lines {
         let mut tests = steps.cargo(&line);
-        steps.run("tests", tests.args(names).envs(environment.clone()))?;
+        steps.run("tests", tests.args(filters).envs(environment.clone()))?;
     }
     Ok(())
 }

@@ -1,9 +1,10 @@
 //! Lints and tests build libraries with some features that `cargo install` does not select. The
-//! program must not need them.
+//! program must not need them. The tests of each crate get the same features as those of all crates.
 
 use crate::{
     assert_rule,
-    crates::root,
+    crates::{self, CRATES, Layer, root},
+    feature_tree,
     source::{files, mentions},
 };
 use std::{collections::BTreeSet, process::Command};
@@ -58,4 +59,35 @@ fn the_program_uses_no_feature_that_only_tests_select() {
         }
     }
     assert_rule("`cargo install` builds without these items. Use them only in tests:", violations);
+}
+
+#[test]
+fn the_tests_of_one_crate_get_the_features_of_the_whole_workspace() -> anyhow::Result<()> {
+    let workspace = feature_tree::features(&root(), "--workspace --locked")?;
+    let mut violations = BTreeSet::new();
+    for member in crates::all().iter().filter(|member| member.layer != Layer::Xtask) {
+        let add = |line: &str| format!("add to the dev-dependencies of {}: {line}", member.name);
+        if !member.dependencies.iter().any(|it| it.name == "test-features" && it.dev) {
+            violations.insert(add("test-features.workspace = true"));
+            continue;
+        }
+        let differences = feature_tree::differences(&root(), &member.name, &workspace)?;
+        // A feature of a higher crate selects those of the crates below it.
+        let highest = CRATES.iter().rev().find_map(|(name, _)| {
+            differences.iter().find(|(package, _)| package.is_local && package.name == *name)
+        });
+        if let Some((package, features)) = highest {
+            let features: Vec<_> = features.split(',').collect();
+            let name = &package.name;
+            violations
+                .insert(add(&format!("{name} = {{ workspace = true, features = {features:?} }}")));
+        } else if !differences.is_empty() {
+            violations.insert("run: cargo xtask features".into());
+        }
+    }
+    assert_rule(
+        "`cargo nextest run -p CRATE` would build libraries again, with other features. To prevent that:",
+        violations.into_iter().collect(),
+    );
+    Ok(())
 }

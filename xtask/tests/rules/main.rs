@@ -3,6 +3,8 @@
 
 mod crates;
 mod dependencies;
+#[path = "../../src/features/tree.rs"]
+mod feature_tree;
 mod features;
 mod files;
 mod libraries;

@@ -1,6 +1,7 @@
 //! Exchanges blocks with a real IPFS node (Helia), over TCP and over QUIC.
 //!
-//! `cargo xtask helia` installs Helia; `cargo xtask test` does so before the tests.
+//! `cargo xtask helia` installs Helia; `cargo xtask test` does so before the tests. The two long
+//! exchanges run only with `cargo xtask test --peers`.
 
 mod content;
 mod local_node;
@@ -30,6 +31,30 @@ fn content_is_exchanged_over_tcp() {
 #[test]
 fn content_is_exchanged_over_quic() {
     exchange("quic", "/ip4/127.0.0.1/udp/");
+}
+
+#[test]
+fn a_file_goes_each_way_over_each_transport() {
+    let size = (1 << 20) + 1;
+    for (transport, listen) in [("tcp", "tcp/PORT"), ("quic", "udp/PORT/quic-v1")] {
+        let dir = tempfile::tempdir().unwrap();
+        let home = found(dir.path(), 1, 1, fast_blocks()).remove(0);
+        let listen = listen.replace("PORT", &test_network::free_port().to_string());
+        let mut helia = Peer::start(transport);
+        let (node, address) = start_node(&home, &format!("/ip4/127.0.0.1/{listen}"), &helia);
+        let api_client = test_network::api_client::ApiClient::of(&home);
+
+        helia.ask(json!({"command": "dial", "address": address}));
+        let ours = api_client.put(content::parts_of(size, 1).collect::<Vec<_>>().concat().into());
+        node.polity(&["pin", &ours.to_string()]).ok();
+        let read = helia.ask(json!({"command": "read", "cid": ours.to_string()}));
+        assert_eq!(read, json!({"": digest_of(size, 1)}), "{transport}");
+
+        let theirs = helia.ask(json!({"command": "add", "size": size, "seed": 2})).as_cid();
+        let content = local_node::read_file(theirs, |cid| api_client.blob(cid));
+        assert_eq!(content::hex(&content), digest_of(size, 2), "{transport}");
+        node.stop();
+    }
 }
 
 /// All content of Helia: for each root, the digests of its files by path.
@@ -98,20 +123,7 @@ fn fetch_from_helia(helia: &mut Peer, home: &Path) -> Known {
 /// from Helia.
 fn helia_reads(transport: &str, dir: &Path, home: &Path, listen_address: &str, known: &Known) {
     let mut helia = Peer::start(transport);
-    let data = client::data::DataDir::at(home);
-    let mut settings = data.settings().unwrap();
-    settings.listen = vec![listen_address.to_string()];
-    data.set_settings(&settings).unwrap();
-    let config = format!("[ipfs]\nenabled = true\npeers = [{:?}]\n", helia.address());
-    fs::write(home.join("config.toml"), config).unwrap();
-    let genesis = dir.join("genesis.polity");
-    let mut node = Node::up(home, &["--genesis", &genesis.to_string_lossy()], None);
-    node.ready(1);
-    let status = until("the node to report its addresses", || node.status());
-    let addresses = status["addresses"].as_array().unwrap();
-    let address =
-        addresses.iter().filter_map(|a| a.as_str()).find(|a| a.starts_with(listen_address));
-    let address = address.unwrap_or_else(|| panic!("{status}")).to_string();
+    let (node, address) = start_node(home, listen_address, &helia);
 
     helia.ask(json!({"command": "dial", "address": address}));
     for (root, content) in known {
@@ -135,6 +147,25 @@ fn helia_reads(transport: &str, dir: &Path, home: &Path, listen_address: &str, k
     assert_eq!(content::hex(&content), digest_of(size, 9));
     fetch_from_given_peer(transport, dir, &node);
     node.stop();
+}
+
+/// Starts the node in `home` with Helia as its peer. Also returns the address at which Helia reaches it.
+fn start_node(home: &Path, listen_address: &str, helia: &Peer) -> (Node, String) {
+    let data = client::data::DataDir::at(home);
+    let mut settings = data.settings().unwrap();
+    settings.listen = vec![listen_address.to_string()];
+    data.set_settings(&settings).unwrap();
+    let config = format!("[ipfs]\nenabled = true\npeers = [{:?}]\n", helia.address());
+    fs::write(home.join("config.toml"), config).unwrap();
+    let genesis = home.with_file_name("genesis.polity");
+    let mut node = Node::up(home, &["--genesis", &genesis.to_string_lossy()], None);
+    node.ready(1);
+    let status = until("the node to report its addresses", || node.status());
+    let addresses = status["addresses"].as_array().unwrap();
+    let address =
+        addresses.iter().filter_map(|a| a.as_str()).find(|a| a.starts_with(listen_address));
+    let address = address.unwrap_or_else(|| panic!("{status}")).to_string();
+    (node, address)
 }
 
 /// Gets and pins content that only a peer has whose address the node does not know yet.

@@ -1,0 +1,176 @@
+//! Runs the committed program of `verify.html` on files that today's `protocol` writes. The program
+//! must accept the genuine ones, and refuse each forgery that `protocol` refuses.
+
+#![allow(clippy::unwrap_used)]
+
+#[path = "../../protocol/tests/decoders/command.rs"]
+mod command;
+#[path = "../../protocol/tests/fixture/mod.rs"]
+mod fixture;
+
+use bytes::Bytes;
+use execution::{Config, Engine, RunRequest, RunResult};
+use fixture::{disputed, key, network};
+use identity::{Digest, NetworkId, Signed, canonical};
+use objects::{Cid, Codec};
+use protocol::{
+    Agreements, Attempt, Body, End, Evidence, Limits, NotAgreed, Receipt, TaskIndex,
+    fleet::CommandReceipt,
+};
+use serde::{Serialize, de::DeserializeOwned};
+use sim::world::{Setting, World};
+use std::{env, path::PathBuf, process::Command};
+
+const OUT_OF_DATE: &str = "web/verify/verifier.wasm.gz is out of date; type: cargo xtask verifier";
+/// The exit codes of `polity verify`.
+const VERIFIED: u8 = 0;
+const NOT_VERIFIED: u8 = 123;
+/// Each forgery costs a run of the program, so only every so many bytes of a file are changed.
+const STRIDE: usize = 37;
+
+/// One test, because most of its time goes into compiling the program.
+#[tokio::test]
+async fn the_committed_verifier_accepts_todays_receipts_and_refuses_todays_forgeries() {
+    let verifier = Verifier::new();
+    for (name, file, network) in genuine_files() {
+        verifier.expect(VERIFIED, &name, file.clone(), network).await;
+        let other = NetworkId(Digest([1; 32]));
+        verifier.expect(NOT_VERIFIED, &format!("{name} of another network"), file, other).await;
+    }
+    for (name, receipt) in forged_receipts() {
+        assert!(receipt.verify(Some(network())).is_err(), "{name}");
+        verifier.expect(NOT_VERIFIED, name, receipt.encode(), network()).await;
+    }
+
+    // `protocol` decides about these, so they also cover the checks that it gains later.
+    let exit = |is_valid| if is_valid { VERIFIED } else { NOT_VERIFIED };
+    for (name, body) in altered("a receipt", &fixture::body()) {
+        let file = sealed(body).encode();
+        let is_valid = Receipt::decode(&file).is_ok_and(|it| it.verify(Some(network())).is_ok());
+        verifier.expect(exit(is_valid), &name, file, network()).await;
+    }
+    for (name, evidence) in altered::<Evidence>("evidence", &disputed::evidence_of_verdict()) {
+        let is_valid = evidence.verify(Some(network())).is_ok();
+        verifier.expect(exit(is_valid), &name, evidence.encode(), network()).await;
+    }
+    for (name, receipt) in altered::<CommandReceipt>("a command", &command::receipt()) {
+        let is_valid = receipt.verify(Some(command::network())).is_ok();
+        verifier.expect(exit(is_valid), &name, receipt.encode(), command::network()).await;
+    }
+}
+
+struct Verifier {
+    engine: Engine,
+    program: Bytes,
+    cid: Cid,
+}
+
+impl Verifier {
+    fn new() -> Self {
+        let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap());
+        let mut gzip = Command::new("gzip");
+        gzip.args(["--decompress", "--stdout"]).arg(here.join("../../web/verify/verifier.wasm.gz"));
+        let output = gzip.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let engine = Engine::new(&Config { threads: 1, ..Config::default() }, None).unwrap();
+        Self { engine, cid: Cid::of(Codec::Raw, &output.stdout), program: output.stdout.into() }
+    }
+
+    /// Checks the exit code that the program reports for a file, if the user trusts `network`.
+    async fn expect(&self, exit: u8, name: &str, file: Vec<u8>, network: NetworkId) {
+        let request = RunRequest {
+            program: self.cid,
+            bytes: self.program.clone(),
+            args: ["/in/file", "", &network.to_string(), "the test"].map(String::from).into(),
+            inputs: vec![("file".into(), file.into())],
+            stdin: None,
+            seed: Digest::plain(b"seed"),
+            env: Vec::new(),
+            limits: Limits::default(),
+            host: None,
+        };
+        let output = match self.engine.run(request).await {
+            RunResult::Done(output) => output,
+            RunResult::NoResult(reason) => panic!("{name}: no result: {reason:?}"),
+        };
+        assert_eq!(output.end, End::Exit(0), "{name}: {}", String::from_utf8_lossy(&output.stderr));
+        let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(answer["exit"], exit, "{OUT_OF_DATE}\n{name}: {answer}");
+    }
+}
+
+/// Each kind of file, and the receipts of simulations under the newest rules, with lies, new
+/// validators and new keys.
+fn genuine_files() -> Vec<(String, Vec<u8>, NetworkId)> {
+    let mut files = vec![
+        ("a receipt".into(), fixture::receipt().encode(), network()),
+        ("evidence".into(), disputed::evidence_of_verdict().encode(), network()),
+        ("a command".into(), command::receipt().encode(), command::network()),
+    ];
+    for seed in 0..3 {
+        for (receipt, _) in World::new(Setting::changing(seed)).run().receipts {
+            let network = receipt.body.genesis.network();
+            files.push((format!("a receipt of seed {seed}"), receipt.encode(), network));
+        }
+    }
+    files
+}
+
+/// Receipts of a home that lies, alone or together with the validators.
+fn forged_receipts() -> Vec<(&'static str, Receipt)> {
+    let with_body = |change: fn(&mut Body)| {
+        let mut body = fixture::body();
+        change(&mut body);
+        sealed(body)
+    };
+    let in_final_block = |change: fn(&mut Agreements)| {
+        let mut agreements = fixture::agreements();
+        change(&mut agreements);
+        sealed(Body { parts: vec![fixture::part_with(agreements)], ..fixture::body() })
+    };
+    vec![
+        ("the seal of another node", Receipt::seal(fixture::body(), network(), &key(102))),
+        ("another outcome", with_body(|body| body.outcomes[1].fuel += 1)),
+        ("another table", with_body(|body| body.table.args.clear())),
+        ("another order", with_body(change_order)),
+        ("a missing outcome", with_body(|body| body.outcomes.truncate(1))),
+        ("a missing task", with_body(|body| body.unsettled.clear())),
+        (
+            "a denied task",
+            with_body(|body| body.unsettled.insert(0, (TaskIndex(1), NotAgreed::Expired))),
+        ),
+        ("a dissent without its reveals", with_body(|body| body.dissent.truncate(1))),
+        ("an executor without a voucher", with_body(|body| body.vouchers.clear())),
+        ("a certificate of another block", with_body(|body| body.parts[0].finality.above.clear())),
+        ("no quorum", with_body(|body| body.parts[0].finality.certificate.signatures.truncate(2))),
+        ("a missing commitment", in_final_block(|it| drop(it.commits.remove(0)))),
+        ("a missing reveal", in_final_block(|it| drop(it.reveals.remove(0)))),
+        ("a wrong signature", in_final_block(|it| it.reveals[0].statement.signature.0[3] ^= 1)),
+        ("a set of one", in_final_block(|it| it.tasks[0].sets = vec![vec![Attempt(0)]])),
+    ]
+}
+
+fn change_order(body: &mut Body) {
+    let mut job = body.order.payload.clone();
+    job.seed = Digest([9; 32]);
+    body.order = Signed::new(job, network(), &key(1));
+}
+
+/// The receipt with the seal of the fixture's home.
+fn sealed(body: Body) -> Receipt {
+    Receipt::seal(body, network(), &key(101))
+}
+
+/// Copies of a value, each with one other bit in its encoding.
+fn altered<T: Serialize + DeserializeOwned>(name: &str, value: &T) -> Vec<(String, T)> {
+    let bytes = canonical::encode(value);
+    let alter = |at: usize| {
+        let mut bytes = bytes.clone();
+        bytes[at] ^= 1 << (at % 8);
+        let copy = canonical::decode(&bytes, bytes.len()).ok()?;
+        Some((format!("{name} with another byte {at}"), copy))
+    };
+    let copies: Vec<_> = (0..bytes.len()).step_by(STRIDE).filter_map(alter).collect();
+    assert!(copies.len() > 10, "{name}: only {} copies can be read", copies.len());
+    copies
+}

@@ -1,0 +1,64 @@
+//! The tools that Rust tests need besides their own program.
+
+use crate::{
+    c_compiler::CCompiler, guest_tools, guests, helia, project::Project, python_package,
+    small_interpreters, steps::Steps, test_tools,
+};
+use std::path::PathBuf;
+
+/// Variables that tell the tests where their tools are.
+pub(super) type Environment = Vec<(&'static str, PathBuf)>;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tool {
+    Namespaces,
+    /// Mosquitto, PostgreSQL, and what builds and runs boxes.
+    Servers,
+    S3Server,
+    /// The example programs, and the compilers that the pages in `docs/guests` use.
+    Guests,
+    Helia,
+    /// The Python that runs the client of edge devices.
+    PythonTools,
+    /// The small CPython and QuickJS-ng.
+    Interpreters,
+}
+
+impl Tool {
+    pub(super) const ALL: [Self; 7] = [
+        Self::Namespaces,
+        Self::Servers,
+        Self::S3Server,
+        Self::Guests,
+        Self::Helia,
+        Self::PythonTools,
+        Self::Interpreters,
+    ];
+}
+
+/// Installs or builds the tools that are missing.
+pub(super) fn set_up(
+    project: &Project,
+    steps: &mut Steps,
+    tools: impl IntoIterator<Item = Tool>,
+) -> anyhow::Result<Environment> {
+    let mut environment =
+        vec![("POLITY_GUESTS", project.guests()), ("POLITY_HELIA", project.helia())];
+    for tool in tools {
+        match tool {
+            Tool::Namespaces => test_tools::find_or_install(steps)?,
+            Tool::Servers => test_tools::find_or_install_servers(steps)?,
+            Tool::S3Server => test_tools::install_s3_server(project, steps)?,
+            Tool::Guests => {
+                let compiler = CCompiler::find_or_install(project, steps)?;
+                guests::build_rust(project, steps)?;
+                guests::build_c(project, steps, &compiler)?;
+                guest_tools::set_up(project, steps, &compiler)?;
+            }
+            Tool::Helia => helia::set_up(project, steps)?,
+            Tool::PythonTools => drop(python_package::install(project, steps)?),
+            Tool::Interpreters => environment.extend(small_interpreters::set_up(project, steps)?),
+        }
+    }
+    Ok(environment)
+}
