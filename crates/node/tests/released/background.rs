@@ -77,7 +77,7 @@ fn json_output_still_has_all_released_fields() {
 #[test]
 fn json_output_still_has_all_fields_of_f90a517() {
     let user = f90a517::user();
-    user.polity(&["service", "call", "echo"]).ok();
+    f90a517::call_service(&user);
     // `polity doctor` wants a recent block.
     user.polity(&["run", "job.toml", "--fresh", "-o", "new"]).ok();
     let mut missing: BTreeSet<_> = include_str!("f90a517/shapes.txt").lines().collect();

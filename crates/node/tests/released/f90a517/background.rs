@@ -1,6 +1,6 @@
 //! Data of a node in the background, whose user has tried each capability.
 
-use super::{JOB, KEPT, user};
+use super::{JOB, KEPT, call_service, user};
 use crate::{
     released::{User, files},
     test_network::{namespace::Namespace, until},
@@ -58,7 +58,7 @@ fn all_old_content_is_readable_after_a_garbage_collection() {
     let secret = ["snapshot", "restore", "secret", "--passphrase-file", "passphrase"];
     assert_writes(&user, &secret, "keep");
 
-    let answer = user.polity(&["service", "call", "echo"]).ok().out;
+    let answer = call_service(&user);
     assert!(answer.starts_with(r#"["hello"]"#), "{answer}");
 }
 

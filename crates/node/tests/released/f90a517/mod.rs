@@ -4,6 +4,7 @@ mod background;
 mod owners;
 
 use super::User;
+use crate::test_network::until;
 use tempfile::TempDir;
 
 /// The job of the node in the background, whose results are in `out`.
@@ -18,6 +19,14 @@ fn unpacked(archive: &str) -> TempDir {
 /// A user whose node in the background was of this release.
 pub(super) fn user() -> User {
     User { home: unpacked("background") }
+}
+
+/// The answer of the service `echo`. The node first renews its order, if that has expired.
+pub(super) fn call_service(user: &User) -> String {
+    until("the service to answer", || {
+        let answer = user.polity(&["service", "call", "echo"]);
+        (answer.code != Some(122)).then(|| answer.ok().out)
+    })
 }
 
 #[test]
