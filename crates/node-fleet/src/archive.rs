@@ -1,16 +1,25 @@
 //! Keeps the receipts and outputs of the commands whose home this node is, after the ledger drops them.
 
-use crate::{Fleet, has_ended, job_files::{read_files, remove_file, write_file}, objects_of, summary_of};
+use crate::{
+    Fleet, has_ended,
+    job_files::{read_files, remove_file, write_file},
+    objects_of, summary_of,
+};
 use api::{ApiError, Code, CommandSummary};
 use bytes::Bytes;
+use concurrency::lock;
 use identity::canonical;
 use ledger::{Ledger, LedgerCommand};
 use node_core::errors::{blob_error, internal};
 use objects::{Block, Cid, Codec};
 use protocol::{JobId, fleet::CommandStatus, limits, port::Blobs};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, path::PathBuf, sync::{Mutex, MutexGuard}, time::{Duration, Instant}};
-use concurrency::lock;
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Mutex, MutexGuard},
+    time::{Duration, Instant},
+};
 
 /// Commands in the archive. The oldest ones go, once the ledger has dropped them.
 const COMMANDS: usize = 10_000;

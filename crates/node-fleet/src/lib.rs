@@ -25,6 +25,7 @@ pub use edge::Config as EdgeConfig;
 
 use api::{ApiError, CommandInfo, CommandSummary, NodeApi, Reply};
 use archive::Archive;
+use concurrency::lock;
 use device::Device;
 use futures::FutureExt;
 use identity::{PublicKey, SecretKey};
@@ -33,9 +34,16 @@ use ledger::{Ledger, LedgerCommand};
 use native::AccessRules;
 use node_core::{Capability, NodeContext, Routes, TaskSet, home::Home, sources::sources};
 use objects::Cid;
-use protocol::{Job, JobId, Time, fleet::{CommandStatus, DeviceInfo, Labels}, port::Streams};
-use std::{collections::BTreeSet, future::ready, sync::{Arc, Mutex}};
-use concurrency::lock;
+use protocol::{
+    Job, JobId, Time,
+    fleet::{CommandStatus, DeviceInfo, Labels},
+    port::Streams,
+};
+use std::{
+    collections::BTreeSet,
+    future::ready,
+    sync::{Arc, Mutex},
+};
 
 /// Peers that are asked for the files of a command.
 const SOURCES: usize = 16;

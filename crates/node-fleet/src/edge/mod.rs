@@ -11,17 +11,27 @@ pub use config::Config;
 use crate::{Fleet, resender::Resender};
 use anyhow::Context;
 use client::data::DataDir;
+use concurrency::lock;
 use dataflow::{BrokerAddress, BrokerLink, BrokerMessage};
 use gateway::BlockServer;
 use identity::{Digest, PublicKey, Signed, canonical};
 use ledger::Ledger;
 use programs::Programs;
-use protocol::{Job, JobId, fleet::{FleetTx, edge::MESSAGE_BYTES}, port::Blobs};
+use protocol::{
+    Job, JobId,
+    fleet::{FleetTx, edge::MESSAGE_BYTES},
+    port::Blobs,
+};
 use relay::{OpenCommand, Relay};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::{collections::{BTreeSet, HashMap}, convert::Infallible, net::SocketAddr, sync::Arc, time::{Duration, Instant}};
+use std::{
+    collections::{BTreeSet, HashMap},
+    convert::Infallible,
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::{sync::watch, time::sleep_until};
-use concurrency::lock;
 
 /// The longest client id that every MQTT broker must accept.
 const CLIENT_ID_CHARS: usize = 23;
@@ -158,10 +168,10 @@ impl EdgeService {
         };
         let secret = self.config.secret.as_ref().map(read).transpose()?;
         let me = self.fleet.home().key.public().to_string();
-        Ok(BrokerLink::open(&self.broker, 
-            &me[me.len() - CLIENT_ID_CHARS..],
-            secret.as_ref().map_or("", |secret| secret.as_str()),
-        , &format!("{me}/from/+"), MESSAGE_BYTES).await?)
+        let client_id = &me[me.len() - CLIENT_ID_CHARS..];
+        let password = secret.as_ref().map_or("", |secret| secret.as_str());
+        let filter = format!("{me}/from/+");
+        Ok(BrokerLink::open(&self.broker, client_id, password, &filter, MESSAGE_BYTES).await?)
     }
 
     /// Starts the server for blocks unless it listens at the right address, and returns its URL.

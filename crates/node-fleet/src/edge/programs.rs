@@ -2,14 +2,28 @@
 
 use crate::Fleet;
 use anyhow::Context;
+use concurrency::lock;
 use gateway::BlockSource;
 use identity::{PublicKey, Signed, canonical};
 use objects::{Cid, Codec, FileWalker};
-use protocol::{Job, JobId, TaskTable, fleet::{Launch, edge::{Program, SCRIPT_BYTES, Script}}, port::{BlobError, Blobs}};
-use std::{collections::{BTreeMap, BTreeSet, HashMap, HashSet}, sync::{Arc, Mutex}, time::Duration};
+use protocol::{
+    Job, JobId, TaskTable,
+    fleet::{
+        Launch,
+        edge::{Program, SCRIPT_BYTES, Script},
+    },
+    port::{BlobError, Blobs},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use storage::exchange::FetchError;
-use tokio::{sync::Semaphore, task::{AbortHandle, JoinSet}};
-use concurrency::lock;
+use tokio::{
+    sync::Semaphore,
+    task::{AbortHandle, JoinSet},
+};
 
 /// All files of one command.
 const FILES_BYTES: u64 = 1 << 30;
