@@ -29,6 +29,8 @@ pub use running_box::{BoxEnd, RunningBox};
 pub use sockets::Sockets;
 pub use state::{flush_changed_since, remove_tree, state_bytes};
 
+use std::io;
+
 /// Adds to an error what was being done.
 trait IoContext<T> {
     fn context(self, what: impl std::fmt::Display) -> io::Result<T>;

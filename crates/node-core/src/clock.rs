@@ -18,8 +18,8 @@ pub struct SystemClock {
     max_pause_ms: u64,
 }
 
-impl SystemClock {
-    pub fn new() -> Self {
+impl Default for SystemClock {
+    fn default() -> Self {
         Self { read: machine_time, max_pause_ms: MAX_PAUSE_MS }
     }
 }
@@ -58,8 +58,8 @@ pub struct SteadyClock {
     at_start: Time,
 }
 
-impl SteadyClock {
-    pub fn new() -> Self {
+impl Default for SteadyClock {
+    fn default() -> Self {
         Self { started: Instant::now(), at_start: machine_time() }
     }
 }

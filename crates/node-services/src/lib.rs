@@ -38,7 +38,7 @@ use objects::Cid;
 use protocol::{fleet::Labels, port::Blobs, service::Service};
 use std::{
     ops::Deref,
-    sync::{Arc, Mutex, MutexGuard, atomic::AtomicUsize},
+    sync::{Arc, atomic::AtomicUsize},
 };
 use work::Work;
 

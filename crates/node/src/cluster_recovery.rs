@@ -132,7 +132,7 @@ impl StoppedNode {
             bail!("{} belongs to no network: no node ever ran there", root.display());
         };
         let labels = Config::load(&root)?.labels;
-        Ok(Self { root, me: key.public(), genesis, labels, now: SystemClock::new().now() })
+        Ok(Self { root, me: key.public(), genesis, labels, now: SystemClock::default().now() })
     }
 
     fn describe(&self, held: &OfflineState<Work>) -> SavedCluster {
@@ -271,7 +271,7 @@ mod tests {
         let founder = Founder { node: me, name: "Elm".into(), addresses: Vec::new() };
         let founder = Signed::new(founder, NetworkId::FOUNDING, &key);
         let found = Genesis::found("test".into(), Time(1), vec![founder], 1, Params::default());
-        let (genesis, now) = (found.unwrap(), SystemClock::new().now());
+        let (genesis, now) = (found.unwrap(), SystemClock::default().now());
         StoppedNode { root: root.into(), me, genesis, labels: BTreeMap::new(), now }
     }
 
@@ -284,7 +284,7 @@ mod tests {
             initial: Work::new(work::Config::default(), node.me, node.genesis.network()),
             begin: cluster::Begin::Found { name: "home".into() },
             log: Arc::new(Journal::open(node.root.join(CLUSTER_DIR)).unwrap()),
-            clock: Arc::new(SystemClock::new()),
+            clock: Arc::new(SystemClock::default()),
             streams: Mesh::new().node(node.me),
             admits: Arc::new(|_| Some(true)),
             life: 1,

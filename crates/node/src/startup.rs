@@ -57,7 +57,7 @@ impl StartupContext {
         }
         let config = with_options(saved, &options)?;
         config.check(&genesis, data.root())?;
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         check_founding_time(&genesis, clock.now())?;
         if genesis.tolerated_faults() == 0 {
             tracing::warn!(
@@ -66,7 +66,7 @@ impl StartupContext {
             );
         }
         let executors = executors::keys(data, config.executors)?;
-        let steady = Arc::new(SteadyClock::new());
+        let steady = Arc::new(SteadyClock::default());
         Ok(Self { options, config, key, executors, owner, genesis, clock, steady })
     }
 }

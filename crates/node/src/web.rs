@@ -90,7 +90,7 @@ fn tls_of(data: &DataDir, addr: SocketAddr) -> anyhow::Result<ServerConfig> {
         // The machine is then reached by its name.
         Err(_) => Vec::new(),
     };
-    let clock = Arc::new(SystemClock::new());
+    let clock = Arc::new(SystemClock::default());
     certificates::server_config(config, data.clone(), clock, Box::new(addresses))
 }
 

@@ -45,7 +45,7 @@ async fn world(input_bytes: usize) -> World {
     let founders = [1, 2, 3].map(founder).into();
     let genesis = Genesis::found("home".into(), Time(1), founders, 1, Params::default()).unwrap();
     let chain = Chain::in_memory(genesis).await;
-    let (mesh, clock) = (Mesh::new(), Arc::new(SystemClock::new()));
+    let (mesh, clock) = (Mesh::new(), Arc::new(SystemClock::default()));
     let streams = mesh.node(node(101));
     let (messenger, messages) = Messenger::new(streams.clone());
     let dir = tempfile::tempdir().unwrap();

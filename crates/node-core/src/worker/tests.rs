@@ -50,7 +50,7 @@ async fn world_with(runtime: Arc<dyn Runtime>) -> World {
     let chain = Chain::in_memory(genesis).await;
     let dir = tempfile::tempdir().unwrap();
     let store = storage::open(dir.path(), storage::Config::default()).unwrap();
-    let (mesh, clock) = (Mesh::new(), Arc::new(SystemClock::new()));
+    let (mesh, clock) = (Mesh::new(), Arc::new(SystemClock::default()));
     let streams = mesh.node(key(101).public());
     let blobs = Arc::new(store.clone());
     let fetcher = Fetcher::new(blobs, streams.clone(), clock.clone(), Default::default());

@@ -37,7 +37,7 @@ impl Services {
 
     pub(super) async fn dirs_of_other_homes(&self, homes: &[HomeId]) -> io::Result<Vec<PathBuf>> {
         let top = self.dir_of_homes();
-        let list = move || {
+        let list = move || -> io::Result<_> {
             if_present(fs::read_dir(top))?
                 .into_iter()
                 .flatten()
@@ -168,9 +168,8 @@ impl Services {
                 }
                 Ok(())
             };
-            if let Err(error) =
-                blocking(remove).await?.context("the state of an ended instance stays")
-            {
+            let removed: io::Result<()> = async { blocking(remove).await? }.await;
+            if let Err(error) = removed.context("the state of an ended instance stays") {
                 tracing::warn!("{error:#}");
             }
         }

@@ -34,7 +34,7 @@ impl Member {
         let chain = Chain::open(genesis(), log.clone(), &Config::default()).await.unwrap();
         offer(&chain, streams.clone());
         let exchange = RecoveryExchange::new(chain.clone(), streams, key(node));
-        let mut running = exchange.clone().run(Arc::new(SystemClock::new())).boxed();
+        let mut running = exchange.clone().run(Arc::new(SystemClock::default())).boxed();
         // The first poll registers the protocol.
         assert!((&mut running).now_or_never().is_none());
         tokio::spawn(running);

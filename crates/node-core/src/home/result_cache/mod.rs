@@ -27,7 +27,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Arc, Mutex},
 };
 use storage::{Journal, JournalConfig};
 use tokio::sync::{OnceCell, Semaphore};
