@@ -2,6 +2,8 @@
 
 use super::f90a517;
 use super::{ARCHIVES, User, files};
+use crate::test_network::api_client::ApiClient;
+use api::{JobOrder, request::list::OrderJob};
 use serde_json::Value;
 use std::{collections::BTreeSet, fs};
 
@@ -80,6 +82,11 @@ fn json_output_still_has_all_fields_of_f90a517() {
     f90a517::call_service(&user);
     // `polity doctor` wants a recent block.
     user.polity(&["run", "job.toml", "--fresh", "-o", "new"]).ok();
+    // Some fields appear only while a standing order is open.
+    let client = ApiClient::of(&user.path("polity-embedded"));
+    let program = client.put(fs::read(user.path("tool.wasm")).unwrap().into());
+    let order = JobOrder { kind: protocol::Kind::Standing, ..JobOrder::of(program) };
+    client.call(OrderJob { order }).unwrap();
     let mut missing: BTreeSet<_> = include_str!("f90a517/shapes.txt").lines().collect();
     let calls: Vec<_> = missing.iter().filter_map(|line| line.strip_suffix("\texit 0")).collect();
     for call in calls {

@@ -8,6 +8,9 @@ use crate::{
     test_network::{Node, namespace::Namespace},
 };
 
+/// The job of owner 0, whose results are in `out`.
+const JOB: &str = "bafyreidg3vn7uzjjjdz6n55ylbjmrarbosc3uvwwcenrznzzli76wz6h2q";
+
 #[test]
 fn old_validators_continue_with_their_names_grants_keys_and_snapshots() {
     let dir = unpacked("owners");
@@ -22,8 +25,7 @@ fn old_validators_continue_with_their_names_grants_keys_and_snapshots() {
     for (node, results) in nodes.iter().zip(["out", "fleet", "rotated"]) {
         node.polity(&["verify", results]).ok();
     }
-    let jobs = nodes[0].polity(&["job", "list", "--json"]).ok().json();
-    nodes[0].polity(&["job", "get", jobs[0]["job"].as_str().unwrap(), "-o", "again"]).ok();
+    nodes[0].polity(&["job", "get", JOB, "-o", "again"]).ok();
     assert_eq!(files(&dir.join("again")), files(&dir.join("out")));
 
     // Owner 2 signs with its rotated key, and finds the program by a name of owner 1.
