@@ -10,7 +10,7 @@ mod fixture;
 
 use bytes::Bytes;
 use execution::{Config, Engine, RunRequest, RunResult};
-use fixture::{disputed, key, network};
+use fixture::{disputed, key, network, standing};
 use identity::{Digest, NetworkId, Signed, canonical};
 use objects::{Cid, Codec};
 use protocol::{
@@ -44,7 +44,8 @@ async fn the_committed_verifier_accepts_todays_receipts_and_refuses_todays_forge
 
     // `protocol` decides about these, so they also cover the checks that it gains later.
     let exit = |is_valid| if is_valid { VERIFIED } else { NOT_VERIFIED };
-    for (name, body) in altered("a receipt", &fixture::body()) {
+    let bodies = [("a receipt", fixture::body()), ("a standing order", standing::body())];
+    for (name, body) in bodies.iter().flat_map(|(name, body)| altered(name, body)) {
         let file = sealed(body).encode();
         let is_valid = Receipt::decode(&file).is_ok_and(|it| it.verify(Some(network())).is_ok());
         verifier.expect(exit(is_valid), &name, file, network()).await;
@@ -104,6 +105,7 @@ impl Verifier {
 fn genuine_files() -> Vec<(String, Vec<u8>, NetworkId)> {
     let mut files = vec![
         ("a receipt".into(), fixture::receipt().encode(), network()),
+        ("a standing order".into(), sealed(standing::body()).encode(), network()),
         ("evidence".into(), disputed::evidence_of_verdict().encode(), network()),
         ("a command".into(), command::receipt().encode(), command::network()),
     ];

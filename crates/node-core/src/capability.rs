@@ -21,7 +21,7 @@ pub trait Capability: Send + Sync {
     /// elsewhere: see [`crate::fetch::ObjectFetcher::only_stored`].
     fn gc_roots(&self) -> Reply<'_, Vec<Cid>>;
 
-    /// Whether a node in the background must keep running.
+    /// Whether a node in the background must keep running. After an error it does.
     fn is_busy(&self) -> Reply<'_, bool>;
 
     /// Its metrics, as [`crate::metrics::MetricsText`] writes them.

@@ -1,8 +1,10 @@
 //! Stops a background node that has had no jobs and no requests for a while.
 
+use api::ApiError;
 use client::data::DataDir;
 use cluster::Cluster;
-use node_core::Capability;
+use futures::TryFutureExt;
+use node_core::{Capability, errors::unavailable};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 use work::Work;
@@ -28,7 +30,7 @@ impl IdleMonitor {
     /// any more.
     ///
     /// # Errors
-    /// If the cluster stopped, or the data directory cannot be written.
+    /// If the API stopped, or the data directory cannot be written.
     pub(crate) async fn wait_until_idle(mut self, after_ms: u64) -> anyhow::Result<()> {
         if after_ms == 0 {
             return std::future::pending().await;
@@ -49,15 +51,8 @@ impl IdleMonitor {
     async fn was_used(&mut self) -> anyhow::Result<bool> {
         let connected = self.connections.has_changed()? || *self.connections.borrow() > 0;
         self.connections.borrow_and_update();
-        if connected || self.cluster.read(|work| work.jobs().next().is_some()).await? {
-            return Ok(true);
-        }
-        for capability in self.capabilities.iter() {
-            if capability.is_busy().await? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let has_job = self.cluster.read(|work| work.jobs().next().is_some()).map_err(unavailable);
+        Ok(connected || must_stay(has_job, &self.capabilities).await)
     }
 
     /// Removes the address of the API from the data directory. If a client connects nevertheless,
@@ -72,5 +67,68 @@ impl IdleMonitor {
             return Ok(false);
         }
         Ok(true)
+    }
+}
+
+/// Whether there is work, or may be: a cluster without a leader cannot tell.
+async fn must_stay(
+    has_job: impl Future<Output = Result<bool, ApiError>>,
+    capabilities: &[Arc<dyn Capability>],
+) -> bool {
+    let has_work = async {
+        for capability in capabilities {
+            if capability.is_busy().await? {
+                return Ok(true);
+            }
+        }
+        has_job.await
+    };
+    has_work.await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "the node keeps running, because it cannot tell whether it has work");
+        true
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use api::{Code, NodeApi, Reply};
+    use futures::FutureExt;
+    use node_core::{Routes, TaskSet};
+    use objects::Cid;
+    use std::future::ready;
+
+    struct Answering(Result<bool, ApiError>);
+
+    impl Capability for Answering {
+        fn routes(self: Arc<Self>, _: &mut Routes) {}
+
+        fn spawn(self: Arc<Self>, _: &Arc<dyn NodeApi>, _: &mut TaskSet) -> anyhow::Result<()> {
+            Ok(())
+        }
+
+        fn gc_roots(&self) -> Reply<'_, Vec<Cid>> {
+            ready(Ok(Vec::new())).boxed()
+        }
+
+        fn is_busy(&self) -> Reply<'_, bool> {
+            ready(self.0.clone()).boxed()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_ends_only_if_it_knows_that_it_has_no_work() {
+        let no_leader = || Err(ApiError::new(Code::Unavailable, "no leader"));
+        for (has_job, is_busy, stays) in [
+            (Ok(false), Ok(false), false),
+            (Ok(true), Ok(false), true),
+            (Ok(false), Ok(true), true),
+            (no_leader(), Ok(false), true),
+            (Ok(false), no_leader(), true),
+        ] {
+            let case = format!("{has_job:?}, {is_busy:?}");
+            let all = [Ok(false), is_busy].map(|it| Arc::new(Answering(it)) as Arc<dyn Capability>);
+            assert_eq!(must_stay(ready(has_job), &all).await, stays, "{case}");
+        }
     }
 }

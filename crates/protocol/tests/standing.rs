@@ -4,95 +4,15 @@
 
 mod fixture;
 
-use fixture::{admission, genesis, key, network, order, outcome, part_with, sign_statements_as};
+use fixture::{
+    admission, key, network, order, outcome, part_with, sign_statements_as,
+    standing::{added, additions, agreements, body, empty, found, id_of, standing, table},
+};
 use identity::{Signed, canonical};
 use protocol::{
-    Addition, Agreed, Agreements, Attempt, Body, Common, Cover, Height, Job, JobId, Kind,
-    NotAgreed, Outcome, Placement, Receipt, ReceiptError, TaskIndex, TaskSource, TaskSpec,
-    TaskTable, UnrecordedPart,
+    Addition, Agreed, Agreements, Body, Common, Cover, Job, Kind, Outcome, Placement, Receipt,
+    ReceiptError, TaskIndex, TaskSource, UnrecordedPart,
 };
-
-fn empty() -> TaskTable {
-    TaskTable::of(Vec::new(), Vec::new())
-}
-
-fn standing() -> Signed<Job> {
-    let job = Job { kind: Kind::Standing, tasks: 0, table: empty().cid(), ..order().payload };
-    Signed::new(job, network(), &key(1))
-}
-
-/// A table of tasks with these names.
-fn table(names: &[&str]) -> TaskTable {
-    let spec = |name: &&str| TaskSpec {
-        name: (*name).into(),
-        inputs: Vec::new(),
-        stdin: None,
-        params: Vec::new(),
-    };
-    TaskTable::of(vec!["{}".into()], names.iter().map(spec).collect())
-}
-
-fn added() -> Vec<TaskTable> {
-    vec![table(&["a", "b"]), table(&["a"]), table(&["c"])]
-}
-
-fn additions() -> Vec<Addition> {
-    let firsts = [0, 2, 3].map(TaskIndex);
-    let order = standing().payload.id();
-    let addition = |(first, table): (TaskIndex, TaskTable)| {
-        Addition::signed(order, (first, table.cid()), network(), &key(101))
-    };
-    firsts.into_iter().zip(added()).map(addition).collect()
-}
-
-fn id_of(task: u32) -> JobId {
-    let addition = additions().into_iter().rev().find(|addition| addition.first.0 <= task);
-    addition.unwrap().id(&standing().payload.id())
-}
-
-fn found(task: u32) -> Outcome {
-    Outcome { job: id_of(task), ..outcome(task) }
-}
-
-/// Tasks 0, 1 and 2 are settled.
-fn agreements() -> Agreements {
-    let (mut commits, mut reveals, mut tasks) = (Vec::new(), Vec::new(), Vec::new());
-    for task in 0..3 {
-        let nodes = [(102, found(task)), (103, found(task))];
-        let statements = sign_statements_as(id_of(task), task, &nodes);
-        commits.extend(statements.commits);
-        reveals.extend(statements.reveals);
-        tasks.push(Agreed {
-            task: TaskIndex(task),
-            outcome: found(task).digest(),
-            sets: vec![vec![Attempt(0), Attempt(1)]],
-            skipped: Vec::new(),
-            decided: false,
-            first: None,
-        });
-    }
-    let additions = additions()[..2].to_vec();
-    Agreements { order: standing(), additions, drawn: Height(3), commits, reveals, tasks }
-}
-
-fn body() -> Body {
-    Body {
-        genesis: genesis(),
-        order: standing(),
-        table: empty(),
-        added: added(),
-        vouchers: Vec::new(),
-        outcomes: (0..3).map(found).collect(),
-        parts: vec![part_with(agreements())],
-        unsettled: vec![(TaskIndex(3), NotAgreed::Cancelled)],
-        dissent: Vec::new(),
-        ruled: Vec::new(),
-        verdicts: Vec::new(),
-        hand_overs: Vec::new(),
-        key_changes: Vec::new(),
-        unrecorded: Vec::new(),
-    }
-}
 
 fn verify(body: Body) -> Result<(), ReceiptError> {
     let receipt = Receipt::seal(body, network(), &key(101));

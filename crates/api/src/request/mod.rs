@@ -59,8 +59,10 @@ pub trait Request: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 
 
     fn into_any(self) -> AnyRequest;
 
-    /// `None` if the request has another type.
-    fn from_any(request: AnyRequest) -> Option<Self>;
+    /// `None` if the request has another type. A type outside the list has no case in [`AnyRequest`].
+    fn from_any(_request: AnyRequest) -> Option<Self> {
+        None
+    }
 
     /// The JSON schemas of the request and its answer, whose parts the generator keeps.
     #[cfg(feature = "schema")]
