@@ -48,7 +48,7 @@ pub enum Reuse {
     Only { known: KnownResults, rerun_of: JobId },
 }
 
-/// A request with its known results. Nothing was changed so far, so a dry run can end here.
+/// A request with its known results. Nothing has changed yet, so a dry run can end here.
 pub struct RunDraft<'a, N> {
     session: &'a Session<N>,
     request: RunRequest,
@@ -59,12 +59,12 @@ pub struct RunDraft<'a, N> {
     rerun_of: Option<JobId>,
 }
 
-/// A run for which it is decided where each result comes from.
+/// A run that knows where each of its results comes from.
 #[derive(Debug)]
 pub struct Run {
     /// The job to wait for. If all results are known, the earlier job that has most of them.
     pub job: JobId,
-    /// All tasks, also the known ones.
+    /// All tasks, including the known ones.
     pub table: TaskTable,
     pub limits: Limits,
     /// The results of earlier jobs that the run uses.
@@ -102,8 +102,8 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
     /// Finds the results that `reuse` allows, and verifies their receipts.
     ///
     /// # Errors
-    /// If the options do not fit the network, or the node does not answer. An unusable receipt is no
-    /// error: `observer` gets a message, and its tasks run again.
+    /// If the options do not fit the network, or the node does not answer. An unusable receipt is not
+    /// an error: `observer` gets a message, and its tasks run again.
     pub async fn prepare(
         session: &'a Session<N>,
         request: RunRequest,
@@ -128,8 +128,8 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
         &self.known
     }
 
-    /// Decides which job gives the other results. For a rerun, the data directory remembers which
-    /// job that one continues.
+    /// Decides which job computes the remaining results. For a rerun, records in the data directory
+    /// which earlier job it continues.
     ///
     /// # Errors
     /// [`RunRequest::refusal`] if a new job is needed, or why the node does not answer.
@@ -200,8 +200,8 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
 }
 
 impl Run {
-    /// The default output directory, named after the job. If that has results of another run, named
-    /// after this run.
+    /// The default output directory, named after the job. If that directory holds results of
+    /// another run, the name comes from this run instead.
     pub fn default_dir(&self, name_base: &str) -> PathBuf {
         let dir = results::default_dir(name_base, self.job);
         match results::check(&dir, &self.digest) {

@@ -1,7 +1,8 @@
 //! Locks that stay usable after a thread that held them panicked.
 //!
 //! Use them for data that is consistent between any two statements, or whose owner stops after a
-//! panic. Never hold a guard across an `await`.
+//! panic. Where a panic could leave the data half changed, use `Mutex::lock` and `expect`.
+//! Never hold a guard across an `await`.
 
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -10,17 +11,17 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The data behind a lock that the caller owns alone.
+/// The data behind a lock to which the caller has exclusive access.
 pub fn get_mut<T>(mutex: &mut Mutex<T>) -> &mut T {
     mutex.get_mut().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Takes the lock together with other readers, even if it is poisoned.
+/// Takes the lock for reading, even if it is poisoned.
 pub fn read_lock<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
     lock.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Takes the lock alone, even if it is poisoned.
+/// Takes the lock for writing, even if it is poisoned.
 pub fn write_lock<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
     lock.write().unwrap_or_else(PoisonError::into_inner)
 }

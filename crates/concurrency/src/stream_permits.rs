@@ -48,7 +48,7 @@ pub struct StreamPermit {
 }
 
 impl StreamPermits {
-    /// Without any stream in use.
+    /// Starts with all permits available.
     pub fn new(streams: Arc<dyn Streams>, is_admitted: IsAdmitted, limits: StreamLimits) -> Self {
         Self { streams, is_admitted, limits, in_use: Arc::default() }
     }

@@ -1,4 +1,4 @@
-//! Runs work that blocks or computes for long on threads where it delays no async task.
+//! Runs blocking or CPU-heavy work on threads where it does not delay async tasks.
 
 use std::{io, panic::resume_unwind};
 use tokio::{

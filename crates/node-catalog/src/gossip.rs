@@ -1,6 +1,6 @@
 //! Tells all nodes about new records at once. Reconciliation finds those that gossip loses.
 
-use crate::CatalogService;
+use crate::CatalogReplica;
 use anyhow::bail;
 use bytes::Bytes;
 use catalog::CheckedRecord;
@@ -26,7 +26,7 @@ const MESSAGES_AT_ONCE: usize = 64;
 /// Older records are no news, and could be replays of deleted ones.
 const NEWS_MS: u64 = 86_400_000;
 
-impl CatalogService {
+impl CatalogReplica {
     pub(crate) fn publish(&self, record: Bytes) {
         if self.to_publish.try_send(record).is_err() {
             self.unpublished.notify_one();

@@ -37,7 +37,7 @@ use tokio::sync::{Notify, OwnedMutexGuard, mpsc};
 
 /// The capability. Cheap to clone.
 #[derive(Clone)]
-pub struct CatalogService(Arc<Shared>);
+pub struct CatalogReplica(Arc<Shared>);
 
 pub struct Shared {
     catalog: Mutex<Catalog>,
@@ -53,7 +53,7 @@ pub struct Shared {
     context: NodeContext,
 }
 
-impl Deref for CatalogService {
+impl Deref for CatalogReplica {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
@@ -64,7 +64,7 @@ impl Deref for CatalogService {
 /// What became of a record from elsewhere: whether it was new, or why it was refused.
 type Merged = Result<bool, Refusal>;
 
-impl Capability for CatalogService {
+impl Capability for CatalogReplica {
     fn routes(self: Arc<Self>, routes: &mut Routes) {
         requests::routes(&mut routes.to(self));
     }
@@ -84,7 +84,7 @@ impl Capability for CatalogService {
     }
 }
 
-impl CatalogService {
+impl CatalogReplica {
     /// Reads the stored records, and starts to exchange them with peers.
     pub async fn start(
         context: NodeContext,

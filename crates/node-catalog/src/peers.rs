@@ -1,6 +1,6 @@
 //! What this node has found out about the replicas of its peers.
 
-use crate::{CatalogService, Merged};
+use crate::{CatalogReplica, Merged};
 use api::{CatalogStatus, ReplicaAgreement, ReplicaInfo};
 use catalog::Refusal;
 use concurrency::lock;
@@ -32,7 +32,7 @@ impl Peers {
     }
 }
 
-impl CatalogService {
+impl CatalogReplica {
     /// Counts a refused record against the peer that brought it.
     pub(crate) fn note_merged(&self, peer: PublicKey, merged: &Merged) {
         let Err(refusal) = merged else { return };

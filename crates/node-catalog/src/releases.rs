@@ -3,7 +3,7 @@
 //! A release is the deletion of the name `.released/CID`. It reaches the holders of shards as any
 //! record does, also those that are away for weeks, and leaves the catalog after 90 days.
 
-use crate::{CatalogService, PendingWrite};
+use crate::{CatalogReplica, PendingWrite};
 use api::{ApiError, USER_LABEL};
 use catalog::{CheckedRecord, EntryKey};
 use identity::PublicKey;
@@ -23,7 +23,7 @@ fn key_of(owner: PublicKey, object: Cid) -> EntryKey {
     EntryKey { owner, name, version: None }
 }
 
-impl CatalogService {
+impl CatalogReplica {
     pub async fn release(&self, objects: Vec<Cid>) -> Result<(), ApiError> {
         let owner = self.owner()?;
         let deletions =

@@ -1,7 +1,7 @@
 //! Answers the peers that reconcile their catalogs with this one, or that forward a write.
 
 use crate::{
-    CatalogService,
+    CatalogReplica,
     sync::{CATALOG, Connection, SESSION_TIMEOUT},
 };
 use anyhow::ensure;
@@ -15,7 +15,7 @@ use protocol::{
 /// One peer may reconcile, and forward the writes of several clients.
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 256, strangers: 0, per_peer: 64 };
 
-impl CatalogService {
+impl CatalogReplica {
     pub(crate) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
         let incoming = self.context.objects.streams.accept(CATALOG)?;
         let permits = StreamPermits::new(

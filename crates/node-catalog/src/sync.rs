@@ -1,6 +1,6 @@
 //! Reconciles this replica with those of peers: when they connect, on a timer, and on demand.
 
-use crate::{CatalogService, run_to_end};
+use crate::{CatalogReplica, run_to_end};
 use anyhow::{Context, bail};
 use api::{ApiError, ReplicaAgreement};
 use catalog::{Next, Reconciliation};
@@ -52,7 +52,7 @@ impl Connection {
     }
 }
 
-impl CatalogService {
+impl CatalogReplica {
     pub(crate) async fn reconcile_regularly(self) -> anyhow::Result<()> {
         let connected = self.context.objects.streams.events().filter_map(|event| match event {
             PeerEvent::Up(peer) => ready(Some(peer)),

@@ -1,6 +1,6 @@
 //! Writes records: signs those of this node's owner, and forwards the others to a node of theirs.
 
-use crate::{CatalogService, refused, sync::Connection};
+use crate::{CatalogReplica, refused, sync::Connection};
 use api::{ApiError, Code};
 use bytes::Bytes;
 use catalog::{CheckedRecord, EntryKey};
@@ -34,7 +34,7 @@ impl PendingWrite {
     }
 }
 
-impl CatalogService {
+impl CatalogReplica {
     /// Writes one record, here or on a node of its owner.
     pub async fn write(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
         if change.key.owner == self.owner()? {

@@ -17,14 +17,14 @@ pub trait Capability: Send + Sync {
     fn spawn(self: Arc<Self>, api: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()>;
 
     /// The objects that garbage collection must keep, with everything below them. An error stops the
-    /// collection. A root that the store lacks is reported as missing, so leave out what may be
-    /// elsewhere: see [`crate::fetch::ObjectFetcher::only_stored`].
+    /// collection. A root that the store lacks is reported as missing, so leave out roots that
+    /// only other nodes may have: see [`crate::fetch::ObjectFetcher::only_stored`].
     fn gc_roots(&self) -> Reply<'_, Vec<Cid>>;
 
     /// Whether a node in the background must keep running. After an error it does.
     fn is_busy(&self) -> Reply<'_, bool>;
 
-    /// Its metrics, as [`crate::metrics::MetricsText`] writes them.
+    /// The capability's metrics, in the format of [`crate::metrics::MetricsText`].
     fn metrics(&self) -> String {
         String::new()
     }

@@ -32,8 +32,8 @@ pub fn unavailable(error: cluster::Error) -> ApiError {
     ApiError::new(Code::Unavailable, error.to_string()).next(next)
 }
 
-/// The error for a key that signs for no owner.
-pub fn refused_key(refusal: Refusal) -> ApiError {
+/// The error for a key that belongs to no owner, or that its owner has replaced.
+pub(crate) fn refused_key(refusal: Refusal) -> ApiError {
     ApiError::new(Code::NotAdmitted, refusal.to_string()).next(match refusal {
         Refusal::ReplacedKey(_) => client::owner_key::REPLACED_ADVICE,
         _ => "ask an owner of this network to run: polity invite",
@@ -62,7 +62,7 @@ pub fn store_error(error: impl Into<storage::Error>) -> ApiError {
     }
 }
 
-/// An object could not be fetched whole. `what` tells what follows from that.
+/// An object could not be fetched completely. `what` names the consequence and starts the message.
 pub fn incomplete(what: &str, error: ObjectError) -> ApiError {
     match error {
         ObjectError::Store(error) => store_error(error),

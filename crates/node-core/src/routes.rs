@@ -1,4 +1,4 @@
-//! Leads each request of the API to the function that answers it.
+//! Routes each request of the API to its handler.
 
 use anyhow::ensure;
 use api::{
@@ -13,7 +13,7 @@ use std::{collections::HashMap, future::ready, sync::Arc};
 /// What a handler gets besides its request.
 #[derive(Clone)]
 pub struct Call<'a> {
-    /// Has the right that the row of the request names.
+    /// The caller has the right that `api::request::list` requires for this request.
     pub caller: Caller,
     /// The whole API. Requests to it have all rights of the node's owner.
     pub node: &'a dyn NodeApi,
@@ -72,7 +72,7 @@ impl<S: Send + Sync + 'static> RoutesTo<'_, S> {
         self.insert(Function::Async(handler));
     }
 
-    /// Like [`Self::on`], for a handler that does not wait.
+    /// Like [`Self::on`], for a synchronous handler.
     pub fn on_sync<R: Request>(&mut self, handler: SyncFn<S, R>) {
         self.insert(Function::Sync(handler));
     }
@@ -87,7 +87,7 @@ enum Function<S, R: Request> {
     Sync(SyncFn<S, R>),
 }
 
-/// Hides the types of a function's state and request.
+/// Erases the types of a function's state and request.
 trait Handler: Send + Sync {
     fn answer<'a>(&'a self, request: AnyRequest, call: Call<'a>) -> Reply<'a, AnyAnswer>;
 }

@@ -1,8 +1,8 @@
 //! Runs the commands that name this node, leads those whose home it is, and relays for its edge
 //! devices.
 //!
-//! All shared state is on the ledger. Nothing here needs the owner's cluster, of whose machines most
-//! may be away.
+//! All shared state is on the ledger. Nothing here needs the owner's cluster, so commands work while
+//! most of its machines are offline.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -46,7 +46,7 @@ use std::{
 };
 
 /// Peers that are asked for the files of a command.
-const SOURCES: usize = 16;
+const MAX_SOURCES: usize = 16;
 
 /// The capability. Cheap to clone.
 #[derive(Clone)]
@@ -55,7 +55,7 @@ pub struct Fleet {
     /// The edge devices of this node that are connected to its broker.
     edges_online: Arc<Mutex<BTreeSet<PublicKey>>>,
     archive: Arc<Archive>,
-    /// Of the node, and of each further executor.
+    /// One journal for the node, and one for each further executor.
     journals: Arc<[Arc<Journal>]>,
 }
 
@@ -136,7 +136,7 @@ impl Fleet {
             self.home().key.public(),
             self.context.network.peers(),
             &[first],
-            SOURCES,
+            MAX_SOURCES,
         )
     }
 

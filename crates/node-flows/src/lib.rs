@@ -1,4 +1,4 @@
-//! Runs the flows of this owner's cluster: reads sources, has steps run, and writes sinks.
+//! Runs the flows of this owner's cluster: reads sources, runs stages, and writes sinks.
 //!
 //! All that a flow must remember is in the state machine `work`. The tasks here keep nothing, so any
 //! machine can take over. The leader runs the stages and the connectors for servers. The machine that

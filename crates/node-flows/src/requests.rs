@@ -63,7 +63,7 @@ impl Flows {
         let status = node.status().await?;
         for (stage_name, stage) in &mut spec.stages {
             self.check_stage_files(&stage.code).await?;
-            // A flow keeps its verification while owners are away.
+            // A running stage keeps its verification, even if too few owners are connected now.
             let earlier =
                 running.as_ref().and_then(|running| running.stages.get(stage_name)?.verify);
             if earlier.is_some() && stage.verify.is_none_or(|asked| Some(asked) == earlier) {

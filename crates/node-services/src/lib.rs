@@ -1,7 +1,7 @@
 //! Runs the services of this owner's cluster, and hosts instances of any owner's.
 //!
 //! The record of a service is in the state machine `work`. The leader of the cluster polls the hosts and
-//! moves the record on (`leader`), and every member routes connections by it (`routes`). `host` is the other
+//! moves the record on (`leader`), and every member routes connections by it (`connections`). `host` is the other
 //! side: it runs what leaders assign to this node.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -9,6 +9,7 @@
 mod boxes;
 mod components;
 mod config;
+mod connections;
 mod host;
 mod info;
 mod leader;
@@ -16,7 +17,6 @@ mod listeners;
 mod orders;
 mod records;
 mod requests;
-mod routes;
 mod state_replication;
 mod wire;
 
@@ -27,10 +27,10 @@ use api::{ApiError, Code, NodeApi, Reply};
 use containers::{Boxes, Fetch};
 use futures::{FutureExt, TryFutureExt};
 use identity::PublicKey;
-use node_catalog::CatalogService;
+use node_catalog::CatalogReplica;
 use node_core::{
     Capability, NodeContext, Routes, TaskSet,
-    errors::{refused, unavailable},
+    errors::{blob_error, refused, unavailable},
     home::Home,
     peer_info_cache::PeerInfoCache,
 };
@@ -44,7 +44,7 @@ use work::Work;
 
 /// What services need besides the [`NodeContext`].
 pub struct Parts {
-    pub catalog: CatalogService,
+    pub catalog: CatalogReplica,
     pub peer_info: PeerInfoCache,
     pub boxes: OpenBoxes,
     /// The labels of this node.
@@ -60,7 +60,7 @@ pub struct Services(Arc<Shared>);
 pub struct Shared {
     context: NodeContext,
     config: Config,
-    catalog: CatalogService,
+    catalog: CatalogReplica,
     peer_info: PeerInfoCache,
     boxes: Boxes,
     fetch: Fetch,
@@ -86,7 +86,7 @@ impl Capability for Services {
         requests::routes(&mut routes.to(self));
     }
 
-    /// The API takes and restores the snapshots.
+    /// The tasks need the API to take and restore snapshots.
     fn spawn(self: Arc<Self>, api: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
         let services = || Self::clone(&self);
         tasks.spawn("the orders of services", services().renew_service_orders());
@@ -143,13 +143,13 @@ impl Services {
     async fn read_service(&self, cid: Cid) -> Result<(Service, bytes::Bytes), ApiError> {
         let home = self.home();
         let unavailable = |reason| ApiError::new(Code::ObjectUnavailable, reason);
-        if !home.store.has(vec![cid]).await.map_err(node_core::errors::blob_error)?[0] {
+        if !home.store.has(vec![cid]).await.map_err(blob_error)?[0] {
             home.fetcher
                 .fetch_all(&[cid], &self.context.peers())
                 .await
                 .map_err(|error| unavailable(error.to_string()))?;
         }
-        let bytes = home.store.get(cid).await.map_err(node_core::errors::blob_error)?;
+        let bytes = home.store.get(cid).await.map_err(blob_error)?;
         let bytes = bytes.ok_or_else(|| unavailable(format!("{cid} is not on this node")))?;
         let service = Service::decode(&bytes).map_err(|error| {
             refused(format!("{cid} is no service: {error}"))

@@ -15,14 +15,14 @@ fn assert_kept(machine: &Machine, content: &[u8]) {
     let garbage = b"nothing holds this";
     ApiClient::of(&machine.embedded()).put(garbage[..].into());
     collect(machine);
-    assert!(!has(machine, garbage), "the collection removes nothing");
-    assert!(has(machine, content), "the collection has removed the content");
+    assert!(!has(machine, garbage), "the collection did not remove the garbage");
+    assert!(has(machine, content), "the collection removed the content");
 }
 
-/// Checks that the content goes once its capability has released it, so nothing else held it.
+/// Checks that the content is collected once its capability has released it, so nothing else held it.
 #[track_caller]
 fn assert_released(machine: &Machine, content: &[u8]) {
-    until("the content to go", || {
+    until("the content to be collected", || {
         collect(machine);
         (!has(machine, content)).then_some(())
     });

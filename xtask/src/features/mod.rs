@@ -25,7 +25,7 @@ publish = false
 "#;
 
 pub(crate) fn run(project: &Project) -> anyhow::Result<()> {
-    // The present manifest would keep features alive that no crate asks for.
+    // The current manifest would keep features alive that no crate asks for.
     write_empty(&project.root)?;
     let workspace = tree::features(&project.root, "--workspace")?;
     let mut listed = Features::new();

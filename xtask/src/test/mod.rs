@@ -19,8 +19,8 @@ use std::{collections::BTreeSet, process::Command, thread};
 use tools::{Environment, Tool};
 
 const USAGE: &str = "usage: cargo xtask test [--quick | --peers | NAME…]";
-/// The comparisons with outside programs that take over 30 s each, by a part of their names. Only
-/// `--peers` and their names run them.
+/// Substrings of the names of the comparisons with outside programs that take over 30 s each. They
+/// run only with `--peers`, or when they are selected by name.
 const LONG_PEER_TESTS: &[&str] = &["helia::content_is_exchanged_over_"];
 /// The test program with the tests of whole nodes.
 const WHOLE_NODES: &str = "processes";
@@ -120,7 +120,7 @@ fn run_named(project: &Project, steps: &mut Steps, names: &[&str]) -> anyhow::Re
     if selection.tools.contains(&Tool::Interpreters) && !small_interpreters::is_compiled(project)? {
         small_interpreters::compile_ahead(project, steps, PLAIN)?;
     }
-    // One command for all crates would build the unit tests of each, if it needs those of one.
+    // One command for each crate: `--lib` would build the unit tests of every selected crate.
     let run = |build| test_rust(steps, build, &environment, names).err();
     let failures: Vec<_> =
         selection.builds.iter().filter_map(run).map(|error| format!("{error:#}")).collect();

@@ -1,4 +1,4 @@
-//! Finds the test programs that have tests with some names, and the tools that these tests need.
+//! Finds the test programs whose tests match the given names, and the tools that these tests need.
 
 use super::{Build, names, tools::Tool};
 use crate::project::{Member, Project, Target};
@@ -18,7 +18,7 @@ const NEEDS: &[(&str, &[Tool])] = &[
     ("polity/processes/newcomer::", &[Tool::Guests]),
 ];
 
-/// The tests whose names contain one of some texts.
+/// The tests whose names contain one of the given substrings.
 pub(super) struct Selection {
     /// One for each crate with such a test.
     pub(super) builds: Vec<Build>,
@@ -27,7 +27,7 @@ pub(super) struct Selection {
 
 impl Selection {
     /// # Errors
-    /// If one of the texts is in the name of no test.
+    /// If one of the texts matches no test.
     pub(super) fn of(project: &Project, texts: &[&str]) -> anyhow::Result<Self> {
         let mut selection = Self { builds: Vec::new(), tools: BTreeSet::new() };
         let mut unmatched = texts.to_vec();
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_in_no_name_is_an_error() {
+    fn a_text_that_matches_no_test_is_an_error() {
         let error = select(&["helia::", "no such test"]).err().expect("it fails").to_string();
         assert!(error.starts_with("no Rust test has `no such test` in its name"), "{error}");
     }

@@ -4,7 +4,7 @@
 //! entry comes last, so a client that got no answer can repeat its request.
 
 use super::names::metadata_text;
-use crate::{CatalogService, PendingWrite};
+use crate::{CatalogReplica, PendingWrite};
 use api::{
     ApiError, AttestedRequest, Code, JobOrder, Metadata,
     request::{
@@ -32,12 +32,12 @@ enum Action {
     Order(Box<JobOrder>),
 }
 
-pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogService>) {
+pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogReplica>) {
     routes.on(|catalog, request: Attest, call| catalog.attest(call, request).boxed());
 }
 
-impl CatalogService {
-    pub(super) async fn attest(
+impl CatalogReplica {
+    async fn attest(
         &self,
         Call { caller, node }: Call<'_>,
         request: Attest,

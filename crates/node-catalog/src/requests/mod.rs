@@ -4,10 +4,10 @@ mod attestations;
 mod names;
 mod signers;
 
-use crate::CatalogService;
+use crate::CatalogReplica;
 use node_core::RoutesTo;
 
-pub(crate) fn routes(routes: &mut RoutesTo<'_, CatalogService>) {
+pub(crate) fn routes(routes: &mut RoutesTo<'_, CatalogReplica>) {
     names::routes(routes);
     signers::routes(routes);
     attestations::routes(routes);

@@ -1,6 +1,6 @@
 //! The requests about names and the records of the catalog.
 
-use crate::{CatalogService, NameResolver, PendingWrite, refused};
+use crate::{CatalogReplica, NameResolver, PendingWrite, refused};
 use api::{
     ApiError, Code, EntryInfo, Metadata, NameInfo, NamePage, NodeApi, RecordPage, SignedRecord,
     path,
@@ -22,7 +22,7 @@ const DEFAULT_PAGE: usize = 100;
 /// The longest name with its owner, its version and a path below it.
 const TEXT_BYTES: usize = 4_096;
 
-pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogService>) {
+pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogReplica>) {
     routes.on(|catalog, request: SetName, call| catalog.set_name(call, request).boxed());
     routes.on(|catalog, RemoveName { name }, call| catalog.remove_name(call, name).boxed());
     routes.on(|catalog, CheckName { name }, call| catalog.check_name(call.caller, name).boxed());
@@ -36,7 +36,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogService>) {
     });
 }
 
-impl CatalogService {
+impl CatalogReplica {
     pub(super) fn with_resolver<T>(
         &self,
         read: impl FnOnce(&NameResolver<'_>) -> Result<T, ApiError>,
@@ -105,7 +105,7 @@ impl CatalogService {
         }
     }
 
-    pub(super) async fn set_name(
+    async fn set_name(
         &self,
         Call { caller, node }: Call<'_>,
         request: SetName,
@@ -146,7 +146,7 @@ impl CatalogService {
         Ok(key.to_string())
     }
 
-    pub(super) async fn remove_name(
+    async fn remove_name(
         &self,
         Call { caller, node }: Call<'_>,
         name: String,
@@ -168,7 +168,7 @@ impl CatalogService {
         .await
     }
 
-    pub(super) fn find_name(&self, request: &GetName) -> Result<NameInfo, ApiError> {
+    fn find_name(&self, request: &GetName) -> Result<NameInfo, ApiError> {
         self.with_resolver(|resolver| {
             let (found, path) = resolver.find(bounded(&request.name)?, request.with_path)?;
             let others = resolver.catalog.records_of(&found.key).iter().rev().skip(1);
@@ -181,7 +181,7 @@ impl CatalogService {
         })
     }
 
-    pub(super) fn search_names(&self, request: SearchNames) -> Result<NamePage, ApiError> {
+    fn search_names(&self, request: SearchNames) -> Result<NamePage, ApiError> {
         let mut query: Query = bounded(&request.query)?.parse().map_err(refused)?;
         let limit = page_size(request.limit)?;
         self.with_resolver(|resolver| {
@@ -203,7 +203,7 @@ impl CatalogService {
         })
     }
 
-    pub(super) fn list_records(&self, request: ListRecords) -> Result<RecordPage, ApiError> {
+    fn list_records(&self, request: ListRecords) -> Result<RecordPage, ApiError> {
         let limit = page_size(request.limit)?;
         self.with_resolver(|resolver| {
             let mut following = resolver.catalog.records(request.after);
@@ -217,7 +217,7 @@ impl CatalogService {
         })
     }
 
-    pub(super) async fn merge_record(&self, record: String) -> Result<bool, ApiError> {
+    async fn merge_record(&self, record: String) -> Result<bool, ApiError> {
         let bytes = BASE64.decode(record.as_bytes());
         let bytes =
             bytes.map_err(|_| ApiError::new(Code::Malformed, "the record is not in Base64"))?;

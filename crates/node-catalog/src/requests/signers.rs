@@ -2,7 +2,7 @@
 //! the owner's nodes know them.
 
 use super::names::metadata_text;
-use crate::{CatalogService, PendingWrite};
+use crate::{CatalogReplica, PendingWrite};
 use api::{
     ApiError, Code, Metadata, NodeApi, SIGNER_PREFIX,
     request::list::{AddSigner, RemoveSigner},
@@ -62,13 +62,13 @@ impl Signer {
     }
 }
 
-pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogService>) {
+pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogReplica>) {
     routes.on(|catalog, request: AddSigner, call| catalog.add_signer(call.node, request).boxed());
     routes
         .on(|catalog, RemoveSigner { name }, call| catalog.remove_signer(call.node, name).boxed());
 }
 
-impl CatalogService {
+impl CatalogReplica {
     /// The owner's present key, and those for which it vouches.
     pub(super) fn signers(&self) -> Result<Vec<Signer>, ApiError> {
         self.with_resolver(|resolver| {
@@ -95,11 +95,7 @@ impl CatalogService {
         Ok(EntryKey { owner: self.owner()?, name, version: None })
     }
 
-    pub(super) async fn add_signer(
-        &self,
-        node: &dyn NodeApi,
-        request: AddSigner,
-    ) -> Result<(), ApiError> {
+    async fn add_signer(&self, node: &dyn NodeApi, request: AddSigner) -> Result<(), ApiError> {
         let entry_key = self.signer_key(&request.name)?;
         let key = SubjectPublicKeyInfoDer::from_pem_slice(request.public_key.as_bytes()).ok();
         let found = key.as_ref().and_then(|key| Some((unwrap_key(key)?.0, key)));
@@ -120,11 +116,7 @@ impl CatalogService {
         self.write_name(node, PendingWrite::new(entry_key, Some(entry))).await.map(drop)
     }
 
-    pub(super) async fn remove_signer(
-        &self,
-        node: &dyn NodeApi,
-        name: String,
-    ) -> Result<(), ApiError> {
+    async fn remove_signer(&self, node: &dyn NodeApi, name: String) -> Result<(), ApiError> {
         let key = self.signer_key(&name)?;
         if name == OWNER || self.signers()?.iter().all(|signer| signer.name != name) {
             return Err(ApiError::new(

@@ -1,5 +1,5 @@
-//! Checks programs before anybody orders a job with them: whoever ordered a program that no node can
-//! run learns the reason at once.
+//! Checks a program before a job is ordered with it, so that the user learns at once why it cannot
+//! run.
 
 use super::NodeContext;
 use crate::{
@@ -7,13 +7,12 @@ use crate::{
     errors::{blob_error, internal, missing},
 };
 use api::{ApiError, Code};
-use concurrency::lock;
+use concurrency::{lock, try_blocking};
 use objects::{Cid, FileWalker};
 use protocol::{limits, port::Blobs};
 use std::{collections::VecDeque, sync::Mutex};
 
-/// The maximum number of programs that are remembered.
-const PROGRAMS: usize = 256;
+const MAX_CHECKED_PROGRAMS: usize = 256;
 
 /// Programs that this node has found runnable, latest last.
 #[derive(Default)]
@@ -26,7 +25,7 @@ impl CheckedPrograms {
 
     fn add(&self, program: Cid) {
         let mut programs = lock(&self.0);
-        if programs.len() == PROGRAMS {
+        if programs.len() == MAX_CHECKED_PROGRAMS {
             programs.pop_front();
         }
         programs.push_back(program);
@@ -48,9 +47,8 @@ impl NodeContext {
             let part = walker.give(cid, block);
             bytes.extend_from_slice(&part.map_err(|error| cannot_run(program, &error))?);
         }
-        // Large programs take a second, for which no other request should wait.
-        let checking = tokio::task::spawn_blocking(move || inspect(&bytes));
-        let checked = checking.await.map_err(internal)?;
+        // Checking a large program takes a second, which must not delay other requests.
+        let checked = try_blocking(move || inspect(&bytes)).await.map_err(internal)?;
         checked.map_err(|error| cannot_run(program, &error))?;
         self.checked_programs.add(program);
         Ok(())

@@ -1,4 +1,4 @@
-//! Fetches many blocks: from given IPFS peers, from members, from known IPFS peers, and at last
+//! Fetches many blocks: from given IPFS peers, from members, from known IPFS peers, and finally
 //! block by block from any node that has it.
 
 use super::ObjectFetcher;
@@ -14,10 +14,10 @@ use storage::{
 };
 
 /// Blocks that are fetched at the same time when no peer has all of them.
-const MAX_SINGLE: usize = 16;
+const MAX_CONCURRENT_FETCHES: usize = 16;
 /// Blocks that are fetched ahead together with the requested one.
 const MAX_AHEAD: usize = 16;
-/// Blocks below one root, at most: the CID of each is in memory while the graph is fetched.
+/// The maximum number of blocks below one root: the CID of each is in memory while the graph is fetched.
 pub(super) const MAX_BLOCKS: usize = 100_000_000;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -130,7 +130,7 @@ impl ObjectFetcher {
             .boxed()
         };
         let each: Vec<_> = cids.iter().map(|cid| fetch_single(*cid)).collect();
-        stream::iter(each).buffer_unordered(MAX_SINGLE).try_collect().await
+        stream::iter(each).buffer_unordered(MAX_CONCURRENT_FETCHES).try_collect().await
     }
 
     /// Fetches the first of some blocks. The caller will need the others next, so some of them are

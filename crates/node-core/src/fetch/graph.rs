@@ -100,7 +100,7 @@ impl Traversal<'_> {
             .collect();
         if !missing.is_empty() {
             let (blocks, bytes) = (self.blocks, self.bytes);
-            let progress = |more, of_bytes| report(blocks + more, bytes + of_bytes);
+            let progress = |new_blocks, new_bytes| report(blocks + new_blocks, bytes + new_bytes);
             let whole = &mut self.unrecovered;
             self.objects.fetch_blocks(&missing, whole, self.options, progress).await?;
         }

@@ -39,7 +39,7 @@ pub struct ObjectFetcher {
 }
 
 impl ObjectFetcher {
-    /// Leaves out the blocks that the store lacks.
+    /// Returns the CIDs of `cids` that the store has.
     pub async fn only_stored(
         &self,
         cids: impl IntoIterator<Item = Cid>,

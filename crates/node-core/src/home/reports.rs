@@ -18,7 +18,7 @@ impl Home {
         self.job_errors.of(job)
     }
 
-    /// The result cache knows a receipt even after the job itself is forgotten.
+    /// A job's receipt from the result cache, which keeps it after the job itself is forgotten.
     pub async fn cached_receipt(&self, job: &JobId) -> Result<Option<Cid>, ApiError> {
         self.known.receipt(job).await.map_err(internal)
     }

@@ -33,11 +33,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, Fleet>) {
 }
 
 impl Fleet {
-    pub(super) async fn order_command(
-        &self,
-        order: Signed<Job>,
-        dry_run: bool,
-    ) -> Result<(), ApiError> {
+    async fn order_command(&self, order: Signed<Job>, dry_run: bool) -> Result<(), ApiError> {
         let (job, by) = (order.payload.id(), order.by.short());
         if self.knows(&job) {
             return Ok(());
@@ -53,7 +49,7 @@ impl Fleet {
         Ok(())
     }
 
-    pub(super) fn list_commands(&self, caller: Caller, all: bool) -> Vec<CommandSummary> {
+    fn list_commands(&self, caller: Caller, all: bool) -> Vec<CommandSummary> {
         let (ledger, me) = (self.home().chain.ledger(), self.context.me());
         let submitter = caller.holder().or(ledger.roster().node(&me).map(|node| node.owner));
         let concerns_me = |record: &LedgerCommand| {
@@ -66,10 +62,7 @@ impl Fleet {
         found
     }
 
-    pub(super) async fn describe_command(
-        &self,
-        request: GetCommand,
-    ) -> Result<CommandInfo, ApiError> {
+    async fn describe_command(&self, request: GetCommand) -> Result<CommandInfo, ApiError> {
         let GetCommand { job, after, wait_ms } = request;
         let (chain, mut head) = (&self.home().chain, self.home().chain.head());
         let version = || chain.ledger().command(&job).map(|record| record.rollout.version);

@@ -26,13 +26,13 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, Fleet>) {
 }
 
 impl Fleet {
-    pub(super) fn list_devices(&self) -> Vec<DeviceInfo> {
+    fn list_devices(&self) -> Vec<DeviceInfo> {
         let is_online = self.presence();
         let with_presence = |info: DeviceInfo| DeviceInfo { online: is_online(&info), ..info };
         self.home().chain.ledger().devices().map(with_presence).collect()
     }
 
-    pub(super) async fn add_edge_devices(
+    async fn add_edge_devices(
         &self,
         mut devices: Vec<PublicKey>,
         labels: Labels,
@@ -46,7 +46,7 @@ impl Fleet {
         stream::iter(devices).map(Ok).try_for_each_concurrent(VOUCHERS_AT_ONCE, add).await
     }
 
-    pub(super) async fn remove_edge_device(&self, device: PublicKey) -> Result<(), ApiError> {
+    async fn remove_edge_device(&self, device: PublicKey) -> Result<(), ApiError> {
         if self.home().chain.ledger().device(&device).is_none_or(|info| info.via.is_none()) {
             return Err(ApiError::new(Code::NotFound, format!("{device} is no edge device"))
                 .next("see which there are with: polity edge list"));

@@ -10,8 +10,8 @@ use super::{
     proxy::AfterResponse,
 };
 use crate::{
+    connections::{CONNECT_WAIT, RETRY_PAUSE},
     propagate_panic,
-    routes::{CONNECT_WAIT, RETRY_PAUSE},
     wire::{accept_all, as_stream, carry},
 };
 use anyhow::{Context, anyhow};

@@ -21,7 +21,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) async fn add_tasks(&self, request: AddTasks) -> Result<AddedTasks, ApiError> {
+    async fn add_tasks(&self, request: AddTasks) -> Result<AddedTasks, ApiError> {
         let sizes = self.input_sizes(&request.inputs, &request.tasks).await?;
         let build = |first| {
             let table = table_of_added(&request, first, |cid| sizes[cid])?;
@@ -31,7 +31,7 @@ impl ApiService {
         self.home().add_tasks(request.job, request.first, Files::Unchecked, build).await
     }
 
-    pub(super) async fn close_job(&self, job: JobId) -> Result<(), ApiError> {
+    async fn close_job(&self, job: JobId) -> Result<(), ApiError> {
         let find = move |work: &Work| {
             let accepts = work.job(&job).map(|record| record.order().payload.kind.accepts_tasks());
             (accepts, work.knows(&job))

@@ -50,7 +50,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) async fn describe_cluster(&self, current: bool) -> Result<ClusterInfo, ApiError> {
+    async fn describe_cluster(&self, current: bool) -> Result<ClusterInfo, ApiError> {
         if !current {
             return Ok(self.cluster_info(self.home().cluster.read_local(QueueState::of).0, false));
         }
@@ -153,7 +153,7 @@ impl ApiService {
         Ok(states.map(Ok).boxed())
     }
 
-    pub(super) async fn apply_change(&self, change: ClusterChange) -> Result<(), ApiError> {
+    async fn apply_change(&self, change: ClusterChange) -> Result<(), ApiError> {
         let cluster = &self.home().cluster;
         match change {
             ClusterChange::HandOver { to } => {

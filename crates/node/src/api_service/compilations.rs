@@ -18,7 +18,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 
 impl ApiService {
     /// A job that is not live waits for no compilation.
-    pub(super) async fn list_compilations(&self, job: Option<JobId>) -> Vec<CompilationInfo> {
+    async fn list_compilations(&self, job: Option<JobId>) -> Vec<CompilationInfo> {
         let compilations = self.context.executor.compilations();
         let local = compilations.local().into_iter();
         let local =

@@ -89,15 +89,15 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) fn list_disputes(&self) -> Vec<DisputeInfo> {
+    fn list_disputes(&self) -> Vec<DisputeInfo> {
         disputes_of(&self.home().chain.ledger())
     }
 
-    pub(super) fn list_sanctions(&self) -> Vec<SanctionInfo> {
+    fn list_sanctions(&self) -> Vec<SanctionInfo> {
         sanctions_of(&self.home().chain.ledger())
     }
 
-    pub(super) fn list_evidence(&self) -> Vec<EvidenceInfo> {
+    fn list_evidence(&self) -> Vec<EvidenceInfo> {
         evidence_of(&self.home().chain.ledger())
     }
 }

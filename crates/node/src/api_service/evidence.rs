@@ -16,7 +16,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 
 impl ApiService {
     /// Builds the evidence file with this id.
-    pub(super) async fn build_evidence(&self, id: Digest) -> Result<Bytes, ApiError> {
+    async fn build_evidence(&self, id: Digest) -> Result<Bytes, ApiError> {
         let ledger = self.home().chain.ledger();
         let disputed = ledger.disputes().find(|record| dispute_id(&record.job, record.task) == id);
         let (proof, named) = match disputed {

@@ -24,7 +24,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) fn check_grants(&self, chains: &[GrantChain]) -> Vec<GrantStatus> {
+    fn check_grants(&self, chains: &[GrantChain]) -> Vec<GrantStatus> {
         let ledger = self.home().chain.ledger();
         let status = |chain: &GrantChain| GrantStatus {
             owner: ledger.principal(&chain.root_key()),
@@ -44,10 +44,7 @@ impl ApiService {
         ledger.check_grants(chain, ledger.next_time(self.home().clock.now()))
     }
 
-    pub(super) async fn revoke_grant(
-        &self,
-        revocation: Signed<Revocation>,
-    ) -> Result<(), ApiError> {
+    async fn revoke_grant(&self, revocation: Signed<Revocation>) -> Result<(), ApiError> {
         let chain = revocation.payload.chain.clone();
         let tx = Tx::from(FleetTx::Revoke(revocation));
         let checked = self.home().chain.check(&tx);

@@ -18,10 +18,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) async fn list_blocks(
-        &self,
-        below: Option<Height>,
-    ) -> Result<Vec<BlockSummary>, ApiError> {
+    async fn list_blocks(&self, below: Option<Height>) -> Result<Vec<BlockSummary>, ApiError> {
         let chain = &self.home().chain;
         let after_head = chain.head().borrow().0 + 1;
         let end = below.map_or(after_head, |below| below.0.min(after_head));

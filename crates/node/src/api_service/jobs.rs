@@ -65,7 +65,7 @@ impl ApiService {
         found.ok_or_else(|| unknown(&job))
     }
 
-    pub(super) async fn list_jobs(&self) -> Result<Vec<JobSummary>, ApiError> {
+    async fn list_jobs(&self) -> Result<Vec<JobSummary>, ApiError> {
         let now = self.home().clock.now();
         self.home().cluster.read(|work| summaries(work, now)).await.map_err(unavailable)
     }
@@ -173,7 +173,7 @@ impl ApiService {
     }
 
     /// The events of a finished job, rebuilt from its receipt; `None` if the job is running.
-    pub(super) async fn past_events(&self, job: JobId) -> Result<Option<Vec<JobEvent>>, ApiError> {
+    async fn past_events(&self, job: JobId) -> Result<Option<Vec<JobEvent>>, ApiError> {
         let summary = match self.find_job(job).await? {
             FoundJob::Live => return Ok(None),
             FoundJob::Finished(summary) => summary,
@@ -220,7 +220,7 @@ impl ApiService {
         Ok(Some(events))
     }
 
-    pub(super) async fn receipt_of(&self, job: JobId) -> Result<Bytes, ApiError> {
+    async fn receipt_of(&self, job: JobId) -> Result<Bytes, ApiError> {
         if self.fleet.knows(&job) {
             return self.fleet.receipt(&job).await;
         }

@@ -31,7 +31,7 @@ impl ApiService {
     }
 
     /// Grants reading to a new key, which signs one token and is forgotten.
-    pub(super) fn grant_reading(&self) -> Result<ReadOnlyToken, ApiError> {
+    fn grant_reading(&self) -> Result<ReadOnlyToken, ApiError> {
         let (_, owner_key) = self.context.owner_key()?;
         let holder = SecretKey::from_seed(random_nonce()?.0);
         let network = self.home().chain.network();

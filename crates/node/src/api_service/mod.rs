@@ -58,7 +58,7 @@ pub(crate) struct ApiService {
     pub(crate) interpreters: StoredInterpreters,
     pub(crate) maintenance: Maintenance,
     pub(crate) capabilities: Arc<[Arc<dyn Capability>]>,
-    /// A request about a job may name a command to devices.
+    /// For requests about a job, whose id may be that of a command to devices.
     pub(crate) fleet: Fleet,
     /// A connection to a service is a stream, so it has no route.
     pub(crate) services: Services,

@@ -85,7 +85,7 @@ impl ApiService {
         Ok(blocks)
     }
 
-    pub(super) async fn remove_pin(&self, root: Cid, label: String) -> Result<(), ApiError> {
+    async fn remove_pin(&self, root: Cid, label: String) -> Result<(), ApiError> {
         if self.home().store.unpin(parse_label(label)?, root).await.map_err(store_error)? {
             if let Some(ipfs) = &self.context.objects.ipfs {
                 ipfs.withdraw(root);
@@ -96,14 +96,11 @@ impl ApiService {
             .next("see what is pinned with: polity storage pins"))
     }
 
-    pub(super) async fn store_statistics(&self) -> Result<StoreStats, ApiError> {
+    async fn store_statistics(&self) -> Result<StoreStats, ApiError> {
         self.home().store.status().await.map_err(store_error)
     }
 
-    pub(super) async fn locate_object(
-        &self,
-        object: Cid,
-    ) -> Result<Vec<ProtectedObjectInfo>, ApiError> {
+    async fn locate_object(&self, object: Cid) -> Result<Vec<ProtectedObjectInfo>, ApiError> {
         let ObjectFetcher { shard_manager, streams, .. } = &self.context.objects;
         let members = &self.maintenance.members;
         let found = shard_manager.find(object, &streams.peers()).await.map_err(erasure_error)?;
@@ -126,7 +123,7 @@ impl ApiService {
         Ok(all)
     }
 
-    pub(super) fn list_protected(&self, after: Option<Cid>) -> Vec<Cid> {
+    fn list_protected(&self, after: Option<Cid>) -> Vec<Cid> {
         let (shard_manager, members) =
             (&self.context.objects.shard_manager, &self.maintenance.members);
         let owner = members.owner_of(&self.me());
@@ -168,7 +165,7 @@ impl ApiService {
         }
     }
 
-    pub(super) async fn list_pins(&self, request: ListPins) -> Result<Vec<PinInfo>, ApiError> {
+    async fn list_pins(&self, request: ListPins) -> Result<Vec<PinInfo>, ApiError> {
         let ListPins { label, after_label, after_root } = request;
         let after = after_label.zip(after_root);
         let after =

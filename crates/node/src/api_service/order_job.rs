@@ -24,7 +24,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) async fn order_job(&self, order: JobOrder) -> Result<OrderedJob, ApiError> {
+    async fn order_job(&self, order: JobOrder) -> Result<OrderedJob, ApiError> {
         let (owner, key) = self.context.owner_key()?;
         let nonce = match &order.idempotency_key {
             Some(key) => work::keyed_nonce(key, &canonical::encode(&order)),

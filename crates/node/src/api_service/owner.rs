@@ -24,7 +24,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) fn find_owner_keys(&self, key: PublicKey) -> Result<OwnerKeysInfo, ApiError> {
+    fn find_owner_keys(&self, key: PublicKey) -> Result<OwnerKeysInfo, ApiError> {
         let ledger = self.home().chain.ledger();
         ledger.owner_of_key(&key).map(|owner| keys_of(&ledger, owner)).ok_or_else(|| {
             ApiError::new(Code::NotFound, format!("no owner in this network has the key {key}"))
@@ -33,10 +33,7 @@ impl ApiService {
     }
 
     /// Waits until a change of keys is final, and gives the keys of the owner after it.
-    pub(super) async fn change_key(
-        &self,
-        change: Box<Signed<KeyChange>>,
-    ) -> Result<OwnerKeysInfo, ApiError> {
+    async fn change_key(&self, change: Box<Signed<KeyChange>>) -> Result<OwnerKeysInfo, ApiError> {
         let (owner, key) = (change.payload.owner(), change.payload.key());
         // The ledger waits for keys that it does not know, because their change may be under way.
         if self.find_owner_keys(change.by)?.owner != owner {
@@ -53,7 +50,7 @@ impl ApiService {
     }
 
     /// Takes a node of this owner out of the network, and waits until that is final.
-    pub(super) async fn remove_node(&self, node: PublicKey) -> Result<(), ApiError> {
+    async fn remove_node(&self, node: PublicKey) -> Result<(), ApiError> {
         let ((_, key), network) = (self.context.owner_key()?, self.home().chain.network());
         if node == self.me() {
             return Err(ApiError::new(Code::Refused, "this is the node that you ask")
@@ -70,7 +67,7 @@ impl ApiService {
     }
 
     /// Endorses an owner with this machine's owner key, and waits until that is final.
-    pub(super) async fn endorse_owner(&self, owner: PublicKey) -> Result<Digest, ApiError> {
+    async fn endorse_owner(&self, owner: PublicKey) -> Result<Digest, ApiError> {
         let (endorser, key) = self.context.owner_key()?;
         if self.home().chain.ledger().roster().owner(&owner).is_none() {
             let message = format!("{owner} is not an admitted owner");

@@ -37,12 +37,12 @@ impl ApiService {
         behind
     }
 
-    pub(super) async fn list_recoveries(&self) -> Result<Vec<RecoveryInfo>, ApiError> {
+    async fn list_recoveries(&self) -> Result<Vec<RecoveryInfo>, ApiError> {
         let open = self.recovery.list().await.map_err(internal)?;
         Ok(open.iter().map(|open| self.recovery.describe(open)).collect())
     }
 
-    pub(super) async fn propose_recovery(
+    async fn propose_recovery(
         &self,
         mut validators: Vec<PublicKey>,
         dry_run: bool,
@@ -63,7 +63,7 @@ impl ApiService {
         if dry_run { Ok(self.recovery.describe(&proposed)) } else { self.agree(proposed).await }
     }
 
-    pub(super) async fn agree_to_recovery(&self, id: Digest) -> Result<RecoveryInfo, ApiError> {
+    async fn agree_to_recovery(&self, id: Digest) -> Result<RecoveryInfo, ApiError> {
         let open = self.recovery.list().await.map_err(internal)?;
         let chosen = open.iter().find(|open| open.recovery.id() == id).ok_or_else(|| {
             ApiError::new(Code::NotFound, format!("no connected node knows a recovery {id}"))

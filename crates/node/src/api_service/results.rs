@@ -25,11 +25,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) async fn list_results(
-        &self,
-        job: JobId,
-        from: TaskIndex,
-    ) -> Result<Vec<TaskResult>, ApiError> {
+    async fn list_results(&self, job: JobId, from: TaskIndex) -> Result<Vec<TaskResult>, ApiError> {
         let agreed = move |work: &Work| {
             let record = work.job(&job)?;
             let outcome = |task: TaskIndex| match record.status(task)? {

@@ -23,7 +23,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) fn list_validators(&self) -> ValidatorsInfo {
+    fn list_validators(&self) -> ValidatorsInfo {
         let (ledger, connected) = (self.home().chain.ledger(), self.connected_nodes());
         let roster = ledger.roster();
         let info = |node: &PublicKey| {
@@ -49,10 +49,7 @@ impl ApiService {
     }
 
     /// Votes for a change, and waits until the vote is final. Returns the id of the change.
-    pub(super) async fn vote_for_validators(
-        &self,
-        mut change: ValidatorChange,
-    ) -> Result<Digest, ApiError> {
+    async fn vote_for_validators(&self, mut change: ValidatorChange) -> Result<Digest, ApiError> {
         change.add.sort();
         change.remove.sort();
         let (ledger, me) = (self.home().chain.ledger(), self.me());

@@ -3,7 +3,7 @@
 use super::Maintenance;
 use api::ApiError;
 use node_core::{
-    errors::{internal, unavailable},
+    errors::{blob_error, internal, unavailable},
     home::Home,
 };
 use objects::{Cid, FileWalker};
@@ -51,7 +51,7 @@ async fn read_receipt(home: &Home, root: Cid) -> Result<Option<Receipt>, ApiErro
     let mut walker = FileWalker::new(root, limits::RECEIPT_BYTES as u64);
     let mut content = Vec::new();
     while let Some(cid) = walker.wanted() {
-        let block = home.store.get(cid).await.map_err(node_core::errors::blob_error)?;
+        let block = home.store.get(cid).await.map_err(blob_error)?;
         let Some(block) = block else { return Ok(None) };
         content.extend_from_slice(&walker.give(cid, block).map_err(internal)?);
     }

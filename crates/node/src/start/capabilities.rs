@@ -1,8 +1,8 @@
-//! The list of capabilities.
+//! Starts the capabilities of a node. This is the only list of them.
 
 use crate::startup::StartupContext;
 use execution::Engine;
-use node_catalog::CatalogService;
+use node_catalog::CatalogReplica;
 use node_core::{Capability, NodeContext, TaskSet, peer_info_cache::PeerInfoCache};
 use node_fleet::Fleet;
 use node_flows::Flows;
@@ -27,7 +27,7 @@ impl Capabilities {
         let StartupContext { config, executors, .. } = startup;
         let flows = Flows::new(context.clone(), engine);
         let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
-        let catalog = CatalogService::start(context.clone(), config.catalog, tasks).await?;
+        let catalog = CatalogReplica::start(context.clone(), config.catalog, tasks).await?;
         let parts = node_services::Parts {
             catalog: catalog.clone(),
             peer_info: peer_info.clone(),
