@@ -13,7 +13,7 @@ const KILLS: &str =
 const CHAOS: &str =
     "cluster::chaos::in_chaos_every_task_is_final_once_and_clients_see_one_register";
 /// The log filter of the nodes, unless `POLITY_LOG` is set.
-const LOG_FILTER: &str = "info,node=debug,work=debug,network=debug,storage=debug";
+const LOG_FILTER: &str = "info,node=debug,work=debug,network=debug,storage=debug,concurrency=debug";
 
 /// Runs many seeds of the simulation; see `crates/sim/examples/soak.rs`.
 fn simulate(steps: &mut Steps, args: &[String]) -> anyhow::Result<()> {

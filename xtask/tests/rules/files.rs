@@ -10,6 +10,8 @@ use crate::{
 const DIRECTORIES: [&str; 6] = ["bench", "crates", "xtask", "examples", "fuzz", "stages"];
 /// Maximum number of lines of a file, without its tests.
 const LINES_MAX: usize = 600;
+/// A table with a row for each request, which one macro has to read whole.
+const LIST_OF_REQUESTS: &str = "crates/api/src/request/list.rs";
 /// The only files that may use `unsafe`, with the reason.
 pub(crate) const UNSAFE_FILES: [(&str, &str); 5] = [
     (
@@ -53,6 +55,7 @@ fn every_file_starts_with_its_purpose() {
 fn no_file_is_too_long() {
     let violations = files(&DIRECTORIES)
         .iter()
+        .filter(|file| file.path != LIST_OF_REQUESTS)
         .map(|file| (&file.path, file.shipped().len()))
         .filter(|(_, lines)| *lines > LINES_MAX)
         .map(|(path, lines)| format!("{path}: {lines} lines"))

@@ -3,7 +3,7 @@
 use super::NodeContext;
 use crate::errors::internal;
 use api::{ApiError, Code};
-use ledger::Ledger;
+use ledger::{Ledger, Refusal};
 use protocol::Tx;
 use std::time::Duration;
 
@@ -44,10 +44,13 @@ impl NodeContext {
             if is_done(&ledger) {
                 return Ok(());
             }
-            if let Err(refusal) = ledger.check_tx(&checked, self.home.clock.now())
-                && !refusal.is_temporary()
-            {
-                return Err(ApiError::new(Code::Refused, refusal.to_string()));
+            match ledger.check_tx(&checked, self.home.clock.now()) {
+                // Unlike the ledger, the home can name the nodes to update.
+                Err(Refusal::OlderRules(rules)) => self.home.require_rules(rules).await?,
+                Err(refusal) if !refusal.is_temporary() => {
+                    return Err(ApiError::new(Code::Refused, refusal.to_string()));
+                }
+                _ => {}
             }
             tokio::select! {
                 changed = head.changed() => changed.map_err(internal)?,
