@@ -127,7 +127,7 @@ class _Objects:
         if tag == "path":
             return os.path.join(os.getcwd(), parts) if parts else os.getcwd()  # noqa: PTH109, PTH118
         if tag != "object":
-            return values.read_of_package(tag, self.resolve(parts), check.Hashing(None))
+            return values.read_of_package(tag, self.resolve(parts), check.Budget(None))
         if parts not in self._made:
             definition = self._definitions[parts]
             made = getattr(self, "_make_" + definition["kind"])(parts, definition)

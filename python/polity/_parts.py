@@ -22,6 +22,8 @@ _HASHING_SECONDS, _HASHING_SECONDS_PER_BYTE = 1.0, 0.5e-6
 _NUMBERS_PER_STEP, _OBJECTS_PER_STEP = 1024, 16
 _FEW_NUMBERS = 64
 _COLLIDING = "too many of its keys have similar hashes; return a list instead"
+# The memory for the values of a result that are far larger than their bytes.
+_EXPANSION_BYTES, _EXPANSION_PER_BYTE = 32 << 20, 64
 
 
 class NotPlainError(TypeError):
@@ -82,19 +84,27 @@ def positions(array: Any, start: int, end: int) -> Any:
     return array
 
 
-class Hashing:
-    """Builds the dictionaries and sets of one result within a limit of processor time.
+class Budget:
+    """What one result may cost: time for its keys, and memory for values that expand.
 
-    An attacker can choose numbers whose hashes collide, which makes insertion take quadratic time.
+    An attacker can choose numbers whose hashes collide, which makes insertion take quadratic time,
+    and can repeat a short value that is large once it is made.
     """
 
     def __init__(self, size_bytes: int | None) -> None:
         """Without a size there is no limit."""
         self._is_limited = size_bytes is not None
         self._left_seconds = _HASHING_SECONDS + (size_bytes or 0) * _HASHING_SECONDS_PER_BYTE
+        self._left_bytes = _EXPANSION_BYTES + (size_bytes or 0) * _EXPANSION_PER_BYTE
         self.has_huge_values = False
         """Whether the result has a huge integer or a long range. A single comparison of those can
         take hours: `Decimal` converts the integer, and a number of numpy lists the range."""
+
+    def spend(self, size_bytes: int, what: str, instead: str) -> None:
+        """Counts memory that a value is about to take. Raises ValueError if too little is left."""
+        self._left_bytes -= size_bytes
+        if self._is_limited and self._left_bytes < 0:
+            raise ValueError(f"its {what} take too much memory for its size; {instead}")
 
     def dictionary(self, keys: list[Any], values: list[Any]) -> dict[Any, Any]:
         """The dictionary with these keys and values."""

@@ -29,6 +29,10 @@ _WITH_RESULTS = ("integrate", "optimize", "stats")
 _RESULT_ENDINGS = ("Result", "Results", "Bunch", "ConfidenceInterval")
 # The maximum number of items that broadcasting may add to a distribution's parameters.
 _MAX_BROADCAST = 100_000
+# A frozen distribution has its own copy of its family, and a row of a LIL matrix has two lists.
+_FROZEN_BYTES, _LIL_ROW_BYTES = 10_000, 128
+# No float can hold a larger integer.
+_MAX_PARAMETER_BITS = 1024
 
 
 def parts_of(value: Any) -> tuple[str, Any] | None:
@@ -46,13 +50,15 @@ def parts_of(value: Any) -> tuple[str, Any] | None:
     return _distribution_parts(value)
 
 
-def read(tag: str, parts: Any, hashing: check.Hashing) -> Any:
+def read(tag: str, parts: Any, budget: check.Budget) -> Any:
     """The object that a tag and its parts stand for."""
     if tag == "graph":
-        return _graph(parts, hashing)
+        return _graph(parts, budget)
     if tag == "sparse":
-        return _sparse(parts, hashing)
-    return {"result": _result, "hessian": _hessian, "distribution": _distribution}[tag](parts)
+        return _sparse(parts, budget)
+    if tag == "distribution":
+        return _distribution(parts, budget)
+    return {"result": _result, "hessian": _hessian}[tag](parts)
 
 
 def _sparse_arrays(matrix: Any) -> list[Any]:
@@ -67,7 +73,7 @@ def _sparse_arrays(matrix: Any) -> list[Any]:
     return [matrix.data[:used], matrix.indices[:used], matrix.indptr]
 
 
-def _sparse(parts: Any, hashing: check.Hashing) -> Any:
+def _sparse(parts: Any, budget: check.Budget) -> Any:
     """A sparse matrix. Its compiled code reads and writes wherever the positions point."""
     import numpy
     from scipy import sparse
@@ -89,12 +95,14 @@ def _sparse(parts: Any, hashing: check.Hashing) -> Any:
     if form not in ("coo", "dok"):
         _check_compressed(form, shape, data, *places)
         is_lil = form == "lil"
+        if is_lil:
+            budget.spend(shape[0] * _LIL_ROW_BYTES, "sparse matrices", "return them as CSR")
         made = (sparse.csr_array if is_lil else kind)((data, *places), shape=shape)
         return kind(made) if is_lil else made
     coordinates = [check.positions(own, 0, n) for own, n in zip(places, shape, strict=True)]
     if form == "dok":
         lists = [own.tolist() for own in coordinates]
-        hashing.set_of(lists[0] if len(lists) == 1 else [*zip(*lists, strict=True)])
+        budget.set_of(lists[0] if len(lists) == 1 else [*zip(*lists, strict=True)])
     made = getattr(sparse, f"coo{name[3:]}")((data, tuple(coordinates)), shape=shape)
     return made.asformat(form)
 
@@ -210,7 +218,7 @@ def _distribution_parts(value: Any) -> tuple[str, Any] | None:
     return "distribution", [name, [*map(plain, value.args)], named, own]
 
 
-def _distribution(parts: Any) -> Any:
+def _distribution(parts: Any, budget: check.Budget) -> Any:
     import numpy
 
     name, *rest = check.checked(parts, list)
@@ -222,21 +230,33 @@ def _distribution(parts: Any) -> Any:
     generators = (check.NONE, numpy.random.RandomState, numpy.random.Generator)
     arguments, named, generator = check.fields(rest, list, dict, generators)
     parameters = [*arguments, *named.values()]
-    if not all(isinstance(one, int | float | numpy.generic | numpy.ndarray) for one in parameters):
+    if not all(map(_is_parameter, parameters)):
         raise ValueError("malformed parameters of a distribution")
     shapes = [numpy.shape(one) for one in parameters]
-    # An empty array can have a long side, too.
-    sizes = [math.prod(max(n, 1) for n in shape) for shape in shapes]
-    whole = math.prod(numpy.broadcast_shapes(*shapes))
-    if max([whole, *sizes]) > sum(map(math.prod, shapes)) + _MAX_BROADCAST:
+    # An empty array can have a long side, too, and the others can be combined before it.
+    sides = [tuple(max(n, 1) for n in shape) for shape in shapes]
+    whole = math.prod(numpy.broadcast_shapes(*sides))
+    if whole > sum(map(math.prod, shapes)) + _MAX_BROADCAST:
         raise ValueError("the parameters of a distribution have too many combinations")
     # This one takes each probability as a parameter of its own.
     if name == "poisson_binom" and whole > _MAX_BROADCAST:
         raise ValueError("the distribution has too many parameters")
+    budget.spend(_FROZEN_BYTES + 8 * whole, "distributions", "return their parameters instead")
     frozen = family(*arguments, **named)
     if generator is not None:
         frozen.random_state = generator
     return frozen
+
+
+def _is_parameter(value: Any) -> bool:
+    """Whether a value consists of numbers of a fixed size, because broadcasting copies them."""
+    import numpy
+
+    if isinstance(value, numpy.generic | numpy.ndarray):
+        return value.dtype.kind in "biufc"
+    if isinstance(value, int):
+        return value.bit_length() <= _MAX_PARAMETER_BITS
+    return isinstance(value, float)
 
 
 def _graph_parts(graph: Any) -> list[Any]:
@@ -267,7 +287,7 @@ def _graph_parts(graph: Any) -> list[Any]:
     return [type(graph).__name__, dict(graph.graph), nodes, edges, sides]
 
 
-def _graph(parts: Any, hashing: check.Hashing) -> Any:
+def _graph(parts: Any, budget: check.Budget) -> Any:
     import networkx
 
     name, attributes, nodes, edges, sides = check.fields(parts, str, dict, dict, list, list)
@@ -282,7 +302,7 @@ def _graph(parts: Any, hashing: check.Hashing) -> Any:
         adjacency = []
         for _, row in zip(labels, check.checked(rows, list), strict=True):
             neighbours = [labels[number] for number in check.items(row, int)[::2]]
-            adjacency.append(hashing.dictionary(neighbours, [edges[at] for at in row[1::2]]))
+            adjacency.append(budget.dictionary(neighbours, [edges[at] for at in row[1::2]]))
         # networkx has no public way to give each node its own order of neighbours.
-        setattr(graph, side, hashing.dictionary(labels, adjacency))
+        setattr(graph, side, budget.dictionary(labels, adjacency))
     return graph

@@ -40,15 +40,15 @@ def parts_of(value: Any) -> tuple[str, Any] | None:
     return None
 
 
-def read(tag: str, parts: Any) -> Any:
+def read(tag: str, parts: Any, budget: check.Budget) -> Any:
     """The object that a tag and its parts stand for."""
     import numpy
     import pandas
 
     if tag == "table":
-        return _table(parts)
+        return _table(parts, budget)
     if tag == "index":
-        return _index(parts)
+        return _index(parts, budget)
     if tag == "timestamp":
         text, zone = check.fields(parts, str, (str, check.NONE))
         if not re.fullmatch(_TIMESTAMP, text):
@@ -192,7 +192,7 @@ def _labels(parts: Any) -> Any:
     return pandas.Index(column, dtype=_type_of(column), tupleize_cols=False)
 
 
-def _index(parts: Any) -> Any:
+def _index(parts: Any, budget: check.Budget) -> Any:
     import pandas
 
     kind, names, content = check.fields(parts, str, list, object)
@@ -210,31 +210,38 @@ def _index(parts: Any) -> Any:
     column, frequency = check.fields(content, object, (str, check.NONE))
     index = _labels(column)
     if frequency is not None and re.fullmatch(_FREQUENCY, frequency):
-        index = _with_frequency(index, frequency)
+        index = _with_frequency(index, frequency, budget)
     index.name = name
     return index
 
 
-def _with_frequency(index: Any, frequency: str) -> Any:
+def _with_frequency(index: Any, frequency: str, budget: check.Budget) -> Any:
     """An index of times with its frequency, if it has it. To assign one would hash the times."""
     import pandas
 
     make = {"M": pandas.date_range, "m": pandas.timedelta_range}[index.dtype.kind]
     # Versions of pandas have different names for some frequencies.
+    try:
+        offset = pandas.tseries.frequencies.to_offset(frequency)
+    except ValueError:
+        return index
+    # For steps of several working days pandas lists all days in between.
+    if isinstance(offset, pandas.offsets.BusinessDay):
+        budget.spend(8 * len(index) * abs(offset.n), "indexes", "set their freq to None")
     with contextlib.suppress(ValueError):
         if len(index) == 0:
-            return type(index)(index, freq=frequency)
-        regular = make(index[0], periods=len(index), freq=frequency, unit=index.unit)
+            return type(index)(index, freq=offset)
+        regular = make(index[0], periods=len(index), freq=offset, unit=index.unit)
         if regular.equals(index):
             return regular
     return index
 
 
-def _table(parts: Any) -> Any:
+def _table(parts: Any, budget: check.Budget) -> Any:
     import pandas
 
     rows, labels, content, attrs = check.fields(parts, list, object, object, dict)
-    index, is_table = _index(rows), type(labels) is list
+    index, is_table = _index(rows, budget), type(labels) is list
     columns = [_column(part) for part in (check.checked(content, list) if is_table else [content])]
     # pandas would repeat a single value for the whole index.
     if any(len(column) != len(index) for column in columns):
@@ -242,7 +249,7 @@ def _table(parts: Any) -> Any:
     series = [pandas.Series(column, dtype=_type_of(column)) for column in columns]
     if is_table:
         table = pandas.DataFrame(dict(enumerate(series)), index=pandas.RangeIndex(len(index)))
-        table.columns = _index(labels)
+        table.columns = _index(labels, budget)
     else:
         table = series[0]
         table.name = labels

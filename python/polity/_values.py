@@ -192,9 +192,9 @@ def decode(
         raise ValueError(f"malformed value: {error}") from error
 
 
-def read_of_package(tag: str, parts: Any, hashing: check.Hashing) -> Any:
+def read_of_package(tag: str, parts: Any, budget: check.Budget) -> Any:
     """The object of pandas, scipy or networkx that a tag and its parts stand for."""
-    return tables.read(tag, parts) if tag in tables.TAGS else scientific.read(tag, parts, hashing)
+    return (tables if tag in tables.TAGS else scientific).read(tag, parts, budget)
 
 
 class _Reader:
@@ -208,7 +208,7 @@ class _Reader:
         self._unread_bytes = len(buffers)
         self._other = other
         self._is_trusted = size_bytes is None
-        self._hashing = check.Hashing(size_bytes)
+        self._budget = check.Budget(size_bytes)
         self._items_of_ranges = 0
 
     def tagged(self, tag: dict[str, Any]) -> Any:
@@ -218,7 +218,7 @@ class _Reader:
         if read is not None:
             return read(self, item)
         if not self._is_trusted and (name in tables.TAGS or name in scientific.TAGS):
-            return read_of_package(name, item, self._hashing)
+            return read_of_package(name, item, self._budget)
         if self._other is None:
             raise ValueError(f"unknown value: {name}")
         return self._other(name, item)
@@ -240,7 +240,7 @@ class _Reader:
         made = {key: value for key, value in check.checked(pairs, list) if type(key) is str}
         if len(made) != len(pairs):
             keys = [key for key, _ in pairs]
-            made = self._hashing.dictionary(keys, [value for _, value in pairs])
+            made = self._budget.dictionary(keys, [value for _, value in pairs])
         # numpy reads any address that an object names in its `__array_interface__`, also as
         # pointers to objects. A label of a Series is enough to give it that attribute.
         if "typestr" in made and ("data" in made or "shape" in made) and not self._is_trusted:
@@ -249,12 +249,12 @@ class _Reader:
 
     def set_of(self, items: Any) -> set[Any]:
         """The set of a list."""
-        return self._hashing.set_of(check.checked(items, list))
+        return self._budget.set_of(check.checked(items, list))
 
     def integer(self, digits: Any) -> int:
         """The integer with these hexadecimal digits."""
         number = int(check.checked(digits, str), 16)
-        self._hashing.has_huge_values |= number.bit_length() > _HUGE_BITS
+        self._budget.has_huge_values |= number.bit_length() > _HUGE_BITS
         return number
 
     def range_of(self, parts: Any) -> range:
@@ -264,7 +264,7 @@ class _Reader:
         made = range(*parts)
         self._items_of_ranges += len(made[:_LONG_RANGE])
         is_long = bool(made[_LONG_RANGE:]) or self._items_of_ranges > _LONG_RANGES
-        self._hashing.has_huge_values |= is_long
+        self._budget.has_huge_values |= is_long
         return made
 
     def array(self, parts: Any) -> Any:

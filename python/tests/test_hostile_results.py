@@ -53,6 +53,15 @@ def csr(indices, starts, shape=(2, 2), name="csr_array"):
     return Tag("sparse", [name, [*shape], [numpy.ones(len(indices)), indices, starts]])
 
 
+def frozen(name, *parameters):
+    return Tag("distribution", [name, [*parameters], {}, None])
+
+
+def crossed(*lengths):
+    """Arrays that each have their own axis."""
+    return [numpy.ones((n, *[1] * axis), "i1") for axis, n in enumerate(lengths)]
+
+
 ONE, TIME = numpy.ones(1), "2020-01-01T00:00:00"
 DECIMAL = Tag("decimal.Decimal", "1e999999999")
 MEMORY = {"typestr": "|O", "shape": (1,), "data": (8, False)}
@@ -107,6 +116,20 @@ REFUSED = {
     "parameters in a range": (Tag("distribution", ["norm", [[RANGE]], {}, None]), "malformed"),
     "parameters that multiply": (
         Tag("distribution", ["binom", [numpy.ones((999, 1)), numpy.ones(999)], {}, None]), "many"),
+    "parameters that multiply before an empty one": (
+        frozen("hypergeom", *crossed(999, 999, 0)), "many"),
+    "parameters that are texts": (frozen("norm", numpy.array(["a"])), "malformed"),
+    "a huge parameter": (frozen("norm", 1 << 10**5), "malformed"),
+    "many long and empty parameters": (
+        [frozen("poisson_binom", numpy.ones((0, 99_999)))] * 60, "too much memory"),
+    "many parameters that multiply": (
+        [frozen("hypergeom", *crossed(46, 46, 46))] * 60, "too much memory"),
+    "many distributions": ([frozen("norm")] * 5000, "too much memory"),
+    "lists for many empty rows": (
+        csr(ints(), numpy.zeros(10**6 + 1, "i1"), (10**6, 1), "lil_array"), "too much memory"),
+    "long steps of working days": (
+        [Tag("index", ["values", [None], [numpy.zeros(2, "M8[s]"), "999999C"]])] * 9,
+        "too much memory"),
     "no graph": (Tag("graph", ["read_gml", {}, {}, [], []]), "unknown kind"),
     "endless neighbours": (Tag("graph", ["Graph", {}, {1: {}}, [], [[RANGE]]]), "a range where"),
 }  # fmt: skip
@@ -160,6 +183,21 @@ def test_honest_errors_keep_their_positions():
             action()
         parts = ["builtins", raised.typename, [*raised.value.args], {}]
         assert str(read(written(Tag("instance", parts)))) == str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("value", "count"),
+    [
+        (stats.norm(), 1000),
+        (stats.norm(numpy.ones((300, 1)), numpy.ones(300)), 10),
+        (pandas.DataFrame({"a": [1]}, pandas.date_range("2020", periods=1, freq="20B")), 10_000),
+        (pandas.date_range("2020", periods=2, freq="999999999ns"), 100),
+        (sparse.lil_array((400_000, 1)), 1),
+    ],
+    ids=["distributions", "grids", "tables", "times", "rows"],
+)
+def test_honest_results_fit_their_budget(value, count):
+    assert len(read(written([value] * count))) == count
 
 
 def test_honest_keys_with_one_hash_are_read():
