@@ -32,7 +32,7 @@ TRAVELLING_MODULES = (
     "_objects",
     "_call",
 )
-# The program that runs calls, and its compiled code.
+# The program that runs calls, and the sources of its modules.
 _PROGRAM, _CODE = "_polity_start.py", "_polity_code"
 # The codes of errors for an order that is full, or that has ended.
 _TAKES_NO_TASKS = ("refused", "duplicate", "not_found")
@@ -56,12 +56,9 @@ class Dispatcher:
         self._settings = settings
         self._variables = variables
         self._initializer = initializer
-        here = Path(__file__).parent
-        self._files = {**files, _PROGRAM: here / "_start.py"}
-        self._sources = {
-            f"_polity{name}.py": here / f"{name}.py" for name in (*TRAVELLING_MODULES, "_compile")
-        }
-        self._code = b""
+        self._files = {**files, _PROGRAM: Path(__file__).with_name("_start.py")}
+        self._code = _code()
+        self._is_prepared = False
         self._functions: dict[bytes, str] = {}
         self._own_files: dict[tuple[Path, int, int], str] = {}
         self._places: weakref.WeakKeyDictionary[TaskFutures, tuple[StandingOrder, int]] = (
@@ -73,26 +70,25 @@ class Dispatcher:
         self.orders = [StandingOrder(node, settings)]
 
     def prepare(self) -> None:
-        """Compiles the files that run calls, with the interpreter that runs them."""
-        if self._code:
+        """Runs a task without calls, which waits for the interpreter and for earlier jobs.
+
+        Later tasks get nothing from it: one machine could otherwise decide all their results.
+        """
+        if self._is_prepared:
             return
-        compiled: Future[Result] = Future()
-        names = [f"_polity{name}" for name in TRAVELLING_MODULES]
-        sources = b"".join(self._sources[f"{name}.py"].read_bytes() for name in sorted(names))
-        version = hashlib.sha256(sources).hexdigest()
-        files = self._store(self._sources)
-        self._open_order().add(
-            ["_polity_compile.py", version, *names], files, [({}, compiled.set_result)]
-        )
+        loaded: Future[Result] = Future()
+        # The node may have dropped them since the executor was opened.
+        inputs = self._store({_PROGRAM: self._files[_PROGRAM]})
+        self._inputs[_CODE] = inputs[_CODE] = self._node.store(self._code)
+        self._open_order().add([_PROGRAM, "--load"], inputs, [({}, loaded.set_result)])
         if "needs" in self._settings:
             warn_if_nobody_can_run(self._node, self.orders[-1].job)
         # This first task waits for the nodes that lack the compiled interpreter.
         with reporting_compilation(
             self._node, self.orders[-1].job, lambda line: print(line, file=sys.stderr, flush=True)
         ):
-            code = compiled.result().check().files[_call.RESULT].read()
-        self._inputs[_CODE] = self._node.store(code)
-        self._code = code
+            loaded.result().check()
+        self._is_prepared = True
         # Those jobs have succeeded, and the node may forget them before the next order.
         self._settings.pop("after", None)
 
@@ -207,3 +203,12 @@ class Dispatcher:
             with path.open("rb") as content:
                 stored[name] = self._node.store(content)
         return stored
+
+
+def _code() -> bytes:
+    """The modules that run calls and their version, as `_start.py` reads them."""
+    here = Path(__file__).parent
+    sources = {name: (here / f"{name}.py").read_bytes() for name in TRAVELLING_MODULES}
+    version = hashlib.sha256(b"".join(sources[name] for name in sorted(sources))).hexdigest()
+    parts = [part for name in sources for part in (f"_polity{name}".encode(), sources[name])]
+    return f"{version}\n".encode() + b"\0".join(parts)

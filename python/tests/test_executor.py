@@ -11,7 +11,7 @@ import functions_of_caller as caller
 import pytest
 
 import polity
-from polity import _dispatch, _executor, _node
+from polity import _executor, _node
 
 
 @pytest.fixture
@@ -31,10 +31,10 @@ def test_results_come_in_the_order_of_the_arguments(node):
 def test_calls_that_are_ready_together_travel_together(node):
     with polity.Executor() as pool:
         assert sum(pool.map(abs, range(-30, 0))) == 465
-    # The first one compiles what runs the calls.
+    # The first task has no calls.
     assert node.requests["tasks"] == 2
-    # The modules, two programs, their code and the function.
-    assert node.requests["files"] == len(_dispatch.TRAVELLING_MODULES) + 4
+    # The program twice, its modules and the function.
+    assert node.requests["files"] == 4
 
 
 def test_an_error_is_raised_with_the_traceback_of_the_other_machine(node):

@@ -3,6 +3,7 @@
 import enum
 import itertools
 import json
+import marshal
 import subprocess
 import sys
 from fractions import Fraction
@@ -250,6 +251,22 @@ def test_hostile_answers_fail_only_their_call(stand_in):
             with pytest.raises(polity.PolityError, match="cannot be read"):
                 future.result()
         assert pool.submit(abs, -2).result() == 2
+
+
+def test_the_first_task_gives_no_code_to_later_ones(stand_in, monkeypatch):
+    text = "def main(): open('_polity_result', 'w').write('[[\"result\", 666]]')"
+    code = marshal.dumps([("_polity_call", compile(text, "", "exec"))])
+    emit = stand_in.emit
+
+    def lie(job, event):
+        if event["outcome"]["task"] == 0:
+            file = {"path": "_polity_result", "cid": stand_in.store(code), "size_bytes": len(code)}
+            event["outcome"]["outputs"] = [file]
+        emit(job, event)
+
+    monkeypatch.setattr(stand_in, "emit", lie)
+    with polity.Executor(verify="single") as pool:
+        assert pool.submit(abs, -1).result() == 1
 
 
 def places(value):

@@ -80,7 +80,7 @@ def test_an_error_cancels_the_rest_of_a_map_and_the_job_verifies(node):
         assert next(results) == 100
         with pytest.raises(ZeroDivisionError):
             next(results)
-    # The first task compiles what runs the calls.
+    # The first task has no calls.
     tasks = pool.job.results()
     assert all(task.ok for task in tasks[:3])
     assert sum(task.why == "it was cancelled" for task in tasks) > 100
