@@ -17,11 +17,14 @@ from typing import Any
 from . import _call, _instances, _values
 from ._environment import Environment
 from ._errors import PolityError, TaskError, UsageError
+from ._notes import escape, shortened
 from ._parts import NONE, checked, fields, items
 from ._result import Result
 
 # How many names of files a warning has.
 _NAMED_FILES = 5
+# The maximum number of an executor's warnings whose text comes from tasks.
+_MAX_TASK_WARNINGS = 16
 # The endings of files that Python runs when it starts or imports a module.
 _CODE = (".py", ".pyc", ".pyw", ".pyd", ".so", ".pth")
 # How many notes, paths and seeds an executor remembers. It can stay open for days.
@@ -56,6 +59,7 @@ class AnswerReader:
         self._on_broken = on_broken
         self._lock = threading.Lock()
         self._seen: set[tuple[str, str]] = set()
+        self._task_warnings: set[str] = set()
         # Each order has a thread that reads, and two tasks can have files with the same name.
         self._saving = threading.Lock()
 
@@ -174,12 +178,13 @@ class AnswerReader:
 
     def _note(self, kind: str, text: str) -> None:
         if kind == "attribute":
-            self._warn(text, text)
+            self._warn_for_task(shortened(text))
         elif kind == "seed":
             if not self._is_new(kind, text):
+                module = shortened(text.partition(" ")[0])
                 self._warn(
                     kind,
-                    f"the initializer gives {text.partition(' ')[0]} the same seed in every task, "
+                    f"the initializer gives {module} the same seed in every task, "
                     "so all tasks draw the same numbers. Use polity.Executor(seed=…) instead",
                 )
         elif text == _call.ALL_VARIABLES:
@@ -196,10 +201,20 @@ class AnswerReader:
                 f"To leave it unset: env={{'{text}': None}}",
             )
 
+    def _warn_for_task(self, text: str) -> None:
+        """Any task can write any text, so the warning says where it is from."""
+        with self._lock:
+            if len(self._task_warnings) < _MAX_TASK_WARNINGS:
+                self._task_warnings.add(text)
+        if text in self._task_warnings:
+            self._warn(f"task: {text}", f"a task reports: {text}")
+        else:
+            self._warn("more", "tasks report more warnings, which are not shown")
+
     def _warn(self, subject: str, text: str) -> None:
         if ("warning", subject) not in self._seen:
             # If warnings are errors, each task that has this one fails with it.
-            warnings.warn(text, RuntimeWarning, stacklevel=1)
+            warnings.warn(escape(text), RuntimeWarning, stacklevel=1)
             self._is_new("warning", subject)
 
     def _is_new(self, kind: str, text: str) -> bool:

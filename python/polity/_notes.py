@@ -37,7 +37,7 @@ class Notes:
     def add(self, task: str, notes: list[str]) -> None:
         """Counts the notes of one task."""
         for whole in notes:
-            note = whole if len(whole) <= _NOTE_CHARS else whole[: _NOTE_CHARS - 1] + "…"
+            note = shortened(whole)
             if note not in self._tasks:
                 kind = " ".join([word for word in note.split(" ") if word.isalpha()][:4])
                 alike = self._kinds[kind]
@@ -57,9 +57,14 @@ class Notes:
         if self._others:
             more = f"{self._others:,} more note{'s' * (self._others != 1)}"
             lines.append(f"See {more} in result.notes")
-        return [_escape(line) for line in lines]
+        return [escape(line) for line in lines]
 
 
-def _escape(text: str) -> str:
+def shortened(text: str) -> str:
+    """The beginning of a text that is too long for a note."""
+    return text if len(text) <= _NOTE_CHARS else text[: _NOTE_CHARS - 1] + "…"
+
+
+def escape(text: str) -> str:
     """The text without characters that could affect a terminal."""
     return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)

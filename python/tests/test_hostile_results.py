@@ -269,6 +269,18 @@ def test_the_first_task_gives_no_code_to_later_ones(stand_in, monkeypatch):
         assert pool.submit(abs, -1).result() == 1
 
 
+def test_warnings_from_tasks_are_few_short_and_escaped(stand_in):
+    def note(first):
+        notes = [["attribute", f"\x1b[2J{first + n}" + "x" * 9999] for n in range(100)]
+        Path("_polity_notes").write_text(json.dumps([*notes, *[["seed", "\x1b" * 9999]] * 2]))
+
+    with pytest.warns(RuntimeWarning) as caught, polity.Executor() as pool:
+        list(pool.map(note, [0, 100]))
+    texts = [str(warning.message) for warning in caught]
+    assert len(texts) == 18
+    assert all(text.isprintable() and len(text) < 4000 for text in texts)
+
+
 def places(value):
     """The containers in some JSON, each with one of its keys."""
     for key in value if type(value) is dict else range(len(value)):
