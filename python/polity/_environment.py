@@ -7,18 +7,10 @@ import re
 import sys
 from collections.abc import Iterable, Mapping
 
-from . import _instances
+from . import _instances, _names
 
-# What the interpreter has besides the standard library. A test compares this with the interpreter.
-_INSTALLED = """
-PIL attr attrs bs4 charset_normalizer cloudpickle contourpy cycler dateutil defusedxml
-et_xmlfile fontTools formulaic html5lib interface_meta isympy jinja2 joblib kiwisolver lxml
-markupsafe matplotlib more_itertools mpl_toolkits mpmath narwhals networkx numpy openpyxl packaging
-pandas patsy pylab pyparsing pypdf regex reportlab reportlab_mods reportlab_settings scipy seaborn
-six sklearn soupsieve statsmodels sympy tabulate threadpoolctl tlz tomli_w toolz tqdm
-typing_extensions tzdata webencodings wrapt xlrd xlsxwriter xmltodict yaml
-"""
-INSTALLED_MODULES = frozenset(_INSTALLED.split())
+# What the interpreter has besides the standard library.
+INSTALLED_MODULES = frozenset(_names.INSTALLED.split())
 # The names of variables that usually hold secrets. Shorter values occur in other texts by chance.
 _SECRET = re.compile(r"KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH|DATABASE_URL|_DSN", re.IGNORECASE)
 _MIN_SECRET_LENGTH = 6
@@ -28,12 +20,17 @@ class Environment:
     """Knows what functions can use there, and which classes the objects in results can have."""
 
     def __init__(
-        self, packages: Iterable[str] = (), variables: Mapping[str, str | None] | None = None
+        self,
+        packages: Iterable[str] = (),
+        variables: Mapping[str, str | None] | None = None,
+        inputs: Iterable[str] = (),
     ) -> None:
         self.variables = dict(variables or {})
         """The variables of every call's environment. None stands for one that is left unset."""
         self.modules = INSTALLED_MODULES | sys.stdlib_module_names | frozenset(packages)
         """The modules that every call can import."""
+        self.inputs = frozenset(inputs)
+        """The paths of the files that the user gives to every call."""
         self._classes: dict[tuple[str, str], type] = {}
         self._own_modules: set[str] = set()
         self._markers: dict[int, tuple[int, object]] = {}
@@ -46,7 +43,7 @@ class Environment:
             for name, value in found.items()
             # Paths, such as that in SSH_AUTH_SOCK, only say where a secret is.
             if len(value) >= _MIN_SECRET_LENGTH
-            and not value.startswith("/")
+            and not (value.startswith("/") and os.path.exists(value))  # noqa: PTH110 (any length)
             and self.variables.get(name) != value
         }
 

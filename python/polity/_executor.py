@@ -96,7 +96,7 @@ class Executor(futures.Executor):
         variables = _variables(env)
         files = {} if inputs is None else _files.shared(inputs)
         wheels = [] if requirements is None else _packages.fetch(requirements)
-        self._environment = Environment(_packages.modules(wheels), variables)
+        self._environment = Environment(_packages.modules(wheels), variables, files)
         files |= {f"{_call.PACKAGES_DIR}/{wheel.name}": wheel for wheel in wheels}
         settings = execution_fields(
             program=PYTHON,

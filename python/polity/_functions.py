@@ -80,13 +80,17 @@ class _Place:
     """True for a value sent implicitly, like a class attribute. It is checked for secrets."""
 
 
+class _SecretError(CannotTravelError):
+    """A value holds that of an environment variable which looks like a secret."""
+
+
 class _Message:
     def __init__(self, owner: str, environment: Environment, *, is_shared: bool) -> None:
         self._place = _Place(owner)
         self._environment = environment
         self._is_shared = is_shared
         self._writer = Writer(self._other)
-        self._own = _own_modules.OwnModules(environment.modules)
+        self._own = _own_modules.OwnModules(environment.modules, environment.inputs)
         self._definitions: list[Any] = []
         self._numbers: dict[int, int] = {}
         # An object that is gone could leave its id to another one.
@@ -132,13 +136,31 @@ class _Message:
     def _secrets(self) -> dict[str, str]:
         return self._environment.secrets()
 
+    @contextlib.contextmanager
+    def _allowing_text_of(self, source: str) -> Iterator[None]:
+        """A text in a source travels anyway, and may equal a variable by chance: "postgres"."""
+        secrets = self._secrets
+        self._secrets = {name: secrets[name] for name in secrets if secrets[name] not in source}
+        try:
+            yield
+        finally:
+            self._secrets = secrets
+
     def _refuse_secrets(self, content: str | bytes) -> None:
         for name, secret in self._secrets.items():
             if secret in content if isinstance(content, str) else os.fsencode(secret) in content:
-                raise CannotTravelError(
+                raise _SecretError(
                     f"{self._place.owner} holds the value of your environment variable {name}",
                     f"if others may read it, give the executor env={{'{name}': …}}",
                 )
+
+    def _has_secret(self, simple: Any) -> bool:
+        """Whether a text, a byte string or a tuple of them holds a secret."""
+        if type(simple) is tuple:
+            return any(map(self._has_secret, simple))
+        if type(simple) is bytes:
+            simple = os.fsdecode(simple)
+        return type(simple) is str and any(secret in simple for secret in self._secrets.values())
 
     def _text(self, text: str) -> Any:
         """The JSON of a text in a variable."""
@@ -190,7 +212,9 @@ class _Message:
             return where | self._settings(value, _present.of_definition)
         if isinstance(value, types.FunctionType):
             self._to_follow.append(value)
-            return self._function(value) | self._settings(value, _present.of_object)
+            parts = self._function(value)
+            parts["settings"] += self._settings(value, _present.of_object)["settings"]
+            return parts
         if isinstance(value, type):
             self._environment.add_class(value)
             is_named_tuple = value.__bases__ == (tuple,) and hasattr(value, "_field_defaults")
@@ -206,11 +230,33 @@ class _Message:
         settings = [self._setting(value.__module__, value.__qualname__, *one) for one in found]
         if not isinstance(value, type):
             return {"settings": settings}
-        members = self._writer.json_of(_present.members(value))
+        simple = _present.members(value).items()
+        members = self._writer.json_of({n: one for n, one in simple if not self._has_secret(one)})
         return {"settings": settings, "present": [*vars(value)], "members": members}
 
-    def _setting(self, module: str, of: str, path: list[Any], value: Any) -> list[Any]:
-        """The present value of an attribute, or why it cannot travel: see `_attributes.apply`."""
+    def _defaults(
+        self, module: str, of: str, path: list[str], values: Any, withheld: list[Any]
+    ) -> Any:
+        """The JSON of a tuple or dictionary of defaults. For each secret it has None, and
+        `withheld` gets a setting that makes its use an error.
+        """
+        is_named = type(values) is dict
+        written = []
+        for key, value in values.items() if is_named else enumerate(values, -len(values)):
+            setting = self._setting(module, of, [*path, key], value, is_required=True)
+            _, _, json, reason = setting
+            if reason is not None:
+                withheld.append(setting)
+            written.append([key, json] if is_named else json)
+        return {"dict" if is_named else "tuple": written}
+
+    def _setting(
+        self, module: str, of: str, path: list[Any], value: Any, *, is_required: bool = False
+    ) -> list[Any]:
+        """The present value of an attribute, or why it cannot travel: see `_attributes.apply`.
+
+        A required value stays behind only if it is a secret. Other reasons raise their error.
+        """
         place, kept, modules = self._place, self._writer.mark(), self._own.mark()
         lists = (self._definitions, self._objects, self._to_follow, self._warnings)
         lengths = [len(one) for one in lists]
@@ -222,13 +268,10 @@ class _Message:
                 for content in self._writer.kept_since(kept):
                     self._refuse_secrets(content)
                 return [path, type(value).__name__, written, None]
-        except CannotTravelError as error:
-            advice = "" if error.next == _ADVICE else f"; {error.next}"
-            reason = f"{error.message}{advice}"
-        except NotPlainError as error:
-            reason = f"{self._place.owner} has a {error}, which cannot travel"
-        except RecursionError:
-            reason = f"{self._place.owner} contains itself, or is nested too deeply"
+        except (CannotTravelError, NotPlainError, RecursionError) as error:
+            if is_required and not isinstance(error, _SecretError):
+                raise
+            reason = self._reason(error)
         for dropped in self._objects[lengths[1] :]:
             del self._numbers[id(dropped)]
         for one, length in zip(lists, lengths, strict=True):
@@ -237,6 +280,14 @@ class _Message:
         self._own.forget(modules)
         self._move(place)
         return [path, type(value).__name__, None, reason]
+
+    def _reason(self, error: Exception) -> str:
+        """Why the value at the current place cannot travel."""
+        if isinstance(error, CannotTravelError):
+            return error.message if error.next == _ADVICE else f"{error.message}; {error.next}"
+        if isinstance(error, NotPlainError):
+            return f"{self._place.owner} has a {error}, which cannot travel"
+        return f"{self._place.owner} contains itself, or is nested too deeply"
 
     def _follow(self, value: Any) -> None:
         """Adds the variables of own modules that a function or class reads, or all of a module."""
@@ -319,9 +370,11 @@ class _Message:
         names = _source.names_in(code, "LOAD_GLOBAL", "LOAD_NAME")
         used = [(n, variables[n]) for n in names if n in variables and n not in _OF_MODULE]
         cells = zip(code.co_freevars, function.__closure__ or (), strict=True)
-        with self._at(owner=f"a default of {name}", is_variable=True, module=module):
-            defaults = [self._shared(item) for item in function.__defaults__ or ()]
-            named = self._variables(name, (function.__kwdefaults__ or {}).items())
+        withheld: list[Any] = []
+        defaults, named = function.__defaults__ or (), function.__kwdefaults__ or {}
+        with self._allowing_text_of(source):
+            defaults = self._defaults(module, name, ["__defaults__"], defaults, withheld)
+            named = self._defaults(module, name, ["__kwdefaults__"], named, withheld)
         return {
             "kind": "function",
             "name": name,
@@ -337,8 +390,9 @@ class _Message:
                 {part for inner in _source.all_codes(code) for part in inner.co_names},
             ),
             "free": self._variables(name, [(n, cell.cell_contents) for n, cell in cells], ""),
-            "defaults": {"tuple": defaults},
+            "defaults": defaults,
             "kwdefaults": named,
+            "settings": withheld,
         }
 
     def _class(self, value: type) -> dict[str, Any]:
@@ -376,12 +430,15 @@ class _Message:
 
     def _named_tuple(self, value: Any) -> dict[str, Any]:
         """A class that `collections.namedtuple` has made, which has no source."""
+        withheld: list[Any] = []
+        path, defaults = ["__new__", "__defaults__"], (*value._field_defaults.values(),)
         return {
             "kind": "named_tuple",
             "name": value.__qualname__,
             "module": value.__module__,
             "fields": list(value._fields),
-            "defaults": self._writer.json_of([*value._field_defaults.values()]),
+            "defaults": self._defaults("", value.__qualname__, path, defaults, withheld),
+            "settings": withheld,
         }
 
     def _instance(self, value: Any) -> dict[str, Any]:

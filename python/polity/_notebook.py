@@ -25,4 +25,6 @@ def script(notebook: Path) -> tuple[bytes, dict[str, Path]]:
     made = json.loads(done.stdout)
     # Under this name the script only compiles the cells.
     exec(made["script"], {"__name__": "notebook", "__file__": notebook.name})
-    return made["script"].encode(), {name: notebook.parent / name for name in made["modules"]}
+    # The caller leaves out the withheld files again, and says so.
+    names = [*made["modules"], *made.get("withheld", ())]
+    return made["script"].encode(), {name: notebook.parent / name for name in names}

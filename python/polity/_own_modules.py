@@ -5,10 +5,8 @@ from __future__ import annotations
 import functools
 import importlib.metadata
 import importlib.util
-import re
 import sys
 import types
-import warnings
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -17,18 +15,12 @@ from . import _script
 from ._environment import INSTALLED_MODULES
 from ._errors import CannotTravelError
 
-# The usual names of files with keys and passwords. Every member can read what travels.
-_SECRET_FILE = re.compile(
-    r".*\.(pem|key|p12|pfx|env)|id_(rsa|ecdsa|ed25519)|token(\.\w+)?"
-    r"|(.*[-_.])?(secrets?|credentials?|passwords?|api[-_]?keys?|service[-_]account)(\.\w+)?",
-    re.IGNORECASE,
-)
-
 
 class OwnModules:
     """The modules that one message needs, and that the interpreter lacks."""
 
-    def __init__(self, available: frozenset[str]) -> None:
+    def __init__(self, available: frozenset[str], inputs: frozenset[str]) -> None:
+        self._inputs = inputs
         self._available = available
         self.roots: dict[str, dict[str, Path]] = {}
         """The files of each module or package at the top, by their paths there."""
@@ -90,18 +82,14 @@ class OwnModules:
             if optional:
                 return
             raise _lacking(root, owner)
-        files = self.roots[root] = {}
+        files = {}
         for path in paths:
             # A package travels whole.
             found = _script.tree(path) if path.is_dir() else {f"{root}.py": path}
             for there, file in found.items():
-                if file.suffix != ".py" and _SECRET_FILE.fullmatch(file.name):
-                    advice = "If others may read it, name its package among the executor's inputs"
-                    text = f"{file} does not travel, because it may hold a secret. {advice}"
-                    warnings.warn(text, RuntimeWarning, stacklevel=1)
-                    continue
                 _, slash, below = there.partition("/")
                 files[f"{root}/{below}" if slash else there] = file
+        self.roots[root] = _script.without_secrets(files, self._inputs)
         for file in (file for file in files.values() if file.suffix == ".py"):
             status = file.stat()
             needed, others = _imports(file, status.st_mtime_ns, status.st_size)

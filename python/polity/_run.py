@@ -89,7 +89,10 @@ def run(
             modules[path.name] = path
         else:
             modules = _script.files(path)
-        _refuse_same(modules, [*shared, *files])
+        modules = _script.without_secrets(modules, shared)
+        others = [n for n in modules if n not in shared or not shared[n].samefile(modules[n])]
+        _refuse_same(others, shared)
+        _refuse_same(modules, files)
         shared = {**shared, **modules}
     elif requirements is not None:
         raise UsageError("requirements are packages for a script in Python", f"{path} is none")

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import ast
+import os
+import re
+import warnings
+from collections.abc import Container
 from pathlib import Path
 
+from . import _names
 from ._errors import UsageError
 
 # How deep in a package its first source can be: `from src.models.net import X`.
 _DEPTH = 4
+_OF_INTERPRETER = frozenset([*_names.STANDARD.split(), *_names.INSTALLED.split()])
 
 
 def files(script: Path) -> dict[str, Path]:
@@ -69,11 +75,44 @@ def beside(script: Path, modules: set[str]) -> dict[str, Path]:
     found: dict[str, Path] = {}
     for module in modules:
         package, file = script.with_name(module), script.with_name(f"{module}.py")
-        if any(any(package.glob("*/" * depth + "*.py")) for depth in range(_DEPTH + 1)):
+        # Python takes a directory without `__init__.py` only if it finds no other module.
+        is_free = not file.is_file() and module not in _OF_INTERPRETER
+        sources = (any(package.glob("*/" * depth + "*.py")) for depth in range(_DEPTH + 1))
+        if os.path.isfile(package / "__init__.py") or (is_free and any(sources)):  # noqa: PTH113 (it may be unreadable)
             found |= tree(package)
         elif file.is_file():
             found[file.name] = file
     return found
+
+
+def may_hold_secret(path: str) -> bool:
+    """Whether a file of a package has the name of one with keys, or is in such a directory.
+
+    crates/client/src/job/script/names.rs has the same rule.
+    """
+    *directories, name = (re.sub("[^a-z0-9]", "_", part) for part in path.lower().split("/"))
+    stem, *endings = path.lower().rpartition("/")[2].split(".")
+    words = [f"_{word}_" for word in _names.SECRET_WORDS.split()]
+    return not path.endswith(".py") and (
+        stem in _names.SECRET_STEMS.split()
+        or any(ending in _names.SECRET_ENDINGS.split() for ending in endings[-1:])
+        or any(word in f"_{name}_" for word in words)
+        or any(f"_{directory}_".endswith(tuple(words)) for directory in directories)
+    )
+
+
+def without_secrets(found: dict[str, Path], inputs: Container[str]) -> dict[str, Path]:
+    """Leaves out the files of packages that may hold secrets, and warns unless they are inputs."""
+    withheld = {name for name in found if "/" in name and may_hold_secret(name)}
+    for name in sorted(name for name in withheld if name not in inputs):
+        package = found[name].parents[name.count("/") - 1]
+        warnings.warn(
+            f"{found[name]} does not travel, because it may hold a secret. If others may read it, "
+            f"send its whole package: inputs=[{str(package)!r}]",
+            RuntimeWarning,
+            stacklevel=1,
+        )
+    return {name: file for name, file in found.items() if name not in withheld}
 
 
 def tree(directory: Path) -> dict[str, Path]:

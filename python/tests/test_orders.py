@@ -1,11 +1,12 @@
 """Mistakes are reported before anything is sent: these tests have no node."""
 
 import math
+from pathlib import Path
 
 import pytest
 
 import polity
-from polity import _files, _order, _quantities, _result, _script
+from polity import _files, _order, _quantities, _result, _run, _script
 
 
 @pytest.fixture(autouse=True)
@@ -39,6 +40,44 @@ def test_a_package_travels_whole(tmp_path):
     assert sorted(found) == ["fit.py", "lib/__init__.py", "lib/data/a.csv", "lib/part.py", "z.py"]
     shared = _files.shared(["lib", "z.py"])
     assert sorted(shared) == ["lib/__init__.py", "lib/data/a.csv", "lib/part.py", "z.py"]
+
+
+def test_a_directory_that_python_would_not_import_stays(tmp_path):
+    files(tmp_path, "secrets/old/a.py", "time/a.py", "yaml/a.py", "one/a.py", "one.py")
+    files(tmp_path, "json/__init__.py", "json.py", "src/models/net.py")
+    (tmp_path / "fit.py").write_text("import secrets, time, yaml, one, json, src.models.net\n")
+    found = _script.files(tmp_path / "fit.py")
+    assert sorted(found) == ["fit.py", "json/__init__.py", "one.py", "src/models/net.py"]
+
+
+def test_files_that_may_hold_secrets_are_known_by_their_paths():
+    for line in Path(__file__).with_name("secret_files.txt").read_text().splitlines()[1:]:
+        verdict, path = line.split()
+        assert _script.may_hold_secret(path) == (verdict == "stays"), path
+
+
+def test_a_script_sends_a_secret_only_as_an_input(tmp_path, monkeypatch):
+    class Node:
+        def store(self, content):
+            return "cid"
+
+        def request(self, _method, _path, order):
+            raise LookupError(*sorted(order["inputs"]))
+
+    def sent(**options):
+        with pytest.raises(LookupError) as raised:
+            polity.run("fit.py", **options)
+        return raised.value.args
+
+    monkeypatch.setattr(_run, "Node", Node)
+    files(tmp_path, "lib/__init__.py", "lib/id_rsa", "other/lib/__init__.py")
+    (tmp_path / "fit.py").write_text("import lib\n")
+    with pytest.warns(RuntimeWarning, match=r"lib/id_rsa does not travel.*inputs=\['lib'\]"):
+        assert sent() == ("fit.py", "lib/__init__.py")
+    assert sent(inputs="lib") == ("fit.py", "lib/__init__.py", "lib/id_rsa")
+    (tmp_path / "lib/id_rsa").unlink()
+    with pytest.raises(polity.UsageError, match="two different files"):
+        sent(inputs="other/lib")
 
 
 def test_a_syntax_error_names_the_line(tmp_path):

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import polity
+from polity import _environment
 
 FILES = {
     "config.py": """
@@ -216,3 +217,55 @@ def test_secrets_in_bytes_and_files_stay_at_home(run, stand_in, monkeypatch, tmp
     assert "credentials.json does not travel" in warnings
     assert b"from-the-environment" not in sent(stand_in)
     assert b"from-a-file" not in sent(stand_in)
+
+
+def test_a_directory_of_secrets_travels_only_as_an_input(run, stand_in, tmp_path):
+    (tmp_path / "project/tables/secrets").mkdir()
+    (tmp_path / "project/tables/secrets/prod.json").write_text("from-a-file")
+    script = """
+        import tables
+        with polity.Executor(inputs={}) as pool:
+            pool.submit(tables.by_path).result()
+    """
+    assert "secrets/prod.json does not travel" in run(script.format(None))[1]
+    assert b"from-a-file" not in sent(stand_in)
+    assert not run(script.format(["tables"]))[1]
+    assert b"from-a-file" in sent(stand_in)
+
+
+def test_secrets_in_members_and_defaults_stay_at_home(run, stand_in, monkeypatch):
+    monkeypatch.setenv("SERVICE_TOKEN", "from-the-environment")
+    printed, _ = run("""
+        import collections, enum, os
+        class Keys(enum.Enum):
+            PLAIN, TEXT = 1, os.getenv("SERVICE_TOKEN")
+            NESTED = (2, os.getenv("SERVICE_TOKEN", "").encode())
+        def call(key=os.environ["SERVICE_TOKEN"], n=2, *, named=[os.environ["SERVICE_TOKEN"]]):
+            return len(key) * n + len(named)
+        Login = collections.namedtuple("Login", "key port", defaults=[call.__defaults__[0], 80])
+        with polity.Executor() as pool:
+            print(pool.submit(lambda: Keys.PLAIN.value).result())
+            print(pool.submit(call, "a", named="b").result())
+            print(pool.submit(lambda: Login("a").port).result())
+            print(pool.submit(call, named="b").exception())
+            print(pool.submit(call, "a").exception())
+            print(pool.submit(lambda: len(Login().key)).exception())
+    """)
+    assert b"from-the-environment" not in sent(stand_in)
+    assert printed[:3] == ["1", "3", "80"]
+    for line, owner in zip(printed[3:], ["call", "call.named", "Login"], strict=True):
+        assert line.startswith(f"a default of {owner} holds the value of your environment variable")
+
+
+def test_a_default_that_stands_in_the_source_travels(stand_in, monkeypatch):
+    monkeypatch.setenv("DB_PASSWORD", "postgres")
+    with polity.Executor() as pool:
+        assert pool.submit(lambda user="postgres": user).result() == "postgres"
+
+
+def test_a_secret_can_begin_like_a_path(monkeypatch, tmp_path):
+    monkeypatch.setenv("SERVICE_TOKEN", "/k3Jx+base64")
+    monkeypatch.setenv("SERVICE_KEY_FILE", str(tmp_path))
+    secrets = _environment.Environment().secrets()
+    assert "SERVICE_TOKEN" in secrets
+    assert "SERVICE_KEY_FILE" not in secrets

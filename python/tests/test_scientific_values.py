@@ -16,7 +16,7 @@ from scipy import integrate, optimize, sparse, stats
 from scipy.stats import norm
 
 import polity
-from polity import _environment, _values
+from polity import _environment, _names, _values
 
 DENSE = numpy.array([[0, 1.5, 0, 0], [2, 0, 0, 3]])
 
@@ -149,10 +149,14 @@ def test_every_module_of_the_interpreter_is_known(node):
         import mpl_toolkits
 
         found = {module.name for module in pkgutil.iter_modules()} | {mpl_toolkits.__name__}
-        return {name for name in found - sys.stdlib_module_names if not name.startswith("_")}
+        found = {name for name in found.union(sys.builtin_module_names) if name[0] != "_"}
+        return found & sys.stdlib_module_names, found - sys.stdlib_module_names - {
+            *sys.builtin_module_names
+        }
 
     with polity.Executor() as pool:
-        found = pool.submit(modules).result()
+        standard, found = pool.submit(modules).result()
+    assert standard == {*_names.STANDARD.split()}
     # `host` is for programs that embed the interpreter, and users have modules with that name.
     assert found - {"host"} == _environment.INSTALLED_MODULES
 
