@@ -52,6 +52,9 @@ pub(super) fn plan_of(
         Script::add_packages(&mut inputs, wheels);
     }
     if let Some(script) = script {
+        for note in script.withheld_notes(&inputs) {
+            out.print_message(note);
+        }
         script.add_to(&mut inputs)?;
     }
     let tables: Vec<_> = tasks.tables().collect();

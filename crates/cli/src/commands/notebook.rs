@@ -31,9 +31,11 @@ pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let notebook = Notebook::read(&args.file)?;
     let text = notebook.script();
     if context.out.json {
-        let modules = script::modules_of(&args.file, &notebook)?;
-        let modules: Vec<_> = modules.keys().collect();
-        context.out.data(&json!({ "script": text, "modules": modules }), String::new)?;
+        let found = script::modules_of(&args.file, &notebook)?;
+        let modules: Vec<_> = found.files.keys().collect();
+        let withheld: Vec<_> = found.withheld.keys().collect();
+        let report = json!({ "script": text, "modules": modules, "withheld": withheld });
+        context.out.data(&report, String::new)?;
     } else {
         context.out.program_output(text.as_bytes())?;
     }

@@ -1,6 +1,7 @@
 //! Scripts: the interpreter that runs them, and the modules that travel with them.
 
 mod modules;
+mod names;
 pub mod notebook;
 pub mod requirements;
 mod syntax;
@@ -34,8 +35,18 @@ pub struct Script {
     name: String,
     /// The script and the modules beside it that it imports, by their paths there.
     files: BTreeMap<String, PathBuf>,
+    /// The files of those modules that may hold secrets.
+    withheld: BTreeMap<String, PathBuf>,
     /// The text that travels in place of the script's file, if that is a notebook.
     of_notebook: Option<String>,
+}
+
+/// The files that a script imports, by their paths from its directory.
+#[derive(Debug, Default)]
+pub struct Modules {
+    pub files: BTreeMap<String, PathBuf>,
+    /// The files of packages that do not travel, because they may hold secrets.
+    pub withheld: BTreeMap<String, PathBuf>,
 }
 
 impl Script {
@@ -58,13 +69,13 @@ impl Script {
             let path = text::path(path);
             Failure::usage(format!("{path}: the name of a script must be UTF-8; rename it"))
         })?;
-        let (files, of_notebook) = if Notebook::is_at(path) {
+        let (Modules { files, withheld }, of_notebook) = if Notebook::is_at(path) {
             let notebook = Notebook::read(path)?;
             let text = notebook.script();
             syntax::check_notebook(path, &text)?;
-            let mut files = modules_of(path, &notebook)?;
-            files.insert(name.into(), path.into());
-            (files, Some(text))
+            let mut found = modules_of(path, &notebook)?;
+            found.files.insert(name.into(), path.into());
+            (found, Some(text))
         } else {
             (collect(path, vec![(name.into(), path.into())])?, None)
         };
@@ -75,7 +86,7 @@ impl Script {
             syntax::check(modules.map(|(_, file)| file.as_path()))?;
         }
         let (options, name) = (interpreter.options, name.into());
-        Ok(Self { interpreter: program, options, name, files, of_notebook })
+        Ok(Self { interpreter: program, options, name, files, withheld, of_notebook })
     }
 
     /// Whether the script is in Python, as every notebook is.
@@ -110,6 +121,21 @@ impl Script {
             Some((_, own)) => *own = format!("{own}:{}", path.join(":")),
             None => inputs.env.push((PYTHONPATH.into(), path.join(":"))),
         }
+    }
+
+    /// A note for each file that is withheld and not among the inputs.
+    pub fn withheld_notes(&self, inputs: &Inputs) -> Vec<String> {
+        let is_given = |name: &str| inputs.common.iter().any(|(given, _)| given == name);
+        let note = |(name, file): (&String, &PathBuf)| {
+            let package = file.ancestors().nth(name.matches('/').count()).unwrap_or(file);
+            format!(
+                "{} does not travel, because it may hold a secret. If others may read it, send its \
+                 whole package: --input {}",
+                text::path(file),
+                text::path(package)
+            )
+        };
+        self.withheld.iter().filter(|(name, _)| !is_given(name)).map(note).collect()
     }
 
     /// Gives the script and its modules to every task.
@@ -157,20 +183,22 @@ impl Script {
 ///
 /// # Errors
 /// What cannot be read.
-pub fn modules_of(path: &Path, notebook: &Notebook) -> Result<BTreeMap<String, PathBuf>, Failure> {
+pub fn modules_of(path: &Path, notebook: &Notebook) -> Result<Modules, Failure> {
     let script = path.with_extension("py");
     collect(&script, modules::of_notebook(&script, &notebook.code())?)
 }
 
 /// The files in `next`, the modules in the script's directory that they import, and those that these
 /// import, by their paths from there.
-fn collect(
-    script: &Path,
-    mut next: Vec<(String, PathBuf)>,
-) -> Result<BTreeMap<String, PathBuf>, Failure> {
-    let mut files = BTreeMap::new();
+fn collect(script: &Path, mut next: Vec<(String, PathBuf)>) -> Result<Modules, Failure> {
+    let is_python = script.extension().is_some_and(|ending| ending == "py");
+    let Modules { mut files, mut withheld } = Modules::default();
     while let Some((name, file)) = next.pop() {
         if files.contains_key(&name) {
+            continue;
+        }
+        if is_python && names::may_hold_secret(&name) {
+            withheld.insert(name, file);
             continue;
         }
         open_file(&file).map_err(|error| Failure::file(&file, &error))?;
@@ -180,7 +208,7 @@ fn collect(
         }
         files.insert(name, file);
     }
-    Ok(files)
+    Ok(Modules { files, withheld })
 }
 
 #[cfg(test)]
@@ -292,6 +320,39 @@ mod tests {
         assert_eq!(args(Vec::new(), true), ["fit.py", "{}"]);
         assert_eq!(args(Vec::new(), false), ["fit.py"]);
         assert_eq!(args(vec!["--x".into()], true), ["fit.py", "--x"]);
+    }
+
+    #[test]
+    fn a_directory_that_python_would_not_import_stays() {
+        let dir = dir_with(&[
+            "secrets/old/a.py",
+            "time/a.py",
+            "yaml/a.py",
+            "one/a.py",
+            "one.py",
+            "json/__init__.py",
+            "json.py",
+            "src/models/net.py",
+        ]);
+        let path = dir.path().join("fit.py");
+        fs::write(&path, "import secrets, time, yaml, one, json, src.models.net\n").unwrap();
+        let names: Vec<_> = script(&path).files.into_keys().collect();
+        assert_eq!(names, ["fit.py", "json/__init__.py", "one.py", "src/models/net.py"]);
+    }
+
+    #[test]
+    fn a_file_that_may_hold_a_secret_travels_only_as_an_input() {
+        let dir = dir_with(&["lib/__init__.py", "lib/keys/id_rsa"]);
+        fs::write(dir.path().join("fit.py"), "import lib\n").unwrap();
+        let script = script(&dir.path().join("fit.py"));
+        assert_eq!(script.files.keys().collect::<Vec<_>>(), ["fit.py", "lib/__init__.py"]);
+        let mut inputs = Inputs::default();
+        let notes = script.withheld_notes(&inputs).concat();
+        assert!(notes.contains("lib/keys/id_rsa does not travel"), "{notes}");
+        assert!(notes.ends_with("/lib"), "{notes}");
+        let key = Content::File(dir.path().join("lib/keys/id_rsa"));
+        inputs.add_common("lib/keys/id_rsa".to_string(), key);
+        assert!(script.withheld_notes(&inputs).is_empty());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Finds the modules beside a script that it imports.
 
+use super::names;
 use crate::{failure::Failure, job::tasks::directory, text};
 use std::{
     fs,
@@ -60,11 +61,13 @@ fn python_imports(source: &str) -> Vec<&str> {
 /// script, so that it comes with the interpreter.
 fn python_module(script: &Path, module: &str) -> Result<Vec<(String, PathBuf)>, Failure> {
     let package = script.with_file_name(module);
-    if has_sources(&package, DEPTH) {
-        return directory::files(&package, |name| !name.starts_with('.') && name != "__pycache__");
-    }
     let name = format!("{module}.py");
     let file = script.with_file_name(&name);
+    // Python takes a directory without `__init__.py` only if it finds no other module.
+    let is_free = !file.is_file() && !names::is_of_interpreter(module);
+    if package.join("__init__.py").is_file() || (is_free && has_sources(&package, DEPTH)) {
+        return directory::files(&package, |name| !name.starts_with('.') && name != "__pycache__");
+    }
     Ok(if file.is_file() { vec![(name, file)] } else { Vec::new() })
 }
 
