@@ -150,3 +150,16 @@ def test_an_index_that_fails_is_not_taken_for_one_without_wheels(tmp_path):
     assert printed == ""
     assert "pip could not read an index" in errors
     assert [*(tmp_path / "cache").iterdir()] == []
+
+
+def test_pip_is_not_taken_from_the_working_directory(tmp_path, monkeypatch):
+    wheels.write(tmp_path / "index", "fit", "1.0")
+    (tmp_path / "pip.py").write_text("raise SystemExit('the wrong pip')")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("PYTHONSAFEPATH", raising=False)
+    assert fetched(start(tmp_path, "fit\n"))[1] == ["fit-1.0-py3-none-any.whl"]
+    # The other tool must get as far as the real pip, which misses the hash.
+    command = [sys.executable, TOOL.with_name("fetch_interpreter.py"), "requirements.txt", "."]
+    environment = os.environ | wheels.environment(tmp_path / "index")
+    done = subprocess.run(command, env=environment, capture_output=True, text=True)
+    assert "--require-hashes" in done.stderr

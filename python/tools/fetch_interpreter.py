@@ -21,13 +21,18 @@ if importlib.util.find_spec("pip") is None:
     PYTHON = f"{sys.base_exec_prefix}/bin/python3.{sys.version_info.minor}"
 # That one would refuse otherwise, if the user wants a virtual environment.
 ENVIRONMENT = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0"}
+# `-m pip` would import modules of the working directory, which `-c` lists as an empty path.
+RUN_PIP = (
+    "import sys; sys.path[:] = filter(None, sys.path); import runpy; "
+    "runpy.run_module('pip', run_name='__main__', alter_sys=True)"
+)
 # What matplotlib reads as files. It is an archive in the archive of Python's library.
 FONTS = "matplotlib/mpl-data.zip"
 
 
 def download(requirements: str, directory: str) -> Path:
     """Has pip fetch the package and check its hash."""
-    command = [PYTHON, "-m", "pip", "download", "--disable-pip-version-check", "--no-deps"]
+    command = [PYTHON, "-c", RUN_PIP, "download", "--disable-pip-version-check", "--no-deps"]
     # The interpreter is for no particular machine, so the version of this Python does not matter.
     command += ["--require-hashes", "--only-binary=:all:", "--python-version=3.13"]
     command += [f"--requirement={requirements}"]

@@ -36,6 +36,11 @@ if importlib.util.find_spec("pip") is None:
     PYTHON = f"{sys.base_exec_prefix}/bin/python3.{sys.version_info.minor}"
 # That one would refuse otherwise, if the user wants a virtual environment.
 ENVIRONMENT = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0"}
+# `-m pip` would import modules of the working directory, which `-c` lists as an empty path.
+RUN_PIP = (
+    "import sys; sys.path[:] = filter(None, sys.path); import runpy; "
+    "runpy.run_module('pip', run_name='__main__', alter_sys=True)"
+)
 LIBRARY = "file:/usr/local/lib/python"
 VERSION = "3.15"
 # The largest file of requirements, and how deep such files can include each other.
@@ -268,7 +273,7 @@ class Pip:
         if not isinstance(wanted, Path):
             lines = [*self._options, *(package.line for package in wanted)]
             file.write_text("\n".join(lines), encoding="utf-8-sig")
-        command = [PYTHON, "-m", "pip", "download", "--quiet", "--disable-pip-version-check"]
+        command = [PYTHON, "-c", RUN_PIP, "download", "--quiet", "--disable-pip-version-check"]
         command += ["--only-binary=:all:", f"--python-version={VERSION}", "--implementation=py"]
         command += ["--abi=none", "--platform=any", f"--find-links={self._stand_ins}"]
         command += [f"--dest={own}", f"--log={own / 'log'}", f"--requirement={file}", *options]
