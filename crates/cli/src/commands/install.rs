@@ -76,6 +76,9 @@ pub(super) fn offer(program: &Path, context: &Context<'_>) -> Result<(), Failure
 fn install(name: &str, context: &Context<'_>) -> Result<PathBuf, Failure> {
     let installer = Installer::named(name);
     let installer = installer.ok_or_else(|| Failure::internal("no such interpreter"))?;
+    if let Some(reason) = installer.passed_over() {
+        context.out.print_message(reason);
+    }
     let InstalledProgram { path, kept } = installer.install(&|parts| make(name, parts, context))?;
     if let Some(kept) = kept {
         let kept = text::path(&kept);

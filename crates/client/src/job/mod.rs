@@ -2,6 +2,7 @@
 //! results to files.
 
 pub mod interpreter;
+mod local_python;
 mod output;
 mod parameters;
 mod progress;

@@ -17,8 +17,12 @@ pub(super) fn check(launch: &dyn Launch) -> Option<Check> {
         let message = "The interpreter is outdated, so no new script can run.";
         return Some(Check::warn(NAME, message).next(INSTALL));
     }
-    let path = text::path(&interpreter.installed()?);
     let installer = Installer::named(NAME)?;
+    let passed_over = installer.passed_over().map(|reason| format!("Note that {reason}."));
+    let Some(path) = interpreter.installed() else {
+        return passed_over.map(|note| Check::warn(NAME, note).next(INSTALL));
+    };
+    let path = text::path(&path);
     let problem = match (installer.find(), launch.is_compiled_ahead(installer.cid())) {
         (Err(failure), _) => return Some(Check::failed(NAME, &failure)),
         (Ok(None), _) => format!("{path} is not the interpreter of this version of Polity."),
@@ -27,7 +31,9 @@ pub(super) fn check(launch: &dyn Launch) -> Option<Check> {
             "The interpreter is not compiled: new nodes and reruns wait for minutes.".into()
         }
         (_, Ok(true)) => {
-            return Some(Check::good(NAME, "The interpreter is current and compiled."));
+            let note = passed_over.map(|note| format!(" {note}")).unwrap_or_default();
+            let message = format!("The interpreter is current and compiled.{note}");
+            return Some(Check::good(NAME, message));
         }
     };
     Some(Check::warn(NAME, problem).next(INSTALL))

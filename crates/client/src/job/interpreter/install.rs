@@ -1,8 +1,12 @@
 //! Installs a version of an interpreter, with files that the user's own pip fetches from PyPI. Every
 //! step leaves a state from which the next attempt goes on.
 
-use super::{INTERPRETERS, Interpreter, Version, directories};
-use crate::{failure::Failure, job::content::Content, text, whole_file};
+use super::{INTERPRETERS, Interpreter, Version, directories, trust::Writers};
+use crate::{
+    failure::Failure,
+    job::{content::Content, local_python},
+    text, whole_file,
+};
 use disk::{Disk, RealDisk};
 use objects::Cid;
 use std::{
@@ -10,7 +14,7 @@ use std::{
     io,
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 /// Runs pip. It gets the package, a directory, and the names of the files.
@@ -76,6 +80,11 @@ impl Installer<'_> {
         Ok(None)
     }
 
+    /// Why new jobs do not use an interpreter that is installed, if others could have changed it.
+    pub fn passed_over(&self) -> Option<String> {
+        self.interpreter.passed_over_in(&self.directories)
+    }
+
     /// Fetches and installs the program, unless it is there. That takes some minutes for Python.
     ///
     /// # Errors
@@ -128,7 +137,8 @@ impl Installer<'_> {
         if let Some(path) = self.find()? {
             return Ok(InstalledProgram { path, kept: None });
         }
-        let locked = self.lock_directory(&|_| Ok(()))?;
+        let writers = Writers::of_this_program();
+        let locked = self.lock_directory(&|path| writers.check_directory(path))?;
         let directory = &locked.path;
         self.check_not_hidden(directory)?;
         let failed = |error: io::Error| Failure::file(directory, &error);
@@ -137,7 +147,7 @@ impl Installer<'_> {
         if parts.exists() {
             fs::remove_dir_all(&parts).map_err(failed)?;
         }
-        fs::create_dir(&parts).map_err(failed)?;
+        DirBuilder::new().mode(0o700).create(&parts).map_err(failed)?;
         let installed = make(&parts).and_then(|program| self.put(&program, &parts, directory));
         fs::remove_dir_all(&parts).map_err(failed)?;
         installed
@@ -231,10 +241,8 @@ impl Interpreter {
     fn fetch(&self, into: &Path) -> Result<(), Failure> {
         let package = into.join("package.txt");
         fs::write(&package, self.package).map_err(|error| Failure::file(&package, &error))?;
-        let mut command = Command::new("python3");
-        // Python would import modules of the working directory.
-        command.current_dir(into);
-        command.args(["-c", FETCH]).arg(package).arg(into).args(self.files);
+        let mut command = local_python::command(FETCH);
+        command.arg(package).arg(into).args(self.files);
         // Pip shows its progress, and scripts read what this command prints.
         let ran = command.stdin(Stdio::null()).stdout(io::stderr()).status();
         let failure = match ran {

@@ -2,6 +2,7 @@
 //! user. New jobs use the current version of each; earlier ones stay for reruns.
 
 mod install;
+mod trust;
 
 use super::script::notebook::Notebook;
 use crate::{data, failure::Failure, text};
@@ -10,6 +11,7 @@ use std::{
     env,
     path::{Path, PathBuf},
 };
+use trust::Writers;
 
 /// The directory of the installed interpreters, as seen from the one above that of `polity`.
 const BESIDE: &str = "share/polity";
@@ -147,6 +149,9 @@ impl Interpreter {
             let path = text::path(&path);
             return Failure::usage(format!("{} names {path}, which is no file", self.variable));
         }
+        if let Some(reason) = self.passed_over_in(&directories()) {
+            return Failure::usage(reason).next(format!("type: polity install {name}"));
+        }
         match self.is_outdated() {
             true => Failure::usage(format!("the installed interpreter {name} is outdated")).next(
                 format!(
@@ -173,7 +178,10 @@ impl Interpreter {
 
     /// Whether only an earlier version is installed.
     pub fn is_outdated(&self) -> bool {
-        self.can_be_installed() && !self.all_files_in(&directories()).is_empty()
+        let directories = directories();
+        self.can_be_installed()
+            && self.passed_over_in(&directories).is_none()
+            && !self.all_files_in(&directories).is_empty()
     }
 
     /// The file that the user has named in place of the installed one.
@@ -181,15 +189,28 @@ impl Interpreter {
         env::var_os(self.variable).filter(|path| !path.is_empty()).map(PathBuf::from)
     }
 
-    /// The first file of this name that is not an earlier version. Earlier versions are recognised
-    /// by their size, because hashing the file would slow every job down.
+    /// The first trusted file of this name that is not an earlier version. Earlier versions are
+    /// recognised by their size, because hashing the file would slow every job down.
     fn file_in(&self, directories: &[PathBuf]) -> Option<PathBuf> {
         let is_earlier = |size_bytes| {
             let mut earlier = self.earlier.iter();
             earlier.any(|(version, size)| *size == size_bytes && version.cid != self.current.cid)
         };
-        let mut files = directories.iter().map(|directory| self.current.file_in(directory));
-        files.find(|path| path.metadata().is_ok_and(|it| it.is_file() && !is_earlier(it.len())))
+        let writers = Writers::of_this_program();
+        let files = directories.iter().map(|directory| self.current.file_in(directory));
+        files
+            .filter(|path| writers.check_file(path).is_ok())
+            .find(|path| path.metadata().is_ok_and(|it| it.is_file() && !is_earlier(it.len())))
+    }
+
+    /// Why the first file of this name that is not trusted serves no job.
+    fn passed_over_in(&self, directories: &[PathBuf]) -> Option<String> {
+        let writers = Writers::of_this_program();
+        let files = directories.iter().map(|directory| self.current.file_in(directory));
+        files.filter(|path| path.is_file()).find_map(|path| {
+            let reason = writers.check_file(&path).err()?;
+            Some(format!("the interpreter {} is not used: {reason}", text::path(&path)))
+        })
     }
 
     /// The files of all versions: `NAME.wasm` and `NAME@VERSION.wasm`.

@@ -1,13 +1,13 @@
 //! Fetches the Python packages that a script needs with the user's own pip.
 
-use crate::{failure::Failure, machine, text, whole_file};
+use crate::{failure::Failure, job::local_python, machine, text, whole_file};
 use bytes::Bytes;
 use std::{
     ffi::OsString,
     fs, io,
     os::unix::{ffi::OsStringExt, fs::FileTypeExt},
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 /// Runs pip, and keeps what it fetched. It gets the interpreter, the requirements and the cache, and
@@ -49,10 +49,8 @@ fn read_all(directory: &Path) -> Result<Vec<Wheel>, Failure> {
 }
 
 fn run_pip(requirements: &Path, interpreter: &Path, cache: &Path) -> Result<PathBuf, Failure> {
-    let mut command = Command::new("python3");
-    // Python would import modules of the working directory.
-    command.env("PYTHONSAFEPATH", "1");
-    command.args(["-c", FETCH]).args([interpreter, requirements, cache]).stdin(Stdio::null());
+    let mut command = local_python::command(FETCH);
+    command.args([interpreter, requirements, cache]).stdin(Stdio::null());
     let ran = command.stderr(Stdio::inherit()).output();
     let name = text::path(requirements);
     match ran {

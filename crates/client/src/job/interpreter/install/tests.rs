@@ -2,6 +2,7 @@
 
 use super::*;
 use objects::Codec;
+use std::os::unix::fs::PermissionsExt;
 
 const OLD: &str = "the old one";
 const NEW: &str = "the current one";
@@ -127,4 +128,20 @@ fn the_users_directory_takes_what_the_other_one_cannot() {
     assert!(installer.lock_directory(&refuse).unwrap_err().message.contains("another command"));
     let failure = installer.lock_directory(&|_| Err(io::Error::other("open to all"))).unwrap_err();
     assert!(failure.message.contains("user: open to all"), "{failure:?}");
+}
+
+#[test]
+fn a_directory_that_anybody_can_write_is_passed_over() {
+    let machine = Machine::new();
+    machine.write("beside/python.wasm", "planted");
+    assert_eq!(machine.installer("python").passed_over(), None);
+    fs::set_permissions(machine.at("beside"), fs::Permissions::from_mode(0o777)).unwrap();
+    assert_eq!(machine.for_new_jobs(), None);
+    let reason = machine.installer("python").passed_over().unwrap();
+    assert!(reason.contains("beside/python.wasm is not used: other users"), "{reason}");
+
+    let path = machine.install("python", NEW).unwrap().path;
+    assert_eq!(path, machine.at("user/python.wasm"));
+    assert_eq!(machine.for_new_jobs(), Some(path));
+    assert_eq!(machine.files("beside"), ["python.wasm: planted"]);
 }
