@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import stat
 import subprocess
 import sys
 import tempfile
@@ -19,6 +20,8 @@ Requirements = FilePath | Iterable[str]
 
 # `polity run --requirements` runs the same program, with the same cache.
 _FETCH = Path(__file__).with_name("_fetch_packages.py")
+# The sizes of the interpreters of earlier releases. A test compares them with those of the program.
+_EARLIER_SIZES = (180_461_042,)
 
 
 def fetch(requirements: Requirements) -> list[Path]:
@@ -73,22 +76,47 @@ def _text(requirements: Iterable[str]) -> str:
 
 def _interpreter() -> Path:
     """The installed interpreter: see `Interpreter::installed` in crates/client/src/job."""
+    advice = "type: polity install python; or install the package polity-python"
     named = os.environ.get("POLITY_PYTHON")
     if named:
-        path = Path(named)
-        reason = f"POLITY_PYTHON names {named}, which is no file"
-    else:
-        command = program()
-        path = Path(shutil.which(command) or command).resolve()
-        path = path.parent.parent / "share/polity/python.wasm"
-        if not path.is_file():
-            path = _xdg_home("XDG_DATA_HOME", ".local/share") / "polity-interpreters/python.wasm"
-        reason = "the interpreter python is not installed here, so nobody knows what it lacks"
-    if not path.is_file():
-        raise UsageError(
-            reason, "type: polity install python; or install the package polity-python"
-        )
-    return path.resolve()
+        if not Path(named).is_file():
+            raise UsageError(f"POLITY_PYTHON names {named}, which is no file", advice)
+        return Path(named).resolve()
+    command = program()
+    executable = Path(shutil.which(command) or command).resolve()
+    beside = executable.parent.parent / "share/polity"
+    of_user = _xdg_home("XDG_DATA_HOME", ".local/share") / "polity-interpreters"
+    reason = "the interpreter python is not installed here, so nobody knows what it lacks"
+    for path in filter(Path.is_file, (beside / "python.wasm", of_user / "python.wasm")):
+        if not _is_trusted(path, executable):
+            reason = f"the interpreter {path} is not used: other users could have changed it"
+        elif path.stat().st_size in _EARLIER_SIZES:
+            reason = "the installed interpreter python is outdated"
+        else:
+            return path.resolve()
+    raise UsageError(reason, advice)
+
+
+def _is_trusted(file: Path, executable: Path) -> bool:
+    """The rule of crates/client/src/job/interpreter/trust.rs."""
+
+    def is_public(path: Path) -> bool:
+        return bool(path.stat().st_mode & stat.S_IWOTH)
+
+    def is_open(directory: Path) -> bool:
+        return is_public(directory) and not directory.stat().st_mode & stat.S_ISVTX
+
+    owners = {0, os.geteuid()}
+    if executable.exists():
+        if any(map(is_open, [*executable.parents][:2])):
+            return True
+        owners.add(executable.stat().st_uid)
+    directory, above = file.parent, file.parent.parent
+    if is_public(file) or is_public(directory) or is_open(above):
+        return False
+    return all(
+        not is_public(path.parent) or path.lstat().st_uid in owners for path in (directory, above)
+    )
 
 
 def _xdg_home(variable: str, default: str) -> Path:

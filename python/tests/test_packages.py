@@ -1,5 +1,9 @@
 """Packages that the interpreter lacks travel with scripts and functions."""
 
+import os
+import re
+from pathlib import Path
+
 import pytest
 import wheels
 
@@ -93,6 +97,47 @@ def test_a_missing_interpreter_is_named(index, monkeypatch):
         polity.UsageError, match=r"is not installed(.|\n)*type: polity install python"
     ):
         _packages.fetch(["greeting"])
+
+
+@pytest.fixture
+def installed(tmp_path, monkeypatch):
+    """An interpreter beside the program, and one of the user."""
+    monkeypatch.delenv("POLITY_PYTHON", raising=False)
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.setenv("POLITY", str(tmp_path / "bin/polity"))
+    names = ["share/polity/python.wasm", "polity-interpreters/python.wasm", "bin/polity"]
+    for name in names:
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).touch()
+    return [tmp_path / name for name in names[:2]]
+
+
+def test_an_outdated_interpreter_is_passed_over(installed):
+    beside, of_user = installed
+    assert _packages._interpreter() == beside
+    source = Path(__file__).parents[2] / "crates/client/src/job/interpreter/mod.rs"
+    sizes = [*map(int, re.findall(r"^ +(\d[\d_]+),$", source.read_text(), re.MULTILINE))]
+    for size in sizes:
+        os.truncate(beside, size)
+        assert _packages._interpreter() == of_user
+    of_user.unlink()
+    with pytest.raises(polity.UsageError, match=r"outdated(.|\n)*polity install python"):
+        _packages._interpreter()
+    assert sizes == [*_packages._EARLIER_SIZES]
+
+
+@pytest.mark.parametrize("name", ["share", "share/polity", "share/polity/python.wasm"])
+def test_an_interpreter_that_anybody_can_replace_is_passed_over(installed, tmp_path, name):
+    beside, of_user = installed
+    (tmp_path / name).chmod(0o775)
+    assert _packages._interpreter() == beside
+    (tmp_path / name).chmod(0o777)
+    assert _packages._interpreter() == of_user
+    of_user.unlink()
+    with pytest.raises(polity.UsageError, match="other users"):
+        _packages._interpreter()
+    (tmp_path / "bin").chmod(0o777)
+    assert _packages._interpreter() == beside
 
 
 def test_a_program_has_no_requirements(index, guests):
