@@ -25,6 +25,7 @@ pub mod node;
 pub mod owner_key;
 pub mod page;
 pub mod pins;
+pub mod private_dir;
 pub mod run;
 pub mod service;
 pub mod session;

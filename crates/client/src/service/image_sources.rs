@@ -98,7 +98,7 @@ pub(super) fn add_image(tree: &mut Tree<'_>, path: &Path) -> Result<ImageConfig,
     {
         return tar_layer::apply(tree, path).map(|()| ImageConfig::default());
     }
-    let temporary = tempfile::tempdir().map_err(failed)?;
+    let temporary = crate::private_dir::create("polity-image-").map_err(failed)?;
     let dir = temporary.path().join("image");
     match is_dockerfile(path) {
         true => build(path, &dir)?,

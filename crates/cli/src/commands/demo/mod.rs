@@ -78,9 +78,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Err(Failure::usage("the demo's own program takes no arguments")
             .next("name another one with --program"));
     }
-    let dir = tempfile::Builder::new()
-        .prefix("polity-demo-")
-        .tempdir()
+    let dir = client::private_dir::create("polity-demo-")
         .map_err(|error| Failure::file(&std::env::temp_dir(), &error))?;
     let dir = DemoDir { path: dir.keep(), keep: args.keep };
     let (program, each) = match args.program {

@@ -1,7 +1,7 @@
 //! Makes a script of a Jupyter notebook: a runner in Python, followed by the code cells. Outputs,
 //! texts and metadata are not part of it, so they neither travel nor change the job.
 
-use crate::{failure::Failure, text, text_file};
+use crate::{failure::Failure, private_dir, text, text_file};
 use serde::Deserialize;
 use std::{
     fs,
@@ -190,7 +190,7 @@ pub fn scripts_below(paths: &[PathBuf]) -> Result<Option<TempDir>, Failure> {
     if notebooks.is_empty() {
         return Ok(None);
     }
-    let dir = tempfile::tempdir().map_err(Failure::internal)?;
+    let dir = private_dir::create("polity-scripts-").map_err(Failure::internal)?;
     for (at, path) in notebooks.iter().enumerate() {
         // A notebook that cannot run is not that of the job. The rerun names what it lacks.
         let Ok(notebook) = Notebook::read(path) else { continue };
@@ -226,6 +226,7 @@ mod tests {
     use super::*;
     use identity::Digest;
     use serde_json::{Value, json};
+    use std::os::unix::fs::PermissionsExt;
 
     fn parse(document: &Value) -> Result<Notebook, Failure> {
         Notebook::parse(&document.to_string())
@@ -302,6 +303,7 @@ mod tests {
         fs::write(dir.path().join("below/a.ipynb"), format!("\u{feff}{}", plain())).unwrap();
         fs::write(dir.path().join("damaged.ipynb"), "{").unwrap();
         let scripts = scripts_below(&paths).unwrap().unwrap();
+        assert_eq!(scripts.path().metadata().unwrap().permissions().mode() & 0o777, 0o700);
         let files = fs::read_dir(scripts.path()).unwrap();
         let made: Vec<_> =
             files.map(|it| fs::read_to_string(it.unwrap().path()).unwrap()).collect();
