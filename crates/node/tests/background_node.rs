@@ -271,6 +271,25 @@ fn a_saved_job_runs_from_any_directory_and_after_its_directory_moved() {
 }
 
 #[test]
+fn the_node_keeps_no_descriptor_of_the_command_that_started_it() {
+    let machine = Machine::new();
+    let path = machine.path("lock");
+    let sweep = machine.sweep("out");
+    let mut locked = Command::new("flock");
+    locked.arg(&path).arg(sweep.get_program()).args(sweep.get_args());
+    for (name, value) in sweep.get_envs() {
+        match value {
+            Some(value) => locked.env(name, value),
+            None => locked.env_remove(name),
+        };
+    }
+    locked.current_dir(machine.path("project")).stdin(Stdio::null());
+    CommandOutput::from(locked.output().unwrap()).ok();
+    assert!(machine.process().is_some(), "the node keeps running");
+    fs::File::open(&path).unwrap().try_lock().expect("the lock ends with the command");
+}
+
+#[test]
 fn two_commands_at_once_start_one_node() {
     let machine = Machine::new();
     let start = |out| {

@@ -2,10 +2,11 @@
 
 use super::BoundedLog;
 use client::{data::DataDir, failure::Failure};
+use rustix::fs::OFlags;
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, Write},
-    os::fd::AsFd,
+    os::fd::{AsFd, RawFd},
 };
 
 /// What a background node has that other nodes lack.
@@ -37,6 +38,7 @@ pub(crate) fn enter(data: &DataDir) -> Result<Background, Failure> {
     // `setsid` fails if this process leads a group: then a user started it by hand, and it stays
     // with the terminal.
     let _by_hand = rustix::process::setsid();
+    close_inherited_files().map_err(Failure::internal)?;
     let set_up = || -> io::Result<Background> {
         let ready = Ready(io::stdout().as_fd().try_clone_to_owned()?.into());
         rustix::stdio::dup2_stdout(io::stderr())?;
@@ -48,4 +50,25 @@ pub(crate) fn enter(data: &DataDir) -> Result<Background, Failure> {
     // The end of the process releases the lock, when nothing of the node is left.
     std::mem::forget(lock);
     Ok(background)
+}
+
+/// Closes the descriptors that the caller of the command left open, such as the lock of `flock` or
+/// the pipe of a build. This process opens its own with `O_CLOEXEC`, which no inherited one has.
+fn close_inherited_files() -> io::Result<()> {
+    let entries = fs::read_dir("/proc/self/fd")?.collect::<io::Result<Vec<_>>>()?;
+    let numbers: Vec<RawFd> =
+        entries.into_iter().filter_map(|it| it.file_name().to_str()?.parse().ok()).collect();
+    for number in numbers.into_iter().filter(|number| *number > 2 && is_inherited(*number)) {
+        // Linux releases the descriptor even if it reports an error of an earlier write.
+        let _released = nix::unistd::close(number);
+    }
+    Ok(())
+}
+
+/// False for a descriptor that is closed already, such as that of the listing.
+fn is_inherited(number: RawFd) -> bool {
+    let about = fs::read_to_string(format!("/proc/self/fdinfo/{number}")).unwrap_or_default();
+    let flags = about.lines().find_map(|line| line.strip_prefix("flags:"));
+    let flags = flags.and_then(|octal| u32::from_str_radix(octal.trim(), 8).ok());
+    flags.is_some_and(|flags| flags & OFlags::CLOEXEC.bits() == 0)
 }
