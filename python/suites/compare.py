@@ -49,7 +49,7 @@ def report(suites: list[Suite]) -> bool:
         counts = [
             sum(result.passed for result in results),
             sum(result.skipped for result in results),
-            sum(result.failed_in_both for result in results),
+            sum(len(result.failed_in_both) for result in results),
             len(differences) - len(new),
             len(new),
         ]

@@ -9,6 +9,7 @@ import importlib
 import importlib.machinery
 import json
 import os
+import random
 import sys
 import time
 import types
@@ -19,6 +20,9 @@ SUITE = Path(__file__).absolute().parent
 sys.path.append(str(SUITE / "tools.zip"))
 
 import pytest  # noqa: E402
+
+# Tests with one of these marks do not run.
+EXCLUDED_MARKS = {"slow", "xslow", "network", "db"}
 
 
 class Plan(TypedDict):
@@ -76,19 +80,39 @@ class Reporter:
 
     def __init__(self, plan: Plan) -> None:
         self.plan = plan
+        only = plan["only"]
+        self.only = None if only is None else set(only)
+        self.functions = None if only is None else {name.partition("[")[0] for name in only}
+        self.broken_files: set[str] = set()
         self.deadline = 0.0
         self.result = ("passed", "")
         self.left: collections.Counter[str] = collections.Counter()
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_pycollect_makeitem(self, collector: pytest.Collector, name: str, obj: Any) -> Any:
+        """Leaves out unwanted tests early, because collecting often costs more than running."""
+        if self.functions is None or not isinstance(obj, types.FunctionType):
+            return None
+        return None if f"{collector.nodeid}::{name}" in self.functions else []
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> Any:
+        """Keeps the cases of the plan. Pytest has no public list of them."""
+        result = yield
+        name, cases = metafunc.definition.nodeid, metafunc._calls
+        if self.only is not None:
+            # One case stays, because pytest treats an empty list as a test without parameters.
+            cases[:] = [case for case in cases if f"{name}[{case.id}]" in self.only] or cases[:1]
+        elif self.plan["cases"] is not None:
+            cases[:] = sample(cases, self.plan["cases"], seed=name)
+        return result
+
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
         """Keeps the tests of the plan."""
-        only, done, cases = self.plan["only"], set(self.plan["done"]), self.plan["cases"]
-        if only is not None:
-            wanted = set(only)
-            items[:] = [item for item in items if item.nodeid in wanted]
-        elif cases is not None:
-            items[:] = spread(items, cases)
+        if self.only is not None:
+            items[:] = [item for item in items if item.nodeid in self.only]
+        done = set(self.plan["done"])
         items[:] = [item for item in items if item.nodeid not in done]
         for item in items:
             # These fixtures need `os.dup`. Their failure would make all later tests fail.
@@ -106,9 +130,14 @@ class Reporter:
             emit("begin", collector.nodeid)
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
-        """Reports the import of a file."""
-        if report.nodeid in self.plan["files"]:
-            emit(report.outcome, report.nodeid, report.longreprtext[-500:])
+        """Reports the import of a file. If a class cannot be collected, its file fails."""
+        file = report.nodeid.partition("::")[0]
+        if file not in self.plan["files"] or file in self.broken_files:
+            return
+        if report.failed:
+            self.broken_files.add(file)
+        if report.failed or report.nodeid == file:
+            emit(report.outcome, file, report.longreprtext[-500:])
 
     def pytest_runtest_logstart(self, nodeid: str) -> None:
         """Begins a test."""
@@ -123,7 +152,7 @@ class Reporter:
         report = yield
         # A test that is expected to fail with 32 bits may pass here, which is no failure.
         if call.excinfo is not None and self.result[0] == "passed":
-            self.result = (report.outcome, describe(call.excinfo) if report.failed else "")
+            self.result = (report.outcome, describe(call.excinfo))
         return report
 
     def pytest_runtest_logfinish(self, nodeid: str) -> None:
@@ -135,16 +164,14 @@ class Reporter:
             emit("end", file)
 
 
-def spread(items: list[pytest.Item], cases: int) -> list[pytest.Item]:
-    """At most that many cases of each test, at equal distances."""
-    tests: dict[str, list[pytest.Item]] = {}
-    for item in items:
-        tests.setdefault(item.nodeid.partition("[")[0], []).append(item)
-    return [
-        found[index]
-        for found in tests.values()
-        for index in sorted({step * len(found) // cases for step in range(cases)})
+def sample(cases: list[Any], count: int, seed: str) -> list[Any]:
+    """Samples up to `count` cases, preferring those without an excluded mark."""
+    runnable = [
+        case for case in cases if EXCLUDED_MARKS.isdisjoint(mark.name for mark in case.marks)
     ]
+    pool = runnable or cases
+    chosen = random.Random(seed).sample(range(len(pool)), min(count, len(pool)))
+    return [pool[index] for index in sorted(chosen)]
 
 
 def describe(error: pytest.ExceptionInfo[BaseException]) -> str:
@@ -167,12 +194,17 @@ def main() -> None:
     sys.path[:] = [entry for entry in sys.path if entry != str(SUITE)]
     importlib.import_module(library)
     os.chdir("/tmp")
-    options = ["--capture=sys", "--assert=plain", "--tb=line", "--continue-on-collection-errors"]
+    options = ["--capture=sys", "--assert=plain", "--tb=native", "--continue-on-collection-errors"]
     options += ["-p", "no:cacheprovider", "-p", "no:faulthandler", "-qq", "--no-summary"]
     options += [f"--rootdir={SUITE}", f"--confcutdir={SUITE}", "--basetemp=/tmp/pytest"]
     # The default is /dev/null, which the published interpreter lacks.
     options += ["--log-file=/tmp/pytest.log"]
-    options += ["-c", str(SUITE / "pytest.ini"), "-m", "not slow and not network and not db"]
+    options += [
+        "-c",
+        str(SUITE / "pytest.ini"),
+        "-m",
+        f"not ({' or '.join(sorted(EXCLUDED_MARKS))})",
+    ]
     pytest.main([*options, *(str(SUITE / file) for file in plan["files"])], [Reporter(plan)])
 
 

@@ -18,8 +18,10 @@ EVERYDAY = {
 NOT_RUN = ("numpy/f2py/", "numpy/typing/", "numpy/_pyinstaller/", "pandas/tests/io/pytables/")
 # One run of an interpreter gets files up to this size in all, because its start takes seconds.
 BATCH_BYTES = 400_000
+# The prefix of the reason when the interpreter stops during a test.
+STOPPED = "the interpreter ended"
 
-# For each test: `passed`, `skipped` or `failed`, and the reason of a failure.
+# For each test: `passed`, `skipped` or `failed`, and the reason unless it passed.
 Outcomes = dict[str, tuple[str, str]]
 
 
@@ -31,9 +33,9 @@ class FileResult:
     cases: int | None
     passed: int = 0
     skipped: int = 0
-    # These fail in the published interpreter, too.
-    failed_in_both: int = 0
-    # These pass only there, and this is why they fail here.
+    # These do not pass in the published interpreter either. Each has the reason why it fails here.
+    failed_in_both: dict[str, str] = field(default_factory=dict)
+    # These pass there, or cannot be compared. Each has the reason why it does not pass here.
     differences: dict[str, str] = field(default_factory=dict)
 
 
@@ -83,19 +85,22 @@ class Suite:
             yield batch
 
     def compare(self, files: list[str], cases: int | None) -> None:
-        """Runs the files in Polity's interpreter, and what fails there in the published one."""
+        """Runs the files in Polity's interpreter, and what does not pass in the published one."""
         outcomes = self.run(self.ours, files, None, cases)
-        failed = [name for name, (kind, _) in outcomes.items() if kind == "failed"]
-        published = self.run_only(self.published, failed)
+        not_passed = [name for name, (kind, _) in outcomes.items() if kind != "passed"]
+        published = self.run_only(self.published, not_passed)
         results = {file: FileResult(cases) for file in files}
         for name, (kind, reason) in outcomes.items():
             result = results[file_of(name)]
             # Without an outcome of its own there, a test has that of the import of its file.
-            there, _ = published.get(name) or published.get(file_of(name), ("passed", ""))
-            if kind == "failed" and there == "passed":
+            published_kind, published_reason = (
+                published.get(name) or published.get(file_of(name)) or ("passed", "")
+            )
+            may_pass_there = published_kind == "passed" or is_inconclusive(reason, published_reason)
+            if kind != "passed" and may_pass_there:
                 result.differences[name] = reason
             elif kind == "failed":
-                result.failed_in_both += 1
+                result.failed_in_both[name] = reason
             elif name not in results:
                 result.passed += kind == "passed"
                 result.skipped += kind == "skipped"
@@ -134,12 +139,19 @@ class Suite:
                 elif kind != "begin":
                     outcomes[name] = (kind, detail)
             if running is not None:
-                outcomes[running] = ("failed", f"the interpreter ended: {output.end[-300:]}")
+                outcomes[running] = ("failed", f"{STOPPED}: {output.end[-300:]}")
                 files = [file for file in files if file != running]
             if (len(outcomes), len(files)) == before:
                 printed = output.stdout[-2000:].decode(errors="replace")
                 raise RuntimeError(f"pytest does not run {files}:\n{printed}\n{output.end}")
         return outcomes
+
+
+def is_inconclusive(our_reason: str, published_reason: str) -> bool:
+    """Whether only our interpreter stopped, or only the published one ran out of fuel."""
+    if our_reason.startswith(STOPPED):
+        return not published_reason.startswith(STOPPED)
+    return published_reason.startswith(STOPPED) and "out of fuel" in published_reason
 
 
 def file_of(test: str) -> str:
