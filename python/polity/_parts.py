@@ -22,7 +22,7 @@ _HASHING_SECONDS, _HASHING_SECONDS_PER_BYTE = 1.0, 0.5e-6
 _NUMBERS_PER_STEP, _OBJECTS_PER_STEP = 1024, 16
 _FEW_NUMBERS = 64
 _COLLIDING = "too many of its keys have similar hashes; return a list instead"
-# The memory for the values of a result that are far larger than their bytes.
+# The memory allowed for values that are much larger when loaded than when encoded.
 _EXPANSION_BYTES, _EXPANSION_PER_BYTE = 32 << 20, 64
 
 
@@ -85,10 +85,10 @@ def positions(array: Any, start: int, end: int) -> Any:
 
 
 class Budget:
-    """What one result may cost: time for its keys, and memory for values that expand.
+    """Limits the hashing time and the memory that loading one result may take.
 
     An attacker can choose numbers whose hashes collide, which makes insertion take quadratic time,
-    and can repeat a short value that is large once it is made.
+    and can repeat a value that is short to encode but large in memory.
     """
 
     def __init__(self, size_bytes: int | None) -> None:
@@ -100,11 +100,11 @@ class Budget:
         """Whether the result has a huge integer or a long range. A single comparison of those can
         take hours: `Decimal` converts the integer, and a number of numpy lists the range."""
 
-    def spend(self, size_bytes: int, what: str, instead: str) -> None:
+    def reserve(self, size_bytes: int, what: str, advice: str) -> None:
         """Counts memory that a value is about to take. Raises ValueError if too little is left."""
         self._left_bytes -= size_bytes
         if self._is_limited and self._left_bytes < 0:
-            raise ValueError(f"its {what} take too much memory for its size; {instead}")
+            raise ValueError(f"its {what} would take too much memory when loaded; {advice}")
 
     def dictionary(self, keys: list[Any], values: list[Any]) -> dict[Any, Any]:
         """The dictionary with these keys and values."""

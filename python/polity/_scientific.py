@@ -96,7 +96,7 @@ def _sparse(parts: Any, budget: check.Budget) -> Any:
         _check_compressed(form, shape, data, *places)
         is_lil = form == "lil"
         if is_lil:
-            budget.spend(shape[0] * _LIL_ROW_BYTES, "sparse matrices", "return them as CSR")
+            budget.reserve(shape[0] * _LIL_ROW_BYTES, "sparse matrices", "return them as CSR")
         made = (sparse.csr_array if is_lil else kind)((data, *places), shape=shape)
         return kind(made) if is_lil else made
     coordinates = [check.positions(own, 0, n) for own, n in zip(places, shape, strict=True)]
@@ -233,15 +233,15 @@ def _distribution(parts: Any, budget: check.Budget) -> Any:
     if not all(map(_is_parameter, parameters)):
         raise ValueError("malformed parameters of a distribution")
     shapes = [numpy.shape(one) for one in parameters]
-    # An empty array can have a long side, too, and the others can be combined before it.
-    sides = [tuple(max(n, 1) for n in shape) for shape in shapes]
-    whole = math.prod(numpy.broadcast_shapes(*sides))
+    # An empty axis counts as 1: broadcasting can build a huge array before an empty one.
+    nonempty = [tuple(max(n, 1) for n in shape) for shape in shapes]
+    whole = math.prod(numpy.broadcast_shapes(*nonempty))
     if whole > sum(map(math.prod, shapes)) + _MAX_BROADCAST:
         raise ValueError("the parameters of a distribution have too many combinations")
     # This one takes each probability as a parameter of its own.
     if name == "poisson_binom" and whole > _MAX_BROADCAST:
         raise ValueError("the distribution has too many parameters")
-    budget.spend(_FROZEN_BYTES + 8 * whole, "distributions", "return their parameters instead")
+    budget.reserve(_FROZEN_BYTES + 8 * whole, "distributions", "return their parameters instead")
     frozen = family(*arguments, **named)
     if generator is not None:
         frozen.random_state = generator

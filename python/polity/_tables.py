@@ -227,7 +227,7 @@ def _with_frequency(index: Any, frequency: str, budget: check.Budget) -> Any:
         return index
     # For steps of several working days pandas lists all days in between.
     if isinstance(offset, pandas.offsets.BusinessDay):
-        budget.spend(8 * len(index) * abs(offset.n), "indexes", "set their freq to None")
+        budget.reserve(8 * len(index) * abs(offset.n), "indexes", "set their freq to None")
     with contextlib.suppress(ValueError):
         if len(index) == 0:
             return type(index)(index, freq=offset)

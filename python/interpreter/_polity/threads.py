@@ -149,6 +149,13 @@ def _without_monitor(module: Any) -> None:
     module.tqdm.monitor_interval = 0
 
 
+@after_import("scipy.stats._qmc")
+def _without_workers(module: Any) -> None:
+    """Compiled code cannot start threads, and `discrepancy` would omit the workers' sums."""
+    validate = module._validate_workers
+    module._validate_workers = lambda workers=1: min(validate(workers), 1)
+
+
 _threading.Thread.start = _start
 _threading.Thread.join = _join
 _threading.Thread.is_alive = _is_alive

@@ -9,12 +9,14 @@ import io
 import json
 import math
 import traceback
+import warnings
 
 import matplotlib.pyplot as plt
 import numpy as np
 import pandas as pd
 from scipy import (
     cluster,
+    fft,
     integrate,
     interpolate,
     linalg,
@@ -93,6 +95,36 @@ def positions():
     return np.argsort(np.arange(60_000))[-2:]
 
 
+def ratings():
+    """Many rows with few values, of which some are missing."""
+    frame = pd.DataFrame(seeded().randint(3, size=(120_000, 2)), columns=["x", "y"])
+    return frame.mask(seeded().rand(120_000, 2) < [0, 0.01])
+
+
+def lookup_checksum(labels):
+    """A checksum of the rows that `.loc` finds, sensitive to their order."""
+    rows = pd.Series(range(len(labels)), labels).loc[labels[::-1]].to_numpy()
+    return rows @ np.arange(rows.size)
+
+
+def points():
+    return seeded().rand(50_000, 2)
+
+
+def updated_at(ufunc):
+    counts = np.bincount([0, 1, 1, 2, 2, 2])
+    ufunc.at(counts, [0, -1, 0], np.bincount([0, 0, 1, 1, 1, 2]))
+    return counts
+
+
+def converted(numbers, source, target):
+    """The integers for some floats, and the warnings of the conversion."""
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        integers = np.array(numbers, source).astype(target)
+    return integers, [str(warning.message) for warning in caught]
+
+
 IDIOMS = {
     # pandas
     "select": lambda: table()[["double", "site"]],
@@ -124,6 +156,24 @@ IDIOMS = {
     "duplicates": lambda: table().drop_duplicates("site", keep="last").nlargest(1, "double"),
     "sample": lambda: table().sample(3, random_state=1)["count"],
     "broken text": lambda: pd.Series(["\ud83d", "a", "\ud83d"], dtype=object).nunique(),
+    "ranks of many ties": lambda: [
+        ratings()["x"].rank().sum(),
+        ratings().rank(pct=True).sum(),
+        ratings().astype("Int64")["y"].rank(na_option="top", ascending=False).unique().tolist(),
+        ratings().groupby(np.arange(120_000) < 100)["y"].rank(pct=True).sum(),
+    ],
+    "many repeated labels": lambda: [
+        lookup_checksum(np.arange(60_000) % 25_000),
+        lookup_checksum(np.arange(60_000).astype("U4")),
+    ],
+    "many missing labels": lambda: [
+        it[[0, 1, -1]]
+        for it in pd.Index(np.arange(50_000) // 2).get_indexer_non_unique(range(50_000))
+    ],
+    "large merge": lambda: ratings()
+    .merge(ratings().reset_index(), left_on="y", right_on="index")
+    .shape,
+    "spearman": lambda: ratings().corr("spearman"),
     "to_csv": lambda: table().to_csv(),
     # numpy's integers
     "sum": lambda: (np.arange(100_000).sum(), np.square(70_000), np.array([True]) + 2**40),
@@ -139,6 +189,28 @@ IDIOMS = {
     "one position": lambda: [(p := positions()[0]) * p, p**3, p + (2**31 - 9), -p - (2**31 - 9)],
     "product of positions": lambda: (positions()[None] - 59_990) @ (positions()[:, None] - 59_000),
     "large products": lambda: (positions() @ positions(), np.outer(positions(), positions())),
+    "lcm": lambda: [np.lcm(*positions()), np.lcm(np.int32([0, -4, 4, 6]), np.int32([0, 6, -6, 0]))],
+    "einsum": lambda: [np.einsum("i,i", it, it) for it in (positions() - 59_000, positions())],
+    "vdot": lambda: [np.vdot(it, it) for it in (positions() - 59_000, positions())],
+    "one position and a large number": lambda: [
+        [p % 2**32, p // 2**32, p / 2**32, divmod(2**33, p), p & 2**32 - 1, p | 2**32, p ^ 2**32]
+        for p in positions()
+    ],
+    "isin": lambda: np.isin([2**31 + 2, 2**31], [2**31 - 2, 2**31 + 2]),
+    "conversion to int32": lambda: np.array([2**32 + 5, 7]).astype(np.int32),
+    "ufunc.at": lambda: [updated_at(ufunc) for ufunc in (np.add, np.subtract, np.multiply)],
+    "floats that fit": lambda: converted([-1.9, 0.5, 2**31 - 0.5, -(2**31) - 0.5], float, "i4"),
+    "floats that do not fit": lambda: [
+        converted([np.nan, 1.5, np.inf, -1e30], source, target)
+        for source in ("f4", "f8")
+        for target in ("i4", "i8")
+    ],
+    "floats as pixels": lambda: [
+        converted([-1.5, -50, 300, 70_000, np.nan], source, target)
+        for source in ("f4", "f8")
+        for target in ("u1", "u2")
+    ],
+    "same value": lambda: error_of(lambda: np.array([1.5]).astype(int, casting="same_value")),
     "positions from a list": lambda: np.repeat([1, 2], np.array([1, 2])),
     "large shape": lambda: np.unravel_index([2**33, 5], (100_000, 100_000)),
     "large index": lambda: np.ravel_multi_index(([99_999], [7]), (100_000, 100_000)),
@@ -182,6 +254,13 @@ IDIOMS = {
     "expm": lambda: linalg.expm([[0, 1], [-1, 0]]),
     "label": lambda: ndimage.sum_labels([1, 2, 0, 4], ndimage.label([1, 1, 0, 1])[0], [1, 2]),
     "tree": lambda: spatial.KDTree(X).query([[5, 3, 1, 0.3]])[0],
+    "pairs": lambda: (tree := spatial.KDTree(points())).count_neighbors(tree, [1e-5, 2]),
+    "workers": lambda: [
+        stats.qmc.discrepancy(points()[:9], workers=2),
+        stats.qmc.Halton(2, rng=1).random(2, workers=2),
+        spatial.KDTree(X).query(X[:4] + 1, workers=2)[0],
+        np.abs(fft.fft2(points()[:4096].reshape(64, -1), workers=2)).sum(),
+    ],
     "linkage": lambda: cluster.hierarchy.fcluster(cluster.hierarchy.ward(X[::15]), 2, "maxclust"),
     # scikit-learn
     "split": lambda: model_selection.train_test_split(Y, test_size=6, stratify=Y, random_state=1)[
@@ -197,6 +276,13 @@ IDIOMS = {
     "k-means": lambda: KMeans(3, random_state=1).fit(X).inertia_,
     "pca": lambda: decomposition.PCA(2).fit(X).explained_variance_,
     "scores": lambda: metrics.classification_report(Y, np.roll(Y, 5)),
+    "pairs of neighbours": lambda: neighbors.KDTree(points()).two_point_correlation(points(), 2),
+    "large grid": lambda: [
+        list(parameters.values())
+        for parameters in model_selection.ParameterSampler(
+            dict.fromkeys("abcdefghij", range(10)), 2, random_state=1
+        )
+    ],
     "draw": lambda: sample_without_replacement(10, 3, random_state=1),
     # matplotlib
     "plot": lambda: drawn(lambda axes: axes.plot(X[:, 0], label="x")[0].axes.legend()),

@@ -11,14 +11,23 @@ pytestmark = pytest.mark.scientific
 
 HERE = Path(__file__).parent
 EXPECTED = json.loads((HERE / "idioms.json").read_text())
-# Native numpy has room for these numbers. Here they must not wrap around.
+# These statements must fail instead of wrapping around.
 TOO_LARGE = [
     "positions *= 100_000",
     "np.dot(positions, positions)",
+    "positions *= np.array([100_000])",
+    "positions[:] = np.arange(60_000) ** 2",
+    "np.einsum('i,i', positions, positions, dtype=np.intp)",
+    "np.add.at(positions, [0, 0, 0], 10**9)",
+    "np.multiply.at(positions, [-1], positions[-1])",
     "np.multiply.outer(positions[-2:], positions[-2:])",
     "np.sum(np.tile(positions, 2), dtype=np.intp)",
     "np.repeat([1], np.array([2**32 + 1]))",
     "np.random.geometric(1e-15)",
+    "np.random.binomial(2 * 10**9, 0.5)",
+    "np.random.hypergeometric(15 * 10**8, 15 * 10**8, 10**5)",
+    "np.arange(3)[np.array([2**32 + 1])]",
+    "from scipy.stats import qmc; qmc.discrepancy(np.zeros((2**16, 1)))",
 ]
 
 
@@ -53,3 +62,25 @@ for statement in {TOO_LARGE!r}:
     )
     (result,) = polity.run(script, progress=False)
     assert result.check().stdout.splitlines() == TOO_LARGE
+
+
+def test_a_function_that_wraps_a_number_around_says_so(node, tmp_path):
+    script = tmp_path / "wrap.py"
+    script.write_text(
+        """\
+import numpy as np
+counts = np.bincount([0] * 100_000)
+np.multiply(counts, np.array([100_000]), out=counts)
+"""
+    )
+    (result,) = polity.run(script, progress=False)
+    assert ["wrapped around" in note for note in result.check().notes] == [True]
+
+
+def test_a_merge_with_too_many_rows_says_why(node, tmp_path):
+    script = tmp_path / "merge.py"
+    script.write_text(
+        "import pandas as pd\nkeys = pd.DataFrame({'a': [0] * 2**16})\nkeys.merge(keys)"
+    )
+    (result,) = polity.run(script, progress=False)
+    assert "MemoryError: the merge would produce 4,294,967,296 rows" in result.stderr

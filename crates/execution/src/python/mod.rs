@@ -130,7 +130,7 @@ mod tests {
         let cid = include_bytes!("../../../../python/interpreter/python.cid");
         assert_eq!(
             digest(&[cid, START.as_bytes(), OVERRIDES], &[&CALL_MODULES, PACKAGE].concat()),
-            "ie7pvtzjguwsj4zydh6z7xvfvek5pulgx2tbddpgmgd26cwthy2a",
+            "tpajmkabac7fiszuwkrrjhcasgzxkjh47q3idmn6fswhhhkcwwxa",
             "type 'cargo xtask python', and write the new CID into python/interpreter/python.cid and \
              this digest here"
         );

@@ -3,8 +3,11 @@
 ;;
 ;; Positions and counts have numpy's types `long` and `int`, with 32 bits. These functions raise
 ;; OverflowError where they would wrap around, and let `_polity/integers/overflow.py` repeat the
-;; operation with 64 bits.
+;; operation with 64 bits. Casts from floats to integers behave as on x86-64.
 (module
+  ;; A loop that converts arrays: its context, the two arrays, their length, their steps, and its data.
+  (type $cast (func (param i32 i32 i32 i32 i32) (result i32)))
+
   (import "env" "memory" (memory 0))
   (import "env" "__stack_pointer" (global $stack (mut i32)))
 
@@ -36,11 +39,36 @@
   (import "env" "long_add" (func $long_add (param i32 i32) (result i32)))
   (import "env" "long_subtract" (func $long_subtract (param i32 i32) (result i32)))
   (import "env" "long_multiply" (func $long_multiply (param i32 i32) (result i32)))
+  (import "env" "long_floor_divide" (func $long_floor_divide (param i32 i32) (result i32)))
+  (import "env" "long_true_divide" (func $long_true_divide (param i32 i32) (result i32)))
+  (import "env" "long_remainder" (func $long_remainder (param i32 i32) (result i32)))
+  (import "env" "long_divmod" (func $long_divmod (param i32 i32) (result i32)))
+  (import "env" "long_and" (func $long_and (param i32 i32) (result i32)))
+  (import "env" "long_or" (func $long_or (param i32 i32) (result i32)))
+  (import "env" "long_xor" (func $long_xor (param i32 i32) (result i32)))
   (import "env" "gentype_add" (func $ufunc_add (param i32 i32) (result i32)))
   (import "env" "gentype_subtract" (func $ufunc_subtract (param i32 i32) (result i32)))
   (import "env" "gentype_multiply" (func $ufunc_multiply (param i32 i32) (result i32)))
+  (import "env" "gentype_floor_divide" (func $ufunc_floor_divide (param i32 i32) (result i32)))
+  (import "env" "gentype_true_divide" (func $ufunc_true_divide (param i32 i32) (result i32)))
+  (import "env" "gentype_remainder" (func $ufunc_remainder (param i32 i32) (result i32)))
+  (import "env" "gentype_divmod" (func $ufunc_divmod (param i32 i32) (result i32)))
+  (import "env" "gentype_and" (func $ufunc_and (param i32 i32) (result i32)))
+  (import "env" "gentype_or" (func $ufunc_or (param i32 i32) (result i32)))
+  (import "env" "gentype_xor" (func $ufunc_xor (param i32 i32) (result i32)))
   (import "env" "gentype_lshift" (func $ufunc_shift (param i32 i32) (result i32)))
   (import "env" "gentype_power" (func $ufunc_power (param i32 i32 i32) (result i32)))
+
+  (import "env" "npy_set_floatstatus_invalid" (func $flag_invalid))
+  (import "env" "_cast_float_to_ubyte" (func $float_to_ubyte (type $cast)))
+  (import "env" "_cast_float_to_ushort" (func $float_to_ushort (type $cast)))
+  (import "env" "_cast_float_to_long" (func $float_to_long (type $cast)))
+  (import "env" "_cast_float_to_longlong" (func $float_to_longlong (type $cast)))
+  (import "env" "_cast_double_to_ubyte" (func $double_to_ubyte (type $cast)))
+  (import "env" "_cast_double_to_ushort" (func $double_to_ushort (type $cast)))
+  (import "env" "_cast_double_to_long" (func $double_to_long (type $cast)))
+  (import "env" "_cast_double_to_longlong" (func $double_to_longlong (type $cast)))
+  (import "env" "_cast_longlong_to_long" (func $longlong_to_long (type $cast)))
 
   ;; Raises CPython's stack limit from 128 KiB to 1 MiB. With 128 KiB, a recursion through
   ;; `functools.cache` fails after 200 levels. The engine's own stack must be 64 times as large.
@@ -50,7 +78,7 @@
       (i32.sub (i32.add (local.get $start) (local.get $bytes)) (i32.const 0x100000))
       (i32.const 0x100000)))
 
-  ;; The tuple `sys._polity`: OverflowError, its message, and the function that repeats a ufunc.
+  ;; The tuple `sys._polity`: OverflowError, its message, and `repeat` and `on_narrowing`.
   ;; It is null while the interpreter starts.
   (func $hooks (result i32) (local $hooks i32)
     (global.set $stack (i32.sub (global.get $stack) (i32.const 16)))
@@ -86,7 +114,19 @@
           (br $next))))
     (local.get $result))
 
-  ;; The inner loop of a ufunc. The operations are 0 +, 1 -, 2 *, 3 << and 4 **. `second` and
+  ;; The least common multiple, by Euclid's algorithm.
+  (func $lcm (param $x i64) (param $y i64) (result i64) (local $product i64) (local $multiple i64)
+    (local.set $product (i64.mul (local.get $x) (local.get $y)))
+    (if (i64.eqz (local.get $product)) (then (return (i64.const 0))))
+    (loop $next
+      (i64.rem_s (local.get $x) (local.get $y))
+      (local.set $x (local.get $y))
+      (br_if $next (i64.ne (local.tee $y) (i64.const 0))))
+    (local.set $multiple (i64.div_s (local.get $product) (local.get $x)))
+    (select (local.get $multiple) (i64.sub (i64.const 0) (local.get $multiple))
+      (i64.gt_s (local.get $multiple) (i64.const 0))))
+
+  ;; The inner loop of a ufunc. The operations are 0 +, 1 -, 2 *, 3 <<, 4 ** and 5 lcm. `second` and
   ;; `output` say which of `arrays` and `steps` to take, in bytes. Returns 0 at a negative exponent.
   (func $checked_loop
     (param $operation i32) (param $arrays i32) (param $shape i32) (param $steps i32)
@@ -106,14 +146,15 @@
       (local.set $y (i64.load32_s (local.get $b)))
       (local.set $x
         (block $result (result i64)
-          (block $power (block $shift (block $multiply (block $subtract (block $add
-            (br_table $add $subtract $multiply $shift $power (local.get $operation)))
+          (block $power (block $lcm (block $shift (block $multiply (block $subtract (block $add
+            (br_table $add $subtract $multiply $shift $power $lcm (local.get $operation)))
             (br $result (i64.add (local.get $x) (local.get $y))))
             (br $result (i64.sub (local.get $x) (local.get $y))))
             (br $result (i64.mul (local.get $x) (local.get $y))))
             ;; A shift by 32 bits overflows for every number but 0, as any longer one does.
             (br $result (i64.shl (local.get $x)
               (select (local.get $y) (i64.const 32) (i64.lt_u (local.get $y) (i64.const 32))))))
+            (br $result (call $lcm (local.get $x) (local.get $y))))
           (if (i64.lt_s (local.get $y) (i64.const 0)) (then (return (i32.const 0))))
           (call $power (local.get $x) (local.get $y))))
       (if (i64.ne (local.get $x) (i64.extend32_s (local.get $x)))
@@ -145,6 +186,8 @@
   (func (export "INT_square") (export "LONG_square") (param i32 i32 i32 i32)
     (drop (call $checked_loop (i32.const 2) (local.get 0) (local.get 1) (local.get 2)
       (i32.const 0) (i32.const 4))))
+  (func (export "INT_lcm") (export "LONG_lcm") (param i32 i32 i32 i32)
+    (drop (call $binary_loop (i32.const 5) (local.get 0) (local.get 1) (local.get 2))))
 
   ;; `dot`, `convolve`, `vecdot`, `matvec` and `vecmat` call this for each element of their result.
   (func $dot (export "INT_dot") (export "LONG_dot")
@@ -227,7 +270,7 @@
 
   ;; Scalars. An operation that overflows is repeated through the array ufunc.
 
-  ;; `integers.rs` makes the six operations below report an overflow without a name.
+  ;; `integers.rs` makes `+`, `-` and `*` of `int` and `long` report an overflow without a name.
   (func (export "PyUFunc_GiveFloatingpointErrors") (param $name i32) (param $flags i32) (result i32)
     (if (local.get $name) (then (return (call $report (local.get $name) (local.get $flags)))))
     (call $raise_overflow)
@@ -257,13 +300,175 @@
     (if (call $overflowed (local.tee $result (call $long_multiply (local.get 0) (local.get 1))))
       (then (call $clear_error) (return (call $ufunc_multiply (local.get 0) (local.get 1)))))
     (local.get $result))
-  ;; numpy's own versions of these two notice no overflow.
+  ;; These overflow only when they convert a large Python integer, as in `np.argmax(x) % 2**32`.
+  ;; Positions and `np.int32` are `long`, so `int` needs none of them.
+  (func (export "long_floor_divide") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $long_floor_divide (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_floor_divide (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "long_true_divide") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $long_true_divide (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_true_divide (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "long_remainder") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $long_remainder (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_remainder (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "long_divmod") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $long_divmod (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_divmod (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "long_and") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $long_and (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_and (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "long_or") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $long_or (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_or (local.get 0) (local.get 1)))))
+    (local.get $result))
+  (func (export "long_xor") (param i32 i32) (result i32) (local $result i32)
+    (if (call $overflowed (local.tee $result (call $long_xor (local.get 0) (local.get 1))))
+      (then (call $clear_error) (return (call $ufunc_xor (local.get 0) (local.get 1)))))
+    (local.get $result))
+  ;; numpy's own versions of these two do not detect overflow.
   (func (export "int_lshift") (export "long_lshift") (param i32 i32) (result i32)
     (call $ufunc_shift (local.get 0) (local.get 1)))
   (func (export "int_power") (export "long_power") (param i32 i32 i32) (result i32)
     (call $ufunc_power (local.get 0) (local.get 1) (local.get 2)))
 
   ;; Conversions.
+
+  ;; Converts floats to integers as x86-64 does: a NaN or a number out of range becomes the minimum
+  ;; of `int32` or `int64`, and numpy warns. `uint8` and `uint16` get the low bytes of the `int32`.
+  ;; WebAssembly's own instructions silently give 0 for a NaN, and for a negative float that is
+  ;; converted to an unsigned type. The other types keep them.
+  (func $truncate
+    (param $arrays i32) (param $shape i32) (param $steps i32) (param $from_bytes i32) (param $to_bytes i32)
+    (result i32) (local $left i32) (local $from i32) (local $to i32) (local $limit f64) (local $x f64)
+    (local $integer i64)
+    (local.set $left (i32.load (local.get $shape)))
+    (local.set $from (i32.load (local.get $arrays)))
+    (local.set $to (i32.load offset=4 (local.get $arrays)))
+    (local.set $limit
+      (select (f64.const 0x1p31) (f64.const 0x1p63) (i32.le_u (local.get $to_bytes) (i32.const 4))))
+    (loop $next
+      (if (i32.le_s (local.get $left) (i32.const 0)) (then (return (i32.const 0))))
+      (local.set $x
+        (if (result f64) (i32.eq (local.get $from_bytes) (i32.const 4))
+          (then (f64.promote_f32 (f32.load (local.get $from))))
+          (else (f64.load (local.get $from)))))
+      (if (i32.eqz (f64.lt (f64.abs (local.get $x)) (local.get $limit)))
+        (then
+          (if (f64.ne (f64.trunc (local.get $x)) (f64.neg (local.get $limit))) (then (call $flag_invalid)))
+          (local.set $x (f64.neg (local.get $limit)))))
+      (local.set $integer (i64.trunc_sat_f64_s (local.get $x)))
+      (if (i32.eq (local.get $to_bytes) (i32.const 8))
+        (then (i64.store (local.get $to) (local.get $integer)))
+        (else (if (i32.eq (local.get $to_bytes) (i32.const 4))
+          (then (i64.store32 (local.get $to) (local.get $integer)))
+          (else (if (i32.eq (local.get $to_bytes) (i32.const 2))
+            (then (i64.store16 (local.get $to) (local.get $integer)))
+            (else (i64.store8 (local.get $to) (local.get $integer))))))))
+      (local.set $from (i32.add (local.get $from) (i32.load (local.get $steps))))
+      (local.set $to (i32.add (local.get $to) (i32.load offset=4 (local.get $steps))))
+      (local.set $left (i32.sub (local.get $left) (i32.const 1)))
+      (br $next))
+    (unreachable))
+
+  ;; With `casting="same_value"`, numpy's own loop checks each number. The flags of a cast's context
+  ;; are at offset 16.
+  (func $wants_same_value (param $context i32) (result i32)
+    (i32.and (i32.load offset=16 (local.get $context)) (i32.const 1)))
+
+  (func
+    (export "_cast_float_to_ubyte") (export "_aligned_cast_float_to_ubyte")
+    (export "_contig_cast_float_to_ubyte") (export "_aligned_contig_cast_float_to_ubyte")
+    (type $cast)
+    (if (result i32) (call $wants_same_value (local.get 0))
+      (then (call $float_to_ubyte (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+      (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 4) (i32.const 1)))))
+  (func
+    (export "_cast_float_to_ushort") (export "_aligned_cast_float_to_ushort")
+    (export "_contig_cast_float_to_ushort") (export "_aligned_contig_cast_float_to_ushort")
+    (type $cast)
+    (if (result i32) (call $wants_same_value (local.get 0))
+      (then (call $float_to_ushort (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+      (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 4) (i32.const 2)))))
+  (func
+    (export "_cast_float_to_int") (export "_aligned_cast_float_to_int")
+    (export "_contig_cast_float_to_int") (export "_aligned_contig_cast_float_to_int")
+    (export "_cast_float_to_long") (export "_aligned_cast_float_to_long")
+    (export "_contig_cast_float_to_long") (export "_aligned_contig_cast_float_to_long")
+    (type $cast)
+    (if (result i32) (call $wants_same_value (local.get 0))
+      (then (call $float_to_long (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+      (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 4) (i32.const 4)))))
+  (func
+    (export "_cast_float_to_longlong") (export "_aligned_cast_float_to_longlong")
+    (export "_contig_cast_float_to_longlong") (export "_aligned_contig_cast_float_to_longlong")
+    (type $cast)
+    (if (result i32) (call $wants_same_value (local.get 0))
+      (then (call $float_to_longlong (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+      (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 4) (i32.const 8)))))
+  (func
+    (export "_cast_double_to_ubyte") (export "_aligned_cast_double_to_ubyte")
+    (export "_contig_cast_double_to_ubyte") (export "_aligned_contig_cast_double_to_ubyte")
+    (type $cast)
+    (if (result i32) (call $wants_same_value (local.get 0))
+      (then (call $double_to_ubyte (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+      (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 8) (i32.const 1)))))
+  (func
+    (export "_cast_double_to_ushort") (export "_aligned_cast_double_to_ushort")
+    (export "_contig_cast_double_to_ushort") (export "_aligned_contig_cast_double_to_ushort")
+    (type $cast)
+    (if (result i32) (call $wants_same_value (local.get 0))
+      (then (call $double_to_ushort (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+      (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 8) (i32.const 2)))))
+  (func
+    (export "_cast_double_to_int") (export "_aligned_cast_double_to_int")
+    (export "_contig_cast_double_to_int") (export "_aligned_contig_cast_double_to_int")
+    (export "_cast_double_to_long") (export "_aligned_cast_double_to_long")
+    (export "_contig_cast_double_to_long") (export "_aligned_contig_cast_double_to_long")
+    (type $cast)
+    (if (result i32) (call $wants_same_value (local.get 0))
+      (then (call $double_to_long (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+      (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 8) (i32.const 4)))))
+  (func
+    (export "_cast_double_to_longlong") (export "_aligned_cast_double_to_longlong")
+    (export "_contig_cast_double_to_longlong") (export "_aligned_contig_cast_double_to_longlong")
+    (type $cast)
+    (if (result i32) (call $wants_same_value (local.get 0))
+      (then (call $double_to_longlong (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
+      (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 8) (i32.const 8)))))
+
+  ;; Before it truncates a number, this loop calls `on_narrowing()` of the hooks, which may raise.
+  (func
+    (export "_cast_longlong_to_int") (export "_aligned_cast_longlong_to_int")
+    (export "_contig_cast_longlong_to_int") (export "_aligned_contig_cast_longlong_to_int")
+    (export "_cast_longlong_to_long") (export "_aligned_cast_longlong_to_long")
+    (export "_contig_cast_longlong_to_long") (export "_aligned_contig_cast_longlong_to_long")
+    (param $context i32) (param $arrays i32) (param $shape i32) (param $steps i32) (param $data i32)
+    (result i32) (local $left i32) (local $from i32) (local $step i32) (local $answer i32)
+    (local.set $left (i32.load (local.get $shape)))
+    (local.set $from (i32.load (local.get $arrays)))
+    (local.set $step (i32.load (local.get $steps)))
+    (block $convert
+      (br_if $convert (call $wants_same_value (local.get $context)))
+      (loop $next
+        (br_if $convert (i32.le_s (local.get $left) (i32.const 0)))
+        (if (i64.eq (i64.load (local.get $from)) (i64.load32_s (local.get $from)))
+          (then
+            (local.set $from (i32.add (local.get $from) (local.get $step)))
+            (local.set $left (i32.sub (local.get $left) (i32.const 1)))
+            (br $next))))
+      (br_if $convert (i32.eqz (call $hooks)))
+      (if (call $error_occurred) (then (return (i32.const -1))))
+      (local.set $answer
+        (call $call (call $item (call $hooks) (i32.const 3)) (i32.const 0) (i32.const 0) (i32.const 0)))
+      (if (i32.eqz (local.get $answer)) (then (return (i32.const -1))))
+      (call $release (local.get $answer)))
+    (call $longlong_to_long
+      (local.get $context) (local.get $arrays) (local.get $shape) (local.get $steps) (local.get $data)))
 
   ;; Compiled code that wants positions (type 7) takes integers of 64 bits (9) and unsigned ones of
   ;; 32 (6 and 8), as it does on a 64-bit machine, if their values fit. A dtype has its number at

@@ -4,15 +4,21 @@ from typing import Any
 
 import numpy
 
-from .overflow import MESSAGE
-
 POSITION_MAX = 2**31 - 1
+OVERFLOW_MESSAGE = (
+    "a number does not fit into 32 bits, the size of indices and counts in this interpreter; if "
+    "you compute with the result of argsort, bincount or the like, convert it with .astype(int)"
+)
+
+
+def is_narrow(value: Any) -> bool:
+    """Whether the value is an array or scalar of signed 32-bit integers."""
+    return isinstance(value, numpy.ndarray | numpy.generic) and value.dtype.char in "il"
 
 
 def widen(value: Any) -> Any:
     """A result with 64 bits instead of 32. Anything else stays as it is."""
-    is_narrow = isinstance(value, numpy.ndarray | numpy.generic) and value.dtype.char in "il"
-    return value.astype(numpy.int64) if is_narrow else value
+    return value.astype(numpy.int64) if is_narrow(value) else value
 
 
 def narrow(value: Any) -> Any:
@@ -25,7 +31,7 @@ def narrow(value: Any) -> Any:
         return value
     positions = array.astype(numpy.intp)
     if (positions != array).any():
-        raise OverflowError(MESSAGE)
+        raise OverflowError(OVERFLOW_MESSAGE)
     return positions
 
 

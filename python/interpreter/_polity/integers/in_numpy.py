@@ -10,7 +10,8 @@ import numpy
 from _polity.builtin_types import replace_field
 from _polity.imports import after_import
 
-from .convert import POSITION_MAX, widen
+from .convert import OVERFLOW_MESSAGE, POSITION_MAX, is_narrow, widen
+from .overflow import has_fixed_type, note_wider_result
 
 
 def _name_default_integer(package: Any) -> None:
@@ -52,6 +53,46 @@ def _histogram(original: Any, /, a: Any, bins: Any = 10, *rest: Any, **options: 
     counts, edges = original(a, bins, *rest, **options)
     weights = rest[2] if len(rest) > 2 else options.get("weights")
     return (widen(counts) if weights is None else counts), edges
+
+
+@_around(numpy.einsum)
+def _einsum(original: Any, /, *operands: Any, **options: Any) -> Any:
+    """`einsum` does not detect overflow, so this compares its result with a 64-bit one."""
+    arrays = [numpy.asarray(it) if hasattr(it, "__array__") else it for it in operands]
+    kinds = {it.dtype.kind for it in arrays if isinstance(it, numpy.ndarray)}
+    if not any(map(is_narrow, arrays)) or not kinds <= set("biu"):
+        return original(*operands, **options)
+    exact = original(*map(widen, arrays), optimize=options.get("optimize", False))
+    result = original(*operands, **options)
+    if not is_narrow(result) or numpy.all(result == exact):
+        return result
+    if has_fixed_type(options):
+        raise OverflowError(OVERFLOW_MESSAGE)
+    note_wider_result()
+    return exact
+
+
+@_around(numpy.vdot)
+def _vdot(original: Any, a: Any, b: Any, /) -> Any:
+    """`vdot` ignores the OverflowError that its loop sets."""
+    a, b = numpy.asarray(a), numpy.asarray(b)
+    kinds = {a.dtype.kind, b.dtype.kind}
+    if not kinds <= set("biu") or (dtype := numpy.result_type(a, b)).char not in "il":
+        return original(a, b)
+    exact = original(a.astype(numpy.int64), b.astype(numpy.int64))
+    if exact.astype(dtype) == exact:
+        return exact.astype(dtype)
+    note_wider_result()
+    return exact
+
+
+@_around(numpy.isin)
+def _isin(original: Any, /, *args: Any, **options: Any) -> Any:
+    """The kind `table` relies on wraparound when the values straddle 2**31."""
+    try:
+        return original(*args, **options)
+    except OverflowError:
+        return original(*args, **{**options, "kind": "sort"})
 
 
 @_around(numpy.unravel_index)

@@ -16,6 +16,9 @@ from .convert import POSITION_MAX, widen
 _DISTRIBUTIONS = (
     "binomial geometric hypergeometric logseries multinomial negative_binomial poisson zipf"
 )
+# numpy squares a binomial draw's distance from the mean in 32 bits. Below this variance, an
+# overflow needs a draw more than six standard deviations away.
+_MAX_BINOMIAL_VARIANCE = 5e7
 
 
 def _around(cls: type, *names: str) -> Callable[[Any], None]:
@@ -50,6 +53,34 @@ def _distribution(original: Any, self: Any, *args: Any, **options: Any) -> Any:
             "use numpy.random.default_rng()"
         )
     return widen(drawn)
+
+
+@_around(RandomState, "binomial", "multinomial")
+def _limit_trials(original: Any, self: Any, *args: Any, **options: Any) -> Any:
+    drawn = original(self, *args, **options)
+    n, p = [*args, *(options[name] for name in ("n", "p", "pvals") if name in options)][:2]
+    # The variance is at most n, which is quicker to check.
+    if (n if type(n) is int else numpy.max(n, initial=0)) > _MAX_BINOMIAL_VARIANCE:
+        n, p = numpy.asarray(n, float), numpy.asarray(p, float)
+        if numpy.any(n * p * (1 - p) > _MAX_BINOMIAL_VARIANCE):
+            raise OverflowError(
+                f"{original.__name__} cannot handle this many trials in this interpreter; "
+                "use numpy.random.default_rng()"
+            )
+    return drawn
+
+
+@_around(RandomState, "hypergeometric")
+def _hypergeometric(
+    original: Any, self: Any, ngood: Any, nbad: Any, *rest: Any, **more: Any
+) -> Any:
+    """The compiled code loops forever if the size of the population overflows."""
+    if numpy.any(numpy.add(ngood, nbad, dtype=float) > POSITION_MAX):
+        raise OverflowError(
+            "hypergeometric needs ngood + nbad below 2**31 in this interpreter; for a larger "
+            "population, approximate it with binomial"
+        )
+    return original(self, ngood, nbad, *rest, **more)
 
 
 @_around(RandomState, "randint")

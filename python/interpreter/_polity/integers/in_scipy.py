@@ -1,4 +1,4 @@
-"""Lets scipy's compiled code take the default integer where it wants positions or C's `long`."""
+"""Fixes the places where scipy assumes that positions and C's `long` have 64 bits."""
 
 import contextlib
 import functools
@@ -9,7 +9,7 @@ import numpy
 from _polity.builtin_types import set_attribute, set_class, subclass
 from _polity.imports import after_import
 
-from .convert import narrow
+from .convert import POSITION_MAX, narrow, widen
 
 
 @functools.cache
@@ -63,3 +63,39 @@ def _load_trees(module: Any) -> None:
             module.cKDTree.__init__(self, data, leafsize, boxsize=boxsize)
 
     set_attribute(module.cKDTree, "__setstate__", set_state)
+
+
+@after_import("scipy.spatial._ckdtree")
+def _count_pairs(module: Any) -> None:
+    """A count of pairs has 32 bits, which 46,341 points can exceed. A sum of weights is a float."""
+    original = module.cKDTree.count_neighbors
+
+    @functools.wraps(original)
+    def count_neighbors(
+        self: Any, other: Any, r: Any, p: Any = 2.0, weights: Any = None, cumulative: Any = True
+    ) -> Any:
+        sides = weights if isinstance(weights, tuple) else (weights,)
+        if any(side is not None for side in sides) or self.n * other.n <= POSITION_MAX:
+            return widen(original(self, other, r, p, weights, cumulative))
+        ones = (numpy.ones(self.n), numpy.ones(other.n))
+        counts = original(self, other, r, p, ones, cumulative)
+        return counts.astype(numpy.int64) if numpy.ndim(counts) else int(counts)
+
+    set_attribute(module.cKDTree, "count_neighbors", count_neighbors)
+
+
+@after_import("scipy.stats._qmc")
+def _limit_discrepancies(module: Any) -> None:
+    """Three of the methods square the number of points as an unsigned 32-bit integer."""
+
+    def limited(original: Any, sample: Any, iterative: bool, workers: int) -> Any:
+        if (len(sample) + iterative) ** 2 >= 2**32:
+            raise OverflowError(
+                f"discrepancy cannot handle {len(sample):,} points in this interpreter; use fewer "
+                "than 65,535, or method='L2-star'"
+            )
+        return original(sample, iterative, workers)
+
+    for method in ("centered", "wrap_around", "mixture"):
+        name = f"_cy_wrapper_{method}_discrepancy"
+        setattr(module, name, functools.partial(limited, getattr(module, name)))

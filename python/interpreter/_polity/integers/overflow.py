@@ -1,42 +1,77 @@
-"""Repeats an operation with 64 bits if its result does not fit into 32.
+"""Decides what happens to a number that does not fit into 32 bits.
 
 Positions and counts have 32 bits here and 64 on the user's machine, and numpy cannot tell them from
 `int32`. `crates/execution/src/python/overrides.wat` notices the overflow and calls this module.
 """
 
+import functools
+import opcode
 import sys
 from typing import Any
 
 import numpy
 
+from _polity.builtin_types import set_attribute
+from _polity.callers import called_by_script
 from _polity.notes import note
 
-MESSAGE = (
-    "a number does not fit into 32 bits, which positions and counts have in this interpreter; "
-    "convert the array with .astype(int) first"
-)
+from .convert import OVERFLOW_MESSAGE, is_narrow, widen
+
 # With these options, the caller has chosen the type of the result.
 _FIXED_TYPE = ("out", "dtype", "signature")
+# The bytecodes of binary operators, indexing and item assignment.
+_OPERATORS = {opcode.opmap[name] for name in ("BINARY_OP", "STORE_SUBSCR", "STORE_SLICE")}
+_ufunc_at = numpy.ufunc.at
+
+
+def has_fixed_type(options: dict[str, Any]) -> bool:
+    """Whether the options of a call choose the type of its result. `out=...` does not."""
+    return any(it is not None and it is not ... for it in map(options.get, _FIXED_TYPE))
+
+
+def note_wider_result() -> None:
+    """Tells the user that a result has 64 bits although its operands had 32."""
+    note(
+        "a result did not fit into int32, so it became int64; your machine gives the same value, "
+        "unless the script chose int32 itself, in which case it wraps around there"
+    )
 
 
 def _repeat(error: OverflowError, ufunc: Any, *operands: Any, **options: Any) -> Any:
-    choices = [*operands[ufunc.nin :], *map(options.get, _FIXED_TYPE)]
-    is_fixed = any(choice is not None for choice in choices)
-    narrow = [
-        isinstance(it, numpy.ndarray | numpy.generic) and it.dtype.char in "il" for it in operands
-    ]
-    if is_fixed or not any(narrow):
+    """Calls a ufunc again with 64-bit operands."""
+    has_output = any(output is not None for output in operands[ufunc.nin :])
+    if has_output or has_fixed_type(options) or not any(map(is_narrow, operands)):
         raise error
-    wide = [
-        it.astype(numpy.int64) if is_narrow else it
-        for it, is_narrow in zip(operands, narrow, strict=True)
-    ]
-    result = ufunc(*wide, **options)
-    note(
-        "a result did not fit into int32 and became int64; on your machine it is the same, "
-        "unless the script chose int32 itself, which wraps around there"
-    )
+    result = ufunc(*map(widen, operands), **options)
+    note_wider_result()
     return result
 
 
-sys._polity = (OverflowError, MESSAGE, _repeat)  # type: ignore[attr-defined]
+def _on_narrowing() -> None:
+    """Runs when numpy is about to truncate an `int64` that does not fit into 32 bits.
+
+    Operators, indexing, assignment and `ufunc.at` raise. Function calls such as `astype` continue,
+    because libraries cast to test whether a number fits.
+    """
+    caller = sys._getframe(1)
+    is_at = caller.f_code is _at.__code__  # type: ignore[attr-defined]
+    if is_at or caller.f_code.co_code[caller.f_lasti] in _OPERATORS:
+        raise OverflowError(OVERFLOW_MESSAGE)
+    if called_by_script():
+        note(
+            "a number did not fit into int32 and wrapped around, so results may be wrong; indices "
+            "and counts have 32 bits here and 64 on your machine, so convert them with "
+            ".astype(int). If the script chose int32 itself, it wraps around on your machine too"
+        )
+
+
+@functools.wraps(_ufunc_at)
+def _at(ufunc: Any, a: Any, indices: Any, /, *values: Any) -> Any:
+    """`ufunc.at` does not detect overflow. Wider values force a cast, which is checked."""
+    if is_narrow(a) and ufunc in (numpy.add, numpy.subtract, numpy.multiply):
+        values = tuple(map(widen, values))
+    return _ufunc_at(ufunc, a, indices, *values)
+
+
+set_attribute(numpy.ufunc, "at", _at)
+sys._polity = (OverflowError, OVERFLOW_MESSAGE, _repeat, _on_narrowing)  # type: ignore[attr-defined]
