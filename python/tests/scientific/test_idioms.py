@@ -27,6 +27,13 @@ TOO_LARGE = [
     "np.random.binomial(2 * 10**9, 0.5)",
     "np.random.hypergeometric(15 * 10**8, 15 * 10**8, 10**5)",
     "np.arange(3)[np.array([2**32 + 1])]",
+    "positions[np.array([0, 1])] = np.array([1, 2**32])",
+    "positions[positions < 2] = np.array([1, 2**32])",
+    # numpy converts indices in buffers, and only a later buffer has the large one.
+    "positions[np.append(positions, 2**32)]",
+    "positions[np.append(positions, 2**32)] = 0",
+    "positions[:, None][np.append(positions, 2**32), [0]]",
+    "np.add.at(positions, np.append(positions, 2**32), 1)",
     "from scipy.stats import qmc; qmc.discrepancy(np.zeros((2**16, 1)))",
 ]
 

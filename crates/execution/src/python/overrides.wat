@@ -69,6 +69,9 @@
   (import "env" "_cast_double_to_long" (func $double_to_long (type $cast)))
   (import "env" "_cast_double_to_longlong" (func $double_to_longlong (type $cast)))
   (import "env" "_cast_longlong_to_long" (func $longlong_to_long (type $cast)))
+  (import "env" "mapiter_get" (func $get_items (param i32 i32 i32 i32) (result i32)))
+  (import "env" "mapiter_set" (func $set_items (param i32 i32 i32 i32) (result i32)))
+  (import "env" "PyArray_MapIterCheckIndices" (func $check_indices (param i32) (result i32)))
 
   ;; Raises CPython's stack limit from 128 KiB to 1 MiB. With 128 KiB, a recursion through
   ;; `functools.cache` fails after 200 levels. The engine's own stack must be 64 times as large.
@@ -469,6 +472,18 @@
       (call $release (local.get $answer)))
     (call $longlong_to_long
       (local.get $context) (local.get $arrays) (local.get $shape) (local.get $steps) (local.get $data)))
+
+  ;; Indexing with an array ignores a failed cast of indices or values, and would go on with an
+  ;; uninitialised buffer.
+  (func (export "mapiter_get") (param i32 i32 i32 i32) (result i32)
+    (if (call $error_occurred) (then (return (i32.const -1))))
+    (call $get_items (local.get 0) (local.get 1) (local.get 2) (local.get 3)))
+  (func (export "mapiter_set") (param i32 i32 i32 i32) (result i32)
+    (if (call $error_occurred) (then (return (i32.const -1))))
+    (call $set_items (local.get 0) (local.get 1) (local.get 2) (local.get 3)))
+  (func (export "PyArray_MapIterCheckIndices") (param i32) (result i32)
+    (drop (call $check_indices (local.get 0)))
+    (select (i32.const -1) (i32.const 0) (call $error_occurred)))
 
   ;; Compiled code that wants positions (type 7) takes integers of 64 bits (9) and unsigned ones of
   ;; 32 (6 and 8), as it does on a 64-bit machine, if their values fit. A dtype has its number at
