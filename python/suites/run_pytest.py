@@ -35,6 +35,8 @@ class Plan(TypedDict):
     done: list[str]
     # The maximum number of cases of one parametrised test; `None` means all.
     cases: int | None
+    # For each file, how many cases of each test an earlier run has covered.
+    earlier_cases: dict[str, int]
     # No further test begins after this time.
     seconds: float
 
@@ -84,6 +86,7 @@ class Reporter:
         self.only = None if only is None else set(only)
         self.functions = None if only is None else {name.partition("[")[0] for name in only}
         self.broken_files: set[str] = set()
+        self.covered_functions: set[str] = set()
         self.deadline = 0.0
         self.result = ("passed", "")
         self.left: collections.Counter[str] = collections.Counter()
@@ -101,10 +104,14 @@ class Reporter:
         result = yield
         name, cases = metafunc.definition.nodeid, metafunc._calls
         if self.only is not None:
-            # One case stays, because pytest treats an empty list as a test without parameters.
-            cases[:] = [case for case in cases if f"{name}[{case.id}]" in self.only] or cases[:1]
-        elif self.plan["cases"] is not None:
-            cases[:] = sample(cases, self.plan["cases"], seed=name)
+            chosen = [case for case in cases if f"{name}[{case.id}]" in self.only]
+        else:
+            earlier = self.plan["earlier_cases"].get(name.partition("::")[0], 0)
+            chosen = sample(cases, slice(earlier, self.plan["cases"]), seed=name)
+            if earlier and not chosen:
+                self.covered_functions.add(name)
+        # One case stays, because pytest treats an empty list as a test without parameters.
+        cases[:] = chosen or cases[:1]
         return result
 
     @pytest.hookimpl(trylast=True)
@@ -113,7 +120,7 @@ class Reporter:
         if self.only is not None:
             items[:] = [item for item in items if item.nodeid in self.only]
         done = set(self.plan["done"])
-        items[:] = [item for item in items if item.nodeid not in done]
+        items[:] = [it for it in items if it.nodeid not in done and not self.is_covered(it)]
         for item in items:
             # These fixtures need `os.dup`. Their failure would make all later tests fail.
             if {"capfd", "capfdbinary"}.intersection(getattr(item, "fixturenames", ())):
@@ -123,6 +130,13 @@ class Reporter:
             if not self.left[file]:
                 emit("end", file)
         self.deadline = time.monotonic() + self.plan["seconds"]
+
+    def is_covered(self, item: pytest.Item) -> bool:
+        """Whether an earlier run has covered all cases of this test."""
+        # Methods of a `TestCase` have one case, and do not pass through `pytest_generate_tests`.
+        if not hasattr(item, "callspec"):
+            return item.nodeid.partition("::")[0] in self.plan["earlier_cases"]
+        return item.nodeid.partition("[")[0] in self.covered_functions
 
     def pytest_collectstart(self, collector: pytest.Collector) -> None:
         """The import of a file counts as a test with the name of the file."""
@@ -164,13 +178,13 @@ class Reporter:
             emit("end", file)
 
 
-def sample(cases: list[Any], count: int, seed: str) -> list[Any]:
-    """Samples up to `count` cases, preferring those without an excluded mark."""
+def sample(cases: list[Any], part: slice, seed: str) -> list[Any]:
+    """A part of the shuffled cases. Those with an excluded mark count only if all have one."""
     runnable = [
         case for case in cases if EXCLUDED_MARKS.isdisjoint(mark.name for mark in case.marks)
     ]
     pool = runnable or cases
-    chosen = random.Random(seed).sample(range(len(pool)), min(count, len(pool)))
+    chosen = random.Random(seed).sample(range(len(pool)), len(pool))[part]
     return [pool[index] for index in sorted(chosen)]
 
 

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from interpreters import LIMIT_SECONDS, Interpreter
@@ -37,6 +37,15 @@ class FileResult:
     failed_in_both: dict[str, str] = field(default_factory=dict)
     # These pass there, or cannot be compared. Each has the reason why it does not pass here.
     differences: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass
+class Selection:
+    """Which tests of some files run. `Plan` in `run_pytest.py` explains the fields."""
+
+    only: list[str] | None = None
+    cases: int | None = None
+    earlier_cases: dict[str, int] = field(default_factory=dict)
 
 
 @dataclass
@@ -85,11 +94,15 @@ class Suite:
             yield batch
 
     def compare(self, files: list[str], cases: int | None) -> None:
-        """Runs the files in Polity's interpreter, and what does not pass in the published one."""
-        outcomes = self.run(self.ours, files, None, cases)
+        """Runs the files in Polity's interpreter, and what does not pass in the published one.
+
+        Cases that have a result already do not run again.
+        """
+        results = {file: self.result(file) or FileResult(0) for file in files}
+        earlier = {file: result.cases for file, result in results.items() if result.cases}
+        outcomes = self.run(self.ours, files, Selection(cases=cases, earlier_cases=earlier))
         not_passed = [name for name, (kind, _) in outcomes.items() if kind != "passed"]
         published = self.run_only(self.published, not_passed)
-        results = {file: FileResult(cases) for file in files}
         for name, (kind, reason) in outcomes.items():
             result = results[file_of(name)]
             # Without an outcome of its own there, a test has that of the import of its file.
@@ -105,7 +118,7 @@ class Suite:
                 result.passed += kind == "passed"
                 result.skipped += kind == "skipped"
         for file, result in results.items():
-            self.save(file, result)
+            self.save(file, replace(result, cases=cases))
 
     def save(self, file: str, result: FileResult) -> None:
         """Writes a result completely or not at all."""
@@ -116,17 +129,15 @@ class Suite:
 
     def run_only(self, interpreter: Interpreter, tests: list[str]) -> Outcomes:
         """Runs these tests."""
-        return self.run(interpreter, sorted({file_of(name) for name in tests}), tests, None)
+        return self.run(interpreter, sorted({file_of(name) for name in tests}), Selection(tests))
 
-    def run(
-        self, interpreter: Interpreter, files: list[str], only: list[str] | None, cases: int | None
-    ) -> Outcomes:
+    def run(self, interpreter: Interpreter, files: list[str], selection: Selection) -> Outcomes:
         """Starts the interpreter until every test has an outcome, or no start brings one."""
         outcomes: Outcomes = {}
         while files:
             before = (len(outcomes), len(files))
-            plan = {"files": files, "only": only, "done": list(outcomes), "cases": cases}
-            stdin = json.dumps({**plan, "seconds": LIMIT_SECONDS / 4}).encode()
+            plan = {"files": files, "done": list(outcomes), **asdict(selection)}
+            stdin = json.dumps({**plan, "seconds": LIMIT_SECONDS / 2}).encode()
             output = interpreter.run(self.directory, "run_pytest.py", stdin)
             running = None
             for line in output.stdout.splitlines():
