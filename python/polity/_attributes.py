@@ -83,7 +83,8 @@ def apply(target: Any, owner: str, setting: list[Any], resolve: Callable[[Any], 
     if is_same_type and (kind in _STATELESS.split() or isinstance(current, types.FunctionType)):
         return
     # A private variable that starts as None is usually filled on its first use.
-    if is_same_type or (current is None and str(name).startswith("_")):
+    is_lazy = current is None and str(name).startswith("_") and "__kwdefaults__" not in path
+    if is_same_type or is_lazy:
         WARNINGS.append(f"calls get the value from the source, without later changes: {reason}")
     else:
         _set(holder, name, _Absent(reason))

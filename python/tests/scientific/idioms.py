@@ -8,6 +8,7 @@ import functools
 import io
 import json
 import math
+import pickle
 import traceback
 import warnings
 
@@ -170,6 +171,12 @@ IDIOMS = {
         it[[0, 1, -1]]
         for it in pd.Index(np.arange(50_000) // 2).get_indexer_non_unique(range(50_000))
     ],
+    "many categorical labels": lambda: pd.Series(1, pd.Index([*range(50_000), 0, None], "Int64"))
+    .loc[pd.CategoricalIndex([*range(50_000), None])]
+    .shape,
+    "nlargest": lambda: [
+        pd.Series([-(2**31), 5, 2**31 - 1, 0], dtype=kind).nlargest(2) for kind in ("i4", "Int32")
+    ],
     "large merge": lambda: ratings()
     .merge(ratings().reset_index(), left_on="y", right_on="index")
     .shape,
@@ -197,6 +204,7 @@ IDIOMS = {
         for p in positions()
     ],
     "isin": lambda: np.isin([2**31 + 2, 2**31], [2**31 - 2, 2**31 + 2]),
+    "setdiff1d": lambda: np.setdiff1d(np.arange(2**31 - 2, 2**31 + 3), [2**31 - 1, 2**31]),
     "conversion to int32": lambda: np.array([2**32 + 5, 7]).astype(np.int32),
     "ufunc.at": lambda: [updated_at(ufunc) for ufunc in (np.add, np.subtract, np.multiply)],
     "floats that fit": lambda: converted([-1.9, 0.5, 2**31 - 0.5, -(2**31) - 0.5], float, "i4"),
@@ -290,6 +298,7 @@ IDIOMS = {
     "contour": lambda: drawn(lambda axes: axes.contourf(X[:9])),
     "bars of a table": lambda: drawn(lambda axes: table().plot.bar("site", "double", ax=axes)),
     # Python
+    "pickled ufunc": lambda: pickle.loads(pickle.dumps(special.bdtr))(1, 4, 0.5),
     "recursion": lambda: fibonacci(900),
     "endless recursion": lambda: error_of(lambda: repr(nested(200_000))),
 }

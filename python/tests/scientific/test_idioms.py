@@ -29,6 +29,13 @@ TOO_LARGE = [
     "np.arange(3)[np.array([2**32 + 1])]",
     "positions[np.array([0, 1])] = np.array([1, 2**32])",
     "positions[positions < 2] = np.array([1, 2**32])",
+    "positions[:1] = np.array([2**31], np.uint32)",
+    "positions[:1] = np.array([2**32], np.uint64)",
+    "positions[:1] = pd.Series([2**32])",
+    "positions[:1] = pd.Series([2**32], dtype='Int64')",
+    "positions += pd.Series(np.full(60_000, 2**32))",
+    "masked = np.ma.array(positions); masked += np.array([2**32])",
+    "np.add.at(positions, [0, 0], [np.intp(2**30)] * 2)",
     # numpy converts indices in buffers, and only a later buffer has the large one.
     "positions[np.append(positions, 2**32)]",
     "positions[np.append(positions, 2**32)] = 0",
@@ -58,7 +65,7 @@ def test_a_number_that_cannot_get_64_bits_is_an_error(node, tmp_path):
     script = tmp_path / "large.py"
     script.write_text(
         f"""\
-import numpy as np
+import numpy as np, pandas as pd
 for statement in {TOO_LARGE!r}:
     positions = np.argsort(np.arange(60_000))
     try:
@@ -71,15 +78,16 @@ for statement in {TOO_LARGE!r}:
     assert result.check().stdout.splitlines() == TOO_LARGE
 
 
-def test_a_function_that_wraps_a_number_around_says_so(node, tmp_path):
+@pytest.mark.parametrize(
+    "call",
+    [
+        "np.multiply(counts, np.array([100_000]), out=counts)",
+        "np.insert(counts, 0, np.array([2**32]))",
+    ],
+)
+def test_a_function_that_wraps_a_number_around_says_so(node, tmp_path, call):
     script = tmp_path / "wrap.py"
-    script.write_text(
-        """\
-import numpy as np
-counts = np.bincount([0] * 100_000)
-np.multiply(counts, np.array([100_000]), out=counts)
-"""
-    )
+    script.write_text(f"import numpy as np\ncounts = np.bincount([0] * 100_000)\n{call}")
     (result,) = polity.run(script, progress=False)
     assert ["wrapped around" in note for note in result.check().notes] == [True]
 

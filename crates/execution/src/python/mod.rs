@@ -130,7 +130,7 @@ mod tests {
         let cid = include_bytes!("../../../../python/interpreter/python.cid");
         assert_eq!(
             digest(&[cid, START.as_bytes(), OVERRIDES], &[&CALL_MODULES, PACKAGE].concat()),
-            "wkbla6wtnu7sjl7goqh65dfrm2t7rhwu7a5jzh5cpo2grysvs6kq",
+            "wnero4m6g5alen7y6nlzsla45uagp2jqwbwcfxlfljnp5436h7va",
             "type 'cargo xtask python', and write the new CID into python/interpreter/python.cid and \
              this digest here"
         );

@@ -69,6 +69,8 @@
   (import "env" "_cast_double_to_long" (func $double_to_long (type $cast)))
   (import "env" "_cast_double_to_longlong" (func $double_to_longlong (type $cast)))
   (import "env" "_cast_longlong_to_long" (func $longlong_to_long (type $cast)))
+  (import "env" "_cast_ulonglong_to_long" (func $ulonglong_to_long (type $cast)))
+  (import "env" "_cast_ulong_to_long" (func $ulong_to_long (type $cast)))
   (import "env" "mapiter_get" (func $get_items (param i32 i32 i32 i32) (result i32)))
   (import "env" "mapiter_set" (func $set_items (param i32 i32 i32 i32) (result i32)))
   (import "env" "PyArray_MapIterCheckIndices" (func $check_indices (param i32) (result i32)))
@@ -444,13 +446,10 @@
       (then (call $double_to_longlong (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))
       (else (call $truncate (local.get 1) (local.get 2) (local.get 3) (i32.const 8) (i32.const 8)))))
 
-  ;; Before it truncates a number, this loop calls `on_narrowing()` of the hooks, which may raise.
-  (func
-    (export "_cast_longlong_to_int") (export "_aligned_cast_longlong_to_int")
-    (export "_contig_cast_longlong_to_int") (export "_aligned_contig_cast_longlong_to_int")
-    (export "_cast_longlong_to_long") (export "_aligned_cast_longlong_to_long")
-    (export "_contig_cast_longlong_to_long") (export "_aligned_contig_cast_longlong_to_long")
-    (param $context i32) (param $arrays i32) (param $shape i32) (param $steps i32) (param $data i32)
+  ;; Whether a cast to `int32` may go on. If it would change a number, this calls `on_narrowing()` of
+  ;; the hooks, which may raise. A `uint64` counts as the `int64` that a 64-bit machine makes of it.
+  (func $may_narrow
+    (param $context i32) (param $arrays i32) (param $shape i32) (param $steps i32) (param $from_bytes i32)
     (result i32) (local $left i32) (local $from i32) (local $step i32) (local $answer i32)
     (local.set $left (i32.load (local.get $shape)))
     (local.set $from (i32.load (local.get $arrays)))
@@ -459,19 +458,56 @@
       (br_if $convert (call $wants_same_value (local.get $context)))
       (loop $next
         (br_if $convert (i32.le_s (local.get $left) (i32.const 0)))
-        (if (i64.eq (i64.load (local.get $from)) (i64.load32_s (local.get $from)))
+        (if (i64.eq (i64.load32_s (local.get $from))
+              (if (result i64) (i32.eq (local.get $from_bytes) (i32.const 8))
+                (then (i64.load (local.get $from)))
+                (else (i64.load32_u (local.get $from)))))
           (then
             (local.set $from (i32.add (local.get $from) (local.get $step)))
             (local.set $left (i32.sub (local.get $left) (i32.const 1)))
             (br $next))))
       (br_if $convert (i32.eqz (call $hooks)))
-      (if (call $error_occurred) (then (return (i32.const -1))))
+      (if (call $error_occurred) (then (return (i32.const 0))))
       (local.set $answer
         (call $call (call $item (call $hooks) (i32.const 3)) (i32.const 0) (i32.const 0) (i32.const 0)))
-      (if (i32.eqz (local.get $answer)) (then (return (i32.const -1))))
+      (if (i32.eqz (local.get $answer)) (then (return (i32.const 0))))
       (call $release (local.get $answer)))
-    (call $longlong_to_long
-      (local.get $context) (local.get $arrays) (local.get $shape) (local.get $steps) (local.get $data)))
+    (i32.const 1))
+
+  (func
+    (export "_cast_longlong_to_int") (export "_aligned_cast_longlong_to_int")
+    (export "_contig_cast_longlong_to_int") (export "_aligned_contig_cast_longlong_to_int")
+    (export "_cast_longlong_to_long") (export "_aligned_cast_longlong_to_long")
+    (export "_contig_cast_longlong_to_long") (export "_aligned_contig_cast_longlong_to_long")
+    (type $cast)
+    (if (call $may_narrow (local.get 0) (local.get 1) (local.get 2) (local.get 3) (i32.const 8))
+      (then (return
+        (call $longlong_to_long (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))))
+    (i32.const -1))
+  (func
+    (export "_cast_ulonglong_to_int") (export "_aligned_cast_ulonglong_to_int")
+    (export "_contig_cast_ulonglong_to_int") (export "_aligned_contig_cast_ulonglong_to_int")
+    (export "_cast_ulonglong_to_long") (export "_aligned_cast_ulonglong_to_long")
+    (export "_contig_cast_ulonglong_to_long") (export "_aligned_contig_cast_ulonglong_to_long")
+    (type $cast)
+    (if (call $may_narrow (local.get 0) (local.get 1) (local.get 2) (local.get 3) (i32.const 8))
+      (then (return
+        (call $ulonglong_to_long (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))))
+    (i32.const -1))
+  (func
+    (export "_cast_uint_to_int") (export "_aligned_cast_uint_to_int")
+    (export "_contig_cast_uint_to_int") (export "_aligned_contig_cast_uint_to_int")
+    (export "_cast_uint_to_long") (export "_aligned_cast_uint_to_long")
+    (export "_contig_cast_uint_to_long") (export "_aligned_contig_cast_uint_to_long")
+    (export "_cast_ulong_to_int") (export "_aligned_cast_ulong_to_int")
+    (export "_contig_cast_ulong_to_int") (export "_aligned_contig_cast_ulong_to_int")
+    (export "_cast_ulong_to_long") (export "_aligned_cast_ulong_to_long")
+    (export "_contig_cast_ulong_to_long") (export "_aligned_contig_cast_ulong_to_long")
+    (type $cast)
+    (if (call $may_narrow (local.get 0) (local.get 1) (local.get 2) (local.get 3) (i32.const 4))
+      (then (return
+        (call $ulong_to_long (local.get 0) (local.get 1) (local.get 2) (local.get 3) (local.get 4)))))
+    (i32.const -1))
 
   ;; Indexing with an array ignores a failed cast of indices or values, and would go on with an
   ;; uninitialised buffer.

@@ -86,13 +86,17 @@ def _vdot(original: Any, a: Any, b: Any, /) -> Any:
     return exact
 
 
-@_around(numpy.isin)
 def _isin(original: Any, /, *args: Any, **options: Any) -> Any:
     """The kind `table` relies on wraparound when the values straddle 2**31."""
     try:
         return original(*args, **options)
     except OverflowError:
         return original(*args, **{**options, "kind": "sort"})
+
+
+@after_import("numpy.lib._arraysetops_impl")
+def _find_large_elements(module: Any) -> None:
+    module._isin = functools.partial(_isin, module._isin)
 
 
 @_around(numpy.unravel_index)

@@ -61,7 +61,8 @@ def _find_repeated_labels(base: Any) -> None:
     @functools.wraps(original)
     def get_indexer_non_unique(self: Any, target: Any) -> Any:
         target = self._maybe_cast_listlike_indexer(target)
-        if len(self) * len(target) <= POSITION_MAX:
+        # With different types, pandas converts both sides and calls this function again.
+        if len(self) * len(target) <= POSITION_MAX or self.dtype != target.dtype:
             return original(self, target)
         labels = self.unique()
         codes, target_codes = labels.get_indexer(self), labels.get_indexer(target)
@@ -75,6 +76,21 @@ def _find_repeated_labels(base: Any) -> None:
         return found.astype(numpy.intp), numpy.flatnonzero(target_codes < 0)
 
     base.Index.get_indexer_non_unique = get_indexer_non_unique
+
+
+@after_import("pandas.core.methods.selectn")
+def _select_largest(module: Any) -> None:
+    """`nlargest` relies on wraparound if the values include the minimum of `int32`."""
+    original = module.SelectNSeries.compute
+
+    def compute(self: Any, method: str) -> Any:
+        try:
+            return original(self, method)
+        except OverflowError:
+            wide = module.SelectNSeries(self.obj.astype("Int64"), self.n, self.keep)
+            return original(wide, method).astype(self.obj.dtype)
+
+    module.SelectNSeries.compute = compute
 
 
 def _join(original: Any, left: Any, right: Any, max_groups: int, **options: Any) -> Any:

@@ -34,8 +34,8 @@ def _call_with_longs(ufunc: Any, *operands: Any, **options: Any) -> Any:
 @after_import("scipy.special._ufuncs")
 def _accept_orders(module: Any) -> None:
     """Orders and degrees of special functions, such as the 2 of `eval_hermite(2, x)`."""
-    attributes = {"__call__": _call_with_longs, "__reduce__": lambda ufunc: ufunc.__name__}
-    cls = subclass(numpy.ufunc, attributes)
+    pickling = {"__module__": module.__name__, "__reduce__": lambda ufunc: ufunc.__name__}
+    cls = subclass(numpy.ufunc, {"__call__": _call_with_longs, **pickling})
     for ufunc in vars(module).values():
         if type(ufunc) is numpy.ufunc and _long_operands(ufunc):
             set_class(ufunc, cls)

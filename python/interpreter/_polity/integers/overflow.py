@@ -7,12 +7,13 @@ Positions and counts have 32 bits here and 64 on the user's machine, and numpy c
 import functools
 import opcode
 import sys
+from types import FrameType
 from typing import Any
 
 import numpy
 
 from _polity.builtin_types import set_attribute
-from _polity.callers import called_by_script
+from _polity.callers import is_script
 from _polity.notes import note
 
 from .convert import OVERFLOW_MESSAGE, is_narrow, widen
@@ -21,6 +22,9 @@ from .convert import OVERFLOW_MESSAGE, is_narrow, widen
 _FIXED_TYPE = ("out", "dtype", "signature")
 # The bytecodes of binary operators, indexing and item assignment.
 _OPERATORS = {opcode.opmap[name] for name in ("BINARY_OP", "STORE_SUBSCR", "STORE_SLICE")}
+# Library functions that convert numbers on behalf of their caller.
+_CONVERTERS = {"__array__", "__iadd__", "__isub__", "__imul__", "__ipow__"}
+_NUMPY_CONVERTERS = {"astype", "fill_diagonal", "full", "full_like", "insert", "place", "put"}
 _ufunc_at = numpy.ufunc.at
 
 
@@ -48,16 +52,17 @@ def _repeat(error: OverflowError, ufunc: Any, *operands: Any, **options: Any) ->
 
 
 def _on_narrowing() -> None:
-    """Runs when numpy is about to truncate an `int64` that does not fit into 32 bits.
+    """Runs when numpy is about to truncate an integer that does not fit into `int32`.
 
     Operators, indexing, assignment and `ufunc.at` raise. Function calls such as `astype` continue,
     because libraries cast to test whether a number fits.
     """
-    caller = sys._getframe(1)
-    is_at = caller.f_code is _at.__code__  # type: ignore[attr-defined]
-    if is_at or caller.f_code.co_code[caller.f_lasti] in _OPERATORS:
-        raise OverflowError(OVERFLOW_MESSAGE)
-    if called_by_script():
+    callers = _callers(sys._getframe(1))
+    for caller in callers:
+        is_at = caller.f_code is _at.__code__  # type: ignore[attr-defined]
+        if is_at or caller.f_code.co_code[caller.f_lasti] in _OPERATORS:
+            raise OverflowError(OVERFLOW_MESSAGE)
+    if is_script(callers[-1]):
         note(
             "a number did not fit into int32 and wrapped around, so results may be wrong; indices "
             "and counts have 32 bits here and 64 on your machine, so convert them with "
@@ -65,11 +70,23 @@ def _on_narrowing() -> None:
         )
 
 
+def _callers(frame: FrameType) -> list[FrameType]:
+    """The frames that asked for a cast: this one, and the caller of each converter above it."""
+    callers = [frame]
+    while frame.f_back is not None and not is_script(frame):
+        name, module = frame.f_code.co_name, frame.f_globals.get("__name__", "")
+        if name in _CONVERTERS or (name in _NUMPY_CONVERTERS and module.startswith("numpy.")):
+            callers.append(frame.f_back)
+        frame = frame.f_back
+    return callers
+
+
 @functools.wraps(_ufunc_at)
 def _at(ufunc: Any, a: Any, indices: Any, /, *values: Any) -> Any:
     """`ufunc.at` does not detect overflow. Wider values force a cast, which is checked."""
     if is_narrow(a) and ufunc in (numpy.add, numpy.subtract, numpy.multiply):
-        values = tuple(map(widen, values))
+        arrays = (numpy.asarray(it) if isinstance(it, list | tuple) else it for it in values)
+        values = tuple(map(widen, arrays))
     return _ufunc_at(ufunc, a, indices, *values)
 
 
