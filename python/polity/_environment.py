@@ -12,7 +12,10 @@ from . import _instances, _names
 # What the interpreter has besides the standard library.
 INSTALLED_MODULES = frozenset(_names.INSTALLED.split())
 # The names of variables that usually hold secrets. Shorter values occur in other texts by chance.
-_SECRET = re.compile(r"KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH|DATABASE_URL|_DSN", re.IGNORECASE)
+_SECRET = re.compile(
+    r"KEY(?!BOARD|MAP|RING)|TOKEN|SECRET|PASS|CREDENTIAL|AUTH(?!OR(?!I[SZ]))|DATABASE_URL|_DSN",
+    re.IGNORECASE,
+)
 _MIN_SECRET_LENGTH = 6
 
 

@@ -257,6 +257,26 @@ def test_secrets_in_members_and_defaults_stay_at_home(run, stand_in, monkeypatch
         assert line.startswith(f"a default of {owner} holds the value of your environment variable")
 
 
+def test_a_private_default_with_a_secret_does_not_become_none(run, monkeypatch):
+    monkeypatch.setenv("SERVICE_TOKEN", "from-the-environment")
+    printed, _ = run("""
+        import os
+        def call(*, _key=os.environ["SERVICE_TOKEN"]):
+            return len(_key)
+        with polity.Executor() as pool:
+            print(pool.submit(call).exception())
+    """)
+    assert "holds the value of your environment variable" in printed[0]
+
+
+@pytest.mark.parametrize("variable", ["GIT_AUTHOR_NAME", "KEYMAP"])
+def test_a_variable_that_only_resembles_a_secret_travels(stand_in, monkeypatch, variable):
+    value = "laboratory"
+    monkeypatch.setenv(variable, value)
+    with polity.Executor() as pool:
+        assert pool.submit(lambda name=value: name).result() == value
+
+
 def test_a_default_that_stands_in_the_source_travels(stand_in, monkeypatch):
     monkeypatch.setenv("DB_PASSWORD", "postgres")
     with polity.Executor() as pool:
