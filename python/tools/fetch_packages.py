@@ -35,7 +35,7 @@ if importlib.util.find_spec("pip") is None:
     # The Python with which a virtual environment was made may have pip.
     PYTHON = f"{sys.base_exec_prefix}/bin/python3.{sys.version_info.minor}"
 # That one would refuse otherwise, if the user wants a virtual environment.
-ENVIRONMENT = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0"}
+ENVIRONMENT = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0", "PYTHONSAFEPATH": "1"}
 # `-m pip` would import modules of the working directory, which `-c` lists as an empty path.
 RUN_PIP = (
     "import sys; sys.path[:] = filter(None, sys.path); import runpy; "

@@ -9,7 +9,8 @@ const START: &str = "import sys; sys.path[:] = filter(None, sys.path); exec(sys.
 /// A command that runs a source, and imports nothing from its working directory.
 pub(super) fn command(source: &str) -> Command {
     let mut command = Command::new("python3");
-    command.args(["-c", START, source]);
+    // Python 3.13 imports `linecache` before it runs `START`.
+    command.args(["-c", START, source]).env("PYTHONSAFEPATH", "1");
     command
 }
 
@@ -20,7 +21,9 @@ mod tests {
     #[test]
     fn no_module_comes_from_the_working_directory() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("json.py"), "print('the wrong one')").unwrap();
+        for module in ["json.py", "linecache.py"] {
+            std::fs::write(dir.path().join(module), "print('the wrong one')").unwrap();
+        }
         let mut python = command("import json, sys\nprint(json.dumps(sys.argv[1:]))");
         let ran = python.arg("a").current_dir(dir.path()).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&ran.stdout), "[\"a\"]\n");
