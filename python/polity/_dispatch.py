@@ -72,12 +72,12 @@ class Dispatcher:
     def prepare(self) -> None:
         """Runs a task without calls, which waits for the interpreter and for earlier jobs.
 
-        Later tasks get nothing from it: one machine could otherwise decide all their results.
+        Later tasks must not use its output, or one machine could control all their results.
         """
         if self._is_prepared:
             return
         loaded: Future[Result] = Future()
-        # The node may have dropped them since the executor was opened.
+        # The node may have dropped the program since the executor was opened.
         inputs = self._store({_PROGRAM: self._files[_PROGRAM]})
         self._inputs[_CODE] = inputs[_CODE] = self._node.store(self._code)
         self._open_order().add([_PROGRAM, "--load"], inputs, [({}, loaded.set_result)])

@@ -81,7 +81,7 @@ class _Place:
 
 
 class _SecretError(CannotTravelError):
-    """A value holds that of an environment variable which looks like a secret."""
+    """A value contains a secret from an environment variable."""
 
 
 class _Message:
@@ -137,8 +137,8 @@ class _Message:
         return self._environment.secrets()
 
     @contextlib.contextmanager
-    def _allowing_text_of(self, source: str) -> Iterator[None]:
-        """A text in a source travels anyway, and may equal a variable by chance: "postgres"."""
+    def _ignoring_secrets_in(self, source: str) -> Iterator[None]:
+        """Ignores secrets that appear in the source, such as "postgres": it travels anyway."""
         secrets = self._secrets
         self._secrets = {name: secrets[name] for name in secrets if secrets[name] not in source}
         try:
@@ -372,7 +372,7 @@ class _Message:
         cells = zip(code.co_freevars, function.__closure__ or (), strict=True)
         withheld: list[Any] = []
         defaults, named = function.__defaults__ or (), function.__kwdefaults__ or {}
-        with self._allowing_text_of(source):
+        with self._ignoring_secrets_in(source):
             defaults = self._defaults(module, name, ["__defaults__"], defaults, withheld)
             named = self._defaults(module, name, ["__kwdefaults__"], named, withheld)
         return {

@@ -100,22 +100,23 @@ def _interpreter() -> Path:
 def _is_trusted(file: Path, executable: Path) -> bool:
     """The rule of crates/client/src/job/interpreter/trust.rs."""
 
-    def is_public(path: Path) -> bool:
+    def is_world_writable(path: Path) -> bool:
         return bool(path.stat().st_mode & stat.S_IWOTH)
 
-    def is_open(directory: Path) -> bool:
-        return is_public(directory) and not directory.stat().st_mode & stat.S_ISVTX
+    def anyone_can_replace_entries(directory: Path) -> bool:
+        return is_world_writable(directory) and not directory.stat().st_mode & stat.S_ISVTX
 
     owners = {0, os.geteuid()}
     if executable.exists():
-        if any(map(is_open, [*executable.parents][:2])):
+        if any(map(anyone_can_replace_entries, [*executable.parents][:2])):
             return True
         owners.add(executable.stat().st_uid)
     directory, above = file.parent, file.parent.parent
-    if is_public(file) or is_public(directory) or is_open(above):
+    if is_world_writable(file) or is_world_writable(directory) or anyone_can_replace_entries(above):
         return False
     return all(
-        not is_public(path.parent) or path.lstat().st_uid in owners for path in (directory, above)
+        not is_world_writable(path.parent) or path.lstat().st_uid in owners
+        for path in (directory, above)
     )
 
 

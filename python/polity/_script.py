@@ -14,7 +14,7 @@ from ._errors import UsageError
 
 # How deep in a package its first source can be: `from src.models.net import X`.
 _DEPTH = 4
-_OF_INTERPRETER = frozenset([*_names.STANDARD.split(), *_names.INSTALLED.split()])
+_BUNDLED_MODULES = frozenset([*_names.STANDARD.split(), *_names.INSTALLED.split()])
 
 
 def files(script: Path) -> dict[str, Path]:
@@ -76,9 +76,9 @@ def beside(script: Path, modules: set[str]) -> dict[str, Path]:
     for module in modules:
         package, file = script.with_name(module), script.with_name(f"{module}.py")
         # Python takes a directory without `__init__.py` only if it finds no other module.
-        is_free = not file.is_file() and module not in _OF_INTERPRETER
+        can_be_namespace_package = not file.is_file() and module not in _BUNDLED_MODULES
         sources = (any(package.glob("*/" * depth + "*.py")) for depth in range(_DEPTH + 1))
-        if os.path.isfile(package / "__init__.py") or (is_free and any(sources)):  # noqa: PTH113 (it may be unreadable)
+        if os.path.isfile(package / "__init__.py") or (can_be_namespace_package and any(sources)):  # noqa: PTH113 (it may be unreadable)
             found |= tree(package)
         elif file.is_file():
             found[file.name] = file
@@ -86,7 +86,7 @@ def beside(script: Path, modules: set[str]) -> dict[str, Path]:
 
 
 def may_hold_secret(path: str) -> bool:
-    """Whether a file of a package has the name of one with keys, or is in such a directory.
+    """Whether the name of a file, or of a directory above it, suggests a secret.
 
     crates/client/src/job/script/names.rs has the same rule.
     """
@@ -107,8 +107,9 @@ def without_secrets(found: dict[str, Path], inputs: Container[str]) -> dict[str,
     for name in sorted(name for name in withheld if name not in inputs):
         package = found[name].parents[name.count("/") - 1]
         warnings.warn(
-            f"{found[name]} does not travel, because it may hold a secret. If others may read it, "
-            f"send its whole package: inputs=[{str(package)!r}]",
+            f"{found[name]} does not travel, because it may hold a secret. If all files of its "
+            "package are safe to share, hidden ones too, send the whole package: "
+            f"inputs=[{str(package)!r}]",
             RuntimeWarning,
             stacklevel=1,
         )

@@ -158,7 +158,7 @@ def test_pip_is_not_taken_from_the_working_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("PYTHONSAFEPATH", raising=False)
     assert fetched(start(tmp_path, "fit\n"))[1] == ["fit-1.0-py3-none-any.whl"]
-    # The other tool must get as far as the real pip, which misses the hash.
+    # fetch_interpreter.py must reach the real pip, which reports the missing hash.
     command = [sys.executable, TOOL.with_name("fetch_interpreter.py"), "requirements.txt", "."]
     environment = os.environ | wheels.environment(tmp_path / "index")
     done = subprocess.run(command, env=environment, capture_output=True, text=True)

@@ -14,14 +14,14 @@ use std::{
 };
 
 const OTHERS_WRITE: u32 = 0o002;
-/// Only its owner can rename a file in such a directory.
+/// The sticky bit: users cannot rename or delete each other's files in the directory.
 const STICKY: u32 = 0o1000;
 
 /// The users whose interpreters a program takes.
 pub(super) enum Writers {
     /// Anybody can replace the program itself, as on a file system without permissions.
     Anybody,
-    /// These users may own a directory in a place where anybody can make one.
+    /// The trusted owners for a directory whose parent is world-writable.
     Users(Vec<u32>),
 }
 
@@ -34,7 +34,9 @@ impl Writers {
         let mut users = vec![0, rustix::process::geteuid().as_raw()];
         if let Some(executable) = executable {
             let mut above = executable.ancestors().skip(1).take(2);
-            if above.any(|directory| directory.metadata().is_ok_and(|about| is_open(&about))) {
+            if above.any(|directory| {
+                directory.metadata().is_ok_and(|about| anyone_can_replace_entries(&about))
+            }) {
                 return Self::Anybody;
             }
             users.extend(executable.metadata().ok().map(|about| about.uid()));
@@ -45,7 +47,7 @@ impl Writers {
     /// Checks an interpreter and its directory.
     pub(super) fn check_file(&self, file: &Path) -> io::Result<()> {
         self.check_directory(disk::parent_dir(file))?;
-        if matches!(self, Self::Users(_)) && is_public(&file.metadata()?) {
+        if matches!(self, Self::Users(_)) && is_world_writable(&file.metadata()?) {
             return Err(changeable(file));
         }
         Ok(())
@@ -55,15 +57,15 @@ impl Writers {
     pub(super) fn check_directory(&self, directory: &Path) -> io::Result<()> {
         let Self::Users(users) = self else { return Ok(()) };
         let above = disk::parent_dir(directory);
-        if is_public(&directory.metadata()?) {
+        if is_world_writable(&directory.metadata()?) {
             return Err(changeable(directory));
         }
-        if is_open(&above.metadata()?) {
+        if anyone_can_replace_entries(&above.metadata()?) {
             return Err(changeable(above));
         }
         for path in [directory, above] {
-            let is_of_stranger = !users.contains(&path.symlink_metadata()?.uid());
-            if is_of_stranger && is_public(&disk::parent_dir(path).metadata()?) {
+            let has_untrusted_owner = !users.contains(&path.symlink_metadata()?.uid());
+            if has_untrusted_owner && is_world_writable(&disk::parent_dir(path).metadata()?) {
                 return Err(changeable(path));
             }
         }
@@ -72,13 +74,13 @@ impl Writers {
 }
 
 /// Whether anybody can write a file, or add files to a directory.
-fn is_public(about: &Metadata) -> bool {
+fn is_world_writable(about: &Metadata) -> bool {
     about.mode() & OTHERS_WRITE != 0
 }
 
 /// Whether anybody can replace the files in a directory.
-fn is_open(directory: &Metadata) -> bool {
-    is_public(directory) && directory.mode() & STICKY == 0
+fn anyone_can_replace_entries(directory: &Metadata) -> bool {
+    is_world_writable(directory) && directory.mode() & STICKY == 0
 }
 
 fn changeable(path: &Path) -> io::Error {

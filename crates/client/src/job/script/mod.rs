@@ -129,8 +129,8 @@ impl Script {
         let note = |(name, file): (&String, &PathBuf)| {
             let package = file.ancestors().nth(name.matches('/').count()).unwrap_or(file);
             format!(
-                "{} does not travel, because it may hold a secret. If others may read it, send its \
-                 whole package: --input {}",
+                "{} does not travel, because it may hold a secret. If all files of its package are \
+                 safe to share, hidden ones too, send the whole package: --input {}",
                 text::path(file),
                 text::path(package)
             )

@@ -64,8 +64,10 @@ fn python_module(script: &Path, module: &str) -> Result<Vec<(String, PathBuf)>, 
     let name = format!("{module}.py");
     let file = script.with_file_name(&name);
     // Python takes a directory without `__init__.py` only if it finds no other module.
-    let is_free = !file.is_file() && !names::is_of_interpreter(module);
-    if package.join("__init__.py").is_file() || (is_free && has_sources(&package, DEPTH)) {
+    let can_be_namespace_package = !file.is_file() && !names::is_bundled_module(module);
+    if package.join("__init__.py").is_file()
+        || (can_be_namespace_package && has_sources(&package, DEPTH))
+    {
         return directory::files(&package, |name| !name.starts_with('.') && name != "__pycache__");
     }
     Ok(if file.is_file() { vec![(name, file)] } else { Vec::new() })

@@ -1,13 +1,13 @@
-//! Decides by their names which files stay here, with the lists of the Python package.
+//! Recognises bundled modules and secret files by name, using the lists in `_names.py`.
 
 const LISTS: &str = include_str!("../../../../../python/polity/_names.py");
 
 /// Whether the interpreter for Python has a module or package.
-pub(super) fn is_of_interpreter(module: &str) -> bool {
+pub(super) fn is_bundled_module(module: &str) -> bool {
     list("STANDARD").chain(list("INSTALLED")).any(|name| name == module)
 }
 
-/// Whether a file of a package has the name of one with keys, or is in such a directory.
+/// Whether the name of a file, or of a directory above it, suggests a secret.
 /// `python/polity/_script.py` has the same rule.
 pub(super) fn may_hold_secret(path: &str) -> bool {
     if path.ends_with(".py") {
@@ -43,8 +43,8 @@ mod tests {
 
     #[test]
     fn the_modules_of_the_interpreter_are_known() {
-        assert!(["abc", "secrets", "time", "yaml"].into_iter().all(is_of_interpreter));
-        assert!(!["src", "test", "token_counts", ""].into_iter().any(is_of_interpreter));
+        assert!(["abc", "secrets", "time", "yaml"].into_iter().all(is_bundled_module));
+        assert!(!["src", "test", "token_counts", ""].into_iter().any(is_bundled_module));
     }
 
     #[test]
