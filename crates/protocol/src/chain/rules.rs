@@ -15,8 +15,9 @@ use serde::{Deserialize, Serialize};
 /// that change ([`crate::ValidatorsVote`]), nodes that are removed ([`crate::Removal`]), new keys
 /// of owners ([`crate::KeyChange`]), and checkpoints ([`crate::CHECKPOINT_BLOCKS`]). 5: commands to
 /// devices ([`crate::fleet`]). 6: the catalog ([`crate::catalog`]). 7: services and boxes
-/// ([`crate::service`]).
-pub const RULES: u32 = 7;
+/// ([`crate::service`]). 8: agreements that their home signs, headers that name their rules, owners
+/// that are expelled, bounds for each party, and the rights of a device's owner over its commands.
+pub const RULES: u32 = 8;
 
 /// Blocks from the transaction that adopts new rules to the first block that follows them.
 pub const ADOPTION_BLOCKS: u64 = 100;
