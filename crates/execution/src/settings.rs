@@ -11,9 +11,9 @@ use wasmtime::{
     Collector, Config, Inlining, OperatorCost, OptLevel, Strategy, WasmBacktraceDetails,
 };
 
-/// The exact version of wasmtime, because fuel differs between versions. A test compares it with
-/// the lock file.
-const WASMTIME_VERSION: &str = "48.0.8";
+/// The versions of wasmtime for which `cargo xtask engines` found equal outputs and fuel. The
+/// fingerprint names the first, and the lock file must have the last.
+const EQUIVALENT_WASMTIME_VERSIONS: &[&str] = &["48.0.8", "48.0.10"];
 
 /// Stack of a program in bytes: as much as CPython needs until it notices a recursion without end
 /// (`python/overrides.wat`). A program that needs more gives no result, because the size of stack
@@ -131,7 +131,7 @@ pub(crate) fn fingerprint(interface: GuestInterface) -> Digest {
         "polity engine",
         &[
             b"wasmtime",
-            WASMTIME_VERSION.as_bytes(),
+            EQUIVALENT_WASMTIME_VERSIONS[0].as_bytes(),
             settings.as_bytes(),
             guest_interface.as_bytes(),
         ],
@@ -140,7 +140,7 @@ pub(crate) fn fingerprint(interface: GuestInterface) -> Digest {
 
 #[cfg(test)]
 mod tests {
-    use super::{FEATURES, GuestInterface, WASMTIME_VERSION, fingerprint, wasmtime};
+    use super::{EQUIVALENT_WASMTIME_VERSIONS, FEATURES, GuestInterface, fingerprint, wasmtime};
 
     #[test]
     fn the_engine_accepts_exactly_what_inspection_accepts() {
@@ -181,8 +181,9 @@ mod tests {
     #[test]
     fn the_wasmtime_version_matches_the_lock_file() {
         let lock = include_str!("../../../Cargo.lock");
-        let entry = format!("name = \"wasmtime\"\nversion = \"{WASMTIME_VERSION}\"\n");
-        assert!(lock.contains(&entry), "wasmtime changed: so must the fingerprint");
+        let version = EQUIVALENT_WASMTIME_VERSIONS.last().expect("at least one version");
+        let entry = format!("name = \"wasmtime\"\nversion = \"{version}\"\n");
+        assert!(lock.contains(&entry), "see 'Update wasmtime' in CONTRIBUTING.md");
     }
 
     #[test]
