@@ -8,6 +8,7 @@ mod check;
 mod debug_build;
 mod demo;
 mod durable;
+mod engines;
 mod example;
 mod failover;
 mod features;
@@ -61,6 +62,8 @@ Every project command.
                                 checks that the released interpreter can still be made
     cargo xtask python --suites [LIBRARY]… [--minutes N] [--cases N] [--jobs N]
                                 runs the own tests of pandas, numpy, scipy and sklearn in it
+    cargo xtask engines [COMMIT]
+                                compares outputs and fuel under this wasmtime and that of a commit
     cargo xtask demo [ARG]…     builds polity, then runs: polity demo ARG…
     cargo xtask example blocks|flights [--polity FILE]
                                 runs a flow of examples/streams on real data and checks its results
@@ -106,6 +109,7 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         command,
         "test"
             | "demo"
+            | "engines"
             | "example"
             | "durable"
             | "failover"
@@ -133,6 +137,7 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         "stages" => included::STAGES.build(&project, &mut steps)?,
         "verifier" => included::VERIFIER.build(&project, &mut steps)?,
         "web" => web::run(&project, &mut steps)?,
+        "engines" => engines::run(&project, &mut steps, rest)?,
         "example" => example::run(&project, &mut steps, rest)?,
         "helia" => helia::run(&project, &mut steps)?,
         "python" => python::run(&project, &mut steps, rest)?,
