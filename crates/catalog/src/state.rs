@@ -73,7 +73,8 @@ impl Catalog {
     }
 
     /// Whether a record would change the replica. `writer` is what the ledger says about its signer: the
-    /// owner, and until when the node was that owner's.
+    /// owner, and until when the node was that owner's. `share_quota` says whether two owners have one
+    /// limit together.
     ///
     /// # Errors
     /// Why the replica must not take the record.
@@ -81,6 +82,7 @@ impl Catalog {
         &mut self,
         record: &CheckedRecord,
         writer: Option<(PublicKey, Time)>,
+        share_quota: impl Fn(&PublicKey, &PublicKey) -> bool,
         now: Time,
     ) -> Result<bool, Refusal> {
         let owner = record.key.owner;
@@ -100,7 +102,10 @@ impl Catalog {
         let freed: u64 =
             known.iter().filter(|old| replaces(record, old)).map(|old| old.memory_bytes()).sum();
         self.equivocators.extend(has_twin.then_some(record.writer));
-        let is_full = self.usage.get(&owner).is_some_and(|bytes| *bytes >= self.config.owner_bytes);
+        let shared = self.usage.iter().filter(|(other, _)| share_quota(&owner, other));
+        // The first sum is cheaper, and nearly always decides.
+        let is_full = self.usage.values().sum::<u64>() >= self.config.owner_bytes
+            && shared.map(|(_, bytes)| bytes).sum::<u64>() >= self.config.owner_bytes;
         if is_new && is_full && record.memory_bytes() > freed {
             return Err(Refusal::Full(owner));
         }

@@ -35,6 +35,12 @@ pub fn describe_tx(tx: &Tx) -> String {
         Tx::Remove(removal) => {
             format!("…{} removes node …{}", removal.by.short(), removal.payload.node.short())
         }
+        Tx::Expel(vote) => {
+            format!("…{} votes to expel owner …{}", vote.by.short(), vote.payload.owner.short())
+        }
+        Tx::Withdraw(signed) => {
+            format!("…{} withdraws invitation …{}", signed.by.short(), signed.payload.key.short())
+        }
         Tx::Key(change) => {
             let (owner, key) = (change.payload.owner().short(), change.payload.key().short());
             match change.payload.purpose() {

@@ -1,7 +1,7 @@
 //! What the ledger keeps for the catalog: attested requests, and when nodes were removed.
 
 use crate::{
-    CheckedTx, Ledger, Refusal,
+    CheckedTx, Ledger, Quota, Refusal,
     trie::{Expires, Trie},
 };
 use identity::{Digest, PublicKey, Signed, canonical};
@@ -113,6 +113,7 @@ impl Ledger {
         if self.catalog.attested.get(&key).is_some() {
             return Err(Refusal::NothingNew);
         }
+        self.charge(self.account(&owner), &[(Quota::Attestations, 1)], time)?;
         self.catalog.attested.insert(key, Attested { tx: checked.digest(), height, expires });
         Ok(())
     }

@@ -75,6 +75,8 @@ impl CheckedTx {
             Tx::Admit(admission) => Admission::check(admission, network)?,
             Tx::Second(endorsement) => endorsement.check(network)?,
             Tx::Remove(removal) => removal.check(network)?,
+            Tx::Expel(vote) => vote.check(network)?,
+            Tx::Withdraw(withdrawal) => withdrawal.check(network)?,
             Tx::Key(change) => KeyChange::check(change, network)?,
             // The certificate of its block holds the signatures.
             Tx::Recover(_) => {}

@@ -145,9 +145,9 @@ impl Disputes {
         self.records.values().map(Arc::as_ref)
     }
 
-    /// The number of open disputes of an owner.
-    pub(crate) fn open_of(&self, filer: &PublicKey) -> usize {
-        self.iter().filter(|record| record.is_open() && record.filer == *filer).count()
+    /// The number of open disputes of some owners.
+    pub(crate) fn open_of(&self, is_meant: impl Fn(&PublicKey) -> bool) -> usize {
+        self.iter().filter(|record| record.is_open() && is_meant(&record.filer)).count()
     }
 
     /// The number of open disputes.

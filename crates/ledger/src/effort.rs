@@ -31,11 +31,11 @@ pub(crate) fn of(tx: &Tx) -> u64 {
             // The grants of the order are looked up again.
             _ => 2 * SIGNATURE,
         },
-        Tx::Audit(_) | Tx::Validators(_) | Tx::Recover(_) => SIGNATURE,
+        Tx::Audit(_) | Tx::Validators(_) | Tx::Recover(_) | Tx::Withdraw(_) => SIGNATURE,
         Tx::Attest(signed) => SIGNATURE + count(signed.payload.payload.len() / HASHED_BYTES),
         Tx::Admit(_) => 3 * SIGNATURE + ROSTER,
         Tx::Key(_) => 2 * SIGNATURE + ROSTER,
-        Tx::Second(_) | Tx::Remove(_) => SIGNATURE + ROSTER,
+        Tx::Second(_) | Tx::Remove(_) | Tx::Expel(_) => SIGNATURE + ROSTER,
         Tx::Rules(adoption) => count(adoption.votes.len()) * SIGNATURE,
         Tx::Agree(agreements) => agreed(agreements),
         Tx::Dispute(dispute) => disputed(&dispute.payload),

@@ -1,5 +1,6 @@
 //! Errors: why a transaction or a block does not apply.
 
+use crate::Quota;
 use identity::{Digest, PublicKey};
 use protocol::{
     Height, JobId, Kind, TaskIndex, Time,
@@ -16,8 +17,23 @@ pub enum Refusal {
     NotAnOwner(PublicKey),
     #[error("{0} is not an admitted node")]
     NotANode(PublicKey),
-    #[error("its owner has taken {0} out of the network")]
+    #[error("{0} was taken out of the network")]
     Removed(PublicKey),
+    #[error("the validators have expelled the owner {0}")]
+    Expelled(PublicKey),
+    #[error("the invitation was withdrawn; ask for another one")]
+    Withdrawn,
+    #[error("another owner is called {0:?}; use the same invitation with another --name")]
+    NameTaken(String),
+    #[error(
+        "{0} is at the end of a long chain of invitations, and can invite owners once another party \
+         vouches for it; see: polity vouch --help"
+    )]
+    LongSponsorChain(PublicKey),
+    #[error(
+        "the party of {party} has used up its quota of {quota}; there is room again at {until}"
+    )]
+    OverQuota { party: PublicKey, quota: Quota, until: Time },
     /// The owner or node is admitted already.
     #[error("{0} is admitted already")]
     Admitted(PublicKey),
@@ -58,9 +74,11 @@ pub enum Refusal {
     },
     #[error("task {task} of {job} is final already")]
     Final { job: JobId, task: TaskIndex },
-    /// The beacon of the draw is in the future, or too old.
-    #[error("drawn with the beacon of block {0}, which is not known here (any more)")]
+    /// The beacon of the draw is in the future.
+    #[error("drawn with the beacon of block {0}, which is not known here yet")]
     Drawn(Height),
+    #[error("its nodes were drawn with block {0}, which is too long ago; run the job again")]
+    DrawTooOld(Height),
     /// The executors do not follow from the draw.
     #[error("task {0}: the executors are not those that the draw gives")]
     Unfair(TaskIndex),
@@ -106,7 +124,7 @@ pub enum Refusal {
     #[error("{0} was passed over as sanctioned, and is not")]
     NotSanctioned(PublicKey),
     /// The owner has lost the right to do this.
-    #[error("{owner} may not do this until {until}")]
+    #[error("a sanction keeps {owner} from doing this until {until}")]
     Barred { owner: PublicKey, until: Time },
     /// The validators have not adopted the rules for jobs of this kind, or the network has none.
     #[error("this network has no jobs of the kind {0:?}")]
@@ -237,6 +255,7 @@ impl Refusal {
                 | Self::Early { .. }
                 | Self::Disputed { .. }
                 | Self::TooManyDisputes { .. }
+                | Self::OverQuota { quota: Quota::JobBytes | Quota::Disputes, .. }
         )
     }
 }

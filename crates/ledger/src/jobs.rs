@@ -1,12 +1,19 @@
 //! The final tasks of each job, until the job expires.
 
-use crate::trie::{Expires, Trie};
-use identity::Digest;
-use protocol::{AuditCount, JobId, TaskIndex, Time};
+use crate::{
+    Ledger, Quota, Refusal,
+    quota::PARTY_RULES,
+    trie::{Expires, Trie},
+};
+use identity::{Digest, Signed};
+use protocol::{AuditCount, Job, JobId, TaskIndex, Time};
 use serde::{Deserialize, Serialize};
 
-/// The final tasks of a job, with one bit for each task. Dropped when the job expires, because no
-/// receipt can come after that.
+/// The memory of a job without its tasks, or of a sealed order.
+pub(crate) const RECORD_BYTES: u64 = 250;
+
+/// The final tasks of a job, with one bit for each task up to the last final one. Dropped when the
+/// job expires, because no receipt can come after that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Record {
     /// As in the order.
@@ -43,6 +50,38 @@ pub(crate) fn task_key(job: &JobId, task: TaskIndex) -> Digest {
     Digest::of("polity task", &[&job.0.to_bytes(), &task.0.to_be_bytes()])
 }
 
+impl Ledger {
+    /// Marks tasks as final, and charges the submitter for the memory.
+    pub(crate) fn settle_tasks(
+        &mut self,
+        id: &JobId,
+        order: &Signed<Job>,
+        settled: impl Iterator<Item = TaskIndex> + Clone,
+        time: Time,
+    ) -> Result<(), Refusal> {
+        let (key, Job { tasks, expires, .. }) = (key(id), &order.payload);
+        let declared = if self.rules() < PARTY_RULES { tasks.div_ceil(8) } else { 0 };
+        let needed = settled.clone().map(|task| task.0 / 8 + 1).fold(declared, u32::max) as usize;
+        let stored = self.jobs.records.get(&key).map(|record| record.settled.len());
+        let added = needed.saturating_sub(stored.unwrap_or(0));
+        // The bitmap counts twice, because a checkpoint has a copy of the same size.
+        let cost = 2 * added as u64 + if stored.is_none() { RECORD_BYTES } else { 0 };
+        self.charge(self.account(&Job::submitter(order)), &[(Quota::JobBytes, cost)], time)?;
+        if stored.is_none() {
+            let (tasks, expires) = (*tasks, *expires);
+            let record = Record { tasks, expires, settled: Vec::new(), picked: 0, audited: 0 };
+            self.jobs.records.insert(key, record);
+        }
+        self.jobs.records.update(&key, |record| {
+            record.settled.resize(record.settled.len() + added, 0);
+            for task in settled {
+                record.settled[task.0 as usize / 8] |= 1 << (task.0 % 8);
+            }
+        });
+        Ok(())
+    }
+}
+
 impl Jobs {
     /// Counts the jobs one by one.
     pub(crate) fn count(&self) -> usize {
@@ -54,32 +93,6 @@ impl Jobs {
             let byte = record.settled.get(task.0 as usize / 8).copied().unwrap_or(0);
             byte >> (task.0 % 8) & 1 == 1
         })
-    }
-
-    /// Marks tasks as final.
-    pub(crate) fn settle(
-        &mut self,
-        job: &JobId,
-        tasks: u32,
-        expires: Time,
-        settled: impl Iterator<Item = TaskIndex>,
-    ) {
-        let key = key(job);
-        if self.records.get(&key).is_none() {
-            let bytes = vec![0; tasks.div_ceil(8) as usize];
-            let record = Record { tasks, expires, settled: bytes, picked: 0, audited: 0 };
-            self.records.insert(key, record);
-        }
-        self.records.update(&key, |record| {
-            for task in settled {
-                // Tasks can be added to a standing order.
-                let bytes = task.0 as usize / 8 + 1;
-                if record.settled.len() < bytes {
-                    record.settled.resize(bytes, 0);
-                }
-                record.settled[task.0 as usize / 8] |= 1 << (task.0 % 8);
-            }
-        });
     }
 
     /// Counts a task that was chosen for an audit.

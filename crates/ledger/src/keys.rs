@@ -88,6 +88,7 @@ impl Ledger {
     /// If it does not.
     pub fn check_present_key(&self, owner: &PublicKey, key: &PublicKey) -> Result<(), Refusal> {
         self.check_any_key(owner, key)?;
+        self.check_not_expelled(owner)?;
         if self.present_key(owner) == *key { Ok(()) } else { Err(Refusal::ReplacedKey(*key)) }
     }
 
@@ -124,7 +125,7 @@ impl Ledger {
             retired == key && issued <= until.after_ms(self.params.clock_drift_ms)
         };
         if self.keys.0.get(owner).is_some_and(|keys| keys.retired.iter().any(was_present)) {
-            return Ok(());
+            return self.check_not_expelled(owner);
         }
         self.check_present_key(owner, key)
     }

@@ -40,15 +40,9 @@ impl Orders {
         self.placed.get(&key(job)).map(|placed| placed.height)
     }
 
-    /// Adds an order. Returns false if it is here already.
-    pub(crate) fn place(&mut self, id: &JobId, job: &Job, height: Height) -> bool {
-        let key = key(id);
-        let is_new = self.placed.get(&key).is_none();
-        if is_new {
-            self.placed.insert(key, PlacedOrder { height, expires: job.expires });
-            self.last = height;
-        }
-        is_new
+    pub(crate) fn place(&mut self, id: &JobId, job: &Job, height: Height) {
+        self.placed.insert(key(id), PlacedOrder { height, expires: job.expires });
+        self.last = height;
     }
 
     /// Whether an order waits for the beacon of the block after `tip`.

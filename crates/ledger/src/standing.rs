@@ -17,7 +17,7 @@ const CONTRADICTIONS: usize = 16;
 pub(crate) struct Standing {
     findings: Vec<Finding>,
     sanctions: Vec<Sanction>,
-    /// Failed disputes and accusations of each owner since one succeeded, or since the owner lost
+    /// Failed disputes and accusations of each party since one succeeded, or since the party lost
     /// the right to file them.
     failures: BTreeMap<String, u32>,
     /// Failed accusations, by a digest of their signed content, until they expire.
@@ -52,6 +52,7 @@ impl Standing {
     pub(crate) fn record_finding(
         &mut self,
         finding: Finding,
+        strike: u32,
         params: &Params,
         effects: &mut Vec<Effect>,
     ) -> Option<Time> {
@@ -62,10 +63,9 @@ impl Standing {
         if self.active(&owner, right).is_some() {
             return None;
         }
-        let before = self.sanctions.iter().filter(|s| s.owner == owner && s.right == right).count();
+        let before = strike.saturating_sub(1) as usize;
         let last = params.sanctions_ms.len() - 1;
         let until = finding.time.after_ms(params.sanctions_ms[before.min(last)]);
-        let strike = u32::try_from(before + 1).unwrap_or(u32::MAX);
         let sanction = Sanction { owner, right, finding, strike, until, released: None };
         effects.push(Effect::Sanctioned(sanction.clone()));
         self.sanctions.push(sanction);
@@ -83,27 +83,27 @@ impl Standing {
         self.sanctions.iter_mut().filter(due).map(release).collect()
     }
 
-    /// Counts a failed dispute or accusation of an owner. Returns the number of failures if it has
+    /// Counts a failed dispute or accusation of a party. Returns the number of failures if it has
     /// reached the limit.
-    pub(crate) fn record_failure(&mut self, owner: &PublicKey, params: &Params) -> Option<u32> {
-        let failures = self.failures.entry(owner.to_string()).or_default();
+    pub(crate) fn record_failure(&mut self, party: &PublicKey, params: &Params) -> Option<u32> {
+        let failures = self.failures.entry(party.to_string()).or_default();
         *failures += 1;
         let failed = *failures;
         if failed < params.failed_disputes {
             return None;
         }
-        self.failures.remove(&owner.to_string());
+        self.failures.remove(&party.to_string());
         Some(failed)
     }
 
-    /// The number of failed disputes and accusations of an owner since one succeeded.
-    pub(crate) fn failures(&self, owner: &PublicKey) -> u32 {
-        self.failures.get(&owner.to_string()).copied().unwrap_or(0)
+    /// The number of failed disputes and accusations of a party since one succeeded.
+    pub(crate) fn failures(&self, party: &PublicKey) -> u32 {
+        self.failures.get(&party.to_string()).copied().unwrap_or(0)
     }
 
-    /// Clears the failures of an owner, because one of its disputes or accusations succeeded.
-    pub(crate) fn reset_failures(&mut self, owner: &PublicKey) {
-        self.failures.remove(&owner.to_string());
+    /// Clears the failures of a party, because one of its disputes or accusations succeeded.
+    pub(crate) fn reset_failures(&mut self, party: &PublicKey) {
+        self.failures.remove(&party.to_string());
     }
 
     /// Stores a failed accusation. Returns false if it is stored already.
@@ -170,7 +170,7 @@ mod tests {
         let (mut standing, params) = (Standing::default(), Params::default());
         let many = MAX_RECORDS as u64 + 5;
         for view in 0..many {
-            standing.record_finding(finding(1, view), &params, &mut Vec::new());
+            standing.record_finding(finding(1, view), 1, &params, &mut Vec::new());
         }
         assert_eq!(standing.findings().len(), MAX_RECORDS);
         assert_eq!(standing.findings()[0].cause, Cause::Votes { epoch: 0, view: 5 });
@@ -181,12 +181,12 @@ mod tests {
     #[test]
     fn a_sanction_is_not_dropped_before_it_ends() {
         let (mut standing, params) = (Standing::default(), Params::default());
-        standing.record_finding(finding(1, 0), &params, &mut Vec::new());
+        standing.record_finding(finding(1, 0), 1, &params, &mut Vec::new());
         let mut ended = standing.sanctions[0].clone();
         ended.owner = PublicKey([2; 32]);
         ended.released = Some(Height(1));
         standing.sanctions.extend(std::iter::repeat_n(ended, MAX_RECORDS));
-        standing.record_finding(finding(3, 9), &params, &mut Vec::new());
+        standing.record_finding(finding(3, 9), 1, &params, &mut Vec::new());
         assert_eq!(standing.sanctions().len(), MAX_RECORDS + 1);
         assert!(standing.active(&PublicKey([1; 32]), Right::Execute).is_some());
         assert!(standing.active(&PublicKey([3; 32]), Right::Execute).is_some());
@@ -197,11 +197,11 @@ mod tests {
     fn each_right_is_lost_and_restored_separately() {
         let (mut standing, params) = (Standing::default(), Params::default());
         let owner = PublicKey([1; 32]);
-        let drawn = standing.record_finding(finding(1, 0), &params, &mut Vec::new());
+        let drawn = standing.record_finding(finding(1, 0), 1, &params, &mut Vec::new());
         assert_eq!(drawn, Some(Time(params.sanctions_ms[0])));
         let unfounded = Finding { cause: Cause::Unfounded { failed: 3 }, ..finding(1, 10) };
         assert_eq!(
-            standing.record_finding(unfounded, &params, &mut Vec::new()),
+            standing.record_finding(unfounded, 1, &params, &mut Vec::new()),
             None,
             "the owner can still be drawn"
         );
@@ -217,7 +217,7 @@ mod tests {
         let job = JobId(objects::Cid::of(objects::Codec::Raw, b"job"));
         let at = |task| Cause::Commits { job, task: TaskIndex(task), attempt: Attempt(0) };
         let finding_of_task = Finding { cause: at(1), ..finding(1, 0) };
-        standing.record_finding(finding_of_task, &Params::default(), &mut Vec::new());
+        standing.record_finding(finding_of_task, 1, &Params::default(), &mut Vec::new());
         assert!(standing.has_finding(&PublicKey([101; 32]), &at(1)));
         assert!(!standing.has_finding(&PublicKey([101; 32]), &at(2)));
         assert!(!standing.has_finding(&PublicKey([102; 32]), &at(1)));

@@ -13,6 +13,8 @@ use crate::{
     jobs::Jobs,
     keys::Keys,
     orders::Orders,
+    quota::PARTY_RULES,
+    roster_history::{ChangeLog, RosterChange},
     rules::Rules,
     standing::Standing,
     trie::Trie,
@@ -27,14 +29,11 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Maximum number of rosters that are kept for checking draws.
-const ROSTERS: usize = 1024;
-
 /// The state of the ledger. Copies share everything that did not change.
 ///
 /// Memory: 32 bytes for each recent block (`draw_age_blocks` of the genesis), one bit for each task
 /// and about 200 bytes for each job that has not expired, 500 bytes for each dispute about such a
-/// job, up to 1,024 rosters, up to 10,000 findings and as many sanctions.
+/// job, up to 10,000 findings and as many sanctions. [`crate::Quota`] limits what one party adds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ledger {
     pub(crate) network: NetworkId,
@@ -42,11 +41,13 @@ pub struct Ledger {
     pub(crate) validators: Arc<Vec<PublicKey>>,
     pub(crate) tip: Header,
     pub(crate) roster: Hashed<Roster>,
-    /// Rosters with the first height of each, the oldest first.
-    rosters: Arc<Vec<(Height, Arc<Roster>)>>,
+    /// Whole rosters with the first height of each, the oldest first.
+    pub(crate) rosters: Arc<Vec<(Height, Arc<Roster>)>>,
+    #[serde(default, skip_serializing_if = "ChangeLog::is_empty")]
+    pub(crate) roster_changes: ChangeLog,
     pub(crate) beacons: Beacons,
-    /// One-time keys of used invitations, until these expire; and removed nodes, while their owners
-    /// answer for them.
+    /// Facts that consist of their expiry: used and withdrawn invitations, removed nodes whose owners
+    /// answer for them, votes to expel an owner, and quotas that are not full.
     pub(crate) spent: Trie<Time>,
     pub(crate) jobs: Jobs,
     /// Sealed orders.
@@ -94,6 +95,7 @@ impl Ledger {
             validators: Arc::new(genesis.validators.clone()),
             tip: Header::of_genesis(genesis, Digest::default()),
             rosters: Arc::new(vec![(Height(0), roster.shared().clone())]),
+            roster_changes: ChangeLog::default(),
             roster,
             beacons: Beacons::new(
                 protocol::beacon::of_genesis(genesis),
@@ -178,38 +180,9 @@ impl Ledger {
         self.rules.next
     }
 
-    /// The number of nodes in all rosters that are kept together.
-    pub(crate) fn roster_entries(&self) -> usize {
-        self.rosters.iter().map(|(_, roster)| roster.nodes().count()).sum()
-    }
-
-    /// Drops the rosters that no draw can use, because the beacons of their blocks are gone.
-    pub(crate) fn drop_unused_rosters(&mut self) {
-        let successors = self.rosters.iter().skip(1);
-        let unused = successors.take_while(|(from, _)| self.beacons.at(*from).is_none()).count();
-        if unused > 0 {
-            Arc::make_mut(&mut self.rosters).drain(..unused);
-        }
-    }
-
     /// The current roster.
     pub fn roster(&self) -> &Arc<Roster> {
         self.roster.shared()
-    }
-
-    /// The roster after block `height`; `None` if the height is in the future or the roster was
-    /// dropped.
-    pub fn roster_at(&self, height: Height) -> Option<&Arc<Roster>> {
-        if height > self.tip.height {
-            return None;
-        }
-        let after = self.rosters.partition_point(|(from, _)| *from <= height);
-        self.rosters.get(after.checked_sub(1)?).map(|(_, roster)| roster)
-    }
-
-    /// The first height with the current roster.
-    pub fn roster_since(&self) -> Height {
-        self.rosters.last().map_or(Height(0), |(from, _)| *from)
     }
 
     /// The beacon of block `height`, if jobs can still be drawn with it.
@@ -249,12 +222,56 @@ impl Ledger {
 
     /// Whether an owner may file disputes and accusations.
     pub fn may_dispute(&self, owner: &PublicKey) -> bool {
-        self.standing.active(owner, Right::Dispute).is_none()
+        self.check_party_has(owner, Right::Dispute).is_ok()
     }
 
-    /// The number of failed disputes and accusations of an owner since one succeeded.
+    /// Checks that no sanction has taken a right from the party of an owner.
+    pub(crate) fn check_party_has(&self, owner: &PublicKey, right: Right) -> Result<(), Refusal> {
+        let active = self.sanctions_of_party(owner, right).filter(|it| it.released.is_none());
+        match active.map(|sanction| sanction.until).max() {
+            Some(until) => Err(Refusal::Barred { owner: *owner, until }),
+            None => Ok(()),
+        }
+    }
+
+    fn sanctions_of_party(
+        &self,
+        owner: &PublicKey,
+        right: Right,
+    ) -> impl Iterator<Item = &Sanction> {
+        let party = self.accountable_party(owner);
+        let of_right = self.sanctions().iter().filter(move |sanction| sanction.right == right);
+        of_right.filter(move |sanction| self.accountable_party(&sanction.owner) == party)
+    }
+
+    /// Records a finding with the next strike of its owner's party. See [`Standing::record_finding`].
+    fn sanction(&mut self, finding: Finding, effects: &mut Vec<Effect>) -> Option<Time> {
+        let (owner, right) = (finding.owner, finding.cause.right());
+        let earlier = self.sanctions_of_party(&owner, right);
+        let strike = if self.rules() < PARTY_RULES {
+            u32::try_from(earlier.count() + 1).unwrap_or(u32::MAX)
+        } else {
+            // Owners that are caught during one sanction of their party share its strike.
+            let is_new = self.check_party_has(&owner, right).is_ok();
+            earlier.map(|sanction| sanction.strike).max().unwrap_or(0).saturating_add(is_new.into())
+        };
+        self.standing.record_finding(finding, strike, &self.params, effects)
+    }
+
+    /// The number of failed disputes and accusations of an owner's party since one succeeded.
     pub fn failures(&self, owner: &PublicKey) -> u32 {
-        self.standing.failures(owner)
+        self.standing.failures(&self.accountable_party(owner))
+    }
+
+    /// Clears the failures of a party whose filing has exposed these nodes. Exposing only its own
+    /// nodes does not count, because a party can do that at will.
+    pub(crate) fn record_success(&mut self, filer: &PublicKey, exposed: &[PublicKey]) {
+        let party = self.accountable_party(filer);
+        let is_own =
+            |node| self.owner_ever(node).is_ok_and(|it| self.accountable_party(&it) == party);
+        if self.rules() < PARTY_RULES || !exposed.iter().all(is_own) {
+            self.standing.reset_failures(&party);
+        }
     }
 
     /// The number of final tasks of a job that were chosen for an audit, and of those that were
@@ -283,15 +300,6 @@ impl Ledger {
             || self.election.next.is_some()
     }
 
-    /// Whether the party of a node was excluded from draws at any height from `since` on.
-    pub(crate) fn was_barred_since(&self, node: &PublicKey, since: Height) -> bool {
-        let at = self.rosters.partition_point(|(from, _)| *from <= since).saturating_sub(1);
-        self.rosters[at..].iter().any(|(_, roster)| {
-            let party = roster.party_of_node(node);
-            party.is_some_and(|party| roster.barred_parties().contains(&party))
-        })
-    }
-
     /// The owner of a node.
     pub(crate) fn owner_of(&self, node: &PublicKey) -> Result<PublicKey, Refusal> {
         self.roster.node(node).map(|record| record.owner).ok_or(Refusal::NotANode(*node))
@@ -316,10 +324,9 @@ impl Ledger {
             return;
         }
         let finding = Finding { node, owner, cause: cause.clone(), tx, height, time };
-        if let Some(until) = self.standing.record_finding(finding, &self.params, effects) {
-            self.change_roster(height, |roster| {
-                roster.bar(&owner, Some(until));
-            });
+        if let Some(until) = self.sanction(finding, effects) {
+            let party = self.roster.party(&owner);
+            self.change_roster(height, RosterChange::Bar { owner, party, until });
             effects.push(Effect::RosterChanged { height });
         }
     }
@@ -333,11 +340,12 @@ impl Ledger {
         at: TxStamp,
         effects: &mut Vec<Effect>,
     ) {
-        if let Some(failed) = self.standing.record_failure(&owner, &self.params) {
+        let party = self.accountable_party(&owner);
+        if let Some(failed) = self.standing.record_failure(&party, &self.params) {
             let TxStamp { tx, height, time } = at;
             let cause = Cause::Unfounded { failed };
             let finding = Finding { node, owner, cause, tx, height, time };
-            self.standing.record_finding(finding, &self.params, effects);
+            self.sanction(finding, effects);
         }
     }
 
@@ -367,24 +375,9 @@ impl Ledger {
         for (owner, right) in self.standing.release(height, time) {
             effects.push(Effect::Released { owner, right, height });
             if right == Right::Execute {
-                self.change_roster(height, |roster| {
-                    roster.bar(&owner, None);
-                });
+                self.change_roster(height, RosterChange::Release(owner));
                 effects.push(Effect::RosterChanged { height });
             }
-        }
-    }
-
-    /// Changes the roster in the block at `height`.
-    pub(crate) fn change_roster(&mut self, height: Height, change: impl FnOnce(&mut Roster)) {
-        change(&mut self.roster);
-        let rosters = Arc::make_mut(&mut self.rosters);
-        match rosters.last_mut() {
-            Some((from, last)) if *from == height => *last = self.roster.shared().clone(),
-            _ => rosters.push((height, self.roster.shared().clone())),
-        }
-        if rosters.len() > ROSTERS {
-            rosters.remove(0);
         }
     }
 

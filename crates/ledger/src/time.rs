@@ -11,7 +11,7 @@ use protocol::{Height, Time};
 impl Ledger {
     /// Whether the polity has one owner and one validator.
     pub fn has_one_owner(&self) -> bool {
-        self.validators.len() == 1 && self.roster.owners().count() == 1
+        self.validators.len() == 1 && self.roster.owners().nth(1).is_none()
     }
 
     /// The time of the next block if its proposer's clock says `now`.

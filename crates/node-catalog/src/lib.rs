@@ -176,7 +176,8 @@ impl CatalogReplica {
         let admit = |record: Result<CheckedRecord, Refusal>| {
             let record = record?;
             let writer = ledger.catalog_writer(&record.writer);
-            let is_new = wanted(&record) && self.lock().admits(&record, writer, now)?;
+            let is_new = wanted(&record)
+                && self.lock().admits(&record, writer, |a, b| ledger.share_quotas(a, b), now)?;
             new.extend(is_new.then_some(record));
             Ok(is_new)
         };

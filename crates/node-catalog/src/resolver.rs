@@ -27,7 +27,11 @@ impl<'a> NameResolver<'a> {
             return Ok(Some(self.ledger.principal(&key)));
         }
         let owners = self.ledger.roster().owners();
-        let keys: Vec<_> = owners.filter(|(_, it)| it.name == text).map(|(key, _)| *key).collect();
+        let mut keys: Vec<_> =
+            owners.filter(|(_, it)| it.name == text).map(|(key, _)| *key).collect();
+        if keys.len() > 1 {
+            keys.retain(|key| !self.ledger.roster().is_expelled(key));
+        }
         if keys.len() < 2 {
             return Ok(keys.first().copied());
         }

@@ -78,7 +78,8 @@ impl CatalogReplica {
         let record = Record { owner, name, version, number, holder, entry };
         let record =
             CheckedRecord::sign(record, ledger.network(), &self.home().key).map_err(refused)?;
-        catalog.admits(&record, ledger.catalog_writer(&me), now).map_err(refused)?;
+        let writer = ledger.catalog_writer(&me);
+        catalog.admits(&record, writer, |a, b| ledger.share_quotas(a, b), now).map_err(refused)?;
         Ok(record)
     }
 

@@ -75,8 +75,9 @@ pub use jobs::progress::{
 pub use jobs::scheduling::{Class, NodeRequirements, Priority, Scheduling, check_labels};
 pub use machine::Machine;
 pub use members::admission::{
-    Admission, Consent, Endorsement, Invitation, InvitationKind, Removal, Voucher,
+    Admission, Consent, Endorsement, Invitation, InvitationKind, Removal, Voucher, Withdrawal,
 };
+pub use members::expulsion::ExpulsionVote;
 pub use members::owner_keys::{KeyChange, KeyPurpose, NewKey};
 pub use members::profile::{Profile, Speed};
 pub use members::roster::{NodeRecord, OwnerRecord, Roster};

@@ -100,6 +100,8 @@ pub const ACCESS_ENTRIES: usize = 64;
 pub const DEVICE_PATH_BYTES: usize = 1024;
 /// Characters of the line of text in the record of a device.
 pub const RECORD_LINE_CHARS: usize = 200;
+/// Rights of one grant.
+pub const GRANT_RIGHTS: usize = 256;
 /// Grants in one chain, from the owner to the last holder.
 pub const CHAIN_GRANTS: usize = 8;
 /// Grants in all chains of one order.

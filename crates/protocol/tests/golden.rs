@@ -237,6 +237,10 @@ fn disputed(t: &mut String) {
     line(t, "tx validators", &Tx::Validators(Box::new(Signed::new(elects, network(), &key(101)))));
     let removal = Signed::new(Removal { node: key(104).public() }, network(), &key(4));
     line(t, "tx remove", &Tx::Remove(removal));
+    let vote = protocol::ExpulsionVote { owner: key(4).public(), issued: Time(9) };
+    line(t, "tx expel", &Tx::Expel(Signed::new(vote, network(), &key(101))));
+    let withdrawal = protocol::Withdrawal { key: key(9).public(), expires: Time(9) };
+    line(t, "tx withdraw", &Tx::Withdraw(Signed::new(withdrawal, network(), &key(4))));
     let mut header = header(7, Digest([6; 32]), &[]);
     header.next_validators = Some(validators_digest(&[key(101).public()]));
     let (certificate, validators) = (certificate(&header, &[0, 1, 2]), vec![key(101).public()]);

@@ -73,7 +73,11 @@ fn a_deletion_is_kept_for_ninety_days() {
     let deletion = record(2, "a", 2, None);
     let mut catalog = catalog_of([&set, &deletion]);
     catalog.expire(Time(90 * DAY_MS));
-    assert_eq!(catalog.admits(&set, ADMITTED, Time(90 * DAY_MS)), Ok(false), "a replay");
+    assert_eq!(
+        catalog.admits(&set, ADMITTED, PartialEq::eq, Time(90 * DAY_MS)),
+        Ok(false),
+        "a replay"
+    );
     assert_eq!((catalog.record_count(), tag_of(&catalog, "a")), (1, None));
     catalog.expire(Time(91 * DAY_MS));
     assert_eq!(catalog.root(), catalog_of([]).root());
@@ -83,14 +87,17 @@ fn a_deletion_is_kept_for_ninety_days() {
 fn records_from_the_future_and_of_strangers_are_refused() {
     let mut catalog = catalog_of([]);
     let late = record(1, "a", DAY_MS, tagged("x"));
-    assert_eq!(catalog.admits(&late, ADMITTED, Time(1)), Err(Refusal::FromTheFuture(Time(DAY_MS))));
+    assert_eq!(
+        catalog.admits(&late, ADMITTED, PartialEq::eq, Time(1)),
+        Err(Refusal::FromTheFuture(Time(DAY_MS)))
+    );
     let other_owner = Some((PublicKey([8; 32]), Time(u64::MAX)));
     let removed = Some((OWNER, Time(5)));
     for writer in [None, other_owner, removed] {
         let refusal = Refusal::NotAWriter { writer: late.writer, owner: OWNER };
-        assert_eq!(catalog.admits(&late, writer, Time(DAY_MS)), Err(refusal));
+        assert_eq!(catalog.admits(&late, writer, PartialEq::eq, Time(DAY_MS)), Err(refusal));
     }
-    assert_eq!(catalog.admits(&late, ADMITTED, Time(DAY_MS)), Ok(true));
+    assert_eq!(catalog.admits(&late, ADMITTED, PartialEq::eq, Time(DAY_MS)), Ok(true));
 }
 
 #[test]
@@ -133,11 +140,11 @@ fn a_flood_of_deletions_ends_at_the_limit_of_its_owner() {
         Catalog::new(Config { owner_bytes: 2_000, ..Config::default() }, SyncState::new(Time(0)));
     ["a", "b", "c"].into_iter().for_each(|name| catalog.merge(record(1, name, 1, None)));
     assert_eq!(
-        catalog.admits(&record(1, "d", 2, None), ADMITTED, Time(5)),
+        catalog.admits(&record(1, "d", 2, None), ADMITTED, PartialEq::eq, Time(5)),
         Err(Refusal::Full(OWNER))
     );
     assert_eq!(
-        catalog.admits(&record(1, "a", 2, None), ADMITTED, Time(5)),
+        catalog.admits(&record(1, "a", 2, None), ADMITTED, PartialEq::eq, Time(5)),
         Ok(true),
         "it takes no room"
     );
@@ -146,9 +153,9 @@ fn a_flood_of_deletions_ends_at_the_limit_of_its_owner() {
 #[test]
 fn a_writer_that_uses_a_number_twice_is_found() {
     let mut catalog = catalog_of([&record(1, "a", 1, tagged("x"))]);
-    catalog.admits(&record(1, "a", 1, tagged("x")), ADMITTED, Time(5)).unwrap();
+    catalog.admits(&record(1, "a", 1, tagged("x")), ADMITTED, PartialEq::eq, Time(5)).unwrap();
     assert!(catalog.equivocators().is_empty());
-    catalog.admits(&record(1, "a", 1, tagged("y")), ADMITTED, Time(5)).unwrap();
+    catalog.admits(&record(1, "a", 1, tagged("y")), ADMITTED, PartialEq::eq, Time(5)).unwrap();
     assert_eq!(*catalog.equivocators(), [writer(1).public()].into());
 }
 
@@ -164,4 +171,16 @@ fn a_record_and_a_root_keep_their_bytes() {
         catalog_of(&records).root().to_string(),
         "pagbfdshhq33u3uxsyd2qflh2b7gzgd23wovpoaqvwdzcce4sxmq"
     );
+}
+
+#[test]
+fn owners_can_share_one_limit() {
+    let mut catalog =
+        Catalog::new(Config { owner_bytes: 1, ..Config::default() }, SyncState::new(Time(0)));
+    let mut of_another = unsigned("a", 1, None);
+    of_another.owner = PublicKey([8; 32]);
+    catalog.merge(CheckedRecord::sign(of_another, NETWORK, &writer(2)).unwrap());
+    let own = record(1, "a", 1, None);
+    assert_eq!(catalog.admits(&own, ADMITTED, PartialEq::eq, Time(5)), Ok(true));
+    assert_eq!(catalog.admits(&own, ADMITTED, |_, _| true, Time(5)), Err(Refusal::Full(OWNER)));
 }

@@ -16,7 +16,7 @@ fn merge(
     wanted: impl Fn(&CheckedRecord) -> bool,
 ) {
     for record in CheckedRecord::read_all(records, NETWORK).into_iter().map(Result::unwrap) {
-        if wanted(&record) && catalog.admits(&record, ADMITTED, now) == Ok(true) {
+        if wanted(&record) && catalog.admits(&record, ADMITTED, PartialEq::eq, now) == Ok(true) {
             catalog.merge(record);
         }
     }

@@ -7,7 +7,7 @@ use protocol::{
     fleet::{Command, Recorded, Rollout, Started},
 };
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{num::NonZeroU64, sync::Arc};
 
 /// A command on the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +25,9 @@ pub struct LedgerCommand {
     /// The reruns and rollbacks of this command.
     pub(super) follow_ups: Vec<JobId>,
     pub(super) devices: Trie<DeviceProgress>,
+    /// For how many further devices a large order counts in its quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) surcharge: Option<NonZeroU64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,10 +74,20 @@ impl Expires for LedgerCommand {
         self.kept_until
     }
 
-    /// The id stands for the order, and the root for the devices, so a change costs the same however
-    /// many devices there are.
+    /// The id stands for the order and its surcharge, and the root for the devices, so a change costs
+    /// the same however many devices there are.
     fn hashed_bytes(&self) -> Vec<u8> {
-        let Self { job, order, ordered, sequence, rollout, kept_until, follow_ups, devices } = self;
+        let Self {
+            job,
+            order,
+            ordered,
+            sequence,
+            rollout,
+            kept_until,
+            follow_ups,
+            devices,
+            surcharge: _,
+        } = self;
         let all =
             (job, order.by, ordered, sequence, rollout, kept_until, follow_ups, devices.root());
         canonical::encode(&all)

@@ -1,7 +1,7 @@
 //! The devices that commands can name: nodes with their labels, and edge devices.
 
 use super::COMMAND_GRACE_MS;
-use crate::{Ledger, Refusal, handle::order::check_issued, trie::Expires};
+use crate::{Ledger, Quota, Refusal, handle::order::check_issued, trie::Expires};
 use identity::{Digest, PublicKey, Signed};
 use protocol::{
     Time,
@@ -10,6 +10,15 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 static NO_LABELS: Labels = Labels::new();
+
+/// The memory of an edge device without the texts of its labels.
+const EDGE_BYTES: u64 = 1_000;
+/// The memory of a label without its text.
+const LABEL_BYTES: usize = 100;
+
+fn memory_bytes(labels: &Labels) -> u64 {
+    labels.iter().map(|(name, value)| (LABEL_BYTES + name.len() + value.len()) as u64).sum()
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -71,12 +80,19 @@ impl Ledger {
         self.owner_ever(key).is_ok()
     }
 
-    pub(super) fn set_labels(&mut self, signed: &Signed<NodeLabels>) -> Result<(), Refusal> {
-        self.owner_of(&signed.by)?;
+    pub(super) fn set_labels(
+        &mut self,
+        signed: &Signed<NodeLabels>,
+        time: Time,
+    ) -> Result<(), Refusal> {
+        let owner = self.owner_of(&signed.by)?;
         let last = self.node_labels(&signed.by).map_or(0, |last| last.number);
         if signed.payload.number != last + 1 {
             return Err(Refusal::Outdated);
         }
+        let stored = self.node_labels(&signed.by).map_or(0, |last| memory_bytes(&last.labels));
+        let added = memory_bytes(&signed.payload.labels).saturating_sub(stored);
+        self.charge(self.account(&owner), &[(Quota::DeviceBytes, added)], time)?;
         self.fleet.labels.insert(Digest(signed.by.0), signed.payload.clone());
         Ok(())
     }
@@ -109,6 +125,9 @@ impl Ledger {
             None if node.is_none() => return Err(Refusal::NotADevice(device)),
             _ => {}
         }
+        let size = |it: &Signed<EdgeVoucher>| EDGE_BYTES + memory_bytes(&it.payload.labels);
+        let added = size(voucher).saturating_sub(self.edge_voucher(&device).map_or(0, size));
+        self.charge(self.account(&owner), &[(Quota::DeviceBytes, added)], time)?;
         let kept_until = match node {
             Some(_) => Time(u64::MAX),
             // With one owner, `issued` can be far ahead of the block.

@@ -4,20 +4,24 @@ use super::{
     COMMAND_GRACE_MS,
     command::{DeviceProgress, LedgerCommand},
 };
-use crate::{Ledger, Refusal, handle::order::check_kind_and_times, jobs::key, trie::Trie};
-use identity::{Digest, PublicKey, Signed};
+use crate::{
+    Ledger, Refusal, handle::order::check_kind_and_times, jobs::key, quota::PARTY_RULES, trie::Trie,
+};
+use identity::{Digest, PublicKey, Signed, canonical};
 use protocol::{
     Height, Job, JobId, Time,
     fleet::{Command, Follows, Halt, Rollout, has_labels},
 };
-use std::sync::Arc;
+use std::{num::NonZeroU64, sync::Arc};
 
-/// Devices in all commands that the ledger keeps for the homes of one owner.
+/// Devices in all commands that the ledger keeps for the homes of one account.
 const DEVICES_PER_OWNER: u64 = 300_000;
 /// A separate quota for all holders of its grants, so that they cannot use up the owner's.
 const DEVICES_OF_HOLDERS: u64 = 100_000;
 /// Each command counts as so many devices more.
 const COMMAND_OVERHEAD_DEVICES: u64 = 50;
+/// So many bytes of an order count as one device. Decoded, they take about as much memory.
+const ORDER_BYTES_PER_DEVICE: u64 = 32;
 /// Reruns and rollbacks of one command. The second half is for the owner of its home.
 const FOLLOW_UPS: usize = 64;
 
@@ -35,7 +39,8 @@ pub(crate) fn apply(
     check_kind_and_times(ledger, &order.payload, time)?;
     command.grants.iter().try_for_each(|chain| ledger.check_rules_of(chain))?;
     check_rights(ledger, order, command, time)?;
-    check_room(ledger, order, command)?;
+    let surcharge = surcharge(ledger, order, command);
+    check_room(ledger, order, quota_size(command, surcharge))?;
     let mut kept_until = order.payload.expires.after_ms(COMMAND_GRACE_MS);
     // A command whose original is dropped already is like any other.
     if let Some(original) = command.follows.and_then(|it| ledger.fleet.command(&it.original())) {
@@ -68,6 +73,7 @@ pub(crate) fn apply(
         kept_until,
         follow_ups: Vec::new(),
         devices,
+        surcharge,
     };
     ledger.fleet.command_count += 1;
     ledger.fleet.commands.insert(key(job), record);
@@ -103,17 +109,31 @@ fn check_rights(
     }
 }
 
-fn check_room(ledger: &Ledger, order: &Signed<Job>, command: &Command) -> Result<(), Refusal> {
-    let size = |command: &Command| u64::from(command.device_count()) + COMMAND_OVERHEAD_DEVICES;
+/// For how many devices the bytes of an order count, beyond its devices and the overhead.
+fn surcharge(ledger: &Ledger, order: &Signed<Job>, command: &Command) -> Option<NonZeroU64> {
+    if ledger.rules() < PARTY_RULES {
+        return None;
+    }
+    let size_bytes = canonical::encode(order).len() - canonical::encode(&command.devices).len();
+    let devices = size_bytes as u64 / ORDER_BYTES_PER_DEVICE;
+    NonZeroU64::new(devices.saturating_sub(COMMAND_OVERHEAD_DEVICES))
+}
+
+fn quota_size(command: &Command, surcharge: Option<NonZeroU64>) -> u64 {
+    u64::from(command.device_count()) + COMMAND_OVERHEAD_DEVICES + surcharge.map_or(0, u64::from)
+}
+
+fn check_room(ledger: &Ledger, order: &Signed<Job>, size: u64) -> Result<(), Refusal> {
+    let owner = |order: &Signed<Job>| ledger.owner_ever(&order.payload.home).ok();
     let account = |order: &Signed<Job>| {
-        let owner = ledger.owner_ever(&order.payload.home).ok();
-        (owner, owner == Some(Job::submitter(order)))
+        Some(ledger.account_on_behalf(&Job::submitter(order), &owner(order)?))
     };
-    let own @ (_, is_owner) = account(order);
+    let own = account(order);
     let others = ledger.commands().filter(|record| account(&record.order) == own);
-    let used: u64 = others.map(|record| size(record.command())).sum();
+    let used: u64 = others.map(|record| quota_size(record.command(), record.surcharge)).sum();
+    let is_owner = owner(order) == Some(Job::submitter(order));
     let most = if is_owner { DEVICES_PER_OWNER } else { DEVICES_OF_HOLDERS };
-    if used + size(command) > most { Err(Refusal::TooManyDevices(most)) } else { Ok(()) }
+    if used + size > most { Err(Refusal::TooManyDevices(most)) } else { Ok(()) }
 }
 
 fn check_follow_up(

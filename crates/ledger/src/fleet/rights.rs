@@ -1,6 +1,6 @@
 //! Who may give commands to which devices: owners to their own, and the holders of their grants.
 
-use crate::{Ledger, Refusal};
+use crate::{Ledger, Quota, Refusal, quota::PARTY_RULES};
 use identity::{PublicKey, Signed};
 use protocol::{
     Job, Time,
@@ -46,6 +46,9 @@ impl Ledger {
     /// # Errors
     /// The first grant that does not hold.
     pub fn check_grants(&self, chain: &GrantChain, time: Time) -> Result<PublicKey, Refusal> {
+        if self.rules() >= PARTY_RULES {
+            chain.check_size()?;
+        }
         let root = chain.root_key();
         let owner = self.owner_of_key(&root).ok_or(Refusal::GrantOfStranger(root))?;
         let mut holder = owner;
@@ -112,11 +115,12 @@ impl Ledger {
     ) -> Result<(), Refusal> {
         let chain = &signed.payload.chain;
         self.check_rules_of(chain)?;
-        self.check_grants(chain, time)?;
+        let owner = self.check_grants(chain, time)?;
         let by = self.check_signer(&signed.by, Time(u64::MAX))?;
         if !chain.grants().iter().any(|grant| self.principal(&grant.by) == by) {
             return Err(Refusal::NotTheIssuer(signed.by));
         }
+        self.charge(self.account_on_behalf(&by, &owner), &[(Quota::Revocations, 1)], time)?;
         self.fleet.revoked.insert(chain.id(), chain.last().payload.until);
         Ok(())
     }

@@ -28,7 +28,7 @@ pub(crate) fn apply(
         FleetTx::Start(signed) => start(ledger, height, time, signed),
         FleetTx::Record(signed) => record(ledger, height, time, signed),
         FleetTx::Control(signed) => control(ledger, height, time, signed),
-        FleetTx::Labels(signed) => ledger.set_labels(signed),
+        FleetTx::Labels(signed) => ledger.set_labels(signed, time),
         FleetTx::Edge(signed) => ledger.set_edge(signed, time),
         FleetTx::Revoke(signed) => ledger.revoke(signed, time),
     }

@@ -15,9 +15,7 @@ pub(crate) fn apply(
     let TxStamp { height, time, .. } = at;
     let author = ledger.owner_of(&accusation.by)?;
     let Accusation { against, issued, .. } = &accusation.payload;
-    if let Some(sanction) = ledger.standing.active(&author, Right::Dispute) {
-        return Err(Refusal::Barred { owner: author, until: sanction.until });
-    }
+    ledger.check_party_has(&author, Right::Dispute)?;
     let expires = issued.after_ms(ledger.params.job_lifetime_ms);
     if expires < time {
         return Err(Refusal::Expired { expires, time });
@@ -36,7 +34,7 @@ pub(crate) fn apply(
             Err(Refusal::NothingNew)
         }
         Some(cause) => {
-            ledger.standing.reset_failures(&author);
+            ledger.record_success(&author, &[*against]);
             ledger.record_finding(*against, cause, at, effects);
             Ok(())
         }

@@ -22,9 +22,6 @@ pub(crate) fn apply(
     order::check(ledger, &agreements.order, time)?;
     let drawn = agreements.drawn;
     order::check_drawn(ledger, id, job, drawn, height)?;
-    let unknown = Refusal::Drawn(drawn);
-    let beacon = ledger.beacon_at(drawn).ok_or(unknown.clone())?;
-    let roster = ledger.roster_at(drawn).ok_or(unknown)?.clone();
     order::check_additions(ledger, job, &agreements.additions)?;
     // This comes first: a home that repeats final results must not learn that they are refused.
     if let Some(task) = settled.iter().find(|task| ledger.is_final(id, task.task)) {
@@ -35,6 +32,8 @@ pub(crate) fn apply(
     if let Some(adder) = adders.find(|adder| ledger.roster.removed_node(&adder.by).is_some()) {
         return Err(Refusal::Removed(adder.by));
     }
+    let beacon = ledger.beacon_at(drawn).ok_or(Refusal::DrawTooOld(drawn))?;
+    let roster = ledger.roster_at(drawn).ok_or(Refusal::DrawTooOld(drawn))?;
     for task in settled {
         if task.executors.len() > usize::from(job.verification.n) {
             return Err(Refusal::TooMany(task.task));
@@ -46,7 +45,7 @@ pub(crate) fn apply(
         check_draw(ledger, drawn, task, &candidates)?;
     }
     let tasks = settled.iter().map(|task| task.task);
-    ledger.jobs.settle(id, job.tasks, job.expires, tasks);
+    ledger.settle_tasks(id, &agreements.order, tasks, time)?;
     let recent = Arc::make_mut(&mut ledger.audits.recent);
     for task in settled {
         ledger.settled.push(&canonical::encode(&(id, task.task, task.outcome)));

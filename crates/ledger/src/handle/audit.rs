@@ -1,6 +1,6 @@
 //! An auditor ran a final task again and found the same outcome.
 
-use crate::{Effect, Ledger, Refusal};
+use crate::{Effect, Ledger, Refusal, quota::PARTY_RULES};
 use identity::Signed;
 use protocol::Audit;
 
@@ -10,6 +10,9 @@ pub(crate) fn apply(
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let by = audit.by;
+    if ledger.rules() >= PARTY_RULES && ledger.roster.removed_node(&by).is_some() {
+        return Err(Refusal::Removed(by));
+    }
     let Audit { job, task, outcome } = audit.payload;
     let audit = ledger.audits.pending(&job, task).filter(|audit| audit.auditors.contains(&by));
     let audit = audit.ok_or(Refusal::NotAnAuditor(by))?;

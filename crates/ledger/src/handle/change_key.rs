@@ -5,7 +5,7 @@
 //! recovery key that the owner made before, and that key undoes all changes of the thief.
 
 use crate::{
-    Ledger, Refusal,
+    Ledger, Quota, Refusal,
     keys::{KEY_CHANGE_RULES, OwnerKeys},
 };
 use identity::Signed;
@@ -25,6 +25,7 @@ pub(crate) fn apply(
     if !ledger.allows_key_changes() {
         return Err(Refusal::OlderRules(KEY_CHANGE_RULES));
     }
+    ledger.check_not_expelled(&owner)?;
     // No key is used twice, so no change can be replayed.
     if ledger.owner_of_key(&key).is_some() {
         return Err(Refusal::UsedKey(key));
@@ -56,6 +57,11 @@ pub(crate) fn apply(
         }
         (KeyPurpose::Recovery, None) => return Err(Refusal::TooManyRecoveryKeys(RECOVERY_KEYS)),
     }
+    // A recovery key's first use is free, so that nobody can prevent it by exhausting the quota.
+    let is_free = rank.is_some()
+        && change.payload.purpose() != KeyPurpose::Recovery
+        && keys.changes.iter().all(|earlier| earlier.by != change.by);
+    ledger.charge(ledger.account(&owner), &[(Quota::KeyChanges, (!is_free).into())], time)?;
     keys.changes.push(change.clone());
     ledger.keys.0.insert(owner, keys);
     Ok(())

@@ -1,7 +1,7 @@
 //! Disputes: replicas have different outcomes, so the validators run the task again.
 
 use super::order;
-use crate::{DisputeRecord, DisputeStatus, Effect, Ledger, Refusal, tx_stamp::TxStamp};
+use crate::{DisputeRecord, DisputeStatus, Effect, Ledger, Quota, Refusal, tx_stamp::TxStamp};
 use identity::{PublicKey, Signed};
 use protocol::{Cause, Claimed, Dispute, Height, OutcomeDigest, Right, Time};
 
@@ -13,9 +13,7 @@ pub(crate) fn apply(
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let filer = ledger.owner_of(&dispute.by)?;
-    if let Some(sanction) = ledger.standing.active(&filer, Right::Dispute) {
-        return Err(Refusal::Barred { owner: filer, until: sanction.until });
-    }
+    ledger.check_party_has(&filer, Right::Dispute)?;
     check(ledger, at.height, at.time, &dispute.payload, claimed)?;
     let (job, task) = (dispute.payload.statement_id(), dispute.payload.task);
     let Some(record) = ledger.disputes.get(&job, task) else {
@@ -62,7 +60,7 @@ fn check(
         let (asked, most) = (job.limits.fuel, ledger.params.verdict_fuel);
         return Err(Refusal::Fuel { asked, most });
     }
-    let roster = ledger.roster_at(dispute.drawn).ok_or(Refusal::Drawn(dispute.drawn))?;
+    let roster = ledger.roster_at(dispute.drawn).ok_or(Refusal::DrawTooOld(dispute.drawn))?;
     let barred = roster.barred_parties();
     let is_candidate =
         |node: &PublicKey| roster.party_of_node(node).is_some_and(|p| !barred.contains(&p));
@@ -92,9 +90,10 @@ fn open(
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let most = ledger.params.open_disputes;
-    if ledger.disputes.open_of(&filer) >= most as usize {
+    if ledger.disputes.open_of(|other| ledger.share_quotas(other, &filer)) >= most as usize {
         return Err(Refusal::TooManyDisputes { owner: filer, most });
     }
+    ledger.charge(ledger.account(&filer), &[(Quota::Disputes, 1)], time)?;
     let Dispute { order, task, .. } = &filed.payload;
     let (order, task) = (&order.payload, *task);
     let (id, job, home) = (order.id(), filed.payload.statement_id(), order.home);

@@ -1,12 +1,13 @@
 //! An owner endorses a sponsored owner, which becomes its own party.
 
-use crate::{Effect, Ledger, Refusal};
+use crate::{Effect, Ledger, Quota, Refusal, roster_history::RosterChange};
 use identity::Signed;
-use protocol::{Endorsement, Height, Right};
+use protocol::{Endorsement, Height, Right, Time};
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
     height: Height,
+    time: Time,
     endorsement: &Signed<Endorsement>,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
@@ -18,15 +19,15 @@ pub(crate) fn apply(
         return Err(Refusal::Barred { owner: by, until: until.unwrap_or_default() });
     }
     let record = roster.owner(&owner).ok_or(Refusal::NotAnOwner(owner))?;
+    ledger.check_not_expelled(&owner)?;
     let useless = record.sponsor.is_none()
         || record.seconds.contains(&by)
         || roster.party(&by) == roster.party(&owner);
     if useless {
         return Err(Refusal::Endorsement { by, owner });
     }
-    ledger.change_roster(height, |roster| {
-        roster.endorse(&owner, by);
-    });
+    ledger.charge(ledger.account(&by), &[(Quota::Owners, 1)], time)?;
+    ledger.change_roster(height, RosterChange::Endorse { owner, by });
     effects.push(Effect::RosterChanged { height });
     Ok(())
 }

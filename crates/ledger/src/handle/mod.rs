@@ -9,9 +9,11 @@ mod change_key;
 mod dispute;
 mod elect;
 mod endorse;
+mod expel;
 pub(crate) mod order;
 mod remove;
 pub(crate) mod verdict;
+mod withdraw;
 
 use crate::{CheckedTx, Effect, Ledger, Refusal, checked::CheckResult, fleet, tx_stamp::TxStamp};
 use protocol::{Height, Time, Tx};
@@ -27,8 +29,10 @@ pub(crate) fn tx(
     let at = TxStamp { tx: checked.digest(), height, time };
     match (checked.tx(), checked.result()) {
         (Tx::Admit(admission), _) => admit::apply(ledger, height, time, admission, effects),
-        (Tx::Second(endorsement), _) => endorse::apply(ledger, height, endorsement, effects),
+        (Tx::Second(endorsement), _) => endorse::apply(ledger, height, time, endorsement, effects),
         (Tx::Remove(removal), _) => remove::apply(ledger, height, time, removal, effects),
+        (Tx::Expel(vote), _) => expel::apply(ledger, height, time, vote, effects),
+        (Tx::Withdraw(withdrawal), _) => withdraw::apply(ledger, time, withdrawal),
         (Tx::Order(order), CheckResult::Ordered(id)) => match &order.payload.command {
             Some(command) => fleet::apply_order(ledger, height, time, id, order, command),
             None => order::apply(ledger, height, time, id, order, effects),

@@ -1,7 +1,7 @@
 //! Sealed orders, whose executors the beacon of the next block draws; and checks that all
 //! transactions about a job share.
 
-use crate::{Effect, Ledger, Refusal};
+use crate::{Effect, Ledger, Quota, Refusal, jobs::RECORD_BYTES};
 use identity::{PublicKey, Signed};
 use protocol::{Addition, Height, Job, JobId, Time};
 
@@ -19,9 +19,12 @@ pub(crate) fn apply(
     if !job.is_ordered_first() {
         return Err(Refusal::NotSealed(*id));
     }
-    if !ledger.orders.place(id, job, height) {
+    if ledger.orders.height(id).is_some() {
         return Err(Refusal::Ordered(*id));
     }
+    let account = ledger.account(&Job::submitter(order));
+    ledger.charge(account, &[(Quota::JobBytes, RECORD_BYTES)], time)?;
+    ledger.orders.place(id, job, height);
     effects.push(Effect::Ordered { job: *id, home: job.home, height });
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! An owner takes one of its nodes out of the network, for ever.
 
-use crate::{Effect, Ledger, Refusal};
+use crate::{Effect, Ledger, Refusal, roster_history::RosterChange};
 use identity::{Digest, PublicKey, Signed};
 use protocol::{Height, Removal, Time};
 
@@ -24,15 +24,8 @@ pub(crate) fn apply(
     if ledger.owner_of(&node)? != by {
         return Err(Refusal::NotTheOwner { by, node });
     }
-    let next = ledger.election.next.as_ref().map(|(_, next)| next.as_slice());
-    if ledger.validators.contains(&node) || next.is_some_and(|next| next.contains(&node)) {
-        return Err(Refusal::StillVotes(node));
-    }
-    ledger.change_roster(height, |roster| {
-        roster.remove_node(&node);
-    });
-    ledger.spent.insert(liability_key(&node), time.after_ms(ledger.params.job_lifetime_ms));
-    ledger.note_removal(&node, time);
+    ledger.check_does_not_vote(&node)?;
+    ledger.remove_node(node, height, time);
     effects.push(Effect::RosterChanged { height });
     Ok(())
 }
@@ -42,6 +35,21 @@ fn liability_key(node: &PublicKey) -> Digest {
 }
 
 impl Ledger {
+    /// Checks that a node is not a validator, and is not elected as one.
+    pub(super) fn check_does_not_vote(&self, node: &PublicKey) -> Result<(), Refusal> {
+        let is_elected = self.next_validators().is_some_and(|(_, next)| next.contains(node));
+        if is_elected || self.validators.contains(node) {
+            return Err(Refusal::StillVotes(*node));
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_node(&mut self, node: PublicKey, height: Height, time: Time) {
+        self.change_roster(height, RosterChange::RemoveNode(node));
+        self.spent.insert(liability_key(&node), time.after_ms(self.params.job_lifetime_ms));
+        self.note_removal(&node, time);
+    }
+
     /// The owner that answers for a fault of a node. It does so for a removed node until the jobs of
     /// that time have expired: no shorter, or a liar could escape; no longer, or a thief of the node's
     /// key could have the owner sanctioned for ever.

@@ -81,7 +81,7 @@ fn decide(
     let height = at.height;
     record.status = DisputeStatus::Decided { outcome, height };
     let (home, filer, refuted) = (record.home, record.filer, record.refuted_nodes(outcome));
-    ledger.standing.reset_failures(&filer);
+    ledger.record_success(&filer, &refuted);
     let cause = Cause::Refuted { job, task };
     for node in &refuted {
         ledger.record_finding(*node, &cause, at, effects);

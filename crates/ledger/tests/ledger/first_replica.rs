@@ -16,7 +16,7 @@ const TASK: TaskIndex = TaskIndex(0);
 fn drawn(polity: &Polity, order: &Signed<Job>) -> Vec<Candidate> {
     let height = polity.height();
     let beacon = polity.ledger.beacon_at(height).unwrap();
-    candidates(beacon, &order.payload.id(), TASK, polity.ledger.roster_at(height).unwrap())
+    candidates(beacon, &order.payload.id(), TASK, &polity.ledger.roster_at(height).unwrap())
 }
 
 /// The executors that the draw gives in addition to the first one.

@@ -30,7 +30,7 @@ fn agreed(polity: &Polity, order: &Signed<Job>, addition: Addition, tasks: &[u32
     let id = order.payload.id();
     let choose = |task: TaskIndex| {
         let beacon = polity.ledger.beacon_at(drawn).unwrap();
-        let roster = polity.ledger.roster_at(drawn).unwrap();
+        let roster = &polity.ledger.roster_at(drawn).unwrap();
         draw::select_executors(&draw::candidates(beacon, &id, task, roster), &[], 2)
     };
     polity.agreed_in(order, Some(addition), tasks, choose)

@@ -20,6 +20,12 @@ impl Name {
         &self.0
     }
 
+    /// `a`, `a/b` and `a/b/c` for the name `a/b/c`.
+    pub(crate) fn with_parents(&self) -> impl Iterator<Item = Self> {
+        let ends = self.0.match_indices('/').map(|(at, _)| at).chain([self.0.len()]);
+        ends.map(|end| Self(self.0[..end].into()))
+    }
+
     pub fn is_reserved(&self) -> bool {
         self.0.starts_with('.')
     }

@@ -48,6 +48,10 @@ pub enum Tx {
     Fleet(Box<crate::fleet::FleetTx>),
     /// A request that a program signed, and that its owner's node has checked.
     Attest(Box<Signed<crate::catalog::Attestation>>),
+    /// A validator votes to expel an owner.
+    Expel(Signed<crate::ExpulsionVote>),
+    /// An owner withdraws an invitation.
+    Withdraw(Signed<crate::Withdrawal>),
 }
 
 impl Tx {

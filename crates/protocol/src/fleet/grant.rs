@@ -5,7 +5,7 @@
 use super::{FLEET_RULES, Labels, has_labels};
 use crate::{
     Error, Time,
-    catalog::{CATALOG_RULES, Name, is_below},
+    catalog::{CATALOG_RULES, Name},
     check_labels, limits, printable,
 };
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed, canonical};
@@ -25,17 +25,6 @@ pub enum Permission {
     Write(Name),
     /// Connect to the service with this name.
     Call(String),
-}
-
-impl Permission {
-    fn includes(&self, other: &Self) -> bool {
-        match (self, other) {
-            (_, Self::Read) | (Self::Run, Self::Run) => true,
-            (Self::Write(parent), Self::Write(name)) => is_below(name.as_str(), parent.as_str()),
-            (Self::Call(own), Self::Call(service)) => own == service,
-            _ => false,
-        }
-    }
 }
 
 impl fmt::Display for Permission {
@@ -116,7 +105,14 @@ impl Grant {
     }
 
     pub fn allows(&self, permission: &Permission) -> bool {
-        self.may.iter().any(|own| own.includes(permission))
+        // Lookups, so that comparing two grants does not take quadratic time.
+        match permission {
+            Permission::Read => !self.may.is_empty(),
+            Permission::Run | Permission::Call(_) => self.may.contains(permission),
+            Permission::Write(name) => {
+                name.with_parents().any(|parent| self.may.contains(&Permission::Write(parent)))
+            }
+        }
     }
 
     pub fn allows_some_write(&self) -> bool {
@@ -180,7 +176,22 @@ impl GrantChain {
         let mut grants = parent.map(|chain| chain.0.clone()).unwrap_or_default();
         grants.push(Signed::new(grant, network, key));
         let chain = Self::try_from(grants)?;
+        chain.check_size()?;
         chain.check(network).map(|()| chain)
+    }
+
+    /// Checks the number of rights. It is cheap, and comes first wherever a chain is new;
+    /// [`Self::check`] leaves it out, because blocks and receipts of older rules have no such limit.
+    ///
+    /// # Errors
+    /// If a grant has too many rights.
+    pub fn check_size(&self) -> Result<(), Error> {
+        let max = limits::GRANT_RIGHTS;
+        if self.0.iter().all(|grant| grant.payload.may.len() <= max) {
+            return Ok(());
+        }
+        let reason = format!("it has more than {max} rights; divide them among several grants");
+        Err(Error::invalid("grant", reason))
     }
 
     pub fn grants(&self) -> &[Signed<Grant>] {

@@ -44,6 +44,20 @@ impl Sign for Invitation {
     const DOMAIN: &'static str = "invitation";
 }
 
+/// Ends an invitation before it is used. Signed by its sponsor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Withdrawal {
+    /// The one-time key of the invitation.
+    pub key: PublicKey,
+    /// As in the invitation.
+    pub expires: Time,
+}
+
+impl Sign for Withdrawal {
+    const DOMAIN: &'static str = "withdrawal of an invitation";
+}
+
 /// The statement that a node belongs to an owner. Signed by the owner; for a further machine of the
 /// inviter, by the one-time key of the invitation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

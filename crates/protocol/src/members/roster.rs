@@ -45,6 +45,9 @@ pub struct Roster {
     /// Nodes that their owners took out of the network.
     #[serde(default, with = "pairs", skip_serializing_if = "BTreeMap::is_empty")]
     removed: BTreeMap<PublicKey, NodeRecord>,
+    /// Owners that the validators expelled. Their records stay, because receipts need them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    expelled: BTreeSet<PublicKey>,
     #[serde(skip)]
     draw_cache: DrawCache,
 }
@@ -123,6 +126,31 @@ impl Roster {
         record.map(|record| self.removed.insert(*node, record)).is_some()
     }
 
+    pub fn is_expelled(&self, owner: &PublicKey) -> bool {
+        self.expelled.contains(owner)
+    }
+
+    /// Records that an owner is expelled. The caller removes its nodes.
+    pub fn mark_expelled(&mut self, owner: PublicKey) {
+        self.expelled.insert(owner);
+    }
+
+    /// An owner and its dependants: those whom it invited, directly or through other dependants, and
+    /// for whom nobody has vouched. Leaves out owners that are expelled.
+    pub fn with_dependants(&self, owner: &PublicKey) -> BTreeSet<PublicKey> {
+        let present = self.owners.keys().copied().filter(|key| !self.is_expelled(key));
+        present.filter(|key| self.sponsor_chain(key).any(|sponsor| sponsor == *owner)).collect()
+    }
+
+    /// Whether an owner has this name, apart from spaces and the case of ASCII letters. Other letters
+    /// must be equal, because their case depends on the version of Unicode.
+    pub fn is_name_taken(&self, name: &str) -> bool {
+        fn folded(name: &str) -> impl Iterator<Item = u8> {
+            name.bytes().filter(|byte| *byte != b' ').map(|byte| byte.to_ascii_lowercase())
+        }
+        self.owners.values().any(|record| folded(&record.name).eq(folded(name)))
+    }
+
     /// Records that the owner `by` endorses `owner`; false if there is no such owner.
     pub fn endorse(&mut self, owner: &PublicKey, by: PublicKey) -> bool {
         self.draw_cache = DrawCache::default();
@@ -138,18 +166,16 @@ impl Roster {
     /// The party of an owner. A sponsored owner belongs to the party of its sponsor until an owner
     /// of another party endorses it. Every other owner is a party of its own.
     pub fn party(&self, owner: &PublicKey) -> PublicKey {
-        let mut at = *owner;
-        // A sponsor is admitted before the owners that it sponsors, so the loop ends; the bound is
-        // a guard.
-        for _ in 0..=self.owners.len() {
-            match self.owners.get(&at) {
-                Some(OwnerRecord { sponsor: Some(sponsor), seconds, .. }) if seconds.is_empty() => {
-                    at = *sponsor;
-                }
-                _ => break,
-            }
-        }
-        at
+        self.sponsor_chain(owner).last().unwrap_or(*owner)
+    }
+
+    /// An owner, its sponsor, and so on, up to the owner after which their party is named.
+    pub fn sponsor_chain(&self, owner: &PublicKey) -> impl Iterator<Item = PublicKey> + use<'_> {
+        let sponsor = |owner: &PublicKey| {
+            self.owners.get(owner).filter(|record| record.seconds.is_empty())?.sponsor
+        };
+        // A sponsor is admitted before the owners that it sponsors, so the bound is only a guard.
+        std::iter::successors(Some(*owner), sponsor).take(self.owners.len() + 1)
     }
 
     /// The party of a node's owner; with [`Distinct::Nodes`] the node itself.

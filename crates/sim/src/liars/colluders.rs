@@ -65,7 +65,7 @@ pub(super) fn other_executors(
 ) -> Option<Vec<PublicKey>> {
     let beacon = context.ledger.beacon_at(replica.drawn)?;
     let roster = context.ledger.roster_at(replica.drawn)?;
-    let candidates = draw::candidates(beacon, &replica.job.id(), replica.task, roster);
+    let candidates = draw::candidates(beacon, &replica.job.id(), replica.task, &roster);
     let first = draw::select_executors(&candidates, &[], usize::from(replica.job.verification.k));
     let me = context.key.public();
     Some(first.into_iter().filter(|node| *node != me).collect())

@@ -218,6 +218,8 @@ fn is_of(ledger: &Ledger, tx: &Tx, owner: &PublicKey) -> bool {
         Tx::Verdict(verdicts) => node_of(&verdicts.by) == Some(*owner),
         Tx::Audit(audit) => node_of(&audit.by) == Some(*owner),
         Tx::Validators(vote) => node_of(&vote.by) == Some(*owner),
+        Tx::Expel(vote) => node_of(&vote.by) == Some(*owner),
+        Tx::Withdraw(signed) => ledger.principal(&signed.by) == *owner,
         Tx::Fleet(tx) => node_of(&tx.signer()) == Some(*owner),
         Tx::Attest(signed) => node_of(&signed.by) == Some(*owner),
         Tx::Key(change) => change.payload.owner() == *owner,

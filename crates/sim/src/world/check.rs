@@ -40,7 +40,7 @@ impl World {
         let order = &agreements.order.payload;
         let job = order.id();
         let beacon = before.beacon_at(agreements.drawn).expect("drawn with a known beacon");
-        let roster = before.roster_at(agreements.drawn).expect("drawn from a known roster").clone();
+        let roster = before.roster_at(agreements.drawn).expect("drawn from a known roster");
         if order.placement == Placement::Sealed {
             let ordered = before.order_height(&job).expect("a sealed job is ordered first");
             assert_eq!(ordered.next(), agreements.drawn, "drawn with the beacon after the order");

@@ -1,0 +1,27 @@
+//! How the validators put an owner out of the network.
+
+use crate::Time;
+use identity::{PublicKey, Sign};
+use serde::{Deserialize, Serialize};
+
+/// A validator's vote to expel an owner. The vote that completes a quorum expels it for ever, together
+/// with its [dependants](crate::Roster::with_dependants).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ExpulsionVote {
+    pub owner: PublicKey,
+    pub issued: Time,
+}
+
+impl ExpulsionVote {
+    /// How long a vote counts, in block time.
+    pub const LIFETIME_MS: u64 = 7 * 86_400_000;
+
+    pub fn expires(&self) -> Time {
+        self.issued.after_ms(Self::LIFETIME_MS)
+    }
+}
+
+impl Sign for ExpulsionVote {
+    const DOMAIN: &'static str = "expulsion vote";
+}
