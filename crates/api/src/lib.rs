@@ -26,6 +26,7 @@ mod job_order;
 mod json_object;
 mod line;
 mod live;
+mod members;
 #[cfg(feature = "schema")]
 mod name_schemas;
 mod named;
@@ -73,6 +74,7 @@ pub use live::{
     BlockSummary, ChangeEvents, Changes, Faults, ReadOnlyToken, Rights, SimulatedNode,
     SimulationInfo, Topic,
 };
+pub use members::{ExpulsionInfo, InvitationInfo, InvitationState, NamedOwner};
 pub use node_api::{JobEvents, NodeApi, Reply};
 pub use owner_keys::OwnerKeysInfo;
 pub use program_name::{InterpreterName, ProgramName};

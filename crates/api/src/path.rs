@@ -99,7 +99,9 @@ pub const SANCTIONS_PATH: &str = "/v1/ledger/sanctions";
 pub const EVIDENCE_PATH: &str = "/v1/ledger/evidence";
 /// Vouches for a sponsored owner.
 pub const SECONDINGS_PATH: &str = "/v1/secondings";
-/// Creates a join line for a new owner or machine.
+/// Votes to expel an owner.
+pub const EXPULSIONS_PATH: &str = "/v1/ledger/expulsions";
+/// Invitations for new owners and machines. Append `/{id}` to withdraw one.
 pub const INVITATIONS_PATH: &str = "/v1/invitations";
 
 /// The description of this API as an OpenAPI document. It needs no token.

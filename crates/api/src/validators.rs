@@ -14,6 +14,9 @@ pub struct ValidatorsInfo {
     /// How many validators must approve a change, and every block.
     pub quorum: u32,
     pub proposals: Vec<ValidatorProposal>,
+    /// The owners that some validators vote to expel.
+    #[serde(default)]
+    pub expulsions: Vec<crate::ExpulsionInfo>,
     /// Other validators, once these are elected.
     pub next: Option<NextValidators>,
     /// The ids of the recoveries that the ledger has gone through, in order.

@@ -7,17 +7,17 @@ use api::request::{
     list::{
         AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, AppendLines, Attest, CancelJob,
         ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, ChangeService, CheckGrants, CheckName,
-        CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults, GetBlock, GetBlocks,
-        GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead,
-        GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt, GetRights, GetService,
-        GetServiceLog, GetSimulation, GetStatus, GetStoreStats, GetTx, GetValidators, GrantReading,
-        HasBlocks, Invite, ListBlocks, ListCommands, ListCompilations, ListDevices, ListDisputes,
-        ListEvidence, ListFlowOrders, ListFlows, ListJobs, ListNodes, ListPins, ListProtected,
-        ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices, LocateObject,
-        MergeRecord, OrderCommand, OrderJob, PauseJob, ProposeRecovery, ReadStream,
-        RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode, RemovePin, RemoveService,
-        RemoveSigner, RepeatJob, ResumeJob, RevokeGrant, RunService, SearchNames, SetFaults,
-        SetName, StartFlow, SyncCatalog, TraceLine,
+        CloseJob, CompareTrial, ElectValidators, EndorseOwner, ExpelOwner, FindResults, GetBlock,
+        GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock,
+        GetFlow, GetHead, GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt, GetRights,
+        GetService, GetServiceLog, GetSimulation, GetStatus, GetStoreStats, GetTx, GetValidators,
+        GrantReading, HasBlocks, Invite, ListBlocks, ListCommands, ListCompilations, ListDevices,
+        ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListInvitations, ListJobs,
+        ListNodes, ListPins, ListProtected, ListRecords, ListRecoveries, ListResults,
+        ListSanctions, ListServices, LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob,
+        ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode,
+        RemovePin, RemoveService, RemoveSigner, RepeatJob, ResumeJob, RevokeGrant, RunService,
+        SearchNames, SetFaults, SetName, StartFlow, SyncCatalog, TraceLine, WithdrawInvitation,
     },
     visit_requests,
 };
@@ -122,6 +122,13 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             Invite { kind: InvitationKind::Owner, lifetime_ms: 7 }.into_any(),
             "POST /v1/invitations",
             r#"{"kind":"owner","lifetime_ms":7}"#,
+        ),
+        (ListInvitations {}.into_any(), "GET /v1/invitations", ""),
+        (WithdrawInvitation { id: owner }.into_any(), "DELETE /v1/invitations/KEY", ""),
+        (
+            ExpelOwner { owner, dry_run: true }.into_any(),
+            "POST /v1/ledger/expulsions",
+            r#"{"owner":"KEY","dry_run":true}"#,
         ),
         (ListPins::default().into_any(), "GET /v1/storage/pins", ""),
         (
@@ -446,7 +453,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 86);
+    assert_eq!(decoder.types, 89);
 }
 
 #[test]

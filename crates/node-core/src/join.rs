@@ -176,6 +176,13 @@ pub async fn join(
                     let is_in = chain.admits(&node);
                     return if is_in { Ok(()) } else { Err(JoinError::Expired(expires)) };
                 }
+                let lapsing = || chain.ledger().check_tx(&checked, clock.now()).err().filter(can_lapse);
+                if lapsing().is_some()
+                    && has_all_blocks(chain, streams.as_ref()).await
+                    && let Some(refusal) = lapsing()
+                {
+                    return Err(JoinError::Refused(refusal));
+                }
                 // The first try often comes before the first connection. That is not worth a log
                 // line.
                 if why != reported && (tries > 1 || why.as_deref() != Some(NO_PEER)) {
@@ -198,8 +205,16 @@ fn is_final(refusal: &Refusal, ledger: &Ledger, now: Time) -> bool {
             let params = ledger.params();
             expires.since_ms(now) > params.invitation_lifetime_ms + params.clock_drift_ms
         }
-        refusal => !refusal.is_temporary(),
+        refusal => !refusal.is_temporary() && !can_lapse(refusal),
     }
+}
+
+/// Whether a refusal may hold for an old state of the ledger, and not for the newest.
+fn can_lapse(refusal: &Refusal) -> bool {
+    matches!(
+        refusal,
+        Refusal::Barred { .. } | Refusal::OverQuota { .. } | Refusal::LongSponsorChain(_)
+    )
 }
 
 /// The reason why an admission waits while no peer is connected.

@@ -12,19 +12,19 @@ use crate::Code;
 use crate::{
     AddedTasks, ApiError, AppendedLines, AttestedRequest, BlockSummary, CatalogStatus,
     ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary, CompilationInfo,
-    DisputeInfo, EntryInfo, EvidenceInfo, Faults, FinalBlock, FlowChange, FlowInfo, FlowOrderInfo,
-    GrantStatus, JobDetail, JobOrder, JobSummary, JoinLine, KnownTask, LineTrace, LogPage,
-    Metadata, NameInfo, NamePage, NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx,
-    ProtectedObjectInfo, ReadOnlyToken, RecordPage, RecoveryInfo, Rights, SanctionInfo,
-    ServiceChange, ServiceInfo, ServiceOrder, SimulationInfo, Status, StoreStats, StreamPage,
-    TaskOrder, TaskResult, TrialComparison, ValidatorsInfo,
+    DisputeInfo, EntryInfo, EvidenceInfo, ExpulsionInfo, Faults, FinalBlock, FlowChange, FlowInfo,
+    FlowOrderInfo, GrantStatus, InvitationInfo, JobDetail, JobOrder, JobSummary, JoinLine,
+    KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage, NodeInfo, OrderedJob,
+    OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, ReadOnlyToken, RecordPage, RecoveryInfo,
+    Rights, SanctionInfo, ServiceChange, ServiceInfo, ServiceOrder, SimulationInfo, Status,
+    StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison, ValidatorsInfo,
     path::{
         self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, BOXES_PATH, CATALOG_PATH, CLUSTER_PATH,
-        COMMANDS_PATH, COMPILATIONS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH, FLOWS_PATH,
-        GRANTS_PATH, HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH, KEYS_PATH, KNOWN_PATH,
-        METRICS_PATH, NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH, RIGHTS_PATH,
-        SANCTIONS_PATH, SECONDINGS_PATH, SERVICES_PATH, SIGNERS_PATH, SIMULATION_PATH, STATUS_PATH,
-        STOCK_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
+        COMMANDS_PATH, COMPILATIONS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH,
+        EXPULSIONS_PATH, FLOWS_PATH, GRANTS_PATH, HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH,
+        KEYS_PATH, KNOWN_PATH, METRICS_PATH, NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH,
+        RIGHTS_PATH, SANCTIONS_PATH, SECONDINGS_PATH, SERVICES_PATH, SIGNERS_PATH, SIMULATION_PATH,
+        STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
 };
@@ -211,6 +211,15 @@ requests! {
         remove: Vec<PublicKey>,
     } -> Digest as Json, Manage, "POST", VALIDATORS_PATH "";
 
+    /// Votes to expel an owner with the key of this node, and waits until the vote is final.
+    /// [`Code::Refused`] if this node is not a validator, or if a validator would be expelled.
+    ExpelOwner {
+        owner: PublicKey,
+        /// Only checks the vote.
+        #[serde(default)]
+        dry_run: bool,
+    } -> ExpulsionInfo as Json, Manage, "POST", EXPULSIONS_PATH "";
+
     /// Asks the connected nodes for recoveries of the ledger that this node has not gone through.
     #[derive(Copy, Default)]
     ListRecoveries {} -> Vec<RecoveryInfo> as Json, Read, "GET", RECOVERIES_PATH "";
@@ -241,6 +250,14 @@ requests! {
     /// within `lifetime_ms`.
     Invite { kind: InvitationKind, lifetime_ms: u64 }
         -> JoinLine as Json, Manage, "POST", INVITATIONS_PATH "";
+
+    /// Lists the invitations that this node has made, until they expire.
+    #[derive(Copy, Default)]
+    ListInvitations {} -> Vec<InvitationInfo> as Json, Manage, "GET", INVITATIONS_PATH "";
+
+    /// Withdraws an invitation that this node has made, and waits until that is final.
+    /// [`Code::Refused`] if somebody has used it.
+    WithdrawInvitation { id: PublicKey } -> () as Json, Manage, "DELETE", INVITATIONS_PATH "/{id}";
 
     /// Lists the pins with this label, or all pins, sorted by label and root; only those after
     /// `after_label` and `after_root`, and at most [`path::PINS`].

@@ -1,8 +1,19 @@
-//! `polity invite`: prints the line that another owner or machine joins with.
+//! `polity invite`: prints the line that another owner or machine joins with, and lists and
+//! withdraws such invitations.
 
 use super::Context;
-use crate::connect;
-use api::NodeApi;
+use crate::{
+    connect,
+    id_lookup::{ItemNames, find_id},
+    out,
+};
+use api::{
+    InvitationInfo, InvitationState, NodeApi,
+    request::{
+        call,
+        list::{ListInvitations, WithdrawInvitation},
+    },
+};
 use client::{exit::Exit, failure::Failure, text};
 use protocol::InvitationKind;
 use std::time::Duration;
@@ -16,12 +27,16 @@ same task.
 
 Examples:
   polity invite > line.txt
-  polity invite --mine --lifetime 1h | ssh box polity up --join -";
+  polity invite --mine --lifetime 1h | ssh box polity up --join -
+  polity invite list
+  polity invite withdraw 7hTqK2Lm";
 
 /// `polity invite`
 #[derive(Debug, clap::Args)]
-#[command(after_help = AFTER)]
+#[command(after_help = AFTER, args_conflicts_with_subcommands = true)]
 pub(super) struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
     /// Invite one more machine of yours, instead of a new owner
     #[arg(long)]
     mine: bool,
@@ -30,26 +45,82 @@ pub(super) struct Args {
     lifetime: Duration,
 }
 
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// List the invitations that were made on this machine, until they expire
+    List,
+    /// Withdraw an invitation that nobody has used
+    Withdraw {
+        /// The id of the invitation, or the beginning or end of it
+        #[arg(value_name = "ID")]
+        id: String,
+    },
+}
+
 impl Args {
     /// The arguments for inviting another machine of the same owner.
     pub(super) fn for_own_machine(lifetime: Duration) -> Self {
-        Self { mine: true, lifetime }
+        Self { command: None, mine: true, lifetime }
     }
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
+    match &args.command {
+        None => create(&args, &node, context).await?,
+        Some(Command::List) => {
+            let invitations = call(&node, ListInvitations {}).await?;
+            context.out.data(&invitations, || table(&invitations))?;
+        }
+        Some(Command::Withdraw { id }) => withdraw(id, &node, context).await?,
+    }
+    Ok(Exit::Success)
+}
+
+async fn create(args: &Args, node: &impl NodeApi, context: &Context<'_>) -> Result<(), Failure> {
     let kind = if args.mine { InvitationKind::Machine } else { InvitationKind::Owner };
     let line = node.invite(kind, text::as_ms(args.lifetime)).await?;
-    let expires = line.invitation.payload.expires;
-    let whole = serde_json::json!({ "line": line, "kind": kind, "expires": expires });
+    let (id, expires) = (line.invitation.payload.key, line.invitation.payload.expires);
+    let whole = serde_json::json!({ "line": line, "id": id, "kind": kind, "expires": expires });
     context.out.secret_data(&whole, &line.to_string())?;
     let whom = if args.mine { "one more machine of yours" } else { "one new owner" };
     let until = text::format_time(expires);
     context.out.print_message(format!(
         "This line lets {whom} join until {until}.\n\
          Keep it secret. On the other machine, pass it on stdin to:\n  \
-         polity up --join -"
+         polity up --join -\n\
+         To take it back: polity invite withdraw {}",
+        text::short_id(id)
     ));
-    Ok(Exit::Success)
+    Ok(())
+}
+
+async fn withdraw(id: &str, node: &impl NodeApi, context: &Context<'_>) -> Result<(), Failure> {
+    const INVITATIONS: ItemNames = ItemNames {
+        singular: "invitation",
+        plural: "invitations",
+        list_command: "polity invite list",
+    };
+    let invitations = call(node, ListInvitations {}).await?;
+    let id = find_id(id, &INVITATIONS, invitations.iter().map(|invitation| invitation.id))?;
+    call(node, WithdrawInvitation { id }).await?;
+    context.out.print_message(format!("The invitation {} is withdrawn.", text::short_id(id)));
+    Ok(())
+}
+
+fn table(invitations: &[InvitationInfo]) -> String {
+    let row = |info: &InvitationInfo| {
+        let kind = match info.kind {
+            InvitationKind::Owner => "new owner",
+            InvitationKind::Machine => "own machine",
+        };
+        let state = match info.state {
+            InvitationState::Open => "open",
+            InvitationState::Used => "used",
+            InvitationState::Withdrawn => "withdrawn",
+        };
+        vec![text::short_id(info.id), kind.into(), state.into(), text::format_time(info.expires)]
+    };
+    let rows: Vec<_> = invitations.iter().map(row).collect();
+    out::table(&["ID", "FOR", "STATE", "EXPIRES"], &rows).trim_end().into()
 }

@@ -39,7 +39,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     Ok(Exit::Success)
 }
 
-async fn find_owner(node: &impl NodeApi, text: &str) -> Result<PublicKey, Failure> {
+pub(super) async fn find_owner(node: &impl NodeApi, text: &str) -> Result<PublicKey, Failure> {
     const OWNERS: ItemNames =
         ItemNames { singular: "owner", plural: "owners", list_command: "polity node list --json" };
     if let Ok(owner) = text.parse() {

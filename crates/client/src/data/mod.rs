@@ -11,6 +11,7 @@
 //! orders/                jobs ordered from here, to find them again while they run
 //! reruns/                which jobs run failed tasks of which others
 //! collected/             which files `--collect` wrote, so that it replaces no others
+//! invitations/           the invitations that the node has made, without their secrets
 //! secrets/         0700  passwords that flows name, one file each (`polity secret set`)
 //! api.token        0600  the token of the API, created at the first start
 //! keys.lock        0600  locked while a command changes the owner's keys
@@ -23,6 +24,7 @@
 
 mod error;
 mod grants;
+mod invitations;
 mod key_file;
 mod process;
 mod secrets;

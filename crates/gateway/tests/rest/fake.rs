@@ -2,7 +2,9 @@
 
 use crate::{
     catalog, fleet, flows,
-    ledger_samples::{dispute, owner_keys, proven, recovery, sanction, validators},
+    ledger_samples::{
+        dispute, expulsion, invitation, owner_keys, proven, recovery, sanction, validators,
+    },
     live,
     node_samples::{info, status},
     services,
@@ -18,13 +20,13 @@ use api::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
             AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster, ChangeFlow,
-            ChangeKey, CloseJob, CompareTrial, ElectValidators, EndorseOwner, FindResults,
-            GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob,
-            GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx, GetValidators,
-            HasBlocks, Invite, ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListJobs,
-            ListNodes, ListPins, ListRecoveries, ListResults, ListSanctions, LocateObject,
-            OrderJob, PauseJob, ProposeRecovery, ReadStream, RemoveFlow, RemoveNode, RemovePin,
-            ResumeJob, StartFlow, TraceLine,
+            ChangeKey, CloseJob, CompareTrial, ElectValidators, EndorseOwner, ExpelOwner,
+            FindResults, GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetFlow,
+            GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx,
+            GetValidators, HasBlocks, Invite, ListDisputes, ListEvidence, ListFlowOrders,
+            ListFlows, ListInvitations, ListJobs, ListNodes, ListPins, ListRecoveries, ListResults,
+            ListSanctions, LocateObject, OrderJob, PauseJob, ProposeRecovery, ReadStream,
+            RemoveFlow, RemoveNode, RemovePin, ResumeJob, StartFlow, TraceLine, WithdrawInvitation,
         },
         unsupported,
     },
@@ -307,6 +309,9 @@ impl RequestHandler for FakeNode {
             Any::Invite(Invite { kind, lifetime_ms }) => {
                 Invite::reply(self.invite(kind, lifetime_ms))
             }
+            Any::ListInvitations(_) => ListInvitations::reply(reply(vec![invitation()])),
+            Any::WithdrawInvitation(_) => WithdrawInvitation::reply(reply(())),
+            Any::ExpelOwner(_) => ExpelOwner::reply(reply(expulsion())),
             Any::ListPins(ListPins { label, after_label, after_root }) => {
                 ListPins::reply(self.pins(label, after_label.zip(after_root)))
             }

@@ -2,13 +2,27 @@
 
 use crate::fake::{job, tx};
 use api::{
-    ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, NextValidators, OwnerKeysInfo,
-    RecoveryInfo, SanctionInfo, ValidatorInfo, ValidatorProposal, ValidatorsInfo,
+    ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, ExpulsionInfo, InvitationInfo,
+    InvitationState, NamedOwner, NextValidators, OwnerKeysInfo, RecoveryInfo, SanctionInfo,
+    ValidatorInfo, ValidatorProposal, ValidatorsInfo,
 };
 use identity::{Digest, PublicKey, SecretKey};
 use protocol::{
-    Cause, Finding, Height, OutcomeDigest, Sanction, TaskIndex, Time, ValidatorChange, dispute_id,
+    Cause, Finding, Height, InvitationKind, OutcomeDigest, Sanction, TaskIndex, Time,
+    ValidatorChange, dispute_id,
 };
+
+pub(crate) fn invitation() -> InvitationInfo {
+    let (id, state) = (SecretKey::from_seed([7; 32]).public(), InvitationState::Open);
+    InvitationInfo { id, kind: InvitationKind::Owner, expires: Time(7), state }
+}
+
+pub(crate) fn expulsion() -> ExpulsionInfo {
+    let key = |n: u8| SecretKey::from_seed([n; 32]).public();
+    let named = |n: u8| NamedOwner { key: key(n), name: n.to_string() };
+    let (dependants, approved_by) = (vec![named(7)], vec![key(1)]);
+    ExpulsionInfo { owner: named(6), dependants, approved_by, expelled: false }
+}
 
 /// Four validators and a proposal.
 pub(crate) fn validators() -> ValidatorsInfo {
@@ -24,6 +38,7 @@ pub(crate) fn validators() -> ValidatorsInfo {
     ValidatorsInfo {
         epoch: 1,
         quorum: 3,
+        expulsions: vec![expulsion()],
         proposals: vec![ValidatorProposal { id: Digest([8; 32]), change, approved_by }],
         next: Some(NextValidators { last: Height(9), validators: vec![info(2).node] }),
         validators,

@@ -39,7 +39,7 @@ impl Home {
 
     async fn read_block(&self, block: &Block) -> Result<(), HomeError> {
         let height = block.header.height;
-        if block.txs.iter().any(|tx| matches!(tx, Tx::Key(_) | Tx::Remove(_))) {
+        if block.txs.iter().any(|tx| matches!(tx, Tx::Key(_) | Tx::Remove(_) | Tx::Expel(_))) {
             self.cancel_revoked_jobs().await?;
         }
         for (job, digest, tx) in agreements_in(block) {

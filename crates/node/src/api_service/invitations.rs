@@ -1,13 +1,25 @@
-//! Makes the lines with which other machines join.
+//! Makes the lines with which other machines join, and lists and withdraws them.
 
 use super::ApiService;
-use api::{ApiError, Code, JoinLine, KnownPeer, request::list::Invite};
-use identity::SecretKey;
-use node_core::{RoutesTo, join};
-use protocol::{Distinct, InvitationKind};
+use api::{
+    ApiError, Code, InvitationInfo, InvitationState, JoinLine, KnownPeer,
+    request::list::{Invite, ListInvitations, WithdrawInvitation},
+};
+use concurrency::block_in_place;
+use futures::FutureExt;
+use identity::{PublicKey, SecretKey, Signed};
+use ledger::{Ledger, Refusal};
+use node_core::{
+    RoutesTo,
+    errors::{internal, refused},
+    join,
+};
+use protocol::{Distinct, Invitation, InvitationKind, Tx, Withdrawal};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on_sync(|api, Invite { kind, lifetime_ms }, _| api.create_invitation(kind, lifetime_ms));
+    routes.on_sync(|api, ListInvitations {}, _| api.list_invitations());
+    routes.on(|api, WithdrawInvitation { id }, _| api.withdraw_invitation(id).boxed());
 }
 
 impl ApiService {
@@ -17,7 +29,7 @@ impl ApiService {
         lifetime_ms: u64,
     ) -> Result<JoinLine, ApiError> {
         let chain = &self.home().chain;
-        let ((_, sponsor), ledger) = (self.context.owner_key()?, chain.ledger());
+        let ((owner, sponsor), ledger) = (self.context.owner_key()?, chain.ledger());
         let is_background_polity = ledger.params().distinct == Distinct::Nodes;
         if is_background_polity
             && (kind == InvitationKind::Owner || self.context.network.addresses().is_empty())
@@ -26,6 +38,9 @@ impl ApiService {
                            machine's alone, and listens nowhere";
             return Err(ApiError::new(Code::Refused, message)
                 .next("found one with others, see: polity found --help"));
+        }
+        if kind == InvitationKind::Owner {
+            ledger.check_may_invite_owners(&owner).map_err(refused)?;
         }
         let longest = ledger.params().invitation_lifetime_ms;
         if lifetime_ms == 0 || lifetime_ms > longest {
@@ -68,7 +83,57 @@ impl ApiService {
             },
         ));
         let one_time = SecretKey::from_seed(seed);
-        Ok(join::invite(chain, &sponsor, one_time, kind, expires, peers))
+        let line = join::invite(chain, &sponsor, one_time, kind, expires, peers);
+        block_in_place(|| self.context.data.keep_invitation(&line.invitation)).map_err(internal)?;
+        Ok(line)
+    }
+
+    fn stored_invitations(&self) -> Result<Vec<Signed<Invitation>>, ApiError> {
+        let time = self.home().chain.ledger().tip().time;
+        block_in_place(|| self.context.data.unexpired_invitations(time)).map_err(internal)
+    }
+
+    fn list_invitations(&self) -> Result<Vec<InvitationInfo>, ApiError> {
+        let ledger = self.home().chain.ledger();
+        let info = |invitation: &Signed<Invitation>| {
+            let Invitation { kind, key, expires, .. } = invitation.payload;
+            InvitationInfo { id: key, kind, expires, state: state_of(invitation, &ledger) }
+        };
+        Ok(self.stored_invitations()?.iter().map(info).collect())
+    }
+
+    async fn withdraw_invitation(&self, id: PublicKey) -> Result<(), ApiError> {
+        let ((_, key), chain) = (self.context.owner_key()?, &self.home().chain);
+        let invitations = self.stored_invitations()?;
+        let invitation = invitations.iter().find(|it| it.payload.key == id).ok_or_else(|| {
+            ApiError::new(Code::NotFound, format!("this node has no invitation {id}"))
+                .next("withdraw it on the machine that made it, unless it has expired")
+        })?;
+        let withdrawal = Withdrawal { key: id, expires: invitation.payload.expires };
+        let tx = Tx::Withdraw(Signed::new(withdrawal, chain.network(), &key));
+        let has_ended = |ledger: &Ledger| state_of(invitation, ledger) != InvitationState::Open;
+        self.context.submit_until_final(&tx, has_ended).await?;
+        if state_of(invitation, &chain.ledger()) != InvitationState::Used {
+            return Ok(());
+        }
+        Err(refused("somebody has joined with this invitation").next(
+            match invitation.payload.kind {
+                InvitationKind::Owner => {
+                    "the validators can undo that: polity validator expel --help"
+                }
+                InvitationKind::Machine => "take the machine out with: polity node remove",
+            },
+        ))
+    }
+}
+
+fn state_of(invitation: &Signed<Invitation>, ledger: &Ledger) -> InvitationState {
+    let sponsor = Invitation::sponsor(invitation);
+    let open = ledger.check_invitation_is_open(&sponsor, &invitation.payload.key);
+    match open.and_then(|()| ledger.check_present_key(&sponsor, &invitation.by)) {
+        Ok(()) => InvitationState::Open,
+        Err(Refusal::Spent) => InvitationState::Used,
+        Err(_) => InvitationState::Withdrawn,
     }
 }
 

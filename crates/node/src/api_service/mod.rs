@@ -6,6 +6,7 @@ mod cluster;
 mod compilations;
 pub(crate) mod disputes;
 mod evidence;
+mod expulsions;
 pub(crate) mod finished_job;
 mod grants;
 mod history;
@@ -72,6 +73,7 @@ fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     evidence::routes(routes);
     grants::routes(routes);
     history::routes(routes);
+    expulsions::routes(routes);
     invitations::routes(routes);
     jobs::routes(routes);
     live_view::routes(routes);

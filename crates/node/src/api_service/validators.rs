@@ -41,6 +41,7 @@ impl ApiService {
             validators: ledger.validators().iter().map(info).collect(),
             quorum: count(Certificate::quorum(ledger.validators().len())),
             proposals: proposals(&ledger),
+            expulsions: super::expulsions::pending(&ledger),
             recoveries: ledger.recoveries().collect(),
             next: ledger
                 .next_validators()

@@ -3,13 +3,14 @@
 
 use super::SharedParts;
 use crate::{executors, peer_info_protocol::PeerInfoProtocol, startup::StartupContext};
+use client::data::Settings;
 use identity::PublicKey;
-use ledger::Ledger;
+use ledger::{Ledger, Refusal};
 use node_core::{
     TaskSet,
     chain::{self, Chain},
     engine_settings::engine_fingerprint,
-    join,
+    join::{self, JoinError},
     measure::OwnProfiles,
     peer_info_cache::PeerInfoCache,
     rules_upgrade::RulesUpgrade,
@@ -97,9 +98,19 @@ pub(super) async fn join_polity(
             return Ok(());
         }
     };
-    let name = startup.options.owner_name.clone();
-    let admission = join::admission(&line, startup.owner.as_ref(), &startup.key, name)?;
-    join::join(chain, clock, streams, submit, admission).await?;
+    let name = &startup.options.owner_name;
+    let admission = |name| join::admission(&line, startup.owner.as_ref(), &startup.key, name);
+    match join::join(chain, clock, streams, submit, admission(name.clone())?).await {
+        // The default is the user's login, which many owners share.
+        Err(JoinError::Refused(Refusal::NameTaken(_)))
+            if *name == Settings::default().owner_name() =>
+        {
+            let unique = format!("{name}-{}", me.short());
+            tracing::info!("another owner is called '{name}', so you join as '{unique}'");
+            join::join(chain, clock, streams, submit, admission(unique)?).await?;
+        }
+        joined => joined?,
+    }
     tracing::info!(node = %me.short(), "this node has joined the network {}", startup.genesis.name);
     if startup.options.returns {
         warn_of_separate_cluster(chain, streams.as_ref(), me);

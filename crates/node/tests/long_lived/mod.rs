@@ -1,6 +1,7 @@
 //! A network over the years: validators and keys change, and old blocks go.
 
 mod keys;
+mod members;
 mod pruning;
 mod validators;
 

@@ -43,9 +43,21 @@ pub(super) struct Args {
     output: PathBuf,
 }
 
+/// Founders agree on the genesis, so equal names are their choice.
+fn note_on_equal_names(founders: &[Signed<Founder>]) -> Option<String> {
+    let mut seen = std::collections::BTreeSet::new();
+    let twin = founders.iter().find(|founder| !seen.insert(&founder.payload.name))?;
+    Some(format!(
+        "Several founders are called '{}', so commands will need their keys. Each can choose a name \
+         with 'polity key show --name NAME', and send a new line.",
+        text::escape(&twin.payload.name)
+    ))
+}
+
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let (signed, mut notes) = founders(&args.lines)?;
     notes.extend(reachability::check(&signed)?);
+    notes.extend(note_on_equal_names(&signed));
     let validators = args.validators.unwrap_or(signed.len().min(limits::VALIDATORS));
     let params = Params { rules: RULES, ..Params::default() };
     let genesis = Genesis::found(args.name, machine::now(), signed.clone(), validators, params)

@@ -1,5 +1,6 @@
 //! `polity validator …`: shows the validators, and votes for others.
 
+mod expel;
 mod recover;
 
 use super::Context;
@@ -45,6 +46,8 @@ pub(super) enum Command {
     Propose(ProposeArgs),
     /// Vote for a proposal with this node
     Approve(ApproveArgs),
+    /// Vote to put an owner out of the network
+    Expel(expel::Args),
     /// Continue the ledger when too many validators are gone for good
     Recover(recover::Args),
 }
@@ -84,6 +87,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
             };
             vote(&node, change, &info, context).await
         }
+        Command::Expel(args) => expel::run(args, &node, info.quorum, context).await,
         Command::Recover(args) => recover::run(args, &node, &info, context).await,
         Command::Approve(args) => {
             const PROPOSALS: ItemNames = ItemNames {
@@ -229,6 +233,9 @@ pub(super) fn describe(info: &ValidatorsInfo) -> String {
             shown.push_str(&format!("\n  remove:{}", names(remove)));
         }
         shown.push_str(&format!("\n  approved by:{}", names(&proposal.approved_by)));
+    }
+    for expulsion in &info.expulsions {
+        shown.push_str(&format!("\n\n{}", expel::describe(expulsion, info.quorum)));
     }
     if let Some(next) = &info.next {
         shown.push_str(&format!("\n\nOther validators take over after block {}.", next.last));

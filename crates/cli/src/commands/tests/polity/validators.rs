@@ -25,6 +25,7 @@ impl FakePolity {
             epoch: 0,
             quorum: Certificate::quorum(validators.len()) as u32,
             proposals: self.state.lock().unwrap().change.iter().map(proposal).collect(),
+            expulsions: Vec::new(),
             next: None,
             recoveries: Vec::new(),
             validators,
