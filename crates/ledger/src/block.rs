@@ -5,7 +5,10 @@ use crate::{
     tx_stamp::TxStamp,
 };
 use identity::{Digest, PublicKey, SecretKey};
-use protocol::{Block, Header, Height, Time, Tx, beacon, limits, merkle, validators_digest};
+use protocol::{
+    Block, Header, Height, Membership, PROOF_RULES, Time, Tx, beacon, limits, merkle,
+    validators_digest,
+};
 use std::{borrow::Borrow, sync::Arc};
 
 /// Bytes of a block that are reserved for the header and the framing.
@@ -57,6 +60,8 @@ impl Ledger {
             state_root: next.root_of_block(),
             validators: validators_digest(&self.validators),
             next_validators,
+            rules: next.rules_of_header(),
+            members_root: next.members_root(self),
         };
         let txs = taken.into_iter().map(|checked| checked.tx().clone()).collect();
         (Block { header, txs }, refused)
@@ -117,6 +122,12 @@ impl Ledger {
         }
         if next.end_block(checked(), &mut effects) != header.next_validators {
             return Err(Error::Foreign(height));
+        }
+        if next.rules_of_header() != header.rules {
+            return Err(Error::Rules(height));
+        }
+        if next.members_root(self) != header.members_root {
+            return Err(Error::Root { height, root: "members" });
         }
         if next.root_of_block() != header.state_root {
             return Err(Error::Root { height, root: "state" });
@@ -196,6 +207,19 @@ impl Ledger {
         let (_, next) = self.next_validators().filter(|(last, _)| *last == self.tip.height)?;
         self.hand_over(next.to_vec(), None, effects);
         Some(validators_digest(&self.validators))
+    }
+
+    /// [`Header::rules`] of the present block.
+    pub(crate) fn rules_of_header(&self) -> Option<u32> {
+        Some(self.rules.current).filter(|rules| *rules >= PROOF_RULES)
+    }
+
+    /// [`Header::members_root`] of the present block, which follows the state `before`.
+    pub(crate) fn members_root(&self, before: &Self) -> Option<Digest> {
+        self.rules_of_header()?;
+        let unchanged =
+            before.tip.members_root.filter(|_| Arc::ptr_eq(self.roster(), before.roster()));
+        Some(unchanged.unwrap_or_else(|| Membership::root(self.roster(), self.tip.height)))
     }
 
     /// Ends the epoch with the present block.

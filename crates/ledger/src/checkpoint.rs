@@ -117,6 +117,8 @@ impl Ledger {
             state_root: Digest::default(),
             validators: Digest::default(),
             next_validators: None,
+            rules: None,
+            members_root: None,
         };
         Some(Checkpoint { root: self.root(), content: canonical::encode(&state) })
     }

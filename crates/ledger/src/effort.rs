@@ -55,10 +55,10 @@ fn commanded(command: &Command) -> u64 {
 }
 
 fn agreed(agreements: &Agreements) -> u64 {
-    let Agreements { commits, reveals, tasks, .. } = agreements;
+    let Agreements { commits, reveals, tasks, home, .. } = agreements;
     let committed = commits.iter().map(|batch| batch.leaves.len());
     let leaves: usize = committed.chain(reveals.iter().map(|batch| batch.leaves.len())).sum();
-    let signatures = 1 + count(commits.len() + reveals.len());
+    let signatures = 1 + u64::from(home.is_some()) + count(commits.len() + reveals.len());
     signatures * SIGNATURE + count(leaves).div_ceil(LEAVES) + count(tasks.len()) * TASK
 }
 

@@ -90,9 +90,12 @@ pub enum Refusal {
         /// The node of the first replica.
         node: PublicKey,
     },
-    /// The signer of tasks that were added to a standing order does not belong to its home.
-    #[error("{0} added tasks to an order of another home")]
+    /// The signer of agreements, or of tasks that were added to a standing order, does not belong to
+    /// the home.
+    #[error("{0} signed for a job of another home")]
     NotTheHome(PublicKey),
+    #[error("the job's home has not signed these results")]
+    NotSignedByHome,
     /// A task has more replicas than its job allows.
     #[error("task {0}: more replicas than the job allows")]
     TooMany(TaskIndex),
@@ -271,6 +274,8 @@ pub enum Error {
         /// Height of the given block.
         got: Height,
     },
+    #[error("block {0} names other rules than those in force")]
+    Rules(Height),
     /// The block has another parent.
     #[error("block {0} has another parent")]
     Parent(Height),

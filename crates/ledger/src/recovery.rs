@@ -67,6 +67,8 @@ impl Ledger {
             state_root: next.root_of_block(),
             validators: validators_digest(&self.validators),
             next_validators: Some(validators_digest(validators)),
+            rules: next.rules_of_header(),
+            members_root: next.members_root(self),
         };
         Ok((Block { header: next.tip.clone(), txs }, next))
     }

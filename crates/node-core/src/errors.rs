@@ -74,3 +74,9 @@ pub fn incomplete(what: &str, error: ObjectError) -> ApiError {
         error => ApiError::new(Code::Refused, error.to_string()),
     }
 }
+
+/// The error while [`crate::chain::Chain::member_proofs`] has no answer.
+pub fn members_not_proven() -> ApiError {
+    ApiError::new(Code::Unavailable, "this node needs the next block to prove who the members are")
+        .next("try again")
+}

@@ -5,7 +5,10 @@ use api::{ApiError, Code};
 use bytes::Bytes;
 use identity::PublicKey;
 use ledger::Ledger;
-use node_core::{chain::Chain, errors::internal};
+use node_core::{
+    chain::Chain,
+    errors::{internal, members_not_proven},
+};
 use protocol::{
     Finality, Height, JobId, TaskTable, Tx,
     fleet::{CommandReceipt, CommandStatus, FleetTx, ProvenBlock},
@@ -51,21 +54,26 @@ impl Fleet {
             files.extend(self.file_list(list).await.map(|outputs| (list, outputs)));
         }
         let devices: BTreeSet<PublicKey> = status.command().devices.iter().copied().collect();
-        let vouchers = chain.vouchers(&devices, &[]).await.map_err(internal)?;
         let edge_vouchers: Vec<_> =
             devices.iter().filter_map(|device| ledger.edge_voucher(device)).cloned().collect();
-        let signers = vouchers.iter().map(|voucher| voucher.payload.invitation.by);
-        let signers = signers.chain(edge_vouchers.iter().map(|voucher| voucher.by));
+        let edge_owners: BTreeSet<_> =
+            edge_vouchers.iter().filter_map(|voucher| ledger.owner_of_key(&voucher.by)).collect();
+        let blocks = proven_blocks(chain, status).await?;
+        let last = blocks.last().map(|block| &block.header);
+        let members = chain.member_proofs(&devices, &Vec::from_iter(edge_owners), last).await;
+        let members = members.map_err(internal)?.ok_or_else(members_not_proven)?;
+        let signers = members.inviters().chain(edge_vouchers.iter().map(|voucher| voucher.by));
         let roots = status.command().grants.iter().map(|grants| grants.root_key());
         let key_changes = ledger.key_proofs(signers.chain(roots).chain([order.by]));
-        let blocks = proven_blocks(chain, status).await?;
-        let epoch = blocks.last().map_or(0, |block| block.finality.certificate.epoch);
+        let epoch =
+            blocks.last().map_or(0, |block| block.finality.certificate.epoch).max(members.epoch());
         let receipt = CommandReceipt {
             genesis: chain.genesis().clone(),
             table: TaskTable::decode(&table).map_err(internal)?,
             blocks,
             files: files.into_values().collect(),
-            vouchers,
+            vouchers: members.vouchers,
+            membership: members.membership,
             edge_vouchers,
             key_changes,
             hand_overs: chain.hand_overs(epoch).await.map_err(internal)?,

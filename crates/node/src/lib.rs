@@ -25,7 +25,6 @@ mod membership;
 mod memory;
 mod misbehave;
 mod peer_info_protocol;
-mod quotes;
 mod rerun;
 mod simulation;
 mod start;

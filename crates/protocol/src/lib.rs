@@ -45,7 +45,7 @@ pub use chain::block::{Block, Finality, HashedBlock, HashedTx, Header, Tx, valid
 pub use chain::certificate::{Certificate, CertificateError};
 pub use chain::genesis::{Distinct, Founder, Genesis, Params};
 pub use chain::recovery::{Recovery, RecoveryReport};
-pub use chain::rules::{ADOPTION_BLOCKS, RULES, RulesAdoption, RulesVote};
+pub use chain::rules::{ADOPTION_BLOCKS, PROOF_RULES, RULES, RulesAdoption, RulesVote};
 pub use chain::validators::{
     CHECKPOINT_BLOCKS, HAND_OVER_BLOCKS, HandOver, ProvenValidators, ValidatorChange,
     ValidatorsVote,
@@ -86,6 +86,7 @@ pub use message::{
     ProgressReply, ProgressRequest, ReplicaProgress, ToHome, ToWorker,
 };
 pub use receipts::cover::{AgreedTask, Cover, UnrecordedPart};
+pub use receipts::membership::{AdmittedNode, Membership};
 pub use receipts::receipt::{
     Body, NotAgreed, Part, Receipt, Report, Ruled, Seal, SettledTask, Warning,
 };

@@ -126,6 +126,10 @@ fn encodings() -> String {
     line(t, "introduction", &PeerInfo { about, profile: Some(profile()) });
     line(t, "event", &JobEvent::Final { tasks: vec![TaskIndex(1)], height: Height(4) });
     disputed(t);
+    line(t, "agreements that their home signed", &fixture::proven::signed_by(101, agreements()));
+    line(t, "membership", &fixture::proven::membership());
+    let proven = protocol::Receipt::seal(fixture::proven::body(), network(), &key(101));
+    line(t, "digest of a receipt file with members", &Digest::plain(&proven.encode()));
     durability_messages(t);
     standing_orders(t);
     commands(t);

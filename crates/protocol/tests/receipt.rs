@@ -322,3 +322,19 @@ fn a_job_whose_receipt_could_not_be_read_is_refused_before_anything_runs() {
     assert!(refused.contains("64 replicas") && refused.contains("171196"), "{refused}");
     assert_eq!(sized(171_196, limits::REPLICAS), Ok(()));
 }
+
+#[test]
+fn the_current_form_proves_home_and_members_and_no_forger_can_choose_the_older_one() {
+    let verify = |body| {
+        let receipt = Receipt::seal(body, network(), &key(101));
+        assert!(Receipt::decode(&receipt.encode()).unwrap() == receipt);
+        receipt.verify(Some(network())).map(drop).map_err(|error| error.to_string())
+    };
+    for (name, body) in fixture::proven::genuine() {
+        assert_eq!(verify(body), Ok(()), "{name}");
+    }
+    for (name, reason, body) in fixture::proven::forgeries() {
+        let refusal = verify(body).expect_err(name);
+        assert!(refusal.contains(reason), "{name}: {refusal}");
+    }
+}

@@ -6,7 +6,7 @@ mod fixture;
 
 use fixture::{
     admission, key, network, order, outcome, part_with, sign_statements_as,
-    standing::{added, additions, agreements, body, empty, found, id_of, standing, table},
+    standing::{additions, agreements, body, covered_body, empty, found, id_of, standing, table},
 };
 use identity::{Signed, canonical};
 use protocol::{
@@ -100,41 +100,6 @@ fn nodes_find_an_added_task_in_its_table() {
     assert!(admission().check(network()).is_ok());
 }
 
-/// A receipt whose first two tasks are not on the ledger. The table of the third covers these outcomes.
-fn covered_body(covered: [Outcome; 2]) -> Body {
-    let cover = Cover::new(TaskIndex(0), TaskIndex(2), &covered.map(|outcome| outcome.digest()));
-    let last = table(&["c"]).with_common(Common { cover: Some(cover), ..Common::default() });
-    let order = standing().payload.id();
-    let addition = Addition::signed(order, (TaskIndex(2), last.cid()), network(), &key(101));
-    let third = Outcome { job: addition.id(&order), ..outcome(2) };
-    let signed = sign_statements_as(third.job, 2, &[(102, third.clone()), (103, third.clone())]);
-
-    let mut earlier = agreements();
-    let agreed = Agreed { outcome: third.digest(), ..earlier.tasks.pop().unwrap() };
-    earlier.additions.truncate(1);
-    earlier.commits.truncate(4);
-    earlier.reveals.truncate(4);
-    let (commits, reveals) = (signed.commits, signed.reveals);
-    let recorded = Agreements {
-        additions: vec![addition],
-        commits,
-        reveals,
-        tasks: vec![agreed],
-        ..agreements()
-    };
-    Body {
-        added: vec![added().remove(0), last],
-        outcomes: vec![third],
-        parts: vec![part_with(recorded)],
-        unsettled: Vec::new(),
-        unrecorded: vec![UnrecordedPart {
-            agreements: earlier,
-            outcomes: vec![found(0), found(1)],
-        }],
-        ..body()
-    }
-}
-
 #[test]
 fn a_step_on_the_ledger_covers_the_outcomes_that_its_table_names_and_no_others() {
     let heights = |covered| {
@@ -146,6 +111,27 @@ fn a_step_on_the_ledger_covers_the_outcomes_that_its_table_names_and_no_others()
     let (covered_at, height) = heights([found(0), found(1)]);
     assert_eq!(covered_at, [Some(height); 2]);
     assert_eq!(heights([found(0), Outcome { fuel: 1, ..found(1) }]).0, [None; 2]);
+}
+
+#[test]
+fn a_covered_step_covers_the_steps_that_its_own_table_names() {
+    let mut body = covered_body([found(0), found(1)]);
+    let cover = Cover::new(TaskIndex(2), TaskIndex(3), &[body.outcomes[0].digest()]);
+    let last = table(&["d"]).with_common(Common { cover: Some(cover), ..Common::default() });
+    let order = standing().payload.id();
+    let addition = Addition::signed(order, (TaskIndex(3), last.cid()), network(), &key(101));
+    let fourth = Outcome { job: addition.id(&order), ..outcome(3) };
+    let signed = sign_statements_as(fourth.job, 3, &[102, 103].map(|n| (n, fourth.clone())));
+    let third = body.parts.remove(0).agreements;
+    let tasks =
+        vec![Agreed { task: fourth.task, outcome: fourth.digest(), ..third.tasks[0].clone() }];
+    let (additions, commits, reveals) = (vec![addition], signed.commits, signed.reveals);
+    body.parts.push(part_with(Agreements { additions, commits, reveals, tasks, ..agreements() }));
+    let outcomes = std::mem::replace(&mut body.outcomes, vec![fourth]);
+    body.unrecorded.push(UnrecordedPart { agreements: third, outcomes });
+    body.added.push(last);
+    let report = Receipt::seal(body, network(), &key(101)).verify(Some(network())).unwrap();
+    assert_eq!((report.agreed.len(), report.uncovered().count()), (3, 0));
 }
 
 #[test]

@@ -10,7 +10,8 @@ use protocol::NotAgreed;
 use sim::world::{RunResult, Setting, Statistics, World};
 
 /// Faults and consequences that must occur in some run.
-const MUST_HAPPEN: [&str; 23] = [
+const MUST_HAPPEN: [&str; 24] = [
+    "agreements without their home",
     "lost messages",
     "lost transactions",
     "messages cut off",

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use protocol::{NotAgreed, Verification};
+use protocol::{NotAgreed, PROOF_RULES, Verification};
 use sim::{
     liars::LiarKind,
     world::{NodeBehaviour, Plan, RunResult, Setting, Trace, World},
@@ -62,6 +62,48 @@ fn a_seed_always_gives_the_same_run() {
     }
     let calm = |seed| World::new(Setting::calm(seed)).run().trace.digest();
     assert_ne!(calm(1), calm(2), "seeds differ");
+}
+
+/// Runs a job of single replicas whose last task another member tries to settle.
+fn run_with_usurper(rules: u32) -> RunResult {
+    let mut setting = Setting::calm(1);
+    setting.behaviours[4] = NodeBehaviour::lying(LiarKind::Usurper);
+    (setting.plans[0].tasks, setting.plans[0].verification) = (200, Verification::SINGLE);
+    setting.params.rules = rules;
+    World::new(setting).run()
+}
+
+#[test]
+fn only_its_home_settles_a_task() {
+    let ending = run_with_usurper(PROOF_RULES);
+    assert!(ending.statistics.of("agreements without their home") > 0);
+    assert_eq!(ending.report().settled.len(), 200);
+}
+
+#[test]
+#[should_panic(expected = "an agreement is final that its home did not make")]
+fn a_usurper_succeeds_under_earlier_rules() {
+    run_with_usurper(PROOF_RULES - 1);
+}
+
+/// Runs a short job of a home that invents owners, and then an honest one, for which the run waits.
+fn run_with_invented_owners(rules: u32) -> RunResult {
+    let mut setting = Setting::calm(1);
+    setting.behaviours[0] = NodeBehaviour::lying(LiarKind::InventedOwners);
+    setting.plans.push(Plan { home: 1, at_ms: 5_000, ..setting.plans[0].clone() });
+    setting.params.rules = rules;
+    World::new(setting).run()
+}
+
+#[test]
+fn a_receipt_with_invented_owners_is_refused() {
+    assert_eq!(run_with_invented_owners(PROOF_RULES).statistics.of("forged receipts refused"), 3);
+}
+
+#[test]
+#[should_panic(expected = "a forged receipt verifies")]
+fn invented_owners_pass_under_earlier_rules() {
+    run_with_invented_owners(PROOF_RULES - 1);
 }
 
 /// A verdict refutes the liar. The replicas with the outcome of the verdict are enough, even if

@@ -61,6 +61,8 @@ pub fn genesis_block() -> Block {
             state_root: Digest::default(),
             validators: Digest::default(),
             next_validators: None,
+            rules: None,
+            members_root: None,
         },
         txs: Vec::new(),
     }

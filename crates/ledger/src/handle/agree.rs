@@ -4,7 +4,7 @@ use super::order;
 use crate::{DisputeStatus, Effect, Ledger, Refusal, audits::RecentTask, tx_stamp::TxStamp};
 use identity::{PublicKey, Signed, canonical};
 use protocol::{
-    Agreements, Height, Job, JobId, Roster, Settled, draw,
+    Agreements, Height, Job, JobId, PROOF_RULES, Roster, Settled, draw,
     draw::{Candidate, SkipReason},
 };
 use std::sync::Arc;
@@ -28,6 +28,7 @@ pub(crate) fn apply(
         return Err(Refusal::Final { job: *id, task: task.task });
     }
     ledger.check_order_is_live(&agreements.order)?;
+    check_signer(ledger, agreements)?;
     let mut adders = agreements.additions.iter().filter_map(|addition| addition.home);
     if let Some(adder) = adders.find(|adder| ledger.roster.removed_node(&adder.by).is_some()) {
         return Err(Refusal::Removed(adder.by));
@@ -69,6 +70,20 @@ pub(crate) fn apply(
         height,
     });
     Ok(())
+}
+
+/// Checks that the agreements come from the home. The signature itself is valid.
+fn check_signer(ledger: &Ledger, agreements: &Agreements) -> Result<(), Refusal> {
+    let is_required = ledger.rules() >= PROOF_RULES;
+    match agreements.home.map(|home| home.by) {
+        None if is_required => Err(Refusal::NotSignedByHome),
+        Some(_) if !is_required => Err(Refusal::OlderRules(PROOF_RULES)),
+        Some(by) if !order::is_home(ledger, &agreements.order.payload, &by) => {
+            Err(Refusal::NotTheHome(by))
+        }
+        Some(by) if ledger.roster.removed_node(&by).is_some() => Err(Refusal::Removed(by)),
+        _ => Ok(()),
+    }
 }
 
 /// A disputed task waits for the verdict, and then needs the outcome of the verdict.

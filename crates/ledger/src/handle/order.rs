@@ -64,15 +64,17 @@ pub(crate) fn check_additions(
     job: &Job,
     additions: &[Addition],
 ) -> Result<(), Refusal> {
-    let owner = |node: &PublicKey| ledger.owner_ever(node).ok();
-    let is_home = |by: &PublicKey| {
-        *by == job.home || owner(by).is_some_and(|other| owner(&job.home) == Some(other))
-    };
     let mut signers = additions.iter().filter_map(|addition| addition.home).map(|home| home.by);
-    match signers.find(|by| !is_home(by)) {
+    match signers.find(|by| !is_home(ledger, job, by)) {
         Some(stranger) => Err(Refusal::NotTheHome(stranger)),
         None => Ok(()),
     }
+}
+
+/// Whether a node is the home of a job, or belongs to the same owner and so may lead its cluster.
+pub(crate) fn is_home(ledger: &Ledger, job: &Job, node: &PublicKey) -> bool {
+    let owner = |node: &PublicKey| ledger.owner_ever(node).ok();
+    *node == job.home || owner(node).is_some_and(|other| owner(&job.home) == Some(other))
 }
 
 /// Checks that something was not signed after the block, except for the allowed clock drift. Where

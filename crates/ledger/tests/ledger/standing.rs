@@ -1,7 +1,7 @@
 //! Standing orders: statements about added tasks are valid only for the tasks that were added.
 
 use crate::{
-    fixture::{Polity, fair, lie, public, sign_addition},
+    fixture::{Polity, agree, fair, key, lie, public, sign_addition},
     rules::updated,
 };
 use identity::Signed;
@@ -36,10 +36,6 @@ fn agreed(polity: &Polity, order: &Signed<Job>, addition: Addition, tasks: &[u32
     polity.agreed_in(order, Some(addition), tasks, choose)
 }
 
-fn agree(agreements: Agreements) -> Tx {
-    Tx::Agree(Box::new(agreements))
-}
-
 #[test]
 fn added_tasks_become_final_once_whichever_addition_names_them() {
     let old = Polity::new();
@@ -72,12 +68,14 @@ fn only_the_home_can_add_tasks() {
     let stranger = Refusal::NotTheHome(public(104));
     assert_eq!(polity.refusal(agree(agreements.clone())), Some(stranger));
     agreements.additions = vec![addition(0, "a")];
+    agreements.sign(&key(101));
     let error = agreements.check(polity.network()).unwrap_err().to_string();
     assert!(error.contains("has not signed it"), "{error}");
     // The signature for another place is not valid here.
     let mut moved = sign_addition(&order, addition(1, "a"), 101);
     moved.first = TaskIndex(0);
     agreements.additions = vec![moved];
+    agreements.sign(&key(101));
     assert!(agreements.check(polity.network()).is_err());
 }
 
@@ -90,6 +88,7 @@ fn an_agreement_names_the_addition_that_its_executors_named() {
     let refused = |change: fn(&mut Agreements)| {
         let mut changed = good.clone();
         change(&mut changed);
+        changed.sign(&key(101));
         changed.check(polity.network()).unwrap_err().to_string()
     };
     let other = refused(|a| a.additions = vec![signed(a, addition(0, "b"))]);
@@ -117,7 +116,7 @@ fn a_verdict_is_about_the_tasks_of_one_addition() {
         let job = addition.id(&id);
         for by in [101, 102, 103] {
             let ruling = Ruling { job, task: TaskIndex(0), outcome: Some(outcome) };
-            let key = crate::fixture::key(by);
+            let key = key(by);
             let verdicts = Verdicts::sign(vec![ruling], polity.network(), &key);
             polity.block(vec![Tx::Verdict(Box::new(verdicts))]);
         }

@@ -1,6 +1,6 @@
 //! Reads disputes, verdicts and admissions from the chain, for receipts and evidence files.
 
-use super::{Chain, ChainError};
+use super::{Chain, ChainError, member_proofs::with_first_nodes};
 use identity::{PublicKey, Signed};
 use ledger::{DisputeRecord, DisputeStatus};
 use protocol::{Admission, Dispute, Height, Tx, Verdicts};
@@ -81,19 +81,8 @@ impl Chain {
     ) -> Result<Vec<Signed<Admission>>, ChainError> {
         let ledger = self.ledger();
         let roster = ledger.roster();
-        let mut nodes = nodes.clone();
-        for owner in owners {
-            // The admission of any node proves the admission of its owner; this takes the first
-            // node.
-            let own_nodes = roster
-                .nodes()
-                .chain(roster.removed_nodes())
-                .filter(|(_, record)| record.owner == *owner);
-            let first = own_nodes.min_by_key(|(node, record)| (record.since, **node));
-            nodes.extend(first.map(|(node, _)| *node));
-        }
         let mut found = BTreeMap::new();
-        for node in nodes {
+        for node in with_first_nodes(roster, nodes, owners) {
             let record = roster.node(&node).or_else(|| roster.removed_node(&node));
             let since = record.map_or(Height(0), |record| record.since);
             let Some((block, _)) = self.block(since).await? else {

@@ -14,6 +14,7 @@ mod engine_recovery;
 mod epochs;
 mod follow;
 mod history;
+mod member_proofs;
 mod network_height;
 mod peer_heights;
 mod recovery;
@@ -29,6 +30,7 @@ pub use config::Config;
 pub use engine_events::handle_engine_events;
 pub use engine_recovery::unblock_engine;
 pub use follow::{announce, follow};
+pub use member_proofs::MemberProofs;
 pub(crate) use network_height::network_height;
 pub use recovery_exchange::{OpenRecovery, RecoveryExchange};
 pub(crate) use serve::ask;
@@ -42,8 +44,7 @@ use identity::{Digest, NetworkId, PublicKey, canonical};
 use ledger::{CheckedTx, Ledger};
 use peer_heights::PeerHeights;
 use protocol::{
-    Block, Certificate, Finality, Genesis, HashedBlock, HashedTx, Header, Height, JobId, Tx,
-    limits,
+    Block, Certificate, Finality, Genesis, HashedBlock, HashedTx, Header, Height, Tx, limits,
     merkle::Inclusion,
     port::{Log, LogError, Streams},
 };
@@ -545,12 +546,4 @@ async fn read_entry(
     let limit = limits::BLOCK_BYTES + (64 << 10);
     let entry = canonical::decode(bytes, limit).map_err(|error| damaged(error.to_string()));
     entry.map(|(block, certificate)| (block, certificate, bytes.len()))
-}
-
-/// The agreements in a block, each with its job and the digest of its transaction.
-pub(crate) fn agreements_in(block: &Block) -> impl Iterator<Item = (JobId, Digest, &Tx)> {
-    block.txs.iter().filter_map(|tx| match tx {
-        Tx::Agree(agreements) => Some((agreements.order.payload.id(), tx.digest(), tx)),
-        _ => None,
-    })
 }

@@ -1,7 +1,6 @@
 //! Reads final blocks one by one and reports to `work` what they say about the jobs of this home.
 
 use super::{Home, HomeError};
-use crate::chain::agreements_in;
 use ledger::DisputeStatus;
 use protocol::{Block, Claim, Height, JobEvent, JobId, Ruled, TaskIndex, Time, Tx};
 use std::collections::BTreeMap;
@@ -42,8 +41,13 @@ impl Home {
         if block.txs.iter().any(|tx| matches!(tx, Tx::Key(_) | Tx::Remove(_) | Tx::Expel(_))) {
             self.cancel_revoked_jobs().await?;
         }
-        for (job, digest, tx) in agreements_in(block) {
+        for tx in &block.txs {
             let Tx::Agree(agreements) = tx else { continue };
+            let job = agreements.order.payload.id();
+            if self.cluster.read_local(|work| work.job(&job).is_none()).0 {
+                continue;
+            }
+            let digest = agreements.unsigned_digest();
             // A transaction that this cluster submitted is in its own state.
             let has_offered_tx = |work: &Work| Some(work.job(&job)?.has_sent_tx(&digest));
             match self.cluster.read_local(has_offered_tx).0 {
@@ -55,7 +59,9 @@ impl Home {
                 Some(false) => {
                     tracing::info!(%job, %digest, tasks = agreements.tasks.len(),
                         "the ledger has recorded results");
-                    let agreements = agreements.clone();
+                    // Members with an older version cannot read the signature.
+                    let mut agreements = agreements.clone();
+                    agreements.home = None;
                     self.submit_input(Input::Found { agreements, height }).await?;
                 }
                 None => {}

@@ -4,7 +4,9 @@ use super::{Home, HomeError};
 use api::Step;
 use identity::Signed;
 use ledger::Refusal;
-use protocol::{Accusation, Agreements, Contradiction, Dispute, Job, JobId, TaskIndex, Time, Tx};
+use protocol::{
+    Accusation, Agreements, Contradiction, Dispute, Job, JobId, PROOF_RULES, TaskIndex, Time, Tx,
+};
 use work::Input;
 
 /// How often a claim that came after the verdict is submitted again, and the pause between two
@@ -17,14 +19,27 @@ impl Home {
     /// effect.
     pub(super) async fn submit_agreements(
         self,
-        agreements: Box<Agreements>,
+        mut agreements: Box<Agreements>,
     ) -> Result<(), HomeError> {
         let job = agreements.order.payload.id();
+        let (home, me) = (agreements.order.payload.home, self.key.public());
+        let digest = agreements.unsigned_digest();
+        if self.chain.ledger().rules_of_next_block() >= PROOF_RULES {
+            agreements.sign(&self.key);
+        }
         let tx = Tx::Agree(agreements);
-        let digest = tx.digest();
         match self.refusal_of(&tx) {
             Some(Refusal::Final { .. }) => {
                 tracing::debug!(%job, %digest, "the agreement is on the ledger already");
+                return Ok(());
+            }
+            // The rules changed in this moment, so the repeated effect gets a signature.
+            Some(Refusal::NotSignedByHome) => return Ok(()),
+            // The results are valid with the signature of the next leader.
+            Some(refusal @ (Refusal::Removed(node) | Refusal::NotTheHome(node)))
+                if node == me && me != home =>
+            {
+                self.record_error(job, Step::Publish, refusal);
                 return Ok(());
             }
             Some(refusal) if !refusal.is_temporary() => {

@@ -13,8 +13,8 @@ use identity::{NetworkId, PublicKey, Signed};
 use ledger::DisputeStatus;
 use objects::{Block, Cid};
 use protocol::{
-    Body, Claim, JobId, NotAgreed, Outcome, Part, Receipt, Ruled, TaskIndex, TaskTable, Verdicts,
-    port::Blobs,
+    Agreements, Body, Claim, JobId, NotAgreed, Outcome, Part, Receipt, Ruled, TaskIndex, TaskTable,
+    Tx, Verdicts, port::Blobs,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -78,7 +78,11 @@ impl Home {
                 return Ok(());
             }
         };
-        let body = self.body_of(&record, table, added, parts).await?;
+        let Some(body) = self.body_of(&record, table, added, parts).await? else {
+            // `work` asks for the receipt again.
+            self.record_error(job, Step::Receipt, "it needs the next block of the ledger");
+            return Ok(());
+        };
         let (network, key) = (self.chain.network(), self.key.clone());
         let written =
             blocking(move || BuiltReceipt::of(Receipt::seal(body, network, &key), network));
@@ -134,11 +138,11 @@ impl Home {
                 return Ok(None);
             }
             let found = self.chain.block(included.height).await?.and_then(|(block, _)| {
-                let index = block.txs.iter().position(|tx| tx.digest() == included.tx)?;
-                Some((block, index))
+                let (index, agreements) = signed_agreements(&block.txs, &included)?;
+                Some((block, index, agreements))
             });
             // The block is too old, or a recovery has left it out.
-            let Some((block, index)) = found else {
+            let Some((block, index, agreements)) = found else {
                 tracing::warn!(
                     block = %included.height,
                     "a receipt leaves out results, because this node no longer has their block"
@@ -148,20 +152,20 @@ impl Home {
             let Some((inclusion, finality)) = self.chain.prove(&block, index).await? else {
                 return Ok(None);
             };
-            let agreements = included.agreements;
             parts.push(Part { agreements, header: block.header, inclusion, finality });
         }
         parts.sort_by_key(|part| (part.header.height, part.inclusion.index));
         Ok(Some(parts))
     }
 
+    /// `None` while the owners cannot be proven.
     async fn body_of(
         &self,
         record: &JobRecord,
         table: TaskTable,
         added: Vec<TaskTable>,
         parts: Vec<Part>,
-    ) -> Result<Body, HomeError> {
+    ) -> Result<Option<Body>, HomeError> {
         let settled: BTreeSet<TaskIndex> =
             parts.iter().flat_map(|part| part.agreements.tasks.iter().map(|t| t.task)).collect();
         let outcomes: BTreeMap<TaskIndex, Outcome> = record
@@ -178,14 +182,13 @@ impl Home {
             .collect();
         let (ruled, verdicts) = self.ruled_of(record).await?;
         let claimants = ruled.iter().flat_map(|ruled| ruled.claims.iter().map(Claim::node));
-        // Another member than the order's home may lead the cluster now. The leader seals the
-        // receipt.
-        let (home, me) = (record.order().payload.home, self.key.public());
-        let sealed = [home, me].into_iter().filter(|_| home != me);
-        let nodes = executors.into_iter().chain(claimants).chain(sealed).collect();
-        let vouchers = self.chain.vouchers(&nodes, &[record.submitter()]).await?;
-        let inviters = vouchers.iter().map(|voucher| voucher.payload.invitation.by);
-        let key_changes = self.chain.ledger().key_proofs(inviters.chain([record.order().by]));
+        // Other members than the order's home may have led the cluster. Leaders sign the agreements
+        // and seal the receipt.
+        let home = record.order().payload.home;
+        let signers = parts.iter().filter_map(|part| part.agreements.home).map(|it| it.by);
+        let others = signers.chain([self.key.public()]).filter(|leader| *leader != home);
+        let leaders = others.flat_map(|leader| [leader, home]);
+        let nodes = executors.into_iter().chain(claimants).chain(leaders).collect();
         // Tasks whose blocks are deleted have no proof.
         let unproven = record.outcomes().filter(|outcome| !settled.contains(&outcome.task));
         let mut unsettled: BTreeMap<_, _> =
@@ -196,13 +199,21 @@ impl Home {
             true => certified.unwrap_or(0),
             false => self.chain.ledger().epoch(),
         };
-        let hand_overs = self.chain.hand_overs(epoch).await?;
-        Ok(Body {
+        let last = parts.last().map(|part| &part.header);
+        let Some(members) = self.chain.member_proofs(&nodes, &[record.submitter()], last).await?
+        else {
+            return Ok(None);
+        };
+        let key_changes =
+            self.chain.ledger().key_proofs(members.inviters().chain([record.order().by]));
+        let hand_overs = self.chain.hand_overs(epoch.max(members.epoch())).await?;
+        Ok(Some(Body {
             genesis: self.chain.genesis().clone(),
             order: record.order().clone(),
             table,
             added,
-            vouchers,
+            vouchers: members.vouchers,
+            membership: members.membership,
             outcomes: outcomes.into_values().collect(),
             parts,
             unsettled: unsettled.into_iter().collect(),
@@ -212,7 +223,7 @@ impl Home {
             hand_overs,
             key_changes,
             unrecorded,
-        })
+        }))
     }
 
     /// The tasks with a verdict, and the signed verdicts.
@@ -234,4 +245,15 @@ impl Home {
         let records: Vec<_> = ruled.iter().filter_map(dispute).cloned().collect();
         Ok((ruled, self.chain.verdicts_on(&records, false).await?))
     }
+}
+
+/// Finds agreements among the transactions of their block, where they have the home's signature.
+fn signed_agreements(txs: &[Tx], included: &Included) -> Option<(usize, Agreements)> {
+    txs.iter().enumerate().find_map(|(index, tx)| {
+        let Tx::Agree(found) = tx else { return None };
+        // A task is final only once, so this identifies the transaction.
+        let is_same =
+            found.order == included.agreements.order && found.tasks == included.agreements.tasks;
+        is_same.then(|| (index, found.as_ref().clone()))
+    })
 }

@@ -1,5 +1,7 @@
 //! How a home reacts to messages of peers, and to peers that connect and disconnect.
 
+mod proofs;
+
 use super::*;
 use crate::{
     clock::SystemClock,

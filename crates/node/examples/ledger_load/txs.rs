@@ -149,7 +149,8 @@ impl Signers {
         let set = set_digest(&id, task, &[Member { node, attempt, hidden }]);
         let commit = Commitment { task, attempt, hidden };
         let reveal = Reveal { task, attempt, set, outcome, salt };
-        Ok(Agreements {
+        let home = self.nodes.get(&order.payload.home).context("a home without a key")?;
+        let mut agreements = Agreements {
             order,
             additions: Vec::new(),
             drawn: Height(0),
@@ -163,6 +164,9 @@ impl Signers {
                 decided: false,
                 first: None,
             }],
-        })
+            home: None,
+        };
+        agreements.sign(home);
+        Ok(agreements)
     }
 }

@@ -6,7 +6,10 @@ use bytes::Bytes;
 use futures::FutureExt;
 use identity::{Digest, PublicKey};
 use ledger::{DisputeRecord, DisputeStatus};
-use node_core::{RoutesTo, errors::internal};
+use node_core::{
+    RoutesTo,
+    errors::{internal, members_not_proven},
+};
 use protocol::{Decided, Dispute, Evidence, Proof, TaskTable, Tx, dispute_id};
 use std::collections::BTreeSet;
 
@@ -26,12 +29,18 @@ impl ApiService {
             }
             None => return Err(unknown(id)),
         };
-        let vouchers = self.home().chain.vouchers(&named, &[]).await.map_err(internal)?;
-        let genesis = self.home().chain.genesis().clone();
-        let hand_overs = self.home().chain.hand_overs(ledger.epoch()).await.map_err(internal)?;
-        let inviters = vouchers.iter().map(|voucher| voucher.payload.invitation.by);
-        let key_changes = ledger.key_proofs(inviters);
-        let evidence = Evidence { genesis, vouchers, proof, hand_overs, key_changes };
+        let chain = &self.home().chain;
+        let members = chain.member_proofs(&named, &[], None).await.map_err(internal)?;
+        let members = members.ok_or_else(members_not_proven)?;
+        let epoch = ledger.epoch().max(members.epoch());
+        let evidence = Evidence {
+            genesis: chain.genesis().clone(),
+            proof,
+            hand_overs: chain.hand_overs(epoch).await.map_err(internal)?,
+            key_changes: ledger.key_proofs(members.inviters()),
+            vouchers: members.vouchers,
+            membership: members.membership,
+        };
         evidence.verify(Some(self.home().chain.network())).map_err(internal)?;
         Ok(evidence.encode().into())
     }

@@ -1,7 +1,6 @@
 //! Audits: runs final tasks again for which the beacon has drawn this node as an auditor.
 
 use super::{Rerun, TaskId};
-use crate::quotes;
 use identity::Signed;
 use ledger::PendingAudit;
 use node_core::chain::ChainError;
@@ -81,7 +80,7 @@ impl Rerun {
     /// The dispute that an auditor files when it found another outcome.
     fn dispute_tx(&self, agreements: Agreements, audit: Signed<Audit>) -> Tx {
         let task = audit.payload.task;
-        let claims = quotes::claims_in(&agreements, task);
+        let claims = agreements.claims(task);
         let addition = agreements.addition_of(task);
         let Agreements { order, drawn, .. } = agreements;
         let dispute = Dispute { order, addition, drawn, task, claims, audits: vec![audit] };

@@ -1,7 +1,6 @@
 //! Objections: an executor disputes a final outcome that differs from the one that it committed to.
 
 use super::Rerun;
-use crate::quotes;
 use identity::Signed;
 use node_core::chain::ChainError;
 use protocol::{Agreements, Dispute, TaskIndex, Tx, limits};
@@ -64,7 +63,7 @@ impl Rerun {
         let (order, addition) = (agreements.order.clone(), agreements.addition_of(task));
         let statement_id = agreements.statement_ids()?.get(task)?;
         let own_claim = record.claim((statement_id, task), network, key)?;
-        let mut claims = quotes::claims_in(agreements, task);
+        let mut claims = agreements.claims(task);
         claims.retain(|claim| claim.node() != self.me);
         claims.truncate(usize::from(limits::REPLICAS) - 1);
         claims.push(own_claim);

@@ -13,7 +13,7 @@ use api::{
     JobOrder, TaskOrder,
     request::list::{AddTasks, GetReceipt, OrderJob},
 };
-use protocol::{JobEvent, JobId, Kind, Params, RULES, Receipt, Report, Verification};
+use protocol::{JobEvent, JobId, Kind, Params, RULES, Receipt, Report, TaskIndex, Verification};
 use serde_json::Value;
 use std::{fs, path::Path};
 
@@ -54,7 +54,7 @@ pub(crate) fn run(node: &Node, out: &str) -> CommandOutput {
 }
 
 /// Opens a standing order, which lasts until something ends it.
-fn open_order(node: &Node) -> JobId {
+pub(crate) fn open_order(node: &Node) -> JobId {
     let client = ApiClient::of(&node.data);
     let program = client.put(fs::read(node.data.with_file_name("copy.wasm")).unwrap().into());
     let verify = Some(Verification::SINGLE);
@@ -64,17 +64,25 @@ fn open_order(node: &Node) -> JobId {
 
 /// Adds a task to a standing order that has none, and waits until it is final.
 fn settle_task(node: &Node, job: JobId) {
+    settle_next_task(node, job, TaskIndex(0));
+}
+
+/// Adds a task that gets this index, and waits until it is final.
+pub(crate) fn settle_next_task(node: &Node, job: JobId, task: TaskIndex) {
     let client = ApiClient::of(&node.data);
     let inputs = vec![("a.txt".into(), client.put("a".into()))];
     let (arguments, tasks) = (vec!["a.txt".into()], vec![TaskOrder::default()]);
     client
         .call(AddTasks { job, arguments, inputs, environment: vec![], tasks, first: None })
         .unwrap();
-    client.events_until(job, |event| matches!(event, JobEvent::Final { .. }));
+    client.events_until(
+        job,
+        |event| matches!(event, JobEvent::Final { tasks, .. } if tasks.contains(&task)),
+    );
 }
 
 /// Waits for the receipt of a job, and verifies it.
-fn report_of(node: &Node, job: JobId) -> Report {
+pub(crate) fn report_of(node: &Node, job: JobId) -> Report {
     let client = ApiClient::of(&node.data);
     let receipt = until("the receipt", || client.call(GetReceipt { job }).ok());
     Receipt::decode(&receipt).unwrap().verify(None).unwrap()

@@ -121,12 +121,23 @@ pub struct Header {
     /// Digest of the validator set that certifies the following blocks, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_validators: Option<Digest>,
+    /// The rules that the block follows, from [`crate::PROOF_RULES`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<u32>,
+    /// The [`crate::Membership::root`] after the block, from [`crate::PROOF_RULES`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub members_root: Option<Digest>,
 }
 
 impl Header {
     /// The digest on which the consensus engine votes.
     pub fn digest(&self) -> Digest {
         Digest::of("polity header", &[&canonical::encode(self)])
+    }
+
+    /// Whether a file with this header must have the proofs of [`crate::PROOF_RULES`].
+    pub(crate) fn requires_proofs(&self) -> bool {
+        self.rules.is_some_and(|rules| rules >= crate::PROOF_RULES)
     }
 
     /// The header of block 0.
@@ -143,6 +154,8 @@ impl Header {
             state_root,
             validators: validators_digest(&genesis.validators),
             next_validators: None,
+            rules: None,
+            members_root: None,
         }
     }
 }

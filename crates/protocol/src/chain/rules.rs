@@ -19,6 +19,10 @@ use serde::{Deserialize, Serialize};
 /// that are expelled, bounds for each party, and the rights of a device's owner over its commands.
 pub const RULES: u32 = 8;
 
+/// The first rules under which a home signs its agreements, and a header names its rules and commits
+/// to the members.
+pub const PROOF_RULES: u32 = 8;
+
 /// Blocks from the transaction that adopts new rules to the first block that follows them.
 pub const ADOPTION_BLOCKS: u64 = 100;
 

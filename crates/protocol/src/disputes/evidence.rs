@@ -1,18 +1,19 @@
 //! The evidence file, with which anybody can verify offline that a node lied.
 
 use crate::{
-    Admission, Cause, Certificate, Contradiction, Dispute, Error, Genesis, HandOver, Invitation,
-    JobId, KeyChange, OutcomeDigest, ProvenValidators, StatementIds, TaskIndex, TaskTable,
+    Admission, Cause, Certificate, Contradiction, Dispute, Error, Genesis, HandOver, JobId,
+    KeyChange, Membership, OutcomeDigest, ProvenValidators, StatementIds, TaskIndex, TaskTable,
     Verdicts, Warning,
     chain::validators::is_first_epoch,
     disputes::dispute::verdicts_of,
     encoding::{checksummed_file, checksummed_file::FileError},
     limits,
     members::owner_keys::ProvenKeys,
+    receipts::owner_proofs::OwnerProofs,
 };
 use identity::{NetworkId, PublicKey, Signed};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 const MAGIC: &[u8; 8] = b"POLITYE1";
 
@@ -86,6 +87,9 @@ pub struct Evidence {
     pub genesis: Genesis,
     /// Admissions of the nodes in the proof that the genesis does not name, sorted by key.
     pub vouchers: Vec<Signed<Admission>>,
+    /// Replaces `vouchers` from [`crate::PROOF_RULES`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub membership: Option<Membership>,
     pub proof: Proof,
     /// The proofs of the validators that followed those of the genesis, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -160,7 +164,14 @@ impl Evidence {
         }
         let validators = ProvenValidators::new(&genesis, &self.hand_overs)?;
         let keys = ProvenKeys::new(&self.key_changes, network)?;
-        let owners = owners_of(&genesis, &self.vouchers, &keys, network)?;
+        let proofs = OwnerProofs {
+            genesis: &genesis,
+            hand_overs: &self.hand_overs,
+            blocks: Vec::new(),
+            membership: self.membership.as_ref(),
+            vouchers: &self.vouchers,
+        };
+        let owners = proofs.owners(network, &validators, &keys)?;
         if !self.vouchers.is_sorted_by_key(|voucher| voucher.by) {
             return Err(Error::invalid("evidence", "its vouchers are out of order").into());
         }
@@ -272,30 +283,6 @@ impl Decided {
         }
         Ok(all)
     }
-}
-
-/// The owner of every node that the genesis or one of these admissions names.
-pub(crate) fn owners_of(
-    genesis: &Genesis,
-    vouchers: &[Signed<Admission>],
-    keys: &ProvenKeys,
-    network: NetworkId,
-) -> Result<BTreeMap<PublicKey, PublicKey>, Error> {
-    let founders = genesis.founders.iter().map(|founder| (founder.payload.node, founder.by));
-    let mut owners: BTreeMap<_, _> = founders.collect();
-    for voucher in vouchers {
-        Admission::check(voucher, network)?;
-        let invitation = &voucher.payload.invitation;
-        keys.check(Invitation::sponsor(invitation), invitation.by)?;
-        let statement = &voucher.payload.voucher.payload;
-        // The ledger admits a node only once. Otherwise the holder of a node's key could assign the
-        // node's statements to another owner afterwards.
-        if owners.insert(statement.node, statement.owner).is_some() {
-            let reason = format!("{} has an owner already", statement.node);
-            return Err(Error::invalid("voucher", reason));
-        }
-    }
-    Ok(owners)
 }
 
 /// The warnings that concern a network as a whole.

@@ -5,13 +5,14 @@
 
 use super::{Action, DeviceRecord, EdgeVoucher, FleetTx};
 use crate::{
-    Admission, Error, Finality, Genesis, HandOver, Header, Height, Job, JobId, KeyChange, Output,
-    ProvenValidators, ReceiptError, TaskTable, Time, Tx, Warning,
-    disputes::evidence::{owners_of, warnings_of},
+    Admission, Error, Finality, Genesis, HandOver, Header, Height, Job, JobId, KeyChange,
+    Membership, Output, ProvenValidators, ReceiptError, TaskTable, Time, Tx, Warning,
+    disputes::evidence::warnings_of,
     encoding::{checksummed_file, checksummed_file::FileError},
     limits,
     members::owner_keys::ProvenKeys,
     merkle::Inclusion,
+    receipts::owner_proofs::OwnerProofs,
 };
 use identity::{Immediate, NetworkId, PublicKey, Signed};
 use objects::Cid;
@@ -33,6 +34,9 @@ pub struct CommandReceipt {
     pub files: Vec<Vec<Output>>,
     /// Admissions of the nodes that the genesis does not name.
     pub vouchers: Vec<Signed<Admission>>,
+    /// Replaces `vouchers` from [`crate::PROOF_RULES`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub membership: Option<Membership>,
     pub edge_vouchers: Vec<Signed<EdgeVoucher>>,
     pub key_changes: Vec<Signed<KeyChange>>,
     pub hand_overs: Vec<HandOver>,
@@ -122,7 +126,7 @@ impl CommandReceipt {
         if self.table.cid() != order.payload.table {
             return Err(ReceiptError::Table);
         }
-        let owners = self.owners(&genesis, order)?;
+        let owners = self.owners(&genesis, &validators, order)?;
         let unheard = |(device, wave)| {
             let owner = owners.get(&device).copied();
             ProvenDevice { device, owner, wave, started: None, record: None, files: Vec::new() }
@@ -173,17 +177,29 @@ impl CommandReceipt {
     fn owners(
         &self,
         genesis: &Genesis,
+        validators: &ProvenValidators,
         order: &Signed<Job>,
     ) -> Result<BTreeMap<PublicKey, PublicKey>, ReceiptError> {
         let network = genesis.network();
         let keys = ProvenKeys::new(&self.key_changes, network)?;
         keys.check(Job::submitter(order), order.by)?;
-        let mut owners = owners_of(genesis, &self.vouchers, &keys, network)?;
+        let proofs = OwnerProofs {
+            genesis,
+            hand_overs: &self.hand_overs,
+            blocks: self.blocks.iter().map(|block| (&block.header, &block.finality)).collect(),
+            membership: self.membership.as_ref(),
+            vouchers: &self.vouchers,
+        };
+        let mut owners = proofs.owners(network, validators, &keys)?;
         // Anybody can sign a voucher for an edge device. The ledger has checked that its owner is one
         // of these.
         let chains = order.payload.command.iter().flat_map(|command| &command.grants);
         let signers = chains.map(|chain| chain.root_key()).chain([order.by]);
-        let possible: BTreeSet<_> = signers.map(|key| keys.owner_of(key)).collect();
+        let mut possible: BTreeSet<_> = signers.map(|key| keys.owner_of(key)).collect();
+        if proofs.requires_membership() {
+            // The holder of a grant need not be a member.
+            possible.retain(|signer| owners.values().any(|owner| owner == signer));
+        }
         for voucher in &self.edge_vouchers {
             voucher.check(network).map_err(Error::from)?;
             let owner = keys.owner_of(voucher.by);

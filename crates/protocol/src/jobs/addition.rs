@@ -23,7 +23,7 @@ pub struct Addition {
     pub home: Option<HomeSignature>,
 }
 
-/// The signature of the home's node that added tasks.
+/// The signature of the home's node that added tasks, or that submitted agreements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HomeSignature {

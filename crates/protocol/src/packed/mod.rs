@@ -13,9 +13,9 @@ mod unpack;
 
 use crate::{
     Addition, Admission, Attempt, Axis, Common, End, Finality, Genesis, HandOver, Header, Height,
-    Job, JobId, JobTables, KeyChange, Member, NotAgreed, Outcome, OutcomeDigest, Reveal,
-    RevealBatch, Ruled, Salt, Seal, StatementIds, TaskIndex, TaskTable, UnrecordedPart, Verdicts,
-    commitment_of, draw::Skip, merkle::Inclusion, set_digest,
+    HomeSignature, Job, JobId, JobTables, KeyChange, Member, Membership, NotAgreed, Outcome,
+    OutcomeDigest, Reveal, RevealBatch, Ruled, Salt, Seal, StatementIds, TaskIndex, TaskTable,
+    UnrecordedPart, Verdicts, commitment_of, draw::Skip, merkle::Inclusion, set_digest,
 };
 use identity::{Digest, PublicKey, Signature, Signed};
 use objects::Cid;
@@ -40,6 +40,8 @@ pub(crate) struct Packed {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     added: Vec<TaskTable>,
     vouchers: Vec<Signed<Admission>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    membership: Option<Membership>,
     outcomes: Vec<PackedOutcome>,
     /// Every batch, in the order of its first use.
     commits: Vec<PackedBatch<PackedCommitment>>,
@@ -107,6 +109,8 @@ struct PackedPart {
     /// sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     firsts: Vec<(PublicKey, Vec<u32>)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    home: Option<HomeSignature>,
     header: Header,
     inclusion: Inclusion,
     finality: Finality,

@@ -76,6 +76,7 @@ impl Packed {
                 commits: commit_batches,
                 reveals: reveal_batches,
                 tasks,
+                home,
             } = &part.agreements;
             let task = |agreed: &Agreed| {
                 let outcome = unless_computed(agreed.outcome, known.get(&agreed.task).copied());
@@ -90,6 +91,7 @@ impl Packed {
                     Some(ids.additions_of(tasks.iter().map(|agreed| agreed.task))),
                 ),
                 drawn: *drawn,
+                home: *home,
                 commits: commit_batches.iter().map(|batch| commits.index_of(batch)).collect(),
                 reveals: reveal_batches.iter().map(|batch| reveals.index_of(batch)).collect(),
                 tasks: tasks.iter().map(task).collect(),
@@ -107,6 +109,7 @@ impl Packed {
             common: body.table.common().clone(),
             added: body.added.clone(),
             vouchers: body.vouchers.clone(),
+            membership: body.membership.clone(),
             outcomes,
             commits: commits.batches.iter().map(pack_commits).collect(),
             reveals: reveals.batches.iter().map(pack_reveals).collect(),

@@ -101,6 +101,7 @@ impl Packed {
             key_changes: self.key_changes,
             unrecorded: self.unrecorded,
             order: self.order,
+            membership: self.membership,
         };
         Ok(Receipt { body, seal: self.seal })
     }
@@ -341,6 +342,7 @@ fn unpack_part(
         commits: pick(commits, &part.commits)?,
         reveals: pick(reveals, &part.reveals)?,
         tasks: (0..).zip(&part.tasks).map(unpack).collect::<Unpacked<_>>()?,
+        home: part.home,
     };
     Ok(Part {
         agreements,

@@ -2,15 +2,17 @@
 //!
 //! The table of each step names the outcomes of the steps before it by a digest, its [`Cover`]. Only
 //! the last steps of a period go on the ledger. The ledger then has their table by its CID, so nobody
-//! can change the earlier outcomes afterwards. Their signed agreements are in the receipt alone.
+//! can change the earlier outcomes afterwards. Their signed agreements are in the receipt alone, where
+//! the seal is the home's signature on them.
 
 use super::receipt::CheckedFacts;
 use crate::{
-    Agreements, Body, Error, Height, Outcome, OutcomeDigest, ReceiptError, SettledTask, TaskIndex,
+    Agreements, Body, Error, Height, Outcome, OutcomeDigest, ReceiptError, Report, SettledTask,
+    TaskIndex,
 };
 use identity::{Digest, PublicKey, canonical};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The outcomes of a range of earlier tasks of a standing order, all of which had ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,8 +50,16 @@ pub struct AgreedTask {
     pub outcome: OutcomeDigest,
     /// Node and owner of each replica that agrees.
     pub executors: Vec<(PublicKey, PublicKey)>,
-    /// The block with a later task whose table covers this outcome.
+    /// The block with a later task whose table covers this outcome, directly or through other covered
+    /// tasks.
     pub covered_at: Option<Height>,
+}
+
+impl Report {
+    /// The agreed tasks that nothing final covers. Their signers could have made them at any time.
+    pub fn uncovered(&self) -> impl Iterator<Item = TaskIndex> {
+        self.agreed.iter().filter(|(_, task)| task.covered_at.is_none()).map(|(task, _)| *task)
+    }
 }
 
 impl Body {
@@ -127,7 +137,40 @@ impl Body {
                 }
             }
         }
+        self.mark_covered_indirectly(settled, agreed, &outcomes, budget);
         Ok(())
+    }
+
+    /// Follows the covers of covered tasks too, because an outcome names the table of its task. A home
+    /// relies on this if a step has to wait for the next period. Hashes at most `budget` outcomes.
+    fn mark_covered_indirectly(
+        &self,
+        settled: &BTreeMap<TaskIndex, SettledTask>,
+        agreed: &mut BTreeMap<TaskIndex, AgreedTask>,
+        outcomes: &BTreeMap<TaskIndex, OutcomeDigest>,
+        mut budget: usize,
+    ) {
+        let tables = self.tables();
+        let uncovered = agreed.iter().filter(|(_, task)| task.covered_at.is_none());
+        let mut uncovered: BTreeSet<_> = uncovered.map(|(task, _)| *task).collect();
+        for task in outcomes.keys().rev() {
+            let height = settled.get(task).map(|it| it.height).or_else(|| agreed[task].covered_at);
+            let cover = tables.find(*task).and_then(|(table, _)| table.common().cover);
+            let (Some(height), Some(cover)) = (height, cover) else { continue };
+            let range = cover.first..cover.end;
+            if range.is_empty() || uncovered.range(range.clone()).next().is_none() {
+                continue;
+            }
+            let digests: Vec<_> = outcomes.range(range.clone()).map(|(_, it)| *it).collect();
+            let Some(left) = budget.checked_sub(digests.len()) else { return };
+            budget = left;
+            if Cover::new(cover.first, cover.end, &digests) == cover {
+                for (index, task) in agreed.range_mut(range) {
+                    task.covered_at.get_or_insert(height);
+                    uncovered.remove(index);
+                }
+            }
+        }
     }
 }
 

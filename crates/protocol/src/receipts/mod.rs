@@ -1,6 +1,8 @@
 //! Receipts, and their verification without a node.
 
 pub(crate) mod cover;
+pub(crate) mod membership;
+pub(crate) mod owner_proofs;
 pub(crate) mod parallel_check;
 pub(crate) mod receipt;
 pub(crate) mod receipt_error;

@@ -7,7 +7,7 @@ use crate::{
     port::Parallel,
     results::agreement::{check_commits, check_reveals},
 };
-use identity::{Batch, Digest, NetworkId};
+use identity::{Batch, Digest, Immediate, NetworkId};
 use std::{collections::HashSet, hash::Hash};
 
 /// Statements whose signatures are checked in one batch. A larger batch saves little.
@@ -61,7 +61,7 @@ pub(crate) fn check(
         Piece::Commits(batches) => PieceResult::Signed(check_commits(batches, network)),
         Piece::Reveals(batches) => PieceResult::Signed(check_reveals(batches, network)),
         Piece::Final(parts) => PieceResult::Signed(check_final(parts, network, validators)),
-        Piece::Settle(part) => PieceResult::Settled(settle(part, &job)),
+        Piece::Settle(part) => PieceResult::Settled(settle(part, &job, network)),
         Piece::Outcomes(outcomes) => {
             PieceResult::Outcomes(outcomes.iter().map(Outcome::digest).collect())
         }
@@ -106,8 +106,9 @@ fn check_final(
 
 /// Checks that a part's block includes its agreements, and checks the agreements except for their
 /// batches.
-fn settle(part: &Part, job: &JobId) -> Result<Vec<Settled>, Error> {
+fn settle(part: &Part, job: &JobId, network: NetworkId) -> Result<Vec<Settled>, Error> {
     let leaf = Tx::encode_agreements(&part.agreements);
     part.inclusion.check(&leaf, &part.header.tx_root)?;
+    part.agreements.check_home_signature(network, &mut Immediate)?;
     part.agreements.settled(job)
 }

@@ -7,21 +7,18 @@
 
 use crate::{
     Admission, AgreedTask, Agreements, Claim, Distinct, Error, Finality, Genesis, HandOver, Header,
-    Height, Job, JobId, JobTables, KeyChange, Outcome, OutcomeDigest, Placement, ProvenValidators,
-    ReceiptError, RevealBatch, Settled, StatementIds, TaskIndex, TaskTable, UnrecordedPart,
-    Verdicts,
+    Height, Job, JobId, JobTables, KeyChange, Membership, Outcome, OutcomeDigest, PROOF_RULES,
+    Placement, ProvenValidators, ReceiptError, RevealBatch, Settled, StatementIds, TaskIndex,
+    TaskTable, UnrecordedPart, Verdicts,
     chain::validators::is_first_epoch,
-    disputes::{
-        dispute::verdicts_of,
-        evidence::{owners_of, warnings_of},
-    },
+    disputes::{dispute::verdicts_of, evidence::warnings_of},
     encoding::{checksummed_file, checksummed_file::FileError},
     limits,
     members::owner_keys::ProvenKeys,
     merkle::Inclusion,
     packed::Packed,
     port::{Parallel, Sequential},
-    receipts::parallel_check,
+    receipts::{owner_proofs::OwnerProofs, parallel_check},
 };
 use identity::{Digest, NetworkId, PublicKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
@@ -96,6 +93,9 @@ pub struct Body {
     pub added: Vec<TaskTable>,
     /// Admissions of executors and the submitter that the genesis does not name, sorted by key.
     pub vouchers: Vec<Signed<Admission>>,
+    /// Replaces `vouchers` from [`crate::PROOF_RULES`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub membership: Option<Membership>,
     /// The outcomes of all settled tasks, sorted by task.
     pub outcomes: Vec<Outcome>,
     /// The agreements, sorted by height.
@@ -223,7 +223,8 @@ impl Receipt {
     }
 
     /// Verifies everything except for output files, without a network, a clock, or trust in the
-    /// sender.
+    /// sender. A valid receipt can still lack final results: see [`Report::settled`] and
+    /// [`Report::uncovered`].
     ///
     /// # Errors
     /// A check that fails.
@@ -262,16 +263,19 @@ impl Receipt {
         }
         let validators = ProvenValidators::new(&genesis, &body.hand_overs)?;
         let checked = parallel_check::check(body, network, &validators, workers);
-        let owners = body.owners(&genesis, network)?;
+        let owners = body.owners(network, &validators)?;
         let sealer = self.seal.by;
         // If another node of the same owner led the home's cluster, that node sealed the receipt.
-        let of_home = sealer == job.home
-            || owners.get(&sealer).is_some_and(|owner| owners.get(&job.home) == Some(owner));
-        if !of_home || self.seal.payload.digest != checked.digest {
+        let is_home = |node: PublicKey| {
+            node == job.home
+                || owners.get(&node).is_some_and(|owner| owners.get(&job.home) == Some(owner))
+        };
+        if !is_home(sealer) || self.seal.payload.digest != checked.digest {
             return Err(ReceiptError::Seal);
         }
         let facts = CheckedFacts { genesis: &genesis, network, owners: &owners, ids: &ids };
         let settled = body.settled(checked.settled?, facts)?;
+        body.check_signers(is_home)?;
         let agreed = body.agreed(&settled, facts)?;
         let has_result = |task: &TaskIndex| settled.contains_key(task) || agreed.contains_key(task);
         let unsettled = body.unsettled(has_result, tables.len(), facts)?;
@@ -279,7 +283,7 @@ impl Receipt {
         body.check_outcomes(&settled, &checked.outcomes, &ids)?;
         let sealed = [sealer, job.home].into_iter().filter(|_| sealer != job.home);
         let unrecorded = agreed.values().flat_map(|task| &task.executors).map(|(node, _)| *node);
-        body.check_vouchers(&settled, &refuted, sealed.chain(unrecorded))?;
+        body.check_vouchers(&owners, &settled, &refuted, sealed.chain(unrecorded))?;
         body.check_order()?;
         Ok(Report {
             network,
@@ -351,15 +355,34 @@ impl Body {
     /// their own.
     fn owners(
         &self,
-        genesis: &Genesis,
         network: NetworkId,
+        validators: &ProvenValidators,
     ) -> Result<BTreeMap<PublicKey, PublicKey>, ReceiptError> {
         if self.vouchers.windows(2).any(|pair| pair[0].by >= pair[1].by) {
             return Err(ReceiptError::Surplus);
         }
         let keys = ProvenKeys::new(&self.key_changes, network)?;
         keys.check(Job::submitter(&self.order), self.order.by)?;
-        Ok(owners_of(genesis, &self.vouchers, &keys, network)?)
+        let proofs = OwnerProofs {
+            genesis: &self.genesis,
+            hand_overs: &self.hand_overs,
+            blocks: self.parts.iter().map(|part| (&part.header, &part.finality)).collect(),
+            membership: self.membership.as_ref(),
+            vouchers: &self.vouchers,
+        };
+        Ok(proofs.owners(network, validators, &keys)?)
+    }
+
+    /// Checks that the home signed the agreements of every block whose rules require that.
+    fn check_signers(&self, is_home: impl Fn(PublicKey) -> bool) -> Result<(), Error> {
+        let is_valid = |part: &Part| match part.agreements.home {
+            Some(home) => is_home(home.by),
+            None => !part.header.requires_proofs() && self.genesis.params.rules < PROOF_RULES,
+        };
+        match self.parts.iter().all(is_valid) {
+            true => Ok(()),
+            false => Err(Error::invalid("agreement", "the job's home has not signed it")),
+        }
     }
 
     /// Every settled task of parts that were already checked, with the owners of its executors.
@@ -529,14 +552,13 @@ impl Body {
     /// Checks that the file vouches for the submitter, and has no voucher that is not needed.
     fn check_vouchers(
         &self,
+        owners: &BTreeMap<PublicKey, PublicKey>,
         settled: &BTreeMap<TaskIndex, SettledTask>,
         refuted: &BTreeMap<TaskIndex, Vec<(PublicKey, PublicKey)>>,
         other_nodes: impl Iterator<Item = PublicKey>,
     ) -> Result<(), ReceiptError> {
         let submitter = Job::submitter(&self.order);
-        let founders = self.genesis.founders.iter().map(|founder| founder.by);
-        let vouched = self.vouchers.iter().map(|voucher| voucher.payload.voucher.payload.owner);
-        if !founders.chain(vouched).any(|owner| owner == submitter) {
+        if !owners.values().any(|owner| *owner == submitter) {
             return Err(ReceiptError::Unvouched(submitter));
         }
         let executors = settled.values().flat_map(|task| &task.executors);

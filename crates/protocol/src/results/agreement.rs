@@ -6,9 +6,9 @@
 //! the home showed.
 
 use crate::{
-    Addition, Attempt, Commitment, Commits, Error, Height, Job, JobId, Member, OutcomeDigest,
-    Reveal, Reveals, StatementIds, TaskIndex, batch_check, commitment_of, draw::Skip, limits,
-    merkle, set_digest,
+    Addition, Attempt, Claim, Commitment, Commits, Error, Height, HomeSignature, Job, JobId,
+    Member, OutcomeDigest, Reveal, Reveals, StatementIds, TaskIndex, batch_check, commitment_of,
+    draw::Skip, limits, merkle, set_digest,
 };
 use identity::{
     Batch, Digest, Immediate, NetworkId, PublicKey, SignatureVerifier, Signed, canonical,
@@ -150,6 +150,10 @@ pub struct Agreements {
     pub reveals: Vec<RevealBatch>,
     /// The tasks, sorted, all different.
     pub tasks: Vec<Agreed>,
+    /// The signature of the home over all other fields. The ledger requires it from
+    /// [`crate::PROOF_RULES`] on, and refuses it before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub home: Option<HomeSignature>,
 }
 
 impl CommitBatch {
@@ -280,6 +284,7 @@ impl Agreements {
         verifier: &mut impl SignatureVerifier,
     ) -> Result<Vec<Settled>, Error> {
         Job::check_by(&self.order, network, verifier)?;
+        self.check_home_signature(network, verifier)?;
         let id = self.order.payload.id();
         for addition in &self.additions {
             addition.check_by(id, network, verifier)?;
@@ -303,6 +308,30 @@ impl Agreements {
     /// The addition that a task belongs to, in a standing order.
     pub fn addition_of(&self, task: TaskIndex) -> Option<Addition> {
         self.additions.iter().rev().find(|addition| addition.first <= task).copied()
+    }
+
+    /// The claims of the executors of an agreed task, sorted by node. Skipped executors are left out,
+    /// because no validator checked that their reveals open their commitments.
+    pub fn claims(&self, task: TaskIndex) -> Vec<Claim> {
+        let agreed = self.tasks.iter().find(|agreed| agreed.task == task);
+        let skipped = agreed.map_or(&[][..], |agreed| &agreed.skipped);
+        let mut claims = Vec::new();
+        for batch in &self.reveals {
+            let by = batch.statement.by;
+            if skipped.iter().any(|skip| skip.node == by) {
+                continue;
+            }
+            for leaf in batch.leaves.iter().filter(|leaf| leaf.task == task) {
+                let reveal = batch.prove(task, leaf.attempt);
+                let own_commits = self.commits.iter().filter(|commits| commits.statement.by == by);
+                let commit =
+                    own_commits.into_iter().find_map(|commits| commits.prove(task, leaf.attempt));
+                claims.extend(commit.zip(reveal).map(|(commit, reveal)| Claim { commit, reveal }));
+            }
+        }
+        claims.sort_by_key(Claim::node);
+        claims.dedup_by_key(|claim| claim.node());
+        claims
     }
 
     /// The ids of the statements, if all batches are about tasks of this job, and each addition has

@@ -211,5 +211,6 @@ pub(crate) fn receipt() -> CommandReceipt {
         edge_vouchers: vec![edge_voucher(11)],
         key_changes: vec![rotation],
         hand_overs: Vec::new(),
+        membership: None,
     }
 }

@@ -95,6 +95,7 @@ impl Sample {
             proof,
             hand_overs: Vec::new(),
             key_changes: Vec::new(),
+            membership: None,
         }
     }
 

@@ -278,6 +278,7 @@ impl Sample {
             commits,
             reveals,
             tasks: tasks.map(agreed).to_vec(),
+            home: None,
         }
     }
 
@@ -356,6 +357,7 @@ impl Sample {
             hand_overs: Vec::new(),
             key_changes: Vec::new(),
             unrecorded: Vec::new(),
+            membership: None,
         };
         Receipt::seal(body, self.network, &key(101))
     }

@@ -190,6 +190,7 @@ fn a_node_without_a_voucher_cannot_be_accused() {
             proof: Proof::Contradiction(Box::new(contradiction.clone())),
             hand_overs: Vec::new(),
             key_changes: Vec::new(),
+            membership: None,
         };
         let alone = with(Vec::new()).verify(Some(network())).unwrap_err();
         let vouched = with(vec![admission()]).verify(Some(network()));
@@ -331,6 +332,7 @@ fn a_contradiction_with_a_changed_byte_is_refused_under_a_right_checksum() {
             proof: Proof::Contradiction(Box::new(contradiction)),
             hand_overs: Vec::new(),
             key_changes: Vec::new(),
+            membership: None,
         });
     }
 }

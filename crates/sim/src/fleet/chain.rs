@@ -1,11 +1,11 @@
 //! The ledger of a simulated fleet: its final blocks, the state after each, and receipts from them.
 
 use crate::world::Polity;
-use identity::{Digest, NetworkId, SecretKey, Sign, Signed};
+use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed};
 use ledger::{CheckedTx, Ledger, Refusal};
 use protocol::{
     Admission, Block, Certificate, Consent, Finality, Header, Height, Invitation, InvitationKind,
-    JobId, Params, RULES, TaskTable, Time, Tx, Voucher,
+    JobId, Membership, Params, RULES, TaskTable, Time, Tx, Voucher,
     fleet::{CommandReceipt, ProvenBlock},
 };
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ const VALIDATORS: usize = 4;
 #[derive(Debug)]
 pub struct Chain {
     pub(super) polity: Polity,
-    admissions: Vec<Signed<Admission>>,
+    devices: BTreeSet<PublicKey>,
     /// The blocks since the devices were admitted.
     blocks: Vec<Block>,
     /// The state before each of these blocks, and after the last.
@@ -37,15 +37,15 @@ impl Chain {
         let states = vec![Ledger::genesis(&polity.genesis)];
         let mut chain = Self {
             polity,
-            admissions: Vec::new(),
+            devices: BTreeSet::new(),
             blocks: Vec::new(),
             states,
             waiting: Vec::new(),
         };
         for (number, device) in devices.enumerate() {
             let admission = chain.admission(device, &key("invitation", number));
-            chain.submit(Tx::Admit(admission.clone().into())).expect("the admission is valid");
-            chain.admissions.push(admission);
+            chain.submit(Tx::Admit(admission.into())).expect("the admission is valid");
+            chain.devices.insert(device.public());
         }
         while !chain.is_idle() {
             assert_eq!(chain.make_block(chain.tip().tip().time), [], "the ledger admits all");
@@ -124,15 +124,20 @@ impl Chain {
         let prove =
             |block: &Block| ProvenBlock::of(block.clone(), self.finality(&block.header), job);
         let blocks = self.blocks.iter().map(prove).filter(|block| !block.txs.is_empty());
+        let blocks: Vec<_> = blocks.collect();
+        let membership = blocks
+            .last()
+            .and_then(|last| Membership::prove(self.tip().roster(), &last.header, &self.devices));
         CommandReceipt {
             genesis: self.polity.genesis.clone(),
             table: table(),
-            blocks: blocks.collect(),
+            blocks,
             files: Vec::new(),
-            vouchers: self.admissions.clone(),
+            vouchers: Vec::new(),
             edge_vouchers: Vec::new(),
             key_changes: Vec::new(),
             hand_overs: Vec::new(),
+            membership,
         }
     }
 

@@ -10,6 +10,7 @@ mod copied_result;
 mod double_voter;
 mod false_accuser;
 mod forged_receipt;
+mod invented_owners;
 mod leaky_home;
 mod repeater;
 mod selective;
@@ -20,9 +21,10 @@ mod two_commitments;
 mod two_sets;
 mod unfair_home;
 mod unopened_reveal;
+mod usurper;
 mod wrong_result;
 
-use identity::{Digest, NetworkId, PublicKey, SecretKey};
+use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed};
 use ledger::{Ledger, PendingAudit};
 use protocol::{
     Agreements, Block, CommitBatch, Height, Job, JobId, Outcome, OutcomeDigest, Receipt,
@@ -33,6 +35,10 @@ use std::collections::BTreeMap;
 /// The kinds of liars.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LiarKind {
+    /// A home that writes receipts of steps whose executors and owners it has invented.
+    InventedOwners,
+    /// Submits its own agreements on the tasks of other homes.
+    Usurper,
     /// Claims a wrong outcome of its own.
     WrongResult,
     /// Does not run tasks, and claims outcomes that others leaked.
@@ -73,7 +79,9 @@ pub enum LiarKind {
 
 impl LiarKind {
     /// All kinds.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 20] = [
+        Self::InventedOwners,
+        Self::Usurper,
         Self::WrongResult,
         Self::CopiedResult,
         Self::Selective,
@@ -121,6 +129,8 @@ impl LiarKind {
     /// The behaviour of this kind.
     pub fn liar(self) -> &'static dyn Liar {
         match self {
+            Self::InventedOwners => &invented_owners::InventedOwners,
+            Self::Usurper => &usurper::Usurper,
             Self::WrongResult => &wrong_result::WrongResult,
             Self::CopiedResult => &copied_result::CopiedResult,
             Self::Selective => &selective::Selective,
@@ -144,7 +154,14 @@ impl LiarKind {
 
     /// Whether liars of this kind work together.
     pub fn has_accomplices(self) -> bool {
-        matches!(self, Self::Colluders | Self::LeakyHome | Self::CopiedResult | Self::Selective)
+        matches!(
+            self,
+            Self::Usurper
+                | Self::Colluders
+                | Self::LeakyHome
+                | Self::CopiedResult
+                | Self::Selective
+        )
     }
 }
 
@@ -203,6 +220,16 @@ pub trait Liar: Sync {
     /// Executor: whether it answers at all.
     fn answers(&self) -> bool {
         true
+    }
+
+    /// Executor: the agreements that it submits itself when it learns of an order.
+    fn usurps(
+        &self,
+        _context: &NodeContext<'_>,
+        _order: &Signed<Job>,
+        _drawn: Height,
+    ) -> Vec<Agreements> {
+        Vec::new()
     }
 
     /// Executor: the factor by which it is slower than others.

@@ -177,6 +177,10 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Settled { job, home: of, tasks, tx, height } if of == me => {
+                    let Some(Tx::Agree(agreements)) = self.chain.find(&tx) else {
+                        panic!("block {height} lacks the agreements that it settles")
+                    };
+                    let tx = agreements.unsigned_digest();
                     self.submit_input(home, Input::Included { job, tasks, tx, height });
                 }
                 Effect::Ruled { job, task, home: of, outcome, .. } if of == me => {

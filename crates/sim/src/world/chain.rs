@@ -235,12 +235,19 @@ impl Chain {
     ///
     /// # Panics
     /// If they are not.
-    pub(super) fn prove(&self, polity: &Polity, agreements: Agreements, tx: &Digest) -> Part {
-        let (at, index) = *self.index.get(tx).expect("an included transaction is in a block");
-        let FinalBlock { block, .. } = &self.blocks[at];
+    pub(super) fn prove(&self, polity: &Polity, included: &work::Included) -> Part {
+        let made = self.made(included.height).expect("the block of an unfinished job is kept");
+        let block = &made.block;
+        let found = block.txs.iter().enumerate().find_map(|(index, tx)| match tx {
+            Tx::Agree(it) if it.unsigned_digest() == included.tx => {
+                Some((index, Agreements::clone(it)))
+            }
+            _ => None,
+        });
+        let (index, agreements) = found.expect("an included transaction is in its block");
         let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
         let inclusion = Inclusion::of(&leaves, index).expect("the index is in the block");
-        let certificate = self.blocks[at].certify(polity);
+        let certificate = made.certify(polity);
         let finality = Finality { above: Vec::new(), certificate };
         Part { agreements, header: block.header.clone(), inclusion, finality }
     }

@@ -39,6 +39,14 @@ impl World {
     fn check_agreements(&mut self, before: &Ledger, after: &Ledger, agreements: &Agreements) {
         let order = &agreements.order.payload;
         let job = order.id();
+        let home = &self.nodes[self.polity.index_of(&order.home).expect("homes are nodes")];
+        if let Some(record) = home.home.as_ref().and_then(|home| home.work.job(&job)) {
+            let is_own = record.has_sent_tx(&agreements.unsigned_digest());
+            assert!(
+                is_own || !home.is_honest(),
+                "an agreement is final that its home did not make"
+            );
+        }
         let beacon = before.beacon_at(agreements.drawn).expect("drawn with a known beacon");
         let roster = before.roster_at(agreements.drawn).expect("drawn from a known roster");
         if order.placement == Placement::Sealed {

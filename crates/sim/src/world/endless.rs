@@ -331,6 +331,7 @@ impl EndlessWorld {
 
 fn create_world(nodes: usize, validators: usize, open_tasks: u32, seed: u64) -> World {
     let params = Params {
+        rules: protocol::RULES,
         heartbeat_ms: 5_000,
         sanctions_ms: vec![180_000, 300_000],
         audit_per_mille: 0,

@@ -7,7 +7,8 @@ use super::{
 use identity::{PublicKey, Signed};
 use ledger::Refusal;
 use protocol::{
-    Agreements, Dispute, Job, JobEvent, JobId, Machine, TaskTable, ToHome, ToWorker, Tx,
+    Agreements, Dispute, Job, JobEvent, JobId, Machine, PROOF_RULES, TaskTable, ToHome, ToWorker,
+    Tx,
 };
 use work::{Effect, Input, TaskStatus};
 
@@ -192,10 +193,13 @@ impl World {
             Some(liar) => liar.publishes(&owner.context(), agreements),
             None => vec![agreements],
         };
-        for agreements in versions {
+        for mut agreements in versions {
             let job = agreements.order.payload.id();
+            let digest = agreements.unsigned_digest();
+            if self.nodes[home].ledger.rules_of_next_block() >= PROOF_RULES {
+                agreements.sign(&self.nodes[home].key);
+            }
             let tx = Tx::Agree(Box::new(agreements));
-            let digest = tx.digest();
             match self.refusal(home, &tx) {
                 Some(Refusal::Final { .. }) => {}
                 Some(refusal) if !refusal.is_temporary() && self.nodes[home].is_honest() => {
@@ -245,6 +249,12 @@ impl World {
         }
         let now = self.now;
         let actions = node.acting_worker().handle_message(message, now, &mut self.random);
+        if let (Some(liar), ToWorker::Assign { order, drawn, .. }) = (node.liar(), message) {
+            for agreements in liar.usurps(&self.nodes[to].context(), order, *drawn) {
+                self.statistics.count("agreements without their home");
+                self.submit(to, Tx::Agree(Box::new(agreements)));
+            }
+        }
         for action in actions {
             match action {
                 WorkerAction::Send(message) => self.send_to_home(to, home, message),

@@ -16,7 +16,7 @@ impl World {
         let mut parts: Vec<Part> = record
             .included()
             .into_iter()
-            .map(|included| self.chain.prove(&self.polity, included.agreements, &included.tx))
+            .map(|included| self.chain.prove(&self.polity, &included))
             .collect();
         parts.sort_by_key(|part| (part.header.height, part.inclusion.index));
         let mut ruled = record.ruled();
@@ -38,6 +38,7 @@ impl World {
             hand_overs: self.chain.hand_overs(&self.polity),
             unrecorded: record.unrecorded(),
             key_changes: node.ledger.key_proofs([record.order().by]),
+            membership: None,
         };
         let network = self.polity.network();
         let written = Receipt::seal(body, network, &node.key);

@@ -179,6 +179,7 @@ impl Setting {
         let plans = plans(&mut random, &behaviours);
         let partitions = partitions(&mut random, nodes);
         let params = Params {
+            rules: RULES,
             heartbeat_ms: 5_000,
             sanctions_ms: vec![15_000, 30_000, 60_000],
             audit_per_mille: random.between(0, 1_000) as u16,
@@ -222,7 +223,6 @@ impl Setting {
         let at_ms = random.between(1_000, 15_000);
         setting.plans.push(Plan { at_ms, ..setting.plans[0].clone() });
         setting.params.checkpoint_blocks = random.between(5, 30);
-        setting.params.rules = RULES;
         setting
     }
 

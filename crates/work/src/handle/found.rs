@@ -1,14 +1,19 @@
 //! The ledger holds agreements that this home does not remember, because it restarted from an older
 //! state. The agreements count. The ledger has no outcomes, so the home runs these tasks again, and
-//! does not send their agreements a second time.
+//! does not send their agreements a second time. If its replicas find another outcome, somebody else
+//! may have made the agreement, and the home disputes it.
 
 use crate::{
-    Work,
+    Effect, Work,
     state::{PendingTxState, RecoveredTx, RecoveryAction, Timer},
     step::StepContext,
 };
 use identity::Digest;
-use protocol::{Agreements, Height, JobEvent, JobId, TaskIndex, Tx};
+use protocol::{Agreements, Height, JobEvent, JobId, TaskIndex};
+
+/// Maximum number of disputes about one transaction. The ledger limits open disputes, and one verdict
+/// is enough to sanction the executors.
+const MAX_DISPUTES: usize = 4;
 
 impl Work {
     pub(crate) fn on_found(
@@ -18,7 +23,7 @@ impl Work {
         step: &mut StepContext<'_>,
     ) {
         let job = agreements.order.payload.id();
-        let tx = Tx::Agree(Box::new(agreements.clone())).digest();
+        let tx = agreements.unsigned_digest();
         let Some(record) = self.jobs.get_mut(&job) else {
             self.counts.late += 1;
             return;
@@ -86,6 +91,11 @@ impl Work {
                     let Some(found) = record.recovered_txs.remove(&tx) else { continue };
                     let tasks: Vec<_> =
                         found.agreements.tasks.iter().map(|agreed| agreed.task).collect();
+                    let agreed = found.agreements.tasks.iter();
+                    let disputes = agreed.filter_map(|it| record.objection(&found.agreements, it));
+                    for dispute in disputes.take(MAX_DISPUTES) {
+                        step.effect(Effect::Dispute(Box::new(dispute)));
+                    }
                     self.reject_tasks(job, &tasks, step);
                 }
             }

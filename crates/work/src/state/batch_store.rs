@@ -61,6 +61,10 @@ impl<B: Serialize> BatchStore<B> {
         &self.batches[number as usize].batch
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &B> {
+        self.batches.iter().map(|stored| &stored.batch)
+    }
+
     /// Length of the batch's canonical encoding.
     pub(crate) fn size_bytes(&self, number: u32) -> usize {
         self.batches[number as usize].size_bytes as usize

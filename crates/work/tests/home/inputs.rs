@@ -50,6 +50,7 @@ fn inputs() -> Vec<Input> {
         commits: Vec::new(),
         reveals: Vec::new(),
         tasks: Vec::new(),
+        home: None,
     };
     let reservation = Reservation {
         submitter: node,

@@ -1,7 +1,7 @@
 //! A home that restarts from a state that is older than the ledger.
 
 use crate::{
-    worker::Behaviour::Honest,
+    worker::Behaviour::{Honest, Liar},
     world::{Message, World},
 };
 use protocol::{Agreements, Height, JobId, NotAgreed, Tx};
@@ -115,4 +115,19 @@ fn a_job_ends_although_the_outcomes_of_final_tasks_are_lost() {
     assert_eq!(record.progress(), Progress { unsettled: TASKS, ..Progress::default() });
     let known = [NotAgreed::Cancelled, NotAgreed::RefusedByLedger];
     assert!(record.unsettled().iter().all(|(_, why)| known.contains(why)));
+}
+
+#[test]
+fn a_home_disputes_final_outcomes_that_its_own_replicas_contradict() {
+    // The liars run the same order with another draw.
+    let mut liars = World::new(&[Liar(1); 4]);
+    liars.beacon = identity::Digest([4; 32]);
+    let foreign = run(&mut liars, TASKS as usize);
+    let mut world = World::new(&[Honest; 4]);
+    assert_eq!(run(&mut world, 0).job, foreign.job);
+    find(&mut world, &foreign);
+    world.deliver_all();
+    // The world checks that each dispute has valid claims that differ.
+    assert!(!world.disputes.is_empty());
+    assert!(world.finished.contains(&foreign.job));
 }

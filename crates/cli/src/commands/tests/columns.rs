@@ -170,6 +170,8 @@ fn transactions_of_a_block() {
         state_root: Digest([4; 32]),
         validators: Digest([5; 32]),
         next_validators: None,
+        rules: None,
+        members_root: None,
     };
     let digest = tx.digest().to_string();
     let shown = block::show(&FinalBlock { block: Block { header, txs: vec![tx] }, finality: None });

@@ -103,6 +103,7 @@ impl Lie {
             proof,
             hand_overs: Vec::new(),
             key_changes: Vec::new(),
+            membership: None,
         }
     }
 
@@ -168,5 +169,6 @@ pub(crate) fn contradiction(genesis: &Genesis, key: &SecretKey) -> Evidence {
         proof,
         hand_overs: Vec::new(),
         key_changes: Vec::new(),
+        membership: None,
     }
 }

@@ -194,6 +194,7 @@ impl FakePolity {
             hand_overs: Vec::new(),
             key_changes: Vec::new(),
             unrecorded: Vec::new(),
+            membership: None,
         };
         let mut receipt = Receipt::seal(body, self.network(), &self.nodes[0]).encode();
         if self.fault == Fault::ForgesReceipt {
@@ -276,7 +277,8 @@ impl FakePolity {
         });
         let tasks = tasks.collect();
         let (order, additions, drawn) = (order.clone(), Vec::new(), Height(1));
-        let agreements = Agreements { order, additions, drawn, commits, reveals, tasks };
+        let agreements =
+            Agreements { order, additions, drawn, commits, reveals, tasks, home: None };
         let tx = Tx::Agree(Box::new(agreements.clone()));
         let mut header = Header::of_genesis(&self.genesis, Digest([4; 32]));
         (header.height, header.proposer) = (Height(2), Some(self.nodes[1].public()));

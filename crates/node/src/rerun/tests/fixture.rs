@@ -260,6 +260,7 @@ impl World {
             commits,
             reveals,
             tasks,
+            home: None,
         }
     }
 

@@ -1,7 +1,6 @@
 //! Tests of executors that dispute a final outcome which differs from their own.
 
 use super::fixture::{TASK, World, key, lie};
-use crate::quotes::claims_in;
 use protocol::{
     Dispute, Tx,
     draw::{Skip, SkipReason},
@@ -52,12 +51,10 @@ async fn skipped_executors_have_no_claim() {
     let world = World::new().await;
     let order = world.order();
     let mut agreements = world.agreed(&order, lie());
-    let executors: Vec<_> =
-        claims_in(&agreements, TASK).iter().map(protocol::Claim::node).collect();
+    let executors: Vec<_> = agreements.claims(TASK).iter().map(protocol::Claim::node).collect();
     assert_eq!(executors.len(), 2);
     let skip = Skip { node: executors[0], reason: SkipReason::Refuted };
     agreements.tasks[0].skipped.push(skip);
-    let remaining: Vec<_> =
-        claims_in(&agreements, TASK).iter().map(protocol::Claim::node).collect();
+    let remaining: Vec<_> = agreements.claims(TASK).iter().map(protocol::Claim::node).collect();
     assert_eq!(remaining, executors[1..]);
 }

@@ -2,7 +2,8 @@
 
 use super::JobRecord;
 use crate::state::{ClaimRef, Ruling, TaskState};
-use protocol::{Claim, OutcomeDigest, Ruled, TaskIndex};
+use identity::PublicKey;
+use protocol::{Agreed, Agreements, Claim, Dispute, OutcomeDigest, Ruled, TaskIndex, limits};
 
 impl JobRecord {
     /// All claims about a task that runs, or has ended with a verdict, sorted by node.
@@ -20,6 +21,46 @@ impl JobRecord {
         let mut claims: Vec<_> = claim_refs.into_iter().filter_map(claim).collect();
         claims.sort_by_key(Claim::node);
         claims
+    }
+
+    /// The dispute about a final task, if this home's replicas agreed on another outcome.
+    pub(crate) fn objection(&self, agreements: &Agreements, agreed: &Agreed) -> Option<Dispute> {
+        let (task, addition) = (agreed.task, agreements.addition_of(agreed.task));
+        let (TaskState::Agreed { outcome, executors }
+        | TaskState::RejectedByLedger { outcome, executors }) = &self.tasks.get(task)?.state
+        else {
+            return None;
+        };
+        // A home that restarted from an older state may have added another task at this index.
+        let is_same_task = outcome.job == agreements.statement_ids()?.get(task)?;
+        let outcome = outcome.digest();
+        if outcome == agreed.outcome || !is_same_task || !self.order.payload.kind.is_compared() {
+            return None;
+        }
+        let mut claims = agreements.claims(task);
+        claims.truncate(usize::from(limits::REPLICAS) - 1);
+        let mut nodes = executors.iter().map(|executor| self.node(*executor));
+        let witness = nodes.find(|node| claims.iter().all(|claim| claim.node() != *node))?;
+        claims.push(self.stored_claim(witness, task, outcome)?);
+        claims.sort_by_key(Claim::node);
+        let (order, drawn) = (self.order.clone(), agreements.drawn);
+        Some(Dispute { order, addition, drawn, task, claims, audits: Vec::new() })
+    }
+
+    /// Searches all batches for a claim, because a task that has ended does not refer to them.
+    fn stored_claim(
+        &self,
+        by: PublicKey,
+        task: TaskIndex,
+        outcome: OutcomeDigest,
+    ) -> Option<Claim> {
+        let reveal = self.reveals.iter().filter(|it| it.statement.by == by).find_map(|batch| {
+            let leaf = batch.leaves.iter().find(|it| (it.task, it.outcome) == (task, outcome))?;
+            batch.prove(task, leaf.attempt)
+        })?;
+        let mut commits = self.commits.iter().filter(|batch| batch.statement.by == by);
+        let commit = commits.find_map(|batch| batch.prove(task, reveal.leaf.attempt))?;
+        Some(Claim { commit, reveal })
     }
 
     /// Stores the claims of a task that is about to end, if there is a verdict on it.

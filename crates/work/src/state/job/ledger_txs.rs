@@ -25,6 +25,7 @@ impl JobRecord {
             commits,
             reveals,
             tasks: pending.tasks.iter().map(|settlement| settlement.agreed.clone()).collect(),
+            home: None,
         }
     }
 
