@@ -124,6 +124,22 @@ test("the page of a run verifies a large result to its last byte", async (contex
   assert.match(await drop(page, join(world.dir, "large")), /^Not verified/);
 });
 
+test("it shows every level of agreement in a folder, and warns", async (context) => {
+  writeFileSync(join(world.dir, "mixed.py"), "print(1)");
+  const run = (values, level, dir) =>
+    world.polity("run", "mixed.py", "--param", values, "--verify", level, "-o", dir).status;
+  assert.equal(run("x=1,2", "2of2", "strong"), 0);
+  assert.equal(run("x=1,2,3", "single", "mixed"), 0);
+  const { page } = await world.open(file);
+  context.after(() => page.context().close());
+  await page
+    .getByLabel("Its hash")
+    .fill(JSON.parse(world.polity("status", "--json").stdout).network);
+  const headline = await drop(page, join(world.dir, "mixed"));
+  assert.match(headline, /^The signatures hold, but\s+The levels of agreement differ/);
+  assert.match((await checks(page, "Note").allInnerTexts()).join(" "), /2of2[^]*single/);
+});
+
 test("genuine results that hide among other files verify only themselves", async (context) => {
   const page = await trusting(context);
   const [copy, result] = copyOfResults("hiding");

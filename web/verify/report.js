@@ -14,6 +14,7 @@ const LABELS = {
   FAIL: ["Fails", "bad"],
   "??": ["Open", "warning"],
   "--": ["Note", "warning"],
+  BREAK: ["Break", "warning"],
   REFUTED: ["Lied", "bad"],
   VERDICT: ["Verdict", "warning"],
 };
@@ -40,11 +41,11 @@ export function banner(tone, title, ...sentences) {
  * @param {import("./types").Report} report
  * @param {string[]} unproven chosen files that nobody has signed, or that were not compared
  */
-export function verdict({ exit, isEvidence, comparedFiles, unsuccessful }, unproven = []) {
+export function verdict({ exit, isEvidence, comparedFiles, unsuccessful, caveats }, unproven = []) {
   if (exit !== EXIT.verified && exit !== EXIT.unknownNetwork) {
     return banner("bad", "Not verified", "A check failed. Do not rely on these files.");
   }
-  const doubts = [];
+  const doubts = caveats.map((caveat) => `${caveat.charAt(0).toUpperCase()}${caveat.slice(1)}.`);
   if (exit === EXIT.unknownNetwork) {
     doubts.push(
       "Anybody can found a network and write receipts for it. Name the network that you trust, above.",

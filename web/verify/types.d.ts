@@ -21,6 +21,8 @@ export interface Report {
   uncoveredFiles: string[];
   hasMissingFiles: boolean;
   unsuccessful: string | null;
+  /** Limits that belong in the headline, such as a break in the ledger. */
+  caveats: string[];
   text: string;
 }
 

@@ -67,6 +67,7 @@ export async function verifyJob(job, signal, show) {
   const simulated =
     !outputs &&
     report.exit === 0 &&
+    report.caveats.length === 0 &&
     banner("good", "Verified", "Every signature holds. Simulated tasks leave no files to compare.");
   show(simulated || verdict(report), ...details(report));
 }

@@ -10,7 +10,7 @@ mod fixture;
 
 use bytes::Bytes;
 use execution::{Config, Engine, RunRequest, RunResult};
-use fixture::{disputed, key, network, standing};
+use fixture::{disputed, key, network, proven, standing};
 use identity::{Digest, NetworkId, Signed, canonical};
 use objects::{Cid, Codec};
 use protocol::{
@@ -40,6 +40,10 @@ async fn the_committed_verifier_accepts_todays_receipts_and_refuses_todays_forge
     for (name, receipt) in forged_receipts() {
         assert!(receipt.verify(Some(network())).is_err(), "{name}");
         verifier.expect(NOT_VERIFIED, name, receipt.encode(), network()).await;
+    }
+    let forgeries = proven::forgeries().into_iter().map(|(name, _, body)| (name, body));
+    for (name, body) in forgeries.chain(proven::without_finality()) {
+        verifier.expect(NOT_VERIFIED, name, sealed(body).encode(), network()).await;
     }
 
     // `protocol` decides about these, so they also cover the checks that it gains later.
@@ -109,8 +113,12 @@ fn genuine_files() -> Vec<(String, Vec<u8>, NetworkId)> {
         ("evidence".into(), disputed::evidence_of_verdict().encode(), network()),
         ("a command".into(), command::receipt().encode(), command::network()),
     ];
+    for (name, body) in proven::genuine() {
+        files.push((name.into(), sealed(body).encode(), network()));
+    }
     for seed in 0..3 {
-        for (receipt, _) in World::new(Setting::changing(seed)).run().receipts {
+        let receipts = World::new(Setting::changing(seed)).run().receipts.into_iter();
+        for (receipt, _) in receipts.filter(|(_, report)| !report.settled.is_empty()) {
             let network = receipt.body.genesis.network();
             files.push((format!("a receipt of seed {seed}"), receipt.encode(), network));
         }

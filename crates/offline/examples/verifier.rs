@@ -44,6 +44,7 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         "comparedDirectory": files().next().map(|files| &files.dir),
         "uncoveredFiles": files().flat_map(|files| &files.unknown).collect::<Vec<_>>(),
         "unsuccessful": checked.unsuccessful_tasks(),
+        "caveats": checked.caveats(),
         "text": checked.text(),
     }))
 }

@@ -29,10 +29,13 @@ whose hashes are in ~/.config/polity/networks. This matters because anybody can
 found a network and write receipts for it.
 
 A receipt can be genuine although tasks failed or have no result. The exit code
-is then still 0, but the last line says how many tasks these are.
+is then still 0, but the last line says how many tasks these are. A receipt
+fails if none of its results is final, or if nothing on the ledger covers one of
+its stream steps.
 
 If some results come from earlier runs, the directory has several receipts. The
-command checks all of them.
+command checks all of them, shows every level of agreement, and fails if they
+come from different programs.
 
 With --rerun the tasks also run on this machine, so that you need not trust
 anybody. The command finds the program and the inputs by their content; they may
@@ -143,11 +146,11 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
             written => written?,
         }
     }
+    let caveats: Vec<_> =
+        checked.unsuccessful_tasks().into_iter().chain(checked.caveats()).collect();
     out.print_message(match exit {
-        Exit::Success => match checked.unsuccessful_tasks() {
-            None => out.paint(Tone::Good, "OK"),
-            Some(tasks) => format!("{}, but {tasks}", out.paint(Tone::Warn, "OK")),
-        },
+        Exit::Success if caveats.is_empty() => out.paint(Tone::Good, "OK"),
+        Exit::Success => format!("{}, but {}", out.paint(Tone::Warn, "OK"), caveats.join("; ")),
         Exit::Unpinned => {
             "The checks succeeded, but name the network that you trust: --genesis FILE".into()
         }

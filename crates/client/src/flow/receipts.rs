@@ -9,7 +9,7 @@ use crate::{
     whole_file,
 };
 use api::{Code, FlowOrderInfo, NodeApi};
-use protocol::limits::RECEIPT_BYTES;
+use protocol::{Report, limits::RECEIPT_BYTES};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -26,6 +26,19 @@ pub async fn write(
     pins: &NetworkPins,
     dir: &Path,
 ) -> Result<Option<PathBuf>, Failure> {
+    Ok(write_with_report(node, order, pins, dir).await?.map(|(path, _)| path))
+}
+
+/// As [`write()`], and returns the content of the receipt too.
+///
+/// # Errors
+/// As [`write()`].
+pub async fn write_with_report(
+    node: &impl NodeApi,
+    order: &FlowOrderInfo,
+    pins: &NetworkPins,
+    dir: &Path,
+) -> Result<Option<(PathBuf, Report)>, Failure> {
     let Some(cid) = order.receipt else { return Ok(None) };
     let bytes = match node.receipt(order.job).await {
         // A node forgets old jobs, but it may still store their receipts.
@@ -45,5 +58,5 @@ pub async fn write(
     fs::create_dir_all(dir).map_err(|error| Failure::file(dir, &error))?;
     let path = dir.join(format!("{}.polity", order.job));
     whole_file::write_over(&path, &bytes).map_err(|error| Failure::file(&path, &error))?;
-    Ok(Some(path))
+    Ok(Some((path, report)))
 }

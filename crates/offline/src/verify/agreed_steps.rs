@@ -1,21 +1,35 @@
 //! Reports the steps of a flow that are agreed, but not on the ledger themselves.
 
-use super::row;
+use super::{ValidReceipt, row};
 use crate::text::plural;
 use protocol::Report;
+use std::collections::BTreeSet;
 
-pub(super) fn lines(report: &Report) -> Vec<String> {
-    let Some(least) = report.agreed.values().map(|task| task.executors.len()).min() else {
+/// The lines about the covered steps. Any other step makes the receipt fail.
+pub(super) fn lines(valid: &ValidReceipt) -> Vec<String> {
+    let covered = || valid.report.agreed.values().filter(|task| task.covered_at.is_some());
+    let Some(least) = covered().map(|task| task.executors.len()).min() else {
         return Vec::new();
     };
-    let (all, nodes) = (plural(report.agreed.len(), "further task"), plural(least, "node"));
-    let mut lines = vec![row("OK", &format!("agreed: {all}, each signed by {nodes} or more"))];
-    let uncovered = report.agreed.values().filter(|task| task.covered_at.is_none()).count();
-    lines.push(match uncovered {
-        0 => row("", "tasks on the ledger name their results, so these cannot be changed"),
-        count => row("--", &format!("the ledger has no trace of {count} of them")),
-    });
+    let (all, nodes) = (plural(covered().count(), "further task"), plural(least, "node"));
+    let label = if has_unproven_signers(valid) { "??" } else { "OK" };
+    let mut lines = vec![row(label, &format!("agreed: {all}, each signed by {nodes} or more"))];
+    let owners = covered().flat_map(|task| &task.executors).map(|(_, owner)| *owner);
+    lines.extend(valid.owner_lines(&owners.collect()));
+    lines.push(row("", "tasks on the ledger name their results, so these cannot be changed"));
     lines
+}
+
+/// Whether a step has a signer for which the file has only a voucher. The ledger has checked the
+/// signers of final tasks.
+pub(super) fn has_unproven_signers(valid: &ValidReceipt) -> bool {
+    let vouchers = valid.receipt.body.vouchers.iter();
+    let mut unproven: BTreeSet<_> = vouchers.map(|it| it.payload.voucher.payload.node).collect();
+    for (node, _) in valid.report.settled.values().flat_map(|task| &task.executors) {
+        unproven.remove(node);
+    }
+    let mut signers = valid.report.agreed.values().flat_map(|task| &task.executors);
+    signers.any(|(node, _)| unproven.contains(node))
 }
 
 pub(super) fn not_proven(report: &Report) -> Option<String> {

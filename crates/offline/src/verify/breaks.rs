@@ -19,7 +19,7 @@ pub(super) fn of(genesis: &Genesis, hand_overs: &[HandOver]) -> Vec<Break> {
 }
 
 /// A recovery of the ledger, as a report shows it.
-#[derive(serde::Serialize)]
+#[derive(PartialEq, serde::Serialize)]
 pub(super) struct Break {
     id: Digest,
     after: Height,
@@ -29,6 +29,10 @@ pub(super) struct Break {
 }
 
 impl Break {
+    pub(super) fn caveat(&self) -> String {
+        format!("the ledger has a break: ask a member about the recovery {}", self.id)
+    }
+
     pub(super) fn row(&self) -> String {
         let Self { id, after, signers, validators } = self;
         let text = format!(

@@ -1,8 +1,14 @@
 //! Checks the receipt of a command to devices, and reports what it proves.
 
 use super::{
-    Files, NetworkPins, deciding_validators, failure_json, failure_text, files::unknown_files,
-    item, network_lines, owners::OwnerNames, receipt_report::path_list, row,
+    Files, NetworkPins,
+    breaks::{self, Break},
+    deciding_validators, failure_json, failure_text,
+    files::unknown_files,
+    item, network_lines,
+    owners::{self, OwnerNames},
+    receipt_report::path_list,
+    row,
 };
 use crate::{
     devices::{DeviceState, access_text, files_of},
@@ -108,6 +114,10 @@ impl CommandCheck {
 }
 
 impl ValidCommand {
+    pub(super) fn breaks(&self) -> Vec<Break> {
+        breaks::of(&self.receipt.genesis, &self.receipt.hand_overs)
+    }
+
     fn command(&self) -> &Command {
         self.report.order.payload.command.as_deref().expect("the receipt is verified")
     }
@@ -139,6 +149,7 @@ impl ValidCommand {
             "access": command.access, "grants": command.grants, "follows": command.follows,
             "devices": self.report.devices.iter().map(device).collect::<Vec<_>>(),
             "actions": actions, "warnings": warnings,
+            "recoveries": self.breaks(), "not_proven": self.not_proven(),
             "checked_files": self.files.as_ref().map(|files| files.signed),
             "strangers": self.files.as_ref().map(|files| &files.unknown),
             "wrong_files": wrong.collect::<Vec<_>>(),
@@ -153,25 +164,29 @@ impl ValidCommand {
         let checked = "checked the submitter's right, and that each device began in its turn and has \
                        at most one record";
         lines.push(row("Ledger", &format!("{validators} {checked}")));
+        lines.extend(self.breaks().iter().map(Break::row));
         lines.extend(self.file_lines());
         lines.push(String::new());
-        let names = OwnerNames::of(&receipt.genesis, &receipt.vouchers);
+        let names =
+            OwnerNames::of(&receipt.genesis, receipt.membership.as_ref(), &receipt.vouchers);
         lines.extend(report.devices.iter().map(|device| device_line(device, &names)));
-        let mut text = lines.join("\n") + "\n\nNot proven:\n";
-        text += &item("What happened on a device: its record is its own word.");
-        if report.devices.iter().any(|device| device.record.is_none()) {
-            text += &item("That a device without a record here has not run the command since.");
+        let not_proven: String = self.not_proven().iter().map(|line| item(line)).collect();
+        lines.join("\n") + "\n\nNot proven:\n" + &not_proven
+    }
+
+    fn not_proven(&self) -> Vec<&'static str> {
+        let CommandReport { devices, warnings, .. } = &self.report;
+        let mut lines = vec!["what happened on a device: its record is its own word"];
+        if devices.iter().any(|device| device.record.is_none()) {
+            lines.push("that a device without a record here has not run the command since");
         }
-        if report.warnings.contains(&Warning::NoFaultTolerance) {
-            text += &item(
-                "That the validators are honest: they were too few to outvote one that lies.",
-            );
+        if warnings.contains(&Warning::NoFaultTolerance) {
+            lines
+                .push("that the validators are honest: they were too few to outvote one that lies");
         }
-        if report.warnings.contains(&Warning::Recovered) {
-            text +=
-                &item("That the ledger is whole: its validators once changed without a quorum.");
-        }
-        text
+        lines.extend(warnings.contains(&Warning::Recovered).then_some(breaks::NOT_PROVEN));
+        lines.extend((!self.receipt.vouchers.is_empty()).then_some(owners::NOT_PROVEN));
+        lines
     }
 
     fn order_lines(&self) -> Vec<String> {

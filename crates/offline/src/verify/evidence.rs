@@ -4,7 +4,7 @@ use super::{
     NetworkPins,
     breaks::{self, Break},
     deciding_validators, failure_json, failure_text, item, network_lines,
-    owners::OwnerNames,
+    owners::{self, OwnerNames},
     rerun::Rerun,
     row,
 };
@@ -74,8 +74,16 @@ impl EvidenceCheck {
 }
 
 impl ValidEvidence {
+    pub(super) fn breaks(&self) -> Vec<Break> {
+        breaks::of(&self.evidence.genesis, &self.evidence.hand_overs)
+    }
+
     fn owners(&self) -> OwnerNames {
-        OwnerNames::of(&self.evidence.genesis, &self.evidence.vouchers)
+        OwnerNames::of(
+            &self.evidence.genesis,
+            self.evidence.membership.as_ref(),
+            &self.evidence.vouchers,
+        )
     }
 
     /// The name of a task, or its index if the file does not contain the name.
@@ -129,8 +137,7 @@ impl ValidEvidence {
         }
         let word = if self.pinned_by.is_some() { "OK" } else { "??" };
         lines.extend(network_lines(word, self.report.network, self.pinned_by.as_deref()));
-        let breaks = breaks::of(&self.evidence.genesis, &self.evidence.hand_overs);
-        lines.extend(breaks.iter().map(Break::row));
+        lines.extend(self.breaks().iter().map(Break::row));
         let mut text = lines.join("\n") + "\n";
         if let Some(rerun) = &self.rerun {
             text.push_str(&rerun.text(|node| self.node(node)));
@@ -165,6 +172,7 @@ impl ValidEvidence {
                 Warning::Single => "that results were compared: only one node computed them".into(),
             });
         }
+        lines.extend((!self.evidence.vouchers.is_empty()).then(|| owners::NOT_PROVEN.into()));
         let confirmed = self.rerun.as_ref().is_some_and(|rerun| rerun.exit() == Exit::Success);
         if self.report.verdict.is_some() && !confirmed {
             lines.push("that the validators were honest: check it with --rerun".into());
@@ -205,7 +213,7 @@ impl ValidEvidence {
             "verdict": verdict,
             "rerun": self.rerun.as_ref().map(Rerun::json),
             "warnings": self.report.warnings,
-            "recoveries": breaks::of(&self.evidence.genesis, &self.evidence.hand_overs),
+            "recoveries": self.breaks(),
             "not_proven": self.not_proven(),
         })
     }

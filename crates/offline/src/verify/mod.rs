@@ -2,12 +2,14 @@
 
 mod agreed_steps;
 mod breaks;
+mod caveats;
 mod command;
 mod evidence;
 mod file_index;
 mod files;
 mod owners;
 mod pins;
+mod receipt_groups;
 mod receipt_report;
 mod receipt_set;
 mod rerun;
@@ -234,12 +236,14 @@ impl Checked {
 
     /// The result as JSON.
     pub fn json(&self) -> Value {
-        match self {
+        let mut value = match self {
             Self::Command(check) => check.json(),
             Self::Evidence(check) => check.json(),
             Self::Receipt(check) => check.json(),
             Self::ReceiptSet(receipt_set) => receipt_set.json(),
-        }
+        };
+        value["caveats"] = json!(self.caveats());
+        value
     }
 
     /// The result as text without colours.
@@ -295,11 +299,23 @@ pub fn verify_receipt(
     Ok((receipt, report, pinned_by))
 }
 
+/// Why a receipt with valid signatures does not verify: the ledger does not stand behind all its
+/// results, so its signers alone could have made them.
+pub fn missing_finality(report: &Report) -> Option<String> {
+    if report.settled.is_empty() {
+        return Some("nothing is final: the ledger has accepted no result of this receipt".into());
+    }
+    let first = report.uncovered().next()?;
+    let count = text::plural(report.uncovered().count(), "agreed task");
+    Some(format!("nothing on the ledger covers {count}; the first is task {first}"))
+}
+
 impl ReceiptCheck {
     /// The exit code of the command.
     pub fn exit(&self) -> Exit {
         match &self.result {
             Err(_) => Exit::Unverified,
+            Ok(valid) if missing_finality(&valid.report).is_some() => Exit::Unverified,
             Ok(valid) if valid.files.as_ref().is_some_and(Files::is_wrong) => Exit::Unverified,
             Ok(valid) => match valid.rerun.as_ref().map_or(Exit::Success, Rerun::exit) {
                 Exit::Success if valid.pinned_by.is_none() => Exit::Unpinned,
@@ -317,6 +333,10 @@ impl ReceiptCheck {
             }),
             Ok(valid) => {
                 let mut value = valid.json();
+                if let Some(reason) = missing_finality(&valid.report) {
+                    value["holds"] = json!(false);
+                    value["reason"] = json!(reason);
+                }
                 value["receipt"] = json!(self.path);
                 value["exit"] = json!(exit);
                 value

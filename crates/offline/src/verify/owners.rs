@@ -1,22 +1,32 @@
 //! Names of owners from a receipt or evidence file.
 
 use identity::{PublicKey, Signed};
-use protocol::{Admission, Genesis};
+use protocol::{Admission, Genesis, Membership};
 use std::collections::BTreeMap;
 
-/// Owner names from the genesis and from vouchers.
+/// What a file cannot prove if it has vouchers instead of a [`Membership`].
+pub(super) const NOT_PROVEN: &str = "that the invited owners are members, or that these names and \
+    nodes are theirs: this file has an older format, which does not show whom the ledger admitted";
+
+/// Owner names from the genesis, and from the proof of membership or the vouchers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OwnerNames(BTreeMap<PublicKey, String>);
 
 impl OwnerNames {
-    pub(super) fn of(genesis: &Genesis, vouchers: &[Signed<Admission>]) -> Self {
+    pub(super) fn of(
+        genesis: &Genesis,
+        membership: Option<&Membership>,
+        vouchers: &[Signed<Admission>],
+    ) -> Self {
         let founders = genesis.founders.iter().map(|f| (f.by, f.payload.name.clone()));
         let vouched = vouchers.iter().map(|admission| {
             let voucher = &admission.payload.voucher.payload;
             (voucher.owner, voucher.name.clone())
         });
+        let proven = membership.into_iter().flat_map(|membership| &membership.nodes);
+        let proven = proven.map(|(admitted, _)| (admitted.owner, admitted.name.clone()));
         // The name in the genesis wins over names in later vouchers.
-        Self(vouched.chain(founders).collect())
+        Self(vouched.chain(proven).chain(founders).collect())
     }
 
     pub(super) fn name(&self, owner: &PublicKey) -> Option<&str> {

@@ -4,8 +4,8 @@
 use super::{
     Files, Rerun, ValidReceipt, agreed_steps,
     breaks::{self, Break},
-    deciding_validators, item, network_lines,
-    owners::OwnerNames,
+    deciding_validators, item, missing_finality, network_lines,
+    owners::{self, OwnerNames},
     row, single_owner,
     unsuccessful_tasks::UnsuccessfulTasks,
 };
@@ -44,7 +44,8 @@ impl ValidReceipt {
         self.bytes(&mut lines);
         self.signed(&mut lines);
         self.accepted(&mut lines);
-        lines.extend(agreed_steps::lines(&self.report));
+        lines.extend(agreed_steps::lines(self));
+        lines.extend(missing_finality(&self.report).map(|reason| row("FAIL", &reason)));
         self.verdicts(&mut lines);
         lines.extend(self.unsuccessful_tasks().lines());
         let mut text = lines.join("\n") + "\n";
@@ -164,33 +165,40 @@ impl ValidReceipt {
         let by: BTreeSet<_> =
             self.report.settled.values().flat_map(|task| task.executors.iter().copied()).collect();
         let owners: BTreeSet<_> = by.iter().map(|(_, owner)| *owner).collect();
-        let names: Vec<_> =
-            owners.iter().take(LISTED).map(|owner| self.owners().owner(owner)).collect();
         let least = self.report.settled.values().map(|task| task.executors.len()).min();
         let tasks = text::plural(self.report.settled.len(), "task");
         let (nodes, least) = (text::plural(by.len(), "node"), least.unwrap_or(0));
-        let founders = self.receipt.body.genesis.founders.iter().map(|founder| founder.by);
-        let invited = invited_note(&owners, &founders.collect());
-        let owners = text::plural(owners.len(), "owner");
-        let signed = format!("signed: {tasks}, each by {least} or more of {nodes} of {owners}");
+        let count = text::plural(owners.len(), "owner");
+        let signed = format!("signed: {tasks}, each by {least} or more of {nodes} of {count}");
         lines.push(row("OK", &signed));
-        for name in names {
-            lines.push(format!("          {name}"));
-        }
-        lines.extend(invited.map(|note| row("", &note)));
+        lines.extend(self.owner_lines(&owners));
         if let Some(single_owner_note) = self.single_owner_note() {
             lines.push(format!("          {single_owner_note}"));
         }
     }
 
+    /// The names of the owners that signed.
+    pub(super) fn owner_lines(&self, owners: &BTreeSet<PublicKey>) -> Vec<String> {
+        let names = self.owners();
+        let founders = self.receipt.body.genesis.founders.iter().map(|founder| founder.by);
+        let invited = invited_note(owners, &founders.collect()).map(|note| row("", &note));
+        let listed = owners.iter().take(LISTED).map(|it| format!("          {}", names.owner(it)));
+        listed.chain(invited).collect()
+    }
+
+    /// Whether the ledger took results without the signature of their home.
+    pub(super) fn has_unsigned_agreements(&self) -> bool {
+        self.receipt.body.parts.iter().any(|part| part.agreements.home.is_none())
+    }
+
     /// A note if all replicas belong to one owner.
-    fn single_owner_note(&self) -> Option<String> {
+    pub(super) fn single_owner_note(&self) -> Option<String> {
         single_owner::label_receipt(&self.receipt.body.genesis, &self.report)
     }
 
     fn accepted(&self, lines: &mut Vec<String>) {
         let heights: BTreeSet<_> = self.report.settled.values().map(|task| task.height).collect();
-        let mut label = if self.pinned_by.is_some() { "OK" } else { "??" };
+        let mut label = if self.pinned_by.is_some() && !heights.is_empty() { "OK" } else { "??" };
         if let (Some(first), Some(last)) = (heights.first(), heights.last()) {
             let at = match first == last {
                 true => format!("in block {first}"),
@@ -202,8 +210,7 @@ impl ValidReceipt {
             label = "";
         }
         lines.extend(network_lines(label, self.report.network, self.pinned_by.as_deref()));
-        let breaks = breaks::of(&self.receipt.body.genesis, &self.receipt.body.hand_overs);
-        lines.extend(breaks.iter().map(Break::row));
+        lines.extend(self.breaks().iter().map(Break::row));
     }
 
     /// What readers might wrongly conclude from the receipt.
@@ -235,6 +242,12 @@ impl ValidReceipt {
             lines.push(
                 "that the validators were honest about wrong results: check it with --rerun".into(),
             );
+        }
+        lines.extend((!self.receipt.body.vouchers.is_empty()).then(|| owners::NOT_PROVEN.into()));
+        if self.has_unsigned_agreements() {
+            let line = "that the node which took the job sent these results to the ledger: they \
+                        have an older format, in which any member could do that";
+            lines.push(line.into());
         }
         lines.extend(agreed_steps::not_proven(&self.report));
         if self.receipt.body.order.payload.kind.accepts_tasks() {
@@ -347,7 +360,7 @@ impl ValidReceipt {
             "without_result": unsuccessful.without_result(),
             "files": self.files.as_ref().map(files_json),
             "warnings": warnings,
-            "recoveries": breaks::of(&self.receipt.body.genesis, &self.receipt.body.hand_overs),
+            "recoveries": self.breaks(),
             "not_proven": self.not_proven(),
         })
     }
@@ -356,8 +369,13 @@ impl ValidReceipt {
         name_of(&self.receipt.body.tables(), task)
     }
 
-    fn owners(&self) -> OwnerNames {
-        OwnerNames::of(&self.receipt.body.genesis, &self.receipt.body.vouchers)
+    pub(super) fn breaks(&self) -> Vec<Break> {
+        breaks::of(&self.receipt.body.genesis, &self.receipt.body.hand_overs)
+    }
+
+    pub(super) fn owners(&self) -> OwnerNames {
+        let body = &self.receipt.body;
+        OwnerNames::of(&body.genesis, body.membership.as_ref(), &body.vouchers)
     }
 
     /// Refuted nodes with their owners, and the tasks that they lied about.

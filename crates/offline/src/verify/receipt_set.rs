@@ -3,7 +3,9 @@
 
 use super::{
     Files, NetworkPins, ReceiptCheck, RerunInputs, ValidReceipt, files,
+    receipt_groups::{self, ReceiptGroup},
     rerun::{self, OnProgress, Rerun, RunTask},
+    row,
     unsuccessful_tasks::UnsuccessfulTasks,
 };
 use crate::{
@@ -22,8 +24,8 @@ use std::{
 
 /// The most items of a printed list.
 const LISTED: usize = 20;
-/// Up to this many receipts are reported in full. Of more, only the first and the faulty ones are,
-/// and the others take one line each.
+/// Up to this many receipts are reported in full. Of more, only the first of each group and the
+/// unusual ones are, and the others take one line each.
 const REPORTED_IN_FULL: usize = 3;
 
 /// The result of checking every receipt of a run.
@@ -38,16 +40,16 @@ pub struct ReceiptSet {
 #[derive(Debug)]
 pub(super) struct ReceiptPart {
     pub(super) check: ReceiptCheck,
-    covered: Vec<CoveredTask>,
+    pub(super) covered: Vec<CoveredTask>,
 }
 
 /// A task that a receipt covers.
 #[derive(Debug)]
-struct CoveredTask {
+pub(super) struct CoveredTask {
     /// The task in the job of the receipt.
-    task: TaskIndex,
+    pub(super) task: TaskIndex,
     /// The task's name in this run.
-    run_name: String,
+    pub(super) run_name: String,
     /// The task's name in the job of the receipt.
     job_name: String,
     /// Whether the ledger accepted an outcome.
@@ -155,6 +157,19 @@ impl ReceiptPart {
         Ok((Self { check: check(Ok(result)), covered }, paths))
     }
 
+    /// Whether one line says all that its group does not.
+    fn is_ordinary(&self) -> bool {
+        let is_plain =
+            |it: &ValidReceipt| it.report.refuted.is_empty() && it.report.agreed.is_empty();
+        self.check.exit() == Exit::Success && self.check.result.as_ref().is_ok_and(is_plain)
+    }
+
+    fn full_report(&self) -> String {
+        let (path, tasks) =
+            (text::path(&self.check.path), text::plural(self.covered.len(), "task"));
+        format!("\nreceipt   {path}\n          for {tasks}\n{}", self.check.text())
+    }
+
     /// A valid receipt in one line.
     fn line(&self) -> String {
         let files = self.check.result.as_ref().ok().and_then(|result| result.files.as_ref());
@@ -244,6 +259,12 @@ impl ReceiptSet {
         self.tasks.saturating_sub(covered)
     }
 
+    /// The number of different programs and scripts. A run has one.
+    fn programs(&self) -> usize {
+        let groups = receipt_groups::of(&self.parts);
+        groups.iter().flat_map(ReceiptGroup::code).collect::<BTreeSet<_>>().len()
+    }
+
     /// Tasks that have another name in the job of their receipt.
     fn renamed(&self) -> Vec<(&CoveredTask, &Path)> {
         let all =
@@ -256,7 +277,7 @@ impl ReceiptSet {
     pub(super) fn exit(&self) -> Exit {
         let exits = || self.parts.iter().map(|part| part.check.exit());
         let any = |exit| exits().any(|other| other == exit);
-        if any(Exit::Unverified) || self.uncovered() > 0 {
+        if any(Exit::Unverified) || self.uncovered() > 0 || self.programs() > 1 {
             Exit::Unverified
         } else if any(Exit::NotComparable) {
             Exit::NotComparable
@@ -275,22 +296,24 @@ impl ReceiptSet {
             text.push_str(&format!("{line}\n"));
         }
         let many = self.parts.len() > REPORTED_IN_FULL;
-        // One valid receipt is reported in full, because what it does not prove holds for all.
-        let mut whole = false;
-        for part in &self.parts {
-            if many && whole && part.check.exit() == Exit::Success {
-                text.push_str(&part.line());
-                continue;
-            }
-            whole = true;
-            text.push_str(&format!("\nreceipt   {}\n", text::path(&part.check.path)));
-            text.push_str(&format!("          for {}\n", text::plural(part.covered.len(), "task")));
-            text.push_str(&part.check.text());
+        let groups = receipt_groups::of(&self.parts);
+        if groups.len() > 1 || self.programs() > 1 {
+            text.extend(groups.iter().map(ReceiptGroup::summary));
         }
+        for (index, part) in groups.iter().flat_map(|group| group.parts.iter().enumerate()) {
+            let is_short = many && index > 0 && part.is_ordinary();
+            text.push_str(&if is_short { part.line() } else { part.full_report() });
+        }
+        let invalid = self.parts.iter().filter(|part| part.check.result.is_err());
+        text.extend(invalid.map(ReceiptPart::full_report));
         let renamed = self.renamed();
         for (CoveredTask { run_name, job_name, .. }, path) in renamed.iter().take(LISTED) {
             let path = text::path(path);
             text.push_str(&format!("--        the receipt {path} calls {run_name} {job_name}\n"));
+        }
+        if let programs @ 2.. = self.programs() {
+            let reason = format!("the results come from {programs} programs, but a run has one");
+            text.push_str(&(row("FAIL", &reason) + "\n"));
         }
         if self.uncovered() > 0 {
             let (left, path) = (self.uncovered(), manifest::path(&self.dir));
@@ -305,6 +328,7 @@ impl ReceiptSet {
     pub(super) fn json(&self) -> Value {
         let renamed = |(covered, path): &(&CoveredTask, &Path)| json!({ "here": covered.run_name, "there": covered.job_name, "receipt": path });
         let unsuccessful = self.unsuccessful_tasks();
+        let groups = receipt_groups::of(&self.parts);
         json!({
             "dir": self.dir,
             "tasks": self.tasks,
@@ -313,6 +337,8 @@ impl ReceiptSet {
             "uncovered": self.uncovered(),
             "renamed": self.renamed().iter().map(renamed).collect::<Vec<_>>(),
             "receipts": self.parts.iter().map(|part| part.check.json()).collect::<Vec<_>>(),
+            "programs": self.programs(),
+            "groups": groups.iter().map(ReceiptGroup::json).collect::<Vec<_>>(),
             "rerun": self.reruns(),
             "exit": self.exit().code(),
         })

@@ -10,7 +10,13 @@ use api::{
     FlowOrderInfo, FlowState, NodeApi,
     request::{call, list::ListFlowOrders},
 };
-use client::{exit::Exit, failure::Failure, flow::receipts, text, verify::NetworkPins};
+use client::{
+    exit::Exit,
+    failure::Failure,
+    flow::receipts,
+    text,
+    verify::{NetworkPins, missing_finality},
+};
 use serde_json::json;
 use std::{
     path::PathBuf,
@@ -46,16 +52,22 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let is_closed = matches!(flow.info.state, FlowState::Stopped | FlowState::Finished);
     let orders = orders(&flow, is_closed).await?;
     let pins = NetworkPins::one(flow.node.status().await?.network, "node");
-    let mut written = Vec::new();
+    let (mut written, mut verified) = (Vec::new(), None);
     for order in &orders {
-        written.extend(receipts::write(&flow.node, order, &pins, &args.output).await?);
+        let receipt = receipts::write_with_report(&flow.node, order, &pins, &args.output).await?;
+        let Some((path, report)) = receipt else { continue };
+        match missing_finality(&report) {
+            Some(reason) => context.out.print_message(format!("{}: {reason}", text::path(&path))),
+            None => verified = Some(path.clone()),
+        }
+        written.push(path);
     }
     let open = orders.len() - written.len();
     context.out.data(&json!({ "receipts": written, "open_orders": open }), || {
         written.iter().map(|path| format!("{}\n", text::path(path))).collect()
     })?;
     let count = text::plural(written.len(), "receipt");
-    context.out.print_message(match written.last() {
+    context.out.print_message(match verified.as_ref().or(written.last()) {
         Some(last) => {
             format!(
                 "Wrote {count}. Check one with: polity verify{}",

@@ -4,7 +4,11 @@ use super::{
     polity::Fault,
     world::{Engine, FakeLaunch, World, listing},
 };
-use client::{exit::Exit, job::manifest::Manifest, verify};
+use client::{
+    exit::Exit,
+    job::{layout, manifest::Manifest},
+    verify,
+};
 use std::fs;
 
 /// A test world in which tasks with these names were run, with their results in `out`.
@@ -98,6 +102,56 @@ fn of_many_receipts_only_one_and_the_faulty_are_reported_in_full() {
     world.write("out/x=6", b"changed");
     let text = check().text();
     assert!(text.contains("FAIL: ") && text.contains("x=6 (changed)"), "{text}");
+}
+
+/// Checks the results of five jobs with `3of3` and these arguments, after the last result and its
+/// receipt were replaced with those of the `foreign` run.
+fn with_foreign_result(args: &str, foreign: &str) -> verify::Checked {
+    let world = World::new();
+    world.write("other.wasm", b"\0asm other");
+    world.write("fit.py", b"print(1)");
+    world.write("other/fit.py", b"print(2)");
+    for x in ["1", "2", "3", "4", "5", "1..5"] {
+        let run = format!("run @program.wasm {args} --param x={x} --verify 3of3 -o @{x}");
+        assert_eq!(world.run_polity(&run), Exit::Success);
+    }
+    let dir = world.path("1..5");
+    let mut manifest = Manifest::read(&dir).unwrap().unwrap();
+    let last = manifest.known.last_mut().unwrap();
+    let run = format!("run {foreign} --param {} --fresh -o @foreign", last.tasks[0].1);
+    assert_eq!(world.run_polity(&run), Exit::Success);
+    last.job = layout::job_in(&world.path("foreign")).unwrap();
+    fs::copy(world.path("foreign/receipt.polity"), layout::known_receipt(&dir, &last.job)).unwrap();
+    manifest.write(&dir).unwrap();
+    let pins = verify::NetworkPins::one(world.polity.genesis.network(), "test");
+    verify::check_at(&dir, None, &pins).unwrap()
+}
+
+#[test]
+fn a_receipt_of_another_program_or_script_fails_a_directory() {
+    let other_script = "@program.wasm --arg fit.py --input @other/fit.py --verify 3of3";
+    for (args, foreign) in
+        [("", "@other.wasm --verify single"), ("--arg fit.py --input @fit.py", other_script)]
+    {
+        let checked = with_foreign_result(args, foreign);
+        let text = checked.text();
+        assert_eq!(checked.exit(), Exit::Unverified, "{text}");
+        assert!(
+            text.contains("come from 2 programs") && text.matches("FAIL").count() == 1,
+            "{text}"
+        );
+        assert_eq!(text.matches("not proven").count(), 2, "{text}");
+    }
+}
+
+#[test]
+fn a_directory_shows_every_level_of_agreement() {
+    let checked = with_foreign_result("", "@program.wasm --verify single");
+    let text = checked.text();
+    assert_eq!(checked.exit(), Exit::Success, "{text}");
+    assert!(text.contains("3of3") && text.contains("only one node computed them"), "{text}");
+    assert_eq!(checked.json()["groups"][1]["verification"], "single");
+    assert_eq!(checked.caveats(), ["the levels of agreement differ, and the lowest is single"]);
 }
 
 #[test]

@@ -94,7 +94,7 @@ pub async fn find(
         let asked: Vec<_> =
             tasks.iter().map(|(at, known)| (*at, query.keys[*at], known.task)).collect();
         let time = tasks.iter().map(|(_, known)| known.time).max();
-        match check_receipt(bytes, *job, asked, query.placement, time, pins).await? {
+        match check_receipt(bytes, *job, asked, query, time, pins).await? {
             Ok(part) => known.parts.push(part),
             Err(failure) => known.refused.push((*job, failure)),
         }
@@ -126,13 +126,16 @@ async fn check_receipt(
     bytes: Bytes,
     job: JobId,
     asked: Vec<(usize, TaskKey, TaskIndex)>,
-    placement: Placement,
+    query: &ResultQuery<'_>,
     time: Option<Time>,
     pins: &NetworkPins,
 ) -> Result<Result<KnownReceipt, Failure>, Failure> {
-    let pins = pins.clone();
+    let (pins, k, placement) = (pins.clone(), query.k, query.placement);
     let taken = tokio::task::spawn_blocking(move || {
         let (receipt, report) = verify_receipt_of(&bytes, &job, &pins)?;
+        if receipt.body.order.payload.verification.k < k {
+            return Err(refused("fewer nodes agreed on its results than --verify asks for"));
+        }
         if placement == Placement::Sealed && report.placement != placement {
             return Err(refused("its nodes were not chosen in the way of --placement"));
         }
