@@ -135,6 +135,8 @@ pub enum Refusal {
     /// No other node may dispute the outcomes of this job.
     #[error("outcomes of {0} are not compared")]
     NotCompared(JobId),
+    #[error("the accusation does not include the order of {0}")]
+    JobNotShown(JobId),
     /// Too few validators voted for the rules, or other nodes did.
     #[error("no quorum of validators voted for the new rules")]
     NoQuorum(u32),

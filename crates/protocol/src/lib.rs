@@ -51,7 +51,7 @@ pub use chain::validators::{
     ValidatorsVote,
 };
 pub use chain::vote::{Proposal, Vote, VoteKind, VotePair};
-pub use disputes::contradiction::{Accusation, Contradiction};
+pub use disputes::contradiction::{ACCUSED_JOB_RULES, Accusation, AccusedJob, Contradiction};
 #[expect(deprecated, reason = "the earlier name stays available")]
 pub use disputes::dispute::dispute_name;
 pub use disputes::dispute::{Audit, Claim, Claimed, Dispute, Ruling, Verdicts, dispute_id};

@@ -2,7 +2,9 @@
 
 use crate::Error;
 use identity::{PublicKey, Signed};
-use protocol::{Agreements, Contradiction, Dispute, Job, JobEvent, JobId, Outcome, ToWorker};
+use protocol::{
+    AccusedJob, Agreements, Contradiction, Dispute, Job, JobEvent, JobId, Outcome, ToWorker,
+};
 
 /// An action for the leader of the cluster. Each may be requested more than once.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +23,7 @@ pub enum Effect {
     /// until [`crate::Input::Ruled`] or [`crate::Input::DisputeRefused`].
     Dispute(Box<Dispute>),
     /// Submit the proof that a node contradicted itself.
-    Accuse(Box<Contradiction>),
+    Accuse(Box<Contradiction>, Box<AccusedJob>),
     /// Fetch and keep the outputs of an agreed task.
     Keep {
         job: JobId,

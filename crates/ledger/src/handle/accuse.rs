@@ -3,7 +3,7 @@
 use super::order;
 use crate::{Effect, Ledger, Refusal, tx_stamp::TxStamp};
 use identity::{Digest, Signed, canonical};
-use protocol::{Accusation, Cause, Right};
+use protocol::{ACCUSED_JOB_RULES, Accusation, Cause, Right};
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
@@ -22,6 +22,7 @@ pub(crate) fn apply(
     }
     order::check_issued(ledger, *issued, time)?;
     let accused = ledger.liable_owner(against)?;
+    check_job(ledger, &accusation.payload, proven.is_some())?;
     let only_validators = |cause: &&Cause| {
         let of_validators = matches!(cause, Cause::Votes { .. } | Cause::Verdicts { .. });
         !of_validators || ledger.was_validator(against)
@@ -51,4 +52,18 @@ pub(crate) fn apply(
             Ok(())
         }
     }
+}
+
+/// Two outcomes of one replica are an offence only if the task has one right outcome, so the accuser
+/// must show the job. An accusation that proves nothing counts against its author without one.
+fn check_job(ledger: &Ledger, accusation: &Accusation, is_proven: bool) -> Result<(), Refusal> {
+    let shown = accusation.job.as_deref();
+    if ledger.rules() < ACCUSED_JOB_RULES {
+        return shown.map_or(Ok(()), |_| Err(Refusal::OlderRules(ACCUSED_JOB_RULES)));
+    }
+    let Some((id, _)) = accusation.contradiction.task().filter(|_| is_proven) else {
+        return Ok(());
+    };
+    let job = shown.filter(|job| job.statement_id() == id).ok_or(Refusal::JobNotShown(id))?;
+    if job.order.kind.is_compared() { Ok(()) } else { Err(Refusal::NotCompared(id)) }
 }

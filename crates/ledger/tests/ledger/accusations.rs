@@ -2,7 +2,38 @@
 
 use crate::fixture::{Polity, public};
 use ledger::{Effect, Refusal};
-use protocol::{Cause, InvitationKind, Right, Time};
+use protocol::{ACCUSED_JOB_RULES, Cause, InvitationKind, Kind, Right, Time};
+
+#[test]
+fn nobody_is_sanctioned_for_a_job_whose_outcomes_are_never_compared() {
+    let mut polity = Polity::with(|params| params.rules = ACCUSED_JOB_RULES);
+    let sweep = polity.order(2, 3);
+    for kind in [Kind::Box, Kind::Trial, Kind::Service, Kind::Fleet] {
+        let mut order = sweep.clone();
+        order.payload.kind = kind;
+        let id = order.payload.id();
+        for (found, _) in polity.contradictions(104, &order).into_iter().take(3) {
+            let hidden = polity.accuse(102, 104, found.clone());
+            assert_eq!(polity.refusal(hidden), Some(Refusal::JobNotShown(id)));
+            let showing = |order| polity.refusal(polity.accuse_in(order, 102, 104, found.clone()));
+            assert_eq!(showing(&order), Some(Refusal::NotCompared(id)));
+            assert_eq!(showing(&sweep), Some(Refusal::JobNotShown(id)));
+        }
+    }
+    polity.block(vec![polity.accuse_in(&sweep, 102, 104, polity.commits(104, &sweep, 0))]);
+    polity.block(vec![polity.accuse(102, 103, polity.votes(103, 300, [1, 2]))]);
+    assert!(polity.ledger.is_barred(&public(4)) && polity.ledger.is_barred(&public(3)));
+}
+
+#[test]
+fn earlier_rules_take_no_accusation_that_shows_its_job() {
+    let polity = Polity::with(|params| params.rules = ACCUSED_JOB_RULES - 1);
+    let order = polity.order(2, 3);
+    let found = polity.commits(104, &order, 0);
+    let showing = polity.accuse_in(&order, 102, 104, found.clone());
+    assert_eq!(polity.refusal(showing), Some(Refusal::OlderRules(ACCUSED_JOB_RULES)));
+    assert_eq!(polity.refusal(polity.accuse(102, 104, found)), None);
+}
 
 #[test]
 fn each_kind_of_contradiction_is_sanctioned_at_once() {

@@ -47,6 +47,7 @@ fn accusation(chain: &Chain, key: &SecretKey, clock: &dyn Clock, pair: VotePair)
         against: pair.first.by,
         contradiction: Contradiction::Votes(pair),
         issued: clock.now(),
+        job: None,
     };
     Tx::Accuse(Box::new(Signed::new(accusation, chain.network(), key)))
 }

@@ -52,7 +52,7 @@ impl EffectRunner {
                 Effect::Order(order) => self.spawn(|home| home.submit_sealed_order(order)),
                 Effect::Draw { job } => self.spawn(|home| home.draw(job)),
                 Effect::Dispute(dispute) => self.spawn(|home| home.file_dispute(dispute)),
-                Effect::Accuse(contradiction) => self.spawn(|home| home.accuse(contradiction)),
+                Effect::Accuse(found, job) => self.spawn(|home| home.accuse(found, job)),
                 Effect::Finished { job } => {
                     if let Some(guard) = self.receipts_in_progress.begin(job) {
                         self.spawn(|home| home.write_receipt(job, guard));

@@ -5,7 +5,8 @@ use api::Step;
 use identity::Signed;
 use ledger::Refusal;
 use protocol::{
-    Accusation, Agreements, Contradiction, Dispute, Job, JobId, PROOF_RULES, TaskIndex, Time, Tx,
+    ACCUSED_JOB_RULES, Accusation, AccusedJob, Agreements, Contradiction, Dispute, Job, JobId,
+    PROOF_RULES, TaskIndex, Time, Tx,
 };
 use work::Input;
 
@@ -116,8 +117,12 @@ impl Home {
     }
 
     /// Accuses a node of contradicting itself.
-    pub(super) async fn accuse(self, contradiction: Box<Contradiction>) -> Result<(), HomeError> {
-        let (network, job) = (self.chain.network(), job_of(&contradiction));
+    pub(super) async fn accuse(
+        self,
+        contradiction: Box<Contradiction>,
+        accused_job: Box<AccusedJob>,
+    ) -> Result<(), HomeError> {
+        let (network, job) = (self.chain.network(), Some(accused_job.statement_id().to_string()));
         let against = match contradiction.check(network) {
             Ok((against, _)) => against,
             Err(error) => {
@@ -127,7 +132,9 @@ impl Home {
             }
         };
         let issued = self.clock.now();
-        let accusation = Accusation { against, contradiction: *contradiction, issued };
+        let shown =
+            (self.chain.ledger().rules_of_next_block() >= ACCUSED_JOB_RULES).then_some(accused_job);
+        let accusation = Accusation { against, contradiction: *contradiction, issued, job: shown };
         let accusation = Signed::new(accusation, network, &self.key);
         self.submit_tx(job, Tx::Accuse(Box::new(accusation))).await;
         Ok(())
@@ -184,16 +191,4 @@ impl Home {
             Err(error) => Some(error.into()),
         }
     }
-}
-
-/// The job that a contradiction is about. Validators contradict themselves also in votes, which
-/// belong to no job.
-fn job_of(contradiction: &Contradiction) -> Option<String> {
-    let job = match contradiction {
-        Contradiction::Commits { first, .. } => first.job(),
-        Contradiction::Reveals { first, .. } => first.job(),
-        Contradiction::Opening { commit, .. } => commit.job(),
-        _ => return None,
-    };
-    Some(job.to_string())
 }

@@ -1,6 +1,7 @@
 //! The worker runs replicas of the tasks that homes assign to this node: it executes them, commits
 //! to the outcomes, and reveals them when the home has shown it the complete set of commitments.
 
+mod box_outcomes;
 mod commitment_log;
 mod compilations;
 mod executor;
@@ -17,6 +18,7 @@ mod task_tables;
 mod tests;
 mod unrevealed_outputs;
 
+pub use box_outcomes::BoxOutcomes;
 pub use commitment_log::{CommitmentLog, CommitmentRecord};
 pub(crate) use compilations::Compilations;
 pub use executor::{Execution, Executor, LoadedTask, describe};
@@ -32,7 +34,7 @@ use crate::{
 use fair_queue::FairQueue;
 use identity::{Immediate, PublicKey, SecretKey, Signed};
 use protocol::{
-    Addition, Attempt, CommitBatch, Height, Job, JobId, Member, NoResult, Roster, TaskIndex,
+    Addition, Attempt, CommitBatch, Height, Job, JobId, Kind, Member, NoResult, Roster, TaskIndex,
     TaskSource, ToHome, ToWorker, limits,
     port::{Clock, Offence, Streams},
 };
@@ -41,6 +43,7 @@ use statement_sender::StatementSender;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 use tokio::{sync::mpsc, task::JoinSet};
 
@@ -58,6 +61,7 @@ const MAX_ACTIVE_REPLICAS: usize = 64;
 
 /// Nodes that the worker asks for the objects of a task.
 const MAX_SOURCES: usize = 8;
+const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
 
 #[derive(Clone)]
 pub struct Replica {
@@ -94,6 +98,7 @@ pub struct Parts {
     pub executor: Arc<Executor>,
     pub fault_injection: Arc<dyn FaultInjection>,
     pub commitment_log: Arc<CommitmentLog>,
+    pub box_outcomes: BoxOutcomes,
     pub unrevealed: Arc<UnrevealedOutputs>,
 }
 
@@ -143,6 +148,7 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
             }
         });
     }
+    tasks.spawn(worker.clone().prune_box_outcomes());
     // Only the node's own worker accepts progress requests: further executors of this process have
     // no streams of their own.
     if worker.parts.key.public() == worker.parts.streams.me() {
@@ -348,7 +354,7 @@ impl Worker {
             return;
         }
         let executed = tokio::select! {
-            executed = self.parts.fault_injection.execute(&replica, &self.parts.executor) => executed,
+            executed = self.outcome_of(&replica) => executed,
             // The home closed the replica, for example because its job was cancelled: the program
             // ends here.
             _closed = closed => return,
@@ -375,6 +381,42 @@ impl Worker {
                 let declined = vec![(replica.task, replica.attempt, reason)];
                 self.decline(home, replica.job, declined).await;
             }
+        }
+    }
+
+    /// Gives the same outcome whenever it is called for one replica, also after a restart.
+    async fn outcome_of(&self, replica: &Replica) -> Result<Execution, NoResult> {
+        let Parts { fault_injection, executor, box_outcomes, unrevealed, clock, .. } = &self.parts;
+        // All other kinds run in the deterministic engine.
+        if replica.order.payload.kind != Kind::Box {
+            return fault_injection.execute(replica, executor).await;
+        }
+        // The replica may have waited until its first outcome was pruned.
+        if replica.order.payload.expires <= clock.now() {
+            return Err(NoResult::Refused);
+        }
+        let failed = |error: std::io::Error| {
+            tracing::error!(job = %replica.job, %error, "cannot read or store the outcome of a box");
+            NoResult::HostFailure
+        };
+        let outcome = match box_outcomes.get(replica).await.map_err(failed)? {
+            Some(first) => first,
+            None => {
+                let execution = fault_injection.execute(replica, executor).await?;
+                // There is no other replica that could copy them.
+                unrevealed.release(&execution.hidden_blocks);
+                box_outcomes.keep(replica, execution.outcome).await.map_err(failed)?
+            }
+        };
+        Ok(Execution { outcome, hidden_blocks: Vec::new() })
+    }
+
+    async fn prune_box_outcomes(self: Arc<Self>) {
+        loop {
+            if let Err(error) = self.parts.box_outcomes.prune(self.parts.clock.now()).await {
+                tracing::warn!(%error, "cannot remove the outcomes of expired jobs in boxes");
+            }
+            tokio::time::sleep(PRUNE_INTERVAL).await;
         }
     }
 

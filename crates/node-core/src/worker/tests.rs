@@ -55,7 +55,8 @@ async fn world_with(runtime: Arc<dyn Runtime>) -> World {
     let blobs = Arc::new(store.clone());
     let fetcher = Fetcher::new(blobs, streams.clone(), clock.clone(), Default::default());
     let unrevealed = Arc::new(UnrevealedOutputs::default());
-    let executor = Executor::new(runtime, store.clone(), fetcher, unrevealed.clone());
+    let executor = Executor::new(runtime.clone(), store.clone(), fetcher, unrevealed.clone())
+        .with_boxes(runtime, Arc::new(|_| true));
     let parts = Parts {
         key: key(101),
         chain,
@@ -65,6 +66,7 @@ async fn world_with(runtime: Arc<dyn Runtime>) -> World {
         executor: Arc::new(executor),
         fault_injection: Arc::new(Honest),
         commitment_log: Arc::default(),
+        box_outcomes: BoxOutcomes::new(dir.path().join("outcomes")),
         unrevealed,
     };
     World { parts, store, mesh, _dir: dir }
@@ -259,4 +261,83 @@ async fn a_worker_says_that_it_prepares_the_program_of_a_replica() {
     assert_eq!(progress().await, Some(ReplicaProgress::AtWork), "the commitment is in transit");
     drop(sender);
     working.await.unwrap();
+}
+
+/// Like a box, it gives a program other random numbers in each run.
+struct Unseeded(Engine);
+
+impl Runtime for Unseeded {
+    fn fingerprint(&self) -> Digest {
+        Runtime::fingerprint(&self.0)
+    }
+
+    fn inspect(&self, program: &[u8]) -> Result<ProgramInfo, String> {
+        self.0.inspect(program)
+    }
+
+    fn prepare(&self, program: Cid, bytes: Bytes) -> Events<Result<Preparation, NoResult>> {
+        self.0.prepare(program, bytes)
+    }
+
+    fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
+        self.0.prepared(program)
+    }
+
+    fn run(&self, request: RunRequest) -> Answer<'_, RunResult> {
+        Runtime::run(&self.0, RunRequest { seed: client::machine::nonce().unwrap(), ..request })
+    }
+}
+
+const PRINTS_RANDOM_BYTES: &str = r#"(module
+    (import "wasi_snapshot_preview1" "random_get" (func $random (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+    (memory (export "memory") 1)
+    (data (i32.const 0) "\10\00\00\00\10\00\00\00")
+    (func (export "_start")
+        (drop (call $random (i32.const 16) (i32.const 16)))
+        (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
+
+#[tokio::test]
+async fn a_worker_repeats_its_commitment_for_a_box_after_a_close_and_after_a_restart() {
+    let program: Bytes = wat::parse_str(PRINTS_RANDOM_BYTES).unwrap().into();
+    let task = TaskSpec { name: "a".into(), inputs: Vec::new(), stdin: None, params: Vec::new() };
+    let (table, cid) = (TaskTable::of(Vec::new(), vec![task]), Cid::of(Codec::Raw, &program));
+    let blobs = vec![(cid, program), (table.cid(), canonical::encode(&table).into())];
+    let job = Job { kind: Kind::Box, ..world().await.order(cid, &table).payload };
+    let order = Signed::new(job.clone(), job.network, &key(2));
+    let dir = tempfile::tempdir().unwrap();
+    let outcomes = || BoxOutcomes::new(dir.path().join("outcomes"));
+    let commitment_of_new_worker = async || {
+        let threads = execution::Config { threads: 1, ..execution::Config::default() };
+        let world = world_with(Arc::new(Unseeded(Engine::new(&threads, None).unwrap()))).await;
+        world.store.put(blobs.clone()).await.unwrap();
+        let (home, mut queues) = Messenger::new(world.mesh.node(job.home));
+        let receiving = tokio::spawn(home.receive(Arc::new(|_| true)));
+        let (sender, inbound) = mpsc::channel(1);
+        let working = tokio::spawn(run(Parts { box_outcomes: outcomes(), ..world.parts }, inbound));
+        let mut commitments = Vec::new();
+        for _ in 0..2 {
+            let (order, replicas) = (order.clone(), vec![(TASK, Attempt(0))]);
+            let assign = ToWorker::Assign { order, drawn: Height(0), replicas, addition: None };
+            for message in [ToWorker::Close { job: job.id(), tasks: vec![TASK] }, assign] {
+                let (done, handled) = oneshot::channel();
+                sender.send(InboundMessage { from: job.home, message, done }).await.unwrap();
+                handled.await.unwrap();
+            }
+            let answer = queues.for_home.recv().await.unwrap();
+            let ToHome::Committed(batch) = &answer.message else { panic!("{:?}", answer.message) };
+            commitments.push(batch.leaves[0]);
+            answer.done.send(()).unwrap();
+        }
+        drop(sender);
+        working.await.unwrap();
+        receiving.abort();
+        assert_eq!(commitments[0], commitments[1]);
+        commitments[0]
+    };
+    let first = commitment_of_new_worker().await;
+    outcomes().prune(job.expires).await.unwrap();
+    assert_eq!(commitment_of_new_worker().await, first);
+    outcomes().prune(job.expires.after_ms(2 * 86_400_000)).await.unwrap();
+    assert_ne!(commitment_of_new_worker().await, first, "a second run gives another outcome");
 }

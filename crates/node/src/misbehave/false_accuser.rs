@@ -42,7 +42,7 @@ fn accusation(against: PublicKey, network: NetworkId, key: &SecretKey, now: Time
     let leaf = Commitment { task, attempt, hidden: Digest([0; 32]) };
     let quote = CommitBatch::sign(job, vec![leaf], network, key).prove(task, attempt)?;
     let contradiction = Contradiction::Commits { first: quote.clone(), second: quote };
-    let accusation = Accusation { against, contradiction, issued: now };
+    let accusation = Accusation { against, contradiction, issued: now, job: None };
     Some(Tx::Accuse(Box::new(Signed::new(accusation, network, key))))
 }
 

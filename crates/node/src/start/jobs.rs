@@ -149,6 +149,7 @@ fn start_executor(
         "the check of other nodes' results",
         async move { Ok(rerun::run(rerun_parts).await?) },
     );
+    let outcomes_dir = startup.options.data.root().join("outcomes").join(key.public().to_string());
     let parts = worker::Parts {
         key: key.clone(),
         chain: chain.clone(),
@@ -158,6 +159,7 @@ fn start_executor(
         executor,
         fault_injection,
         commitment_log,
+        box_outcomes: worker::BoxOutcomes::new(outcomes_dir),
         unrevealed: unrevealed.clone(),
     };
     tasks.spawn("the executor", async move {

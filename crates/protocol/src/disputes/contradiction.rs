@@ -1,11 +1,14 @@
 //! Contradictions: two signed statements that prove by themselves that their signer lied.
 
 use crate::{
-    Attempt, Batched, Cause, Error, JobId, ProvenCommitment, ProvenLeaf, ProvenReveal, TaskIndex,
-    Time, Verdicts, VotePair, commitment_of,
+    Addition, Attempt, Batched, Cause, Error, Job, JobId, ProvenCommitment, ProvenLeaf,
+    ProvenReveal, TaskIndex, Time, Verdicts, VotePair, commitment_of,
 };
 use identity::{NetworkId, PublicKey, Sign, Signed};
 use serde::{Deserialize, Serialize};
+
+/// The first rules of the ledger under which an accusation about a replica shows its job.
+pub const ACCUSED_JOB_RULES: u32 = 8;
 
 /// Two statements of one key that contradict each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +28,17 @@ pub enum Contradiction {
 }
 
 impl Contradiction {
+    /// The job id and the task in the statements of an executor; `None` for those of a validator.
+    pub fn task(&self) -> Option<(JobId, TaskIndex)> {
+        match self {
+            Self::Commits { first: commit, .. } | Self::Opening { commit, .. } => {
+                Some((commit.job(), commit.leaf.task))
+            }
+            Self::Reveals { first, .. } => Some((first.job(), first.leaf.task)),
+            Self::Verdicts { .. } | Self::Votes(_) => None,
+        }
+    }
+
     /// Checks that one key signed both statements and that they contradict each other. Returns the
     /// key and the offence. The caller has to check that votes and rulings come from a validator.
     ///
@@ -141,6 +155,26 @@ pub struct Accusation {
     pub contradiction: Contradiction,
     /// When it was signed. The ledger accepts it for as long as a job may last.
     pub issued: Time,
+    /// Present for the statements of an executor, from [`ACCUSED_JOB_RULES`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<Box<AccusedJob>>,
+}
+
+/// The job behind the id in an executor's statements. It shows whether the task has only one right
+/// outcome. The id is a hash of these values, so they need no signature.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AccusedJob {
+    pub order: Job,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addition: Option<Addition>,
+}
+
+impl AccusedJob {
+    pub fn statement_id(&self) -> JobId {
+        let id = self.order.id();
+        self.addition.map_or(id, |addition| addition.id(&id))
+    }
 }
 
 impl Sign for Accusation {

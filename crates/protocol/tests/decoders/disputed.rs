@@ -78,8 +78,12 @@ impl Sample {
         let batch = RevealBatch::sign(self.id, leaves, self.network, &key(103));
         let reveal = batch.prove(TASK, Attempt(1)).expect("it is in the batch");
         let contradiction = Contradiction::Opening { commit: claim.commit, reveal };
-        let accusation =
-            Accusation { against: key(103).public(), contradiction, issued: Time(2_500) };
+        let accusation = Accusation {
+            against: key(103).public(),
+            contradiction,
+            issued: Time(2_500),
+            job: None,
+        };
         Signed::new(accusation, self.network, &key(102))
     }
 
@@ -106,6 +110,7 @@ impl Sample {
             against: pair.first.by,
             contradiction: Contradiction::Votes(pair),
             issued: Time(2_500),
+            job: None,
         };
         let accusation = Signed::new(accusation, self.network, &key(102));
         vec![

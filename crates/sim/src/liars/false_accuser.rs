@@ -49,6 +49,7 @@ fn accuse(context: &NodeContext<'_>, agreements: &Agreements) -> Option<Tx> {
         against: quote.by(),
         contradiction: Contradiction::Commits { first: quote.clone(), second: quote },
         issued: context.ledger.tip().time,
+        job: None,
     };
     Some(Tx::Accuse(Box::new(Signed::new(accusation, context.network, context.key))))
 }

@@ -8,8 +8,8 @@ use super::{Event, World, claims_in, truth};
 use identity::{PublicKey, Signed};
 use ledger::{DisputeRecord, PendingAudit};
 use protocol::{
-    Accusation, Agreements, Audit, Cause, Contradiction, Dispute, JobId, OutcomeDigest, Ruling,
-    TaskIndex, Time, Tx, Verdicts,
+    ACCUSED_JOB_RULES, Accusation, AccusedJob, Agreements, Audit, Cause, Contradiction, Dispute,
+    JobId, OutcomeDigest, Ruling, TaskIndex, Time, Tx, Verdicts,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -261,7 +261,7 @@ impl World {
             let contradiction = Contradiction::Verdicts { first, second };
             // An earlier ruling that the task could not be run is no contradiction.
             if let Ok((_, cause)) = contradiction.check(self.polity.network()) {
-                let accusation = Accusation { against: by, contradiction, issued };
+                let accusation = Accusation { against: by, contradiction, issued, job: None };
                 if let Cause::Verdicts { job, task } = cause {
                     self.lie_records.contradicted((by, (job, task)));
                 }
@@ -271,12 +271,19 @@ impl World {
     }
 
     /// Accuses a node, and repeats this until the ledger has the finding.
-    pub(super) fn accuse(&mut self, node: usize, contradiction: Contradiction) {
+    pub(super) fn accuse(
+        &mut self,
+        node: usize,
+        contradiction: Contradiction,
+        job: Box<AccusedJob>,
+    ) {
         let network = self.polity.network();
         let (against, cause) =
             contradiction.check(network).expect("accusations of honest nodes are valid");
         let issued = self.nodes[node].ledger.tip().time;
-        let accusation = Accusation { against, contradiction, issued };
+        let job =
+            (self.nodes[node].ledger.rules_of_next_block() >= ACCUSED_JOB_RULES).then_some(job);
+        let accusation = Accusation { against, contradiction, issued, job };
         let accused = &mut self.nodes[node].duties.accused;
         accused.entry((against, cause)).or_insert((accusation, Time(0)));
         self.review(node);

@@ -129,9 +129,9 @@ impl World {
                 self.submit_input(home, Input::Drawn { job, drawn, beacon, roster });
             }
             Effect::Dispute(dispute) => self.dispute(home, *dispute),
-            Effect::Accuse(found) => {
+            Effect::Accuse(found, job) => {
                 if self.nodes[home].is_honest() {
-                    self.accuse(home, *found);
+                    self.accuse(home, *found, job);
                 }
             }
             Effect::Keep { outcome, from, .. } => assert!(

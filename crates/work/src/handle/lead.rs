@@ -79,7 +79,7 @@ impl Work {
             }
         }
         for found in &record.contradictions {
-            step.effect(Effect::Accuse(Box::new(found.clone())));
+            record.report_contradiction(found, step);
         }
         let late = record.rulings.iter().filter(|(_, ruling)| ruling.late);
         for dispute in late.filter_map(|(task, _)| record.dispute(*task)) {

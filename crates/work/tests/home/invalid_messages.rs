@@ -6,8 +6,8 @@ use crate::{
 };
 use identity::Digest;
 use protocol::{
-    Attempt, Cause, CommitBatch, Commitment, Contradiction, Height, JobEvent, JobId, NoResult,
-    NotAgreed, OutcomeDigest, RevealBatch, TaskIndex, ToHome, Tx,
+    Attempt, Cause, CommitBatch, Commitment, Contradiction, Height, Job, JobEvent, JobId, Kind,
+    NoResult, NotAgreed, OutcomeDigest, RevealBatch, TaskIndex, ToHome, Tx, Verification,
 };
 use work::{Input, TaskStatus};
 
@@ -110,6 +110,22 @@ fn two_commitments_for_one_replica_are_kept_as_a_contradiction() {
     world.restart();
     assert_eq!(world.accused.len(), 2, "the next leader accuses the node again");
     assert_eq!(world.accused[0], world.accused[1]);
+}
+
+#[test]
+fn a_node_whose_box_gives_another_outcome_is_not_accused() {
+    let mut world = World::new(&[Honest]);
+    world.connect_all();
+    let order = Job { kind: Kind::Box, ..world.order(1, Verification::SINGLE).payload };
+    let (job, node) = (world.submit_order(world.sign(order)), world.me());
+    let key = world.workers[&node].key.clone();
+    for byte in [1, 2] {
+        let batch = CommitBatch::sign(job, vec![leaf(0, 0, byte)], world.network, &key);
+        world.step(Input::Committed { node, batch });
+    }
+    assert_eq!(world.work.counts().contradictory, 1);
+    world.restart();
+    assert_eq!(world.accused, []);
 }
 
 #[test]

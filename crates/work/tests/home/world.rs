@@ -267,7 +267,8 @@ impl World {
                     self.disputes.push((*dispute).clone());
                     self.messages.push_back(Message::Dispute(dispute));
                 }
-                Effect::Accuse(contradiction) => {
+                Effect::Accuse(contradiction, job) => {
+                    assert_eq!(contradiction.task().unwrap().0, job.statement_id());
                     contradiction.check(self.network).expect("the accusation is valid");
                     self.accused.push(*contradiction);
                 }

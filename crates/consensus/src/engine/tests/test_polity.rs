@@ -125,7 +125,7 @@ impl TestPolity {
     /// A validator reports evidence from the engine to the ledger.
     pub(super) fn accusation(&self, by: usize, pair: VotePair) -> Tx {
         let (against, contradiction) = (pair.first.by, Contradiction::Votes(pair));
-        let accusation = Accusation { against, contradiction, issued: Time(1) };
+        let accusation = Accusation { against, contradiction, issued: Time(1), job: None };
         let signed = Signed::new(accusation, self.genesis.network(), &self.nodes[by]);
         Tx::Accuse(Box::new(signed))
     }
