@@ -115,6 +115,7 @@ fn describe_fleet_tx(tx: &FleetTx) -> String {
             Action::Pause(_) => format!("pauses command {job}"),
             Action::Resume => format!("resumes command {job}"),
             Action::Cancel => format!("cancels command {job}"),
+            Action::CancelOnOwnDevices => format!("cancels command {job} on its own devices"),
         },
         FleetTx::Labels(labels) => {
             format!("has the labels: {}", label_text(&labels.payload.labels))

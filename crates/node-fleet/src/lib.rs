@@ -185,9 +185,10 @@ impl Fleet {
         // The ledger cannot check the follow-ups of a command that it has dropped.
         let home = ledger.roster().node(&status.order.payload.home).map(|node| node.owner);
         let may_follow = [Some(Job::submitter(&status.order)), home];
+        let checked = ledger.command(job).map_or(&[][..], |record| &record.follow_ups);
         let follows = |other: &CommandSummary| {
             other.follows.is_some_and(|follows| follows.original() == *job)
-                && may_follow.contains(&Some(other.submitter))
+                && (checked.contains(&other.job) || may_follow.contains(&Some(other.submitter)))
         };
         let all = self.summaries(&ledger, |_| true).into_iter().rev();
         let follow_ups = all.filter(follows).map(|other| other.job).collect();

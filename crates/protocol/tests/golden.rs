@@ -302,6 +302,7 @@ fn commands(t: &mut String) {
     line(t, "device ends", &ends);
     line(t, "tx control", &command::control(Action::OpenNextWave));
     line(t, "actions", &[Action::Pause(PauseCause::Requested), Action::Resume, Action::Cancel]);
+    line(t, "cancel on own devices", &Action::CancelOnOwnDevices);
     let paused = [PauseCause::Failures, PauseCause::Overdue].map(Halt::Paused);
     line(t, "halts", &(paused, Halt::Cancelled));
     line(t, "tx labels", &command::node_labels());

@@ -411,7 +411,8 @@ requests! {
     } -> CommandInfo as Json, Read, "GET", COMMANDS_PATH "/{job}";
 
     /// Pauses, resumes or cancels a command, and waits until that is final. The holder of a grant may
-    /// change only its own commands.
+    /// change only its own commands. A cancellation also ends later reruns. If the command's home belongs
+    /// to another owner, it holds only for the devices of this node's owner.
     ChangeCommand { job: JobId, change: CommandChange }
         -> () as Json, Command, "POST", COMMANDS_PATH "/{job}/changes";
 

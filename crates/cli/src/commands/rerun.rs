@@ -40,6 +40,9 @@ pub(super) struct Args {
     /// Check everything, but submit no job
     #[arg(long)]
     dry_run: bool,
+    /// For a command to devices: go ahead even if a later one has changed the same things
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     waves: WaveOptions,
     #[command(flatten)]
@@ -75,7 +78,7 @@ Examples:
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let Args { job, failed, dry_run, waves, mut execution, result_options } = args;
+    let Args { job, failed, dry_run, force, waves, mut execution, result_options } = args;
     result_options.check()?;
     let data = context.data()?;
     let node = connect::node(&data)?;
@@ -88,6 +91,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             results: result_options,
             waves: &waves,
             dry_run,
+            force,
         };
         return fleet::rerun::rerun(node, &info, remaining, options, context).await;
     }

@@ -49,6 +49,17 @@ impl Family {
         &self.members[0]
     }
 
+    /// The rollbacks, or the other members, that devices may still begin, with the number of these.
+    pub fn open_members(&self, of_rollbacks: bool) -> BTreeMap<JobId, usize> {
+        let mut open = BTreeMap::new();
+        for (member, device) in self.devices(of_rollbacks) {
+            if device.started.is_none() && !device.is_settled() {
+                *open.entry(member.status.job).or_default() += 1;
+            }
+        }
+        open
+    }
+
     /// The devices of all rollbacks, or of all other members, the oldest member first.
     fn devices(&self, of_rollbacks: bool) -> impl Iterator<Item = (&CommandInfo, &DeviceStatus)> {
         let members = self.members.iter();

@@ -1,11 +1,13 @@
 //! Gives commands to devices, follows them, and stores what came of them.
 
 mod commander;
+mod conflicts;
 mod family;
 pub mod results;
 mod waves;
 
 pub use commander::{CommandDraft, Commander, Selection, Signer, checked_grants};
+pub use conflicts::check_no_later_conflict;
 pub use family::{Family, Remaining};
 pub use offline::devices::{DeviceState, access_text, exit_of};
 pub use waves::Share;

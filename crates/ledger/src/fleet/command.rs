@@ -7,7 +7,7 @@ use protocol::{
     fleet::{Command, Recorded, Rollout, Started},
 };
 use serde::{Deserialize, Serialize};
-use std::{num::NonZeroU64, sync::Arc};
+use std::{collections::BTreeSet, num::NonZeroU64, sync::Arc};
 
 /// A command on the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,11 +23,15 @@ pub struct LedgerCommand {
     /// The block time after which the ledger drops the command.
     pub kept_until: Time,
     /// The reruns and rollbacks of this command.
-    pub(super) follow_ups: Vec<JobId>,
+    pub follow_ups: Vec<JobId>,
     pub(super) devices: Trie<DeviceProgress>,
     /// For how many further devices a large order counts in its quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) surcharge: Option<NonZeroU64>,
+    /// The owners that have cancelled the command on their devices; at most one for each of its grants,
+    /// and its submitter.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub cancelled_by: BTreeSet<PublicKey>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,10 +91,14 @@ impl Expires for LedgerCommand {
             follow_ups,
             devices,
             surcharge: _,
+            cancelled_by,
         } = self;
         let all =
             (job, order.by, ordered, sequence, rollout, kept_until, follow_ups, devices.root());
-        canonical::encode(&all)
+        match cancelled_by.is_empty() {
+            true => canonical::encode(&all),
+            false => canonical::encode(&(all, cancelled_by)),
+        }
     }
 }
 

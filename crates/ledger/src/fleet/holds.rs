@@ -4,8 +4,8 @@ use super::{command::LedgerCommand, rights::Authority};
 use crate::Ledger;
 use identity::PublicKey;
 use protocol::{
-    JobId, Time,
-    fleet::{CommandStatus, DeviceStatus, Halt, Hold, has_labels},
+    Job, JobId, Time,
+    fleet::{CommandStatus, DEVICE_OWNER_RULES, DeviceStatus, Halt, Hold, has_labels},
 };
 
 /// What the ledger demands of the devices of one command at one time.
@@ -36,13 +36,15 @@ impl<'a> StartRules<'a> {
         if let Some(other) = completed(is_rollback) {
             return Some(Hold::CompletedIn(other.job));
         }
-        if rollout.halt == Some(Halt::Cancelled) {
+        let known = self.ledger.owner_and_labels(device);
+        if rollout.halt == Some(Halt::Cancelled)
+            || known.is_some_and(|(owner, _)| self.is_cancelled_by(&owner))
+        {
             return Some(Hold::Cancelled);
         }
         if order.payload.expires < self.time {
             return Some(Hold::Expired);
         }
-        let known = self.ledger.owner_and_labels(device);
         match known.filter(|(_, labels)| has_labels(labels, &order.payload.terms.needs.labels)) {
             None => return Some(Hold::NoMatch),
             Some((owner, labels)) if !self.authority.covers(&owner, labels) => {
@@ -62,6 +64,17 @@ impl<'a> StartRules<'a> {
             return Some(Hold::Wave);
         }
         running.map(|other| Hold::WaitsFor(other.job))
+    }
+
+    /// Whether an owner has ended the command on its devices, directly or by a rollback.
+    fn is_cancelled_by(&self, owner: &PublicKey) -> bool {
+        let undoes = |other: &&LedgerCommand| {
+            other.command().is_rollback() && Job::submitter(&other.order) == *owner
+        };
+        let is_undone =
+            || !self.record.command().is_rollback() && self.relatives.iter().any(undoes);
+        self.ledger.rules() >= DEVICE_OWNER_RULES
+            && (self.record.cancelled_by.contains(owner) || is_undone())
     }
 
     /// Whether the device is running the command, or may begin it later.
@@ -89,6 +102,12 @@ impl Ledger {
         let mut open: Vec<_> = self.commands().filter(|record| !record.has_all_records()).collect();
         open.sort_by_key(|record| record.sequence);
         open
+    }
+
+    /// The owners whose devices a command may name: its submitter, and those whose grants it carries.
+    pub fn device_owners(&self, record: &LedgerCommand) -> impl Iterator<Item = PublicKey> {
+        let granting = record.command().grants.iter().map(|it| self.principal(&it.root_key()));
+        granting.chain([Job::submitter(&record.order)])
     }
 
     /// A command with its reruns and rollbacks.

@@ -10,9 +10,9 @@ use crate::{
 use identity::{Digest, PublicKey, Signed, canonical};
 use protocol::{
     Height, Job, JobId, Time,
-    fleet::{Command, Follows, Halt, Rollout, has_labels},
+    fleet::{Command, DEVICE_OWNER_RULES, Follows, Halt, Rollout, has_labels},
 };
-use std::{num::NonZeroU64, sync::Arc};
+use std::{collections::BTreeSet, num::NonZeroU64, sync::Arc};
 
 /// Devices in all commands that the ledger keeps for the homes of one account.
 const DEVICES_PER_OWNER: u64 = 300_000;
@@ -24,6 +24,8 @@ const COMMAND_OVERHEAD_DEVICES: u64 = 50;
 const ORDER_BYTES_PER_DEVICE: u64 = 32;
 /// Reruns and rollbacks of one command. The second half is for the owner of its home.
 const FOLLOW_UPS: usize = 64;
+/// Further rollbacks for each other owner of its devices, so that nobody uses up another's share.
+const ROLLBACKS_PER_DEVICE_OWNER: usize = 8;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
@@ -46,8 +48,9 @@ pub(crate) fn apply(
     if let Some(original) = command.follows.and_then(|it| ledger.fleet.command(&it.original())) {
         check_follow_up(ledger, original, order, command)?;
         kept_until = kept_until.max(original.kept_until);
+        let ends_all = command.is_rollback() && is_in_charge(ledger, original, order);
         let original = original.job;
-        join_family(ledger, &original, job, command, kept_until);
+        join_family(ledger, &original, job, ends_all, kept_until);
     }
     let mut devices = Trie::default();
     for (device, wave) in command.devices_by_wave() {
@@ -74,6 +77,7 @@ pub(crate) fn apply(
         follow_ups: Vec::new(),
         devices,
         surcharge,
+        cancelled_by: BTreeSet::new(),
     };
     ledger.fleet.command_count += 1;
     ledger.fleet.commands.insert(key(job), record);
@@ -136,6 +140,13 @@ fn check_room(ledger: &Ledger, order: &Signed<Job>, size: u64) -> Result<(), Ref
     if used + size > most { Err(Refusal::TooManyDevices(most)) } else { Ok(()) }
 }
 
+/// Whether an order comes from the submitter of a command, or from the owner of its home.
+fn is_in_charge(ledger: &Ledger, original: &LedgerCommand, order: &Signed<Job>) -> bool {
+    let submitter = Job::submitter(order);
+    submitter == Job::submitter(&original.order)
+        || ledger.owner_ever(&original.order.payload.home) == Ok(submitter)
+}
+
 fn check_follow_up(
     ledger: &Ledger,
     original: &LedgerCommand,
@@ -145,19 +156,38 @@ fn check_follow_up(
     let refuse = |reason| Err(Refusal::CannotFollow { original: original.job, reason });
     let (first, submitter) = (&original.order.payload, Job::submitter(order));
     let is_owner = ledger.owner_ever(&first.home) == Ok(submitter);
-    if !is_owner && submitter != Job::submitter(&original.order) {
-        return refuse("only its submitter and the owner of its home may do that");
-    }
+    let family: Vec<_> = ledger.family(&original.job).collect();
+    let has_owner_rights = ledger.rules() >= DEVICE_OWNER_RULES;
+    let (of_own_devices, of_all_devices): (Vec<&LedgerCommand>, Vec<_>) = family
+        .iter()
+        .skip(1)
+        .copied()
+        .partition(|it| has_owner_rights && !is_in_charge(ledger, original, &it.order));
+    let is_full = if is_in_charge(ledger, original, order) {
+        original.follow_ups.len() - of_own_devices.len()
+            >= if is_owner { FOLLOW_UPS } else { FOLLOW_UPS / 2 }
+    } else {
+        let owns = |device| ledger.owner_and_labels(device).is_some_and(|it| it.0 == submitter);
+        let is_affected =
+            family.iter().any(|it| ledger.device_owners(it).any(|it| it == submitter));
+        if !(command.is_rollback() && is_affected && command.devices.iter().all(owns)) {
+            return refuse("only its submitter and the owner of its home may do that");
+        }
+        if !has_owner_rights {
+            return Err(Refusal::OlderRules(DEVICE_OWNER_RULES));
+        }
+        let own = of_own_devices.iter().filter(|it| Job::submitter(&it.order) == submitter);
+        own.count() >= ROLLBACKS_PER_DEVICE_OWNER
+    };
     if original.command().follows.is_some() {
         return refuse("it follows another command itself");
     }
-    if original.follow_ups.len() >= if is_owner { FOLLOW_UPS } else { FOLLOW_UPS / 2 } {
+    if is_full {
         return refuse("it has too many reruns and rollbacks; give a new command");
     }
     let program = (order.payload.program, order.payload.table, &command.launch);
-    let family: Vec<_> = ledger.family(&original.job).collect();
     if matches!(command.follows, Some(Follows::Reruns(_))) {
-        if family.iter().any(|member| member.command().is_rollback()) {
+        if of_all_devices.iter().any(|member| member.command().is_rollback()) {
             return refuse("it was rolled back");
         }
         let is_same = program == (first.program, first.table, &original.command().launch);
@@ -178,20 +208,19 @@ fn check_follow_up(
 }
 
 /// Adds a follow-up. All members of a family stay equally long, because they depend on each other's
-/// records. A rollback ends the command and its reruns.
+/// records. `ends_all` cancels the command and its reruns on all devices.
 fn join_family(
     ledger: &mut Ledger,
     original: &JobId,
     follow_up: &JobId,
-    command: &Command,
+    ends_all: bool,
     kept_until: Time,
 ) {
     let members: Vec<_> = ledger.family(original).map(|member| member.job).collect();
     for member in members {
         ledger.fleet.change(&member, |record| {
             record.kept_until = kept_until;
-            if command.is_rollback() && !record.command().is_rollback() && !record.has_all_records()
-            {
+            if ends_all && !record.command().is_rollback() && !record.has_all_records() {
                 record.rollout.halt = Some(Halt::Cancelled);
             }
             if member == *original {

@@ -9,8 +9,8 @@ use identity::{Digest, PublicKey, Signed};
 use protocol::{
     Height, JobId, Time,
     fleet::{
-        Action, Control, DeviceRecord, FLEET_RULES, FleetTx, Halt, PauseCause, Recorded, Rollout,
-        Start, Started,
+        Action, Control, DEVICE_OWNER_RULES, DeviceRecord, FLEET_RULES, FleetTx, Halt, PauseCause,
+        Recorded, Rollout, Start, Started,
     },
 };
 use std::sync::Arc;
@@ -27,6 +27,9 @@ pub(crate) fn apply(
     match tx {
         FleetTx::Start(signed) => start(ledger, height, time, signed),
         FleetTx::Record(signed) => record(ledger, height, time, signed),
+        FleetTx::Control(signed) if signed.payload.action == Action::CancelOnOwnDevices => {
+            cancel_on_own_devices(ledger, height, signed)
+        }
         FleetTx::Control(signed) => control(ledger, height, time, signed),
         FleetTx::Labels(signed) => ledger.set_labels(signed, time),
         FleetTx::Edge(signed) => ledger.set_edge(signed, time),
@@ -134,6 +137,33 @@ fn control(
     (rollout.last_control, rollout.last_control_time) = (height, time);
     ledger.fleet.change(&job, |record| {
         record.rollout = Rollout { version: record.rollout.version, ..rollout };
+    });
+    Ok(())
+}
+
+fn cancel_on_own_devices(
+    ledger: &mut Ledger,
+    height: Height,
+    signed: &Signed<Control>,
+) -> Result<(), Refusal> {
+    if ledger.rules() < DEVICE_OWNER_RULES {
+        return Err(Refusal::OlderRules(DEVICE_OWNER_RULES));
+    }
+    let Control { job, after, .. } = signed.payload;
+    let record = ledger.command(&job).ok_or(Refusal::UnknownCommand(job))?;
+    let owner = ledger.owner_signing_with(&signed.by).ok();
+    let owner = ledger.device_owners(record).find(|other| Some(*other) == owner);
+    let owner = owner.ok_or(Refusal::NotInCharge(signed.by))?;
+    if record.cancelled_by.contains(&owner) {
+        return Err(Refusal::NothingNew);
+    }
+    // This stays outside the home's sequence of controls. Otherwise a home that pauses and resumes in
+    // every block could keep the owner out.
+    if after != record.ordered || after >= height {
+        return Err(Refusal::Outdated);
+    }
+    ledger.fleet.change(&job, |record| {
+        record.cancelled_by.insert(owner);
     });
     Ok(())
 }

@@ -114,6 +114,9 @@ impl OrderChecker<'_> {
         let tx = tx.map_err(|error| refused(error.to_string()))?;
         match self.chain.ledger().check_tx_at(&tx, self.clock.now()) {
             Ok(()) => Ok(AdmittedOrder { order }),
+            Err(refusal @ Refusal::OlderRules(rules)) => {
+                self.check_rules(rules).and(Err(refused(refusal.to_string())))
+            }
             Err(
                 refusal @ (Refusal::CannotFollow { .. }
                 | Refusal::NothingToUndo(_)

@@ -121,6 +121,22 @@ impl Executor {
         with_timeout(fetch).instrument(span).await
     }
 
+    /// Fetches the table, the program and all inputs of a job into the store.
+    ///
+    /// # Errors
+    /// If a file is missing, invalid or too large.
+    pub async fn fetch_all_files(&self, job: &Job, from: &[PublicKey]) -> Result<(), NoResult> {
+        let fetch = async {
+            let mut roots = self.table(job.id(), job, from).await?.roots();
+            roots.insert(job.program);
+            for root in roots {
+                self.fetch_file(root, from, MAX_FILE_BYTES).await?;
+            }
+            Ok(())
+        };
+        with_timeout(fetch).await
+    }
+
     /// Runs a replica to its end.
     ///
     /// # Errors

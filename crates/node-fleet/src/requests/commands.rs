@@ -1,8 +1,8 @@
 //! The requests about commands to devices.
 
-use crate::{Fleet, rollouts::sign_control};
+use crate::Fleet;
 use api::{
-    ApiError, Code, CommandChange, CommandInfo, CommandSummary, path,
+    ApiError, Code, CommandInfo, CommandSummary, path,
     request::{
         Caller,
         list::{ChangeCommand, GetCommand, ListCommands, OrderCommand},
@@ -10,16 +10,10 @@ use api::{
 };
 use futures::FutureExt;
 use identity::Signed;
-use ledger::{Ledger, LedgerCommand};
-use node_core::{RoutesTo, errors::internal};
-use protocol::{
-    Job, JobId, Tx,
-    fleet::{Action, Halt, PauseCause},
-};
-use std::time::Duration;
-
-/// How often a change is signed anew because a wave has opened meanwhile.
-const CONTROL_TRIES: usize = 16;
+use ledger::LedgerCommand;
+use node_core::RoutesTo;
+use protocol::{Job, Tx};
+use std::{collections::BTreeSet, time::Duration};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, Fleet>) {
     routes.on(|fleet, OrderCommand { order, dry_run }, _| {
@@ -38,6 +32,9 @@ impl Fleet {
         if self.knows(&job) {
             return Ok(());
         }
+        if !dry_run {
+            self.fetch_files_of_follow_up(&order).await?;
+        }
         let admitted = self.home().admit_command(order, dry_run).await;
         let order =
             admitted.inspect_err(|error| tracing::info!(%job, by, %error, "refused a command"))?;
@@ -49,14 +46,36 @@ impl Fleet {
         Ok(())
     }
 
+    /// The files of a rerun or a rollback are at the home of the first order, which may be another node.
+    async fn fetch_files_of_follow_up(&self, order: &Signed<Job>) -> Result<(), ApiError> {
+        let (job, ledger) = (&order.payload, self.home().chain.ledger());
+        let original = job.command.as_ref().and_then(|it| ledger.command(&it.follows?.original()));
+        let home = original.map(|original| original.order.payload.home);
+        let Some(home) = home.filter(|home| *home != self.context.me()) else { return Ok(()) };
+        // Only an order that the ledger would take makes this node fetch anything.
+        self.home().admit_command(order.clone(), true).await?;
+        let from = self.sources(home);
+        self.context.executor.fetch_all_files(job, &from).await.map_err(|reason| {
+            ApiError::new(
+                Code::ObjectUnavailable,
+                format!("cannot fetch the command's files: {reason}"),
+            )
+            .next(format!("try again when node {} is online, or give a new command", home.short()))
+        })
+    }
+
     fn list_commands(&self, caller: Caller, all: bool) -> Vec<CommandSummary> {
         let (ledger, me) = (self.home().chain.ledger(), self.context.me());
-        let submitter = caller.holder().or(ledger.roster().node(&me).map(|node| node.owner));
-        let concerns_me = |record: &LedgerCommand| {
-            record.names(&me) || self.home().chain.has_same_owner(&record.order.payload.home, &me)
-        };
+        let owner = ledger.roster().node(&me).map(|node| node.owner);
+        let submitter = caller.holder().or(owner);
         let is_own = |record: &LedgerCommand| Some(Job::submitter(&record.order)) == submitter;
-        let mut found = self.summaries(&ledger, |record| is_own(record) || concerns_me(record));
+        // Commands of others can conflict with the caller's on the devices of these owners.
+        let own = ledger.commands().filter(|record| is_own(record));
+        let owners: BTreeSet<_> =
+            own.flat_map(|it| ledger.device_owners(it)).chain(owner).collect();
+        let concerns_me =
+            |record: &LedgerCommand| ledger.device_owners(record).any(|it| owners.contains(&it));
+        let mut found = self.summaries(&ledger, concerns_me);
         found.retain(|summary| all || Some(summary.submitter) == submitter);
         found.truncate(path::JOBS);
         found
@@ -73,60 +92,4 @@ impl Fleet {
         let _unchanged = tokio::time::timeout(wait, changed).await;
         self.describe(&job).await
     }
-
-    /// Pauses, resumes or cancels a command.
-    pub async fn change_command(
-        &self,
-        caller: Caller,
-        job: JobId,
-        change: CommandChange,
-    ) -> Result<(), ApiError> {
-        for _ in 0..CONTROL_TRIES {
-            let ledger = self.home().chain.ledger();
-            let record = ledger.command(&job).ok_or_else(|| {
-                ApiError::new(Code::NotFound, format!("there is no running command {job}"))
-                    .next("see which there are with: polity job list")
-            })?;
-            let is_allowed = caller.holder().is_none_or(|key| key == Job::submitter(&record.order));
-            let key = self.control_key(&ledger, record).filter(|_| is_allowed);
-            let key = key.ok_or_else(|| {
-                let home = record.order.payload.home.short();
-                ApiError::new(Code::Refused, "this command is not yours to change here").next(format!(
-                    "ask node {home}, to which it was submitted; or end its right: polity grant revoke"
-                ))
-            })?;
-            let Some(action) = action_for(change, record.rollout.halt)? else { return Ok(()) };
-            let tx = Tx::from(sign_control(&ledger, record, action, &key));
-            let before = (record.rollout.last_control, record.rollout.halt);
-            let has_changed = |ledger: &Ledger| {
-                ledger
-                    .command(&job)
-                    .is_none_or(|it| (it.rollout.last_control, it.rollout.halt) != before)
-            };
-            self.context.submit_until_final(&tx, has_changed).await?;
-            // Only a cancellation can come before a resumption. Failures may have paused the command
-            // again already.
-            let halt = self.home().chain.ledger().command(&job).and_then(|it| it.rollout.halt);
-            if change == CommandChange::Resume && halt != Some(Halt::Cancelled) {
-                return Ok(());
-            }
-        }
-        Err(internal("the command changed again and again"))
-    }
-}
-
-/// The action that makes a change; `None` if the command is in that state already.
-fn action_for(change: CommandChange, halt: Option<Halt>) -> Result<Option<Action>, ApiError> {
-    Ok(match (change, halt) {
-        (CommandChange::Cancel, Some(Halt::Cancelled))
-        | (CommandChange::Pause, Some(Halt::Paused(_)))
-        | (CommandChange::Resume, None) => None,
-        (_, Some(Halt::Cancelled)) => {
-            return Err(ApiError::new(Code::Refused, "the command was cancelled")
-                .next("give it to the remaining devices with: polity rerun JOB"));
-        }
-        (CommandChange::Cancel, _) => Some(Action::Cancel),
-        (CommandChange::Pause, _) => Some(Action::Pause(PauseCause::Requested)),
-        (CommandChange::Resume, _) => Some(Action::Resume),
-    })
 }

@@ -1,5 +1,6 @@
 //! The requests about commands and devices.
 
+mod changes;
 mod commands;
 mod devices;
 

@@ -6,7 +6,8 @@ use client::DataDir;
 use std::{fs, path::Path};
 
 /// Ends at once, with exit code 0.
-const NOTHING: &str = r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
+pub(super) const NOTHING: &str =
+    r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
 
 /// Somebody with a key and without a node.
 struct Holder<'a> {

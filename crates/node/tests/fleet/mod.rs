@@ -1,6 +1,7 @@
 //! Commands to devices, with real nodes.
 
 mod first_minute;
+mod follow_ups;
 mod grants;
 mod healing;
 mod test_fleet;

@@ -35,8 +35,16 @@ fn failures_pause_a_command_and_a_later_one_waits_for_it() {
     fleet.polity(&["job", "get", &job_of(&later)]).ok();
     assert_eq!(fleet.logs(), ["update later"; 3]);
 
+    for old in [&["job", "rollback"][..], &["rerun", "--failed"]] {
+        let refused = fleet.polity(&[old, &[&job_of(&paused)]].concat());
+        assert_eq!(refused.code, Some(121), "{refused:?}");
+        assert!(refused.err.contains(&client::text::short_id(job_of(&later))), "{refused:?}");
+    }
+    assert_eq!(fleet.logs(), ["update later"; 3]);
+
     // The device that failed has nothing to undo.
-    let rollback = fleet.polity(&["job", "rollback", &job_of(&paused), "--wave", "100%"]).ok();
+    let rollback =
+        fleet.polity(&["job", "rollback", &job_of(&paused), "--wave", "100%", "--force"]).ok();
     assert!(rollback.err.contains("not undone: 1 device"), "{rollback:?}");
     let undone = fleet.logs().into_iter().map(|log| log.ends_with("undo")).collect::<Vec<_>>();
     assert_eq!([first, second, home].map(|n| undone[n]), [true, false, true]);

@@ -29,6 +29,8 @@ pub use status::{
 
 /// The first rules of the ledger with commands to devices.
 pub const FLEET_RULES: u32 = 5;
+/// The first rules under which the owner of devices cancels and rolls back others' commands on them.
+pub const DEVICE_OWNER_RULES: u32 = 8;
 
 /// The labels of a device, or those that an order or a grant asks for.
 pub type Labels = std::collections::BTreeMap<String, String>;

@@ -177,7 +177,8 @@ impl DeviceRecord {
     }
 }
 
-/// A step in the course of a command. Signed by its home, or by the owner of its home.
+/// A step in the course of a command. Signed by its home, or by the owner of its home, except for
+/// [`Action::CancelOnOwnDevices`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Control {
@@ -201,6 +202,9 @@ pub enum Action {
     /// Goes on. Failures so far do not count towards another pause.
     Resume,
     Cancel,
+    /// Cancels the command on the devices of the owner who signs, wherever its home is.
+    /// [`Control::after`] is the block with the order.
+    CancelOnOwnDevices,
 }
 
 /// The labels of a node's settings, so that commands find it while it is away. Signed by the node.

@@ -13,7 +13,7 @@ use api::{CommandInfo, NodeApi};
 use client::{
     exit::Exit,
     failure::Failure,
-    fleet::{CommandDraft, Commander, Family, Remaining},
+    fleet::{CommandDraft, Commander, Family, Remaining, check_no_later_conflict},
     text,
 };
 use identity::PublicKey;
@@ -29,6 +29,7 @@ pub(in crate::commands) struct FollowUpOptions<'a> {
     pub(in crate::commands) results: ResultOptions,
     pub(in crate::commands) waves: &'a WaveOptions,
     pub(in crate::commands) dry_run: bool,
+    pub(in crate::commands) force: bool,
 }
 
 /// Gives a command, or a rollback, to the devices that have not completed it.
@@ -49,7 +50,8 @@ pub(in crate::commands) async fn rerun(
     let follows = earlier.follows.or(Some(Follows::Reruns(info.status.job)));
     let command = Command { devices, follows, undo: None, ..earlier.clone() };
     let order = &info.status.order.payload;
-    follow_up(node, order, order.terms.needs.labels.clone(), command, options, context).await
+    follow_up(node, &family, order, order.terms.needs.labels.clone(), command, options, context)
+        .await
 }
 
 pub(super) fn nothing_to_do(
@@ -66,24 +68,35 @@ pub(super) fn nothing_to_do(
 /// have these labels and that the user may command.
 pub(super) async fn follow_up(
     node: impl NodeApi,
+    family: &Family,
     order: &Job,
     labels: Labels,
     mut command: Command,
-    FollowUpOptions { execution, results, waves, dry_run }: FollowUpOptions<'_>,
+    FollowUpOptions { execution, results, waves, dry_run, force }: FollowUpOptions<'_>,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let commander = Commander::open(node, &context.data()?).await?;
     let filter = DeviceFilter::new(&execution.needs, &commander).await?;
     let wanted: BTreeSet<PublicKey> = command.devices.iter().copied().collect();
+    let original = &family.original().status;
+    let only_of = commander.restricted_owner(&original.order);
     let selection = commander.select(|it| {
         wanted.contains(&it.device) && has_labels(&it.labels, &labels) && filter.matches(it)
     })?;
-    let chosen: BTreeSet<_> = selection.devices.iter().map(|device| device.device).collect();
+    let allowed = selection.devices.iter().filter(|it| only_of.is_none_or(|me| it.owner == me));
+    let chosen: BTreeSet<_> = allowed.map(|device| device.device).collect();
+    if chosen.is_empty() {
+        return Err(Failure::new(Exit::Refused, "neither the command nor these devices are yours")
+            .next("ask its submitter, or the owner of the devices"));
+    }
     command.devices.retain(|device| chosen.contains(device));
     let others = wanted.len() - chosen.len() - selection.forbidden;
     if others > 0 {
         let devices = text::plural(others, "device");
         context.out.print_message(format!("left out: {devices}, removed or not matching"));
+    }
+    if !force {
+        check_no_later_conflict(&commander.node, original, &command).await?;
     }
     waves.apply(&mut command);
     let limits = execution.limits(order.limits);

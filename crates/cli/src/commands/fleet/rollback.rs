@@ -25,7 +25,7 @@ const AFTER: &str = "\
 The undo program is the one that 'polity run --undo' named. It runs on exactly
 the devices that have completed the command, one after the other, the latest
 first. No further device begins the command. Repeat the rollback for devices on
-which it failed.
+which it failed. You can also roll back another's command on your own devices.
 
 Examples:
   polity job rollback last
@@ -52,13 +52,16 @@ pub(in crate::commands) struct RollbackArgs {
     /// List the devices, but run nothing
     #[arg(long)]
     dry_run: bool,
+    /// Go ahead even if a later command has changed the same things on a device
+    #[arg(long)]
+    force: bool,
 }
 
 pub(in crate::commands) async fn run(
     args: RollbackArgs,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    let RollbackArgs { job, waves, timeout, output, detach, dry_run } = args;
+    let RollbackArgs { job, waves, timeout, output, detach, dry_run, force } = args;
     let node = connect::node(&context.data()?)?;
     let job = select::job(&node, &job).await?;
     let info = fleet::find(&node, job).await?.ok_or_else(|| {
@@ -100,7 +103,7 @@ pub(in crate::commands) async fn run(
     let order = Job { program: undo.program, table: undo.table, ..original.order.payload.clone() };
     let execution = &ExecutionOptions { timeout, ..ExecutionOptions::default() };
     let results = ResultOptions { output, detach, ..ResultOptions::default() };
-    let options = FollowUpOptions { execution, results, waves: &waves, dry_run };
+    let options = FollowUpOptions { execution, results, waves: &waves, dry_run, force };
     // A device undoes what it did, whichever labels it has now.
-    follow_up(node, &order, Labels::new(), command, options, context).await
+    follow_up(node, &family, &order, Labels::new(), command, options, context).await
 }

@@ -12,6 +12,9 @@ const AFTER: &str = "\
 Tasks on whose results nodes already agree still become final. All others end as
 cancelled. The job gets a receipt like every other.
 
+A command to devices ends together with its later reruns. If it was submitted to
+another owner's node, it ends only on your own devices.
+
 Examples:
   polity job cancel last
   polity job cancel abcd1234";

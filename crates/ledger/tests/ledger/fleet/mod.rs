@@ -4,6 +4,7 @@
 mod access;
 mod bounds;
 mod conflicts;
+mod device_owners;
 mod devices;
 mod families;
 mod orders;
