@@ -162,6 +162,9 @@ pub struct LedgerSync {
     /// Connected validators that lack final blocks, and the number of blocks that each lacked when
     /// it last reported.
     pub lagging: BTreeMap<PublicKey, u64>,
+    /// How long no block has come since this node sent a valid transaction; 0 if it has sent none
+    /// since the last block.
+    pub pending_ms: u64,
 }
 
 impl LedgerSync {
@@ -169,6 +172,15 @@ impl LedgerSync {
     pub const IN_TRANSIT_BLOCKS: u64 = 32;
     /// How long a block that others have may take to arrive, in milliseconds.
     const SLACK_MS: u64 = 10_000;
+    /// How long a transaction may wait for the next block before users are told, in milliseconds.
+    const PENDING_MS: u64 = 3_000;
+
+    /// Whether a transaction of this node waits, and no block comes. This shows a stall before
+    /// connections time out, and also if validators stay connected without voting.
+    #[must_use]
+    pub fn block_is_overdue(&self) -> bool {
+        self.pending_ms >= Self::PENDING_MS
+    }
 }
 
 /// What one node knows about another.

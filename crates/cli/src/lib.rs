@@ -18,6 +18,7 @@ mod id_lookup;
 mod interruption;
 mod job;
 mod launch;
+mod ledger_watch;
 mod out;
 mod pasted;
 mod quorum;

@@ -78,6 +78,16 @@ impl Out {
         self.print_lines(&if self.terminal { text::wrap_message(text) } else { text.into() });
     }
 
+    /// Prints a message from another thread, in place of a progress bar. The bar draws itself again.
+    pub(crate) fn interject(&self, text: &str) {
+        let mut stderr = std::io::stderr().lock();
+        if self.terminal {
+            // Erases the line. Stderr may be closed; then the text is lost on purpose.
+            let _ = write!(stderr, "\r\x1b[2K");
+        }
+        self.print_message(text);
+    }
+
     /// Prints text on stderr whose lines must stay as they are: JSON, or what a program printed.
     pub(crate) fn print_lines(&self, text: &str) {
         // Stderr may be closed; then the text is lost on purpose.
@@ -167,6 +177,10 @@ impl Out {
 
 /// Prints the messages about a job before its progress is displayed.
 impl Observer for Out {
+    fn watches_ledger(&self) -> bool {
+        true
+    }
+
     fn message(&mut self, text: &str) {
         self.print_message(text);
     }

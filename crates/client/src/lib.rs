@@ -29,6 +29,7 @@ pub mod private_dir;
 pub mod run;
 pub mod service;
 pub mod session;
+pub mod stall;
 pub mod text_file;
 pub mod tls;
 pub mod whole_file;

@@ -171,6 +171,7 @@ pub async fn join(
             _ = again.tick() => {
                 tries += 1;
                 let why = submit_admission(chain, streams.as_ref(), submit, &tx).await;
+                let why = why.or(stall_after(chain, &ledger));
                 // A block that this node has not fetched yet may hold the admission.
                 if clock.now() > expires && has_all_blocks(chain, streams.as_ref()).await {
                     let is_in = chain.admits(&node);
@@ -215,6 +216,14 @@ fn can_lapse(refusal: &Refusal) -> bool {
         refusal,
         Refusal::Barred { .. } | Refusal::OverQuota { .. } | Refusal::LongSponsorChain(_)
     )
+}
+
+/// Notes that the admission waits for a block, and gives the reason to report if none comes.
+fn stall_after(chain: &Chain, ledger: &Ledger) -> Option<String> {
+    let heights = chain.peer_heights();
+    heights.expect_block_after(ledger.tip().height);
+    let is_stalled = heights.sync_status(&Default::default()).block_is_overdue();
+    is_stalled.then(|| client::stall::Stall::NoBlock.cause())
 }
 
 /// The reason why an admission waits while no peer is connected.

@@ -83,7 +83,7 @@ impl Device {
     async fn send_statements(&self) -> anyhow::Result<()> {
         let home = self.fleet.home();
         let (mut head, mut journal) = (home.chain.head(), self.journal.watch());
-        let (mut resender, network) = (Resender::new(home.submit.clone()), home.chain.network());
+        let (mut resender, network) = (Resender::new(home), home.chain.network());
         let sign = |(_, step)| match step {
             Step::Ask(start) => Some(FleetTx::Start(Signed::new(start, network, &self.key))),
             Step::Publish(record) => {

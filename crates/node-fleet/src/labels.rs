@@ -6,7 +6,7 @@ use node_core::home::Home;
 use protocol::fleet::{FLEET_RULES, FleetTx, Labels, NodeLabels};
 
 pub(crate) async fn publish(home: Home, key: SecretKey, labels: Labels) -> anyhow::Result<()> {
-    let (mut head, mut resender) = (home.chain.head(), Resender::new(home.submit.clone()));
+    let (mut head, mut resender) = (home.chain.head(), Resender::new(&home));
     loop {
         head.borrow_and_update();
         let ledger = home.chain.ledger();

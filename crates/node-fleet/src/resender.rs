@@ -2,7 +2,7 @@
 
 use futures::{StreamExt, stream};
 use identity::Digest;
-use node_core::chain::Submit;
+use node_core::home::Home;
 use protocol::{Tx, fleet::FleetTx};
 use std::{
     collections::HashMap,
@@ -16,13 +16,13 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const AT_ONCE: usize = 64;
 
 pub(crate) struct Resender {
-    submit: Submit,
+    home: Home,
     sent: HashMap<Digest, Instant>,
 }
 
 impl Resender {
-    pub(crate) fn new(submit: Submit) -> Self {
-        Self { submit, sent: HashMap::new() }
+    pub(crate) fn new(home: &Home) -> Self {
+        Self { home: home.clone(), sent: HashMap::new() }
     }
 
     /// Takes all transactions that are outstanding, and sends those that are due.
@@ -36,7 +36,10 @@ impl Resender {
                 None => due.push((digest, tx)),
             }
         }
-        let submit = self.submit.clone();
+        if let Some((_, first)) = due.first() {
+            self.expect_block_for(first);
+        }
+        let submit = self.home.submit.clone();
         let send = move |(digest, tx)| {
             let sending = submit(tx);
             async move { (digest, sending.await) }
@@ -47,6 +50,13 @@ impl Resender {
                 tracing::debug!(reason, "a statement about a command waits for the ledger");
             }
             self.sent.insert(digest, Instant::now());
+        }
+    }
+
+    fn expect_block_for(&self, tx: &Tx) {
+        let (chain, ledger) = (&self.home.chain, self.home.chain.ledger());
+        if chain.check(tx).is_ok_and(|tx| ledger.check_tx(&tx, self.home.clock.now()).is_ok()) {
+            chain.peer_heights().expect_block_after(ledger.tip().height);
         }
     }
 

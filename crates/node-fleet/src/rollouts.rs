@@ -14,7 +14,7 @@ const CONNECT_TIME: Duration = Duration::from_secs(10);
 impl Fleet {
     pub(crate) async fn open_waves(self) -> anyhow::Result<()> {
         let (chain, started) = (&self.home().chain, Instant::now());
-        let (mut head, mut resender) = (chain.head(), Resender::new(self.home().submit.clone()));
+        let (mut head, mut resender) = (chain.head(), Resender::new(self.home()));
         loop {
             head.borrow_and_update();
             let ledger = chain.ledger();

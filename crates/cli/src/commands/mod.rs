@@ -50,7 +50,7 @@ mod verify;
 mod vouch;
 mod web;
 
-use crate::{advice, launch::Launch, out::Out};
+use crate::{advice, launch::Launch, ledger_watch, out::Out};
 use clap::{Parser, Subcommand, error::ErrorKind};
 use client::{
     data::DataDir,
@@ -192,6 +192,43 @@ enum Command {
     Completions(completions::Args),
     /// Print a manual page, or write all of them
     Man(man::Args),
+}
+
+impl Command {
+    /// Whether the user should hear of a stalled ledger. That is the default for a new command.
+    fn may_wait_for_ledger(&self) -> bool {
+        let uses_no_node = matches!(
+            self,
+            Self::Demo(_)
+                | Self::Found(_)
+                | Self::Install(_)
+                | Self::Notebook(_)
+                | Self::Secret(_)
+                | Self::Verify(_)
+                | Self::Completions(_)
+                | Self::Man(_)
+        );
+        let reports_it_itself = matches!(
+            self,
+            Self::Up(_)
+                | Self::Status(_)
+                | Self::Doctor(_)
+                | Self::Top(_)
+                | Self::Web(_)
+                | Self::Validator(validator::Command::Recover(_))
+        );
+        let works_without_it = matches!(
+            self,
+            Self::Down(_)
+                | Self::Put(_)
+                | Self::Get(_)
+                | Self::Pin(_)
+                | Self::Export(_)
+                | Self::Import(_)
+                | Self::Storage(_)
+        );
+        !(uses_no_node || reports_it_itself || works_without_it)
+    }
 }
 
 /// What every command gets: the global options, the output, and the functions of the `node` crate.
@@ -341,7 +378,14 @@ pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
         }
     };
     let context = Context { data: cli.data, out: Out::new(cli.json), launch };
-    match dispatch(cli.command, &context) {
+    let result = match cli.command.may_wait_for_ledger().then(|| context.data()) {
+        Some(Ok(data)) => {
+            ledger_watch::during(&data, context.out, || dispatch(cli.command, &context))
+        }
+        // A command that needs the directory says what is wrong with it.
+        Some(Err(_)) | None => dispatch(cli.command, &context),
+    };
+    match result {
         Ok(exit) => exit,
         Err(Failure { exit, message, next }) => {
             let next = next.map(|next| context.advice(&next));

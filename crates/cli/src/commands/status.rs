@@ -11,6 +11,7 @@ use client::{
     exit::Exit,
     failure::Failure,
     job::order,
+    stall::Stall,
     text,
 };
 use std::{fs, io, os::unix::fs::MetadataExt, path::Path, time::Duration};
@@ -42,6 +43,11 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
     let node = client::connect::running(&data)?;
     let run = background::running(&data)?.map(|(_, run)| run);
     let status = node.status().await?;
+    let stall = Stall::of_ledger(&node, &status).await?;
+    // Other nodes than validators need not reach a quorum themselves.
+    let is_stalled = status.ledger_is_stalled()
+        || status.sync.block_is_overdue()
+        || (status.validator && stall.is_some());
     let commands = client::fleet::open_jobs(&node).await?.len();
     let running = match node.jobs().await {
         Ok(jobs) => Ok(commands + jobs.iter().filter(|job| job.state == JobState::Running).count()),
@@ -63,13 +69,14 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
         "network_name": status.network_name,
         "height": status.height,
         "head_age_ms": status.head_age_ms(),
-        "ledger_stands": status.ledger_is_stalled(),
+        "ledger_stands": is_stalled,
         "blocks_behind": status.blocks_behind(),
         "jobs_running": running.as_ref().ok(),
         "receipts": receipts,
         "disk_bytes": disk_bytes,
     });
-    let shown = StatusText { data: &data, run, up, status: &status, running, receipts, disk_bytes };
+    let shown =
+        StatusText { data: &data, run, up, status: &status, stall, running, receipts, disk_bytes };
     context.out.data(&whole, || shown.text())?;
     if status.version != VERSION {
         context.out.print_message(format!("This command has another version: {VERSION}."));
@@ -92,6 +99,7 @@ struct StatusText<'a> {
     /// How long the node has been running.
     up: Option<Duration>,
     status: &'a Status,
+    stall: Option<Stall>,
     /// The number of running jobs, or why it is unknown.
     running: Result<usize, String>,
     receipts: String,
@@ -100,7 +108,7 @@ struct StatusText<'a> {
 
 impl StatusText<'_> {
     fn text(&self) -> String {
-        let Self { data, run, up, status, running, receipts, disk_bytes } = self;
+        let Self { data, run, up, status, stall, running, receipts, disk_bytes } = self;
         let unknown = || "unknown".to_string();
         let jobs = match running {
             Ok(running) => format!("{running} running"),
@@ -115,7 +123,7 @@ impl StatusText<'_> {
             ("version", status.version.clone()),
             ("up for", up.map_or_else(unknown, text::format_duration)),
             ("network", format!("{}\n{}", status.network_name, status.network)),
-            ("ledger", ledger_text(status)),
+            ("ledger", ledger_text(status, *stall)),
             ("jobs", jobs),
             ("receipts", receipts.clone()),
             ("disk", text::format_size(*disk_bytes)),
@@ -124,7 +132,7 @@ impl StatusText<'_> {
 }
 
 /// The age of the last block, and whether the node or the ledger is stuck.
-fn ledger_text(status: &Status) -> String {
+fn ledger_text(status: &Status, stall: Option<Stall>) -> String {
     let since = text::format_duration(Duration::from_millis(status.head_age_ms()));
     let mut text = format!("block {}, {since} ago", text::format_number(status.height.0));
     let behind = status.blocks_behind();
@@ -140,6 +148,8 @@ fn ledger_text(status: &Status) -> String {
         });
     } else if status.ledger_is_stalled() {
         text.push_str("\nno new block since then; see why with: polity doctor");
+    } else if let Some(stall) = stall {
+        text.push_str(&format!("\n{stall}"));
     }
     text
 }
@@ -179,16 +189,21 @@ mod tests {
         let late_ms = status.heartbeat_ms * 2 + 30_000;
         status.clock = status.head_time.after_ms(late_ms);
         assert!(
-            ledger_text(&status).starts_with("block 2, ") && ledger_text(&status).ends_with(" ago")
+            ledger_text(&status, None).starts_with("block 2, ")
+                && ledger_text(&status, None).ends_with(" ago")
         );
         status.clock = status.head_time.after_ms(late_ms + 1);
         assert!(
-            ledger_text(&status).ends_with("no new block since then; see why with: polity doctor")
+            ledger_text(&status, None)
+                .ends_with("no new block since then; see why with: polity doctor")
         );
         status.uptime_ms = Some(late_ms);
-        assert!(ledger_text(&status).ends_with(" ago"), "it was just started, and may get one yet");
+        assert!(
+            ledger_text(&status, None).ends_with(" ago"),
+            "it was just started, and may get one yet"
+        );
         status.uptime_ms = Some(late_ms + 1);
-        assert!(ledger_text(&status).ends_with("polity doctor"));
+        assert!(ledger_text(&status, None).ends_with("polity doctor"));
         status.heartbeat_ms = 0;
         assert!(!status.ledger_is_stalled(), "no block is late where none must come");
     }
@@ -200,14 +215,17 @@ mod tests {
         status.clock = status.head_time;
         status.sync.tip = Height(status.height.0 + 357);
         assert!(!status.ledger_is_stalled(), "it catches up");
-        assert!(ledger_text(&status).ends_with("357 blocks behind other nodes, and fetching them"));
+        assert!(
+            ledger_text(&status, None)
+                .ends_with("357 blocks behind other nodes, and fetching them")
+        );
         // Like a node that has nothing but the genesis yet.
         status.clock = status.head_time.after_ms(status.heartbeat_ms * 100 + 100_000);
-        assert!(ledger_text(&status).ends_with("fetching them"), "it does not stand");
+        assert!(ledger_text(&status, None).ends_with("fetching them"), "it does not stand");
         status.clock = status.head_time;
         status.sync.waiting_ms = 60_000;
         assert!(status.ledger_is_stalled());
-        let text = ledger_text(&status);
+        let text = ledger_text(&status, None);
         assert!(
             text.ends_with(
                 "357 blocks behind other nodes, and none arrives; see why with: polity doctor"

@@ -100,6 +100,10 @@ impl<'a> ProgressDisplay<'a> {
 }
 
 impl Observer for ProgressDisplay<'_> {
+    fn watches_ledger(&self) -> bool {
+        true
+    }
+
     fn event(
         &mut self,
         event: &JobEvent,

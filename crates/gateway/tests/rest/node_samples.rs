@@ -30,6 +30,7 @@ pub(crate) fn status() -> Status {
         sync: api::LedgerSync {
             tip: Height(12),
             waiting_ms: 4,
+            pending_ms: 6,
             lagging: [(PublicKey([3; 32]), 40)].into(),
         },
         uptime_ms: Some(5),

@@ -25,6 +25,8 @@ struct State {
     reports: BTreeMap<PublicKey, Report>,
     /// Since when this node got no block although others have more.
     behind_since: Option<Instant>,
+    /// The last height at which this node sent a valid transaction, and when it first did so there.
+    pending: Option<(Height, Instant)>,
 }
 
 /// The report of a validator.
@@ -63,6 +65,14 @@ impl PeerHeights {
     /// Updates the height of this node.
     pub(super) fn set_head(&self, head: Height) {
         self.update(|state| state.head = head);
+    }
+
+    /// Records that this node sends a transaction which is valid after the block at `tip`.
+    pub fn expect_block_after(&self, tip: Height) {
+        let mut state = self.lock();
+        if state.pending.is_none_or(|(earlier, _)| earlier < tip) {
+            state.pending = Some((tip, Instant::now()));
+        }
     }
 
     /// Records the height that a peer reports; only validators count.
@@ -118,7 +128,9 @@ impl PeerHeights {
                 .then_some((*peer, report.lacked))
         };
         let ms = |since: Instant| u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let pending = state.pending.filter(|(tip, _)| *tip >= state.head);
         LedgerSync {
+            pending_ms: pending.map_or(0, |(_, since)| ms(since)),
             tip: self.tip_in(&state),
             waiting_ms: state.behind_since.map_or(0, ms),
             lagging: state.reports.iter().filter_map(behind).collect(),

@@ -3,9 +3,10 @@
 use super::NodeContext;
 use crate::errors::internal;
 use api::{ApiError, Code};
+use client::stall::Stall;
 use ledger::{Ledger, Refusal};
 use protocol::Tx;
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 /// How long a transaction may take to become final.
 const FINALITY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,10 +24,21 @@ impl NodeContext {
         is_done: impl Fn(&Ledger) -> bool,
     ) -> Result<(), ApiError> {
         let done = tokio::time::timeout(FINALITY_TIMEOUT, self.repeat_until_done(tx, is_done));
-        done.await.map_err(|_| {
-            ApiError::new(Code::Unavailable, "the validators did not order it in time")
-                .next("look whether the chain grows: polity ledger head")
-        })?
+        done.await.map_err(|_| self.timeout_error())?
+    }
+
+    fn timeout_error(&self) -> ApiError {
+        let (chain, ledger) = (&self.home.chain, self.home.chain.ledger());
+        let nodes: BTreeSet<_> = self.peers().into_iter().chain([self.me()]).collect();
+        let message = if chain.peer_heights().sync_status(&nodes).block_is_overdue() {
+            let connected = ledger.validators().iter().filter(|it| nodes.contains(it)).count();
+            let stall = Stall::of_validators(connected, ledger.validators().len());
+            stall.unwrap_or(Stall::NoBlock).cause()
+        } else {
+            "the validators did not order it in time".into()
+        };
+        ApiError::new(Code::Unavailable, message)
+            .next("it may still take effect later; see what to do with: polity doctor")
     }
 
     async fn repeat_until_done(
@@ -50,7 +62,8 @@ impl NodeContext {
                 Err(refusal) if !refusal.is_temporary() => {
                     return Err(ApiError::new(Code::Refused, refusal.to_string()));
                 }
-                _ => {}
+                Err(_) => {}
+                Ok(()) => chain.peer_heights().expect_block_after(ledger.tip().height),
             }
             tokio::select! {
                 changed = head.changed() => changed.map_err(internal)?,

@@ -171,7 +171,10 @@ impl Home {
         job: Option<String>,
         tx: Tx,
     ) -> (Option<Refusal>, Result<(), String>) {
-        let refusal = self.refusal_of(&tx);
+        let (tip, refusal) = (self.chain.ledger().tip().height, self.refusal_of(&tx));
+        if refusal.is_none() {
+            self.chain.peer_heights().expect_block_after(tip);
+        }
         if refusal.as_ref().is_some_and(|refusal| !refusal.is_temporary()) {
             return (refusal, Ok(()));
         }

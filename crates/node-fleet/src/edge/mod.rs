@@ -53,7 +53,7 @@ pub(crate) async fn run(fleet: Fleet, config: Config, data: DataDir) -> anyhow::
     let mut url_token = Digest([0; 32]);
     getrandom::fill(&mut url_token.0).context("no randomness")?;
     let (outstanding, txs) = watch::channel(Vec::new());
-    let submitting = submit(Resender::new(fleet.home().submit.clone()), txs);
+    let submitting = submit(Resender::new(fleet.home()), txs);
     let service = EdgeService {
         broker: config.broker()?,
         relay: Relay::new(fleet.home().key.public(), fleet.home().chain.network()),

@@ -5,8 +5,13 @@ use super::{
     order::{NOTHING, Order, counting},
     test_network::{Node, fast_blocks, found, until, up_all},
 };
-use protocol::{Params, Placement};
-use std::{fs, path::Path};
+use protocol::{Params, Placement, RULES};
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    path::Path,
+    process::{Command, Stdio},
+};
 
 /// Starts four validators and kills two of them, so that the ledger cannot grow.
 fn start_without_quorum(dir: &Path) -> Vec<Node> {
@@ -52,6 +57,45 @@ fn a_sealed_order_without_a_quorum_says_that_the_ledger_makes_no_progress() {
     let job = Order { placement, ..Order::of(NOTHING, "2of2") }.submit(&nodes[0]);
     let facts = ["Its placement is sealed: once the ledger has the job", NO_QUORUM];
     until_explained(&nodes[0], job, &facts, "polity up");
+}
+
+/// Without the message, each command would end in silence or with its timeout.
+#[test]
+fn commands_that_wait_for_a_stalled_ledger_say_so_and_status_shows_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let homes = found(dir.path(), 2, 2, Params { rules: RULES, ..Params::default() });
+    let mut nodes = up_all(dir.path(), &homes);
+    nodes.iter_mut().for_each(|node| node.ready(2));
+    let [holder, device] =
+        [31, 41].map(|n| identity::SecretKey::from_seed([n; 32]).public().to_string());
+    nodes[0].polity(&["grant", &holder, "--may", "run"]).ok();
+    let stands = || nodes[0].polity(&["status", "--json"]).ok().json()["ledger_stands"] == true;
+    // A frozen validator stays connected for a while.
+    let signal = |name: &str| {
+        let line = format!("kill -{name} {}", nodes[1].pid());
+        assert!(Command::new("sh").args(["-c", &line]).status().unwrap().success());
+    };
+    signal("STOP");
+    let commands = [
+        &["grant", "revoke", &holder][..],
+        &["edge", "add", &device],
+        &["run", "--all-nodes", "--native", "/bin/true", "--detach"],
+    ];
+    let mut waiting = commands.map(|args| {
+        nodes[0].command(args).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
+    });
+    for (child, args) in waiting.iter_mut().zip(commands) {
+        let mut lines = BufReader::new(child.stderr.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().starts_with("the ledger ")), "{args:?}");
+    }
+    let status = nodes[0].polity(&["status"]).ok().out;
+    assert!(stands() && status.contains("the ledger "), "{status}");
+    signal("CONT");
+    for child in waiting {
+        let output = child.wait_with_output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    until("the end of the stall", || (!stands()).then_some(()));
 }
 
 #[test]

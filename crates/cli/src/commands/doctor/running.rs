@@ -270,6 +270,13 @@ fn ledger(node: &NodeAnswers) -> Check {
         )
         .next("polity node list");
     }
+    if status.sync.block_is_overdue() {
+        return Check::warn(
+            "ledger",
+            format!("{message} A transaction is waiting for the next one."),
+        )
+        .next("if this lasts, type on the machines of the validators: polity doctor");
+    }
     if status.block_is_late() {
         return Check::warn("ledger", format!("{message} This node has only just started."))
             .next("wait for the next block, and look again");

@@ -4,12 +4,12 @@ use super::{
     compilation::{self, LinePace},
     job_progress::{JobProgress, Stage, Wait, reason_text},
     names::OwnerNames,
-    stall::Stall,
 };
 use crate::{
     exit::Exit,
     failure::Failure,
     job::results::{ResultsDir, TaskResult},
+    stall::Stall,
     text,
 };
 use api::{ApiError, Code, JobEvents, NodeApi};
@@ -129,6 +129,11 @@ pub trait Observer {
     /// Something that the person should know.
     fn message(&mut self, _text: &str) {}
 
+    /// Whether the observer reports a stalled ledger by itself. If not, it gets a message.
+    fn watches_ledger(&self) -> bool {
+        false
+    }
+
     /// How far nodes are with compiling the program; `None` if none compiles. Returns whether the
     /// observer shows that by itself. If not, it gets an occasional message.
     fn compilation(&mut self, _text: Option<&str>) -> bool {
@@ -202,7 +207,9 @@ pub async fn follow<N: NodeApi>(
                 }
             }
             stall = &mut next_stall, if !done => {
-                observer.message(&stall.to_string());
+                if stall == Stall::NoNode || !observer.watches_ledger() {
+                    observer.message(&stall.to_string());
+                }
                 (reported_stall, silence) = (Some(stall), None);
                 next_stall.set(Stall::watch(node, reported_stall));
             }

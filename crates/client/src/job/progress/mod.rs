@@ -5,4 +5,3 @@ pub mod follow;
 pub mod job_progress;
 pub mod names;
 pub mod receipt;
-mod stall;

@@ -1,6 +1,9 @@
-//! Finds out why a job has no news: its node is gone, or the ledger has stopped.
+//! Finds out why a job or a request waits: its node is gone, or the ledger has stalled.
 
-use api::{ApiError, Code, NodeApi};
+use api::{
+    ApiError, Code, NodeApi, Status,
+    request::{call, list::GetValidators},
+};
 use protocol::Certificate;
 use std::{fmt, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -8,9 +11,9 @@ use tokio::time::{sleep, timeout};
 /// The time before each check, and the time in which the node must answer it.
 const INTERVAL: Duration = Duration::from_secs(3);
 
-/// Why a job cannot continue.
+/// Why a job or a request cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stall {
+pub enum Stall {
     NoNode,
     /// This node or new validators have yet to agree to a recovery of the ledger.
     Recovery,
@@ -18,11 +21,13 @@ pub(super) enum Stall {
         connected: usize,
         validators: usize,
     },
+    /// Enough validators seem to be connected, but a block is overdue.
+    NoBlock,
 }
 
 impl Stall {
     /// Resolves when the node shows another cause than the `reported` one.
-    pub(super) async fn watch(node: &impl NodeApi, reported: Option<Self>) -> Self {
+    pub(crate) async fn watch(node: &impl NodeApi, reported: Option<Self>) -> Self {
         loop {
             sleep(INTERVAL).await;
             if let Some(stall) = Self::find(node).await.filter(|stall| Some(*stall) != reported) {
@@ -32,49 +37,65 @@ impl Stall {
     }
 
     async fn find(node: &impl NodeApi) -> Option<Self> {
-        match timeout(INTERVAL, Self::of_ledger(node)).await {
+        let asking = async { Self::of_ledger(node, &node.status().await?).await };
+        match timeout(INTERVAL, asking).await {
             Ok(Ok(stall)) => stall,
             Ok(Err(error)) if !matches!(error.code, Code::Cut | Code::Unreachable) => None,
             Ok(Err(_)) | Err(_) => Some(Self::NoNode),
         }
     }
 
-    async fn of_ledger(node: &impl NodeApi) -> Result<Option<Self>, ApiError> {
-        let status = node.status().await?;
+    /// Why the ledger of a node with this status has stalled, if it has.
+    pub async fn of_ledger(node: &impl NodeApi, status: &Status) -> Result<Option<Self>, ApiError> {
+        let is_overdue = status.sync.block_is_overdue()
+            || (status.ledger_is_stalled() && status.blocks_behind() == 0);
         // Blocks can also arrive through other nodes than the validators.
-        if Duration::from_millis(status.clock.0.saturating_sub(status.head_time.0)) < INTERVAL {
+        if !is_overdue && Duration::from_millis(status.head_age_ms()) < INTERVAL {
             return Ok(None);
         }
         if status.ledger_recovery.is_some() || node.head().await?.recovery_id().is_some() {
             return Ok(Some(Self::Recovery));
         }
-        let nodes = node.nodes().await?;
-        let connected = nodes.iter().filter(|node| node.validator && node.connected).count();
-        Ok(Self::of_validators(connected, status.validators as usize))
+        let connected = match call(node, GetValidators {}).await {
+            // Nodes of earlier versions have only the long list.
+            Err(error) if matches!(error.code, Code::NotFound | Code::Unsupported) => {
+                node.nodes().await?.iter().filter(|it| it.validator && it.connected).count()
+            }
+            info => info?.validators.iter().filter(|it| it.connected).count(),
+        };
+        let no_quorum = Self::of_validators(connected, status.validators as usize);
+        Ok(no_quorum.or(is_overdue.then_some(Self::NoBlock)))
     }
 
-    fn of_validators(connected: usize, validators: usize) -> Option<Self> {
+    /// `None` if so many connected validators are a quorum.
+    pub fn of_validators(connected: usize, validators: usize) -> Option<Self> {
         let has_quorum = connected >= Certificate::quorum(validators);
         (!has_quorum).then_some(Self::NoQuorum { connected, validators })
+    }
+
+    /// What is wrong, without advice.
+    pub fn cause(self) -> String {
+        match self {
+            Self::NoNode => "your node does not answer".into(),
+            Self::Recovery => "the ledger waits for owners to agree to its recovery".into(),
+            Self::NoQuorum { connected, validators } => format!(
+                "the ledger needs {} of {validators} validators, and your node reaches only \
+                 {connected}",
+                Certificate::quorum(validators)
+            ),
+            Self::NoBlock => "the ledger has stalled: the next block is overdue".into(),
+        }
     }
 }
 
 impl fmt::Display for Stall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::NoNode => {
-                f.write_str("your node does not answer; if it has stopped, type: polity up")
-            }
-            Self::Recovery => f.write_str(
-                "the ledger waits for owners to agree to its recovery; see: polity doctor",
-            ),
-            Self::NoQuorum { connected, validators } => write!(
-                f,
-                "the ledger needs {} of {validators} validators, and your node reaches only \
-                 {connected};\nsee which are missing with: polity node list",
-                Certificate::quorum(validators)
-            ),
-        }
+        let advice = match self {
+            Self::NoNode => " if it has stopped, type: polity up",
+            Self::Recovery | Self::NoBlock => " see: polity doctor",
+            Self::NoQuorum { .. } => "\nsee which are missing with: polity node list",
+        };
+        write!(f, "{};{advice}", self.cause())
     }
 }
 
