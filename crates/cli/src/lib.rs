@@ -14,6 +14,7 @@ mod background;
 mod commands;
 mod connect;
 mod content;
+mod device_names;
 mod id_lookup;
 mod interruption;
 mod job;

@@ -2,10 +2,10 @@
 
 use super::{
     Context,
-    fleet::{DeviceNames, label_text, presence},
+    fleet::{label_text, presence},
     scheduling_options::{distinct_labels, label},
 };
-use crate::{connect, out};
+use crate::{connect, device_names::DeviceNames, out};
 use api::{
     NodeApi, path,
     request::{

@@ -9,6 +9,7 @@ use crate::{
     advice::{command_line, path_arg},
     connect,
     content::spread::put_and_spread,
+    device_names::DeviceNames,
     job::{collect, origin::Origin, select},
     out::Out,
 };
@@ -199,7 +200,11 @@ async fn run_request(
         )));
     }
     let nodes = if execution.needs.has_requirements() { node.nodes().await? } else { Vec::new() };
-    let scheduling = execution.needs.scheduling(&nodes)?;
+    let names = match execution.needs.node.is_empty() {
+        true => DeviceNames::default(),
+        false => DeviceNames::fetch(node).await?,
+    };
+    let scheduling = execution.needs.scheduling(&nodes, &names)?;
     let (timeout, deadline) = (execution.timeout, execution.needs.deadline);
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
     if !nodes.is_empty() {

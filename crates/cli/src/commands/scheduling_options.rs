@@ -1,7 +1,10 @@
 //! Options for when and where a job runs: its priority and deadline, and the requirements for
 //! nodes. `run`, `rerun` and job files share them.
 
-use crate::id_lookup::{ItemNames, NODES, find_id};
+use crate::{
+    device_names::DeviceNames,
+    id_lookup::{ItemNames, find_id},
+};
 use api::NodeInfo;
 use client::{failure::Failure, job::deadline::Deadline, local_time, text};
 use identity::PublicKey;
@@ -37,7 +40,7 @@ pub(super) struct SchedulingOptions {
     /// Use only nodes of this owner, given by name or key
     #[arg(long, value_name = "O")]
     pub(super) owner: Vec<String>,
-    /// Use only this node, given by its key, or the beginning or end of it
+    /// Use only this node, given by its name, its key, or either end of the key
     #[arg(long, value_name = "N")]
     pub(super) node: Vec<String>,
     /// Use only nodes whose answers take at most so many milliseconds
@@ -100,11 +103,16 @@ impl SchedulingOptions {
     ///
     /// # Errors
     /// A name that matches no owner or node, or several.
-    pub(super) fn scheduling(&self, nodes: &[NodeInfo]) -> Result<Scheduling, Failure> {
+    pub(super) fn scheduling(
+        &self,
+        nodes: &[NodeInfo],
+        names: &DeviceNames,
+    ) -> Result<Scheduling, Failure> {
         let defaults = self.defaults.needs.clone();
         let or = |now: BTreeSet<PublicKey>, before| if now.is_empty() { before } else { now };
         let owners = self.owner.iter().map(|text| owner(text, nodes)).collect::<Result<_, _>>()?;
-        let named = self.node.iter().map(|text| node(text, nodes)).collect::<Result<_, _>>()?;
+        let named =
+            self.node.iter().map(|text| node(text, nodes, names)).collect::<Result<_, _>>()?;
         let needs = protocol::NodeRequirements {
             labels: match self.label.as_slice() {
                 [] => defaults.labels,
@@ -134,20 +142,17 @@ pub(super) fn owner(text: &str, nodes: &[NodeInfo]) -> Result<PublicKey, Failure
         (Some(only), None) => Ok(only),
         (Some(_), Some(_)) => Err(Failure::usage(format!("several owners are called '{text}'"))
             .next("give the owner's key instead; list the keys with: polity node list --json")),
-        (None, _) => one(text, &OWNERS, nodes.iter().map(|info| info.owner)),
+        (None, _) => {
+            text.parse().or_else(|_| find_id(text, &OWNERS, nodes.iter().map(|info| info.owner)))
+        }
     }
 }
 
-/// Finds a node by its key.
-pub(super) fn node(text: &str, nodes: &[NodeInfo]) -> Result<PublicKey, Failure> {
-    one(text, &NODES, nodes.iter().map(|info| info.node))
-}
-
-/// Finds a key. A complete key is accepted even if no node has it.
-fn one(
+/// Finds a node by name or key. A complete key is accepted even if no node has it.
+pub(super) fn node(
     text: &str,
-    kind: &ItemNames,
-    keys: impl Iterator<Item = PublicKey>,
+    nodes: &[NodeInfo],
+    names: &DeviceNames,
 ) -> Result<PublicKey, Failure> {
-    text.parse().or_else(|_| find_id(text, kind, keys))
+    text.parse().or_else(|_| names.find_node(text, nodes))
 }

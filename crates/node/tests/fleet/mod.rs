@@ -4,5 +4,6 @@ mod first_minute;
 mod follow_ups;
 mod grants;
 mod healing;
+mod names;
 mod test_fleet;
 mod waves;

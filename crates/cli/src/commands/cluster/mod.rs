@@ -12,8 +12,8 @@ mod status;
 mod transfer;
 
 use super::{Context, block_on};
-use crate::id_lookup::{ItemNames, find_id};
-use api::ClusterInfo;
+use crate::{device_names::DeviceNames, id_lookup::ItemNames};
+use api::{ClusterInfo, NodeApi};
 use client::{exit::Exit, failure::Failure};
 use identity::PublicKey;
 
@@ -70,9 +70,14 @@ pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failu
     }
 }
 
-/// Finds a member by its key.
-fn member(cluster: &ClusterInfo, wanted: &str) -> Result<PublicKey, Failure> {
+/// Finds a member by name or key.
+async fn member(
+    api: &impl NodeApi,
+    cluster: &ClusterInfo,
+    wanted: &str,
+) -> Result<PublicKey, Failure> {
     const MEMBERS: ItemNames =
         ItemNames { singular: "member", plural: "members", list_command: "polity cluster members" };
-    find_id(wanted, &MEMBERS, cluster.members.iter().map(|member| member.node))
+    let names = DeviceNames::fetch(api).await?;
+    names.find_among(wanted, &MEMBERS, cluster.members.iter().map(|member| member.node))
 }

@@ -17,7 +17,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The machine, given by the key of its node, or the beginning or end of it
+    /// The machine, given by its name, its node's key, or either end of the key
     #[arg(value_name = "NODE")]
     node: String,
 }
@@ -25,7 +25,7 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let api = connect::node(&context.data()?)?;
     let cluster = api.cluster().await?;
-    let found = member(&cluster, &args.node);
+    let found = member(&api, &cluster, &args.node).await;
     let node = found.or_else(|failure| args.node.parse().map_err(|_| failure))?;
     if cluster.members.len() == 1 && cluster.members[0].node == node {
         return Err(Failure::usage("this is your last machine, which cannot be removed"));

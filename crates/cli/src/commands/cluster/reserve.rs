@@ -1,7 +1,7 @@
 //! `polity cluster reserve`: reserves cores, memory or GPUs for the jobs of an owner for some time.
 
 use super::super::{Context, scheduling_options};
-use crate::{connect, out};
+use crate::{connect, device_names::DeviceNames, out};
 use api::{ClusterApi, ClusterChange, ClusterInfo, NodeApi, Reservation};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text};
 use protocol::Time;
@@ -27,7 +27,7 @@ pub(in crate::commands) struct Args {
     /// The owner whose jobs get the capacity, given by name or key. Default: you
     #[arg(long, value_name = "O", requires = "name")]
     owner: Option<String>,
-    /// A node that reserves capacity, given by its key, or the beginning or end of it. Default:
+    /// A node that reserves capacity, given by its name, its key, or either end of the key. Default:
     /// your own
     #[arg(long, value_name = "N", requires = "name")]
     node: Vec<String>,
@@ -95,10 +95,11 @@ async fn reservation(
             })?
         }
     };
+    let names = DeviceNames::fetch(api).await?;
     let mut nodes: BTreeSet<_> = args
         .node
         .iter()
-        .map(|wanted| scheduling_options::node(wanted, &all))
+        .map(|wanted| scheduling_options::node(wanted, &all, &names))
         .collect::<Result<_, _>>()?;
     if nodes.is_empty() {
         nodes.insert(status.node);

@@ -15,7 +15,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The machine that shall lead, given by the key of its node, or the beginning or end of it
+    /// The machine that shall lead, given by its name, its node's key, or either end of the key
     #[arg(value_name = "NODE")]
     node: Option<String>,
 }
@@ -23,7 +23,10 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let api = connect::node(&context.data()?)?;
     let cluster = api.cluster().await?;
-    let to = args.node.map(|wanted| member(&cluster, &wanted)).transpose()?;
+    let to = match &args.node {
+        Some(wanted) => Some(member(&api, &cluster, wanted).await?),
+        None => None,
+    };
     api.manage(ClusterChange::HandOver { to }).await?;
     // This machine may not know the new leader yet, even if it is the one.
     let known = api.cluster().await?.leader;

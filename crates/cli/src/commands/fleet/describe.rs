@@ -3,9 +3,9 @@
 use super::{
     super::Context,
     explain::state_text,
-    report::{self, DeviceNames, label_text},
+    report::{self, label_text},
 };
-use crate::out;
+use crate::{device_names::DeviceNames, out};
 use api::{CommandInfo, NodeApi};
 use client::{exit::Exit, failure::Failure, fleet::access_text, text};
 use protocol::{

@@ -1,9 +1,7 @@
 //! `polity job explain` for a command: why it stands where it does, and what helps.
 
-use super::{
-    super::Context,
-    report::{self, DeviceNames},
-};
+use super::{super::Context, report};
+use crate::device_names::DeviceNames;
 use api::{CommandInfo, NodeApi};
 use client::{exit::Exit, failure::Failure, fleet::DeviceState, text};
 use protocol::fleet::{DeviceStatus, Halt, Hold, PauseCause};

@@ -1,11 +1,7 @@
 //! Shows a command while it runs, then stores its results and prints the table of its devices.
 
-use super::{
-    super::Context,
-    explain,
-    report::{self, DeviceNames},
-};
-use crate::{advice::path_arg, content::bar::Bar, out::Out};
+use super::{super::Context, explain, report};
+use crate::{advice::path_arg, content::bar::Bar, device_names::DeviceNames, out::Out};
 use api::{CommandInfo, NodeApi};
 use client::{
     content::restore::Observer,

@@ -1,7 +1,7 @@
 //! `polity job logs` for a command: prints what its devices have printed.
 
-use super::{super::Context, report::DeviceNames};
-use crate::out::with_prefix;
+use super::super::Context;
+use crate::{device_names::DeviceNames, out::with_prefix};
 use api::{CommandInfo, NodeApi};
 use client::{exit::Exit, failure::Failure, fleet, job::fetch};
 use identity::PublicKey;

@@ -13,4 +13,4 @@ pub(super) mod run;
 mod submit;
 
 pub(super) use options::{FleetOptions, WaveOptions};
-pub(super) use report::{DeviceNames, label_text, list_entry, list_table, presence};
+pub(super) use report::{label_text, list_entry, list_table, presence};

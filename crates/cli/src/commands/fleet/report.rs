@@ -2,69 +2,15 @@
 
 pub(in crate::commands) use client::fleet::label_text;
 
-use crate::{
-    id_lookup::{ItemNames, find_id},
-    out,
-};
-use api::{
-    CommandInfo, CommandSummary, NodeApi,
-    request::{call, list::ListDevices},
-};
-use client::{failure::Failure, fleet::DeviceState, machine, text};
-use identity::PublicKey;
+use crate::{device_names::DeviceNames, out};
+use api::{CommandInfo, CommandSummary};
+use client::{fleet::DeviceState, machine, text};
 use protocol::{
     End, Kind,
-    fleet::{DeviceEnd, DeviceInfo, DeviceStatus, Follows, Halt},
+    fleet::{DeviceEnd, DeviceStatus, Follows, Halt},
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-
-const DEVICES: ItemNames = ItemNames {
-    singular: "device",
-    plural: "devices",
-    list_command: "polity node list, polity edge list",
-};
-/// Tables show this label beside the key of a device, and it can stand for the key.
-const NAME_LABEL: &str = "name";
-
-/// The names of the devices that have one.
-pub(in crate::commands) struct DeviceNames(BTreeMap<PublicKey, String>);
-
-impl DeviceNames {
-    pub(super) async fn fetch(node: &impl NodeApi) -> Result<Self, Failure> {
-        Ok(Self::new(&call(node, ListDevices {}).await?))
-    }
-
-    pub(in crate::commands) fn new(devices: &[DeviceInfo]) -> Self {
-        let name = |it: &DeviceInfo| Some((it.device, it.labels.get(NAME_LABEL)?.clone()));
-        Self(devices.iter().filter_map(name).collect())
-    }
-
-    /// The one of `devices` that has this name, or whose key begins or ends like this.
-    pub(in crate::commands) fn find(
-        &self,
-        text: &str,
-        devices: impl Iterator<Item = PublicKey> + Clone,
-    ) -> Result<PublicKey, Failure> {
-        let has_name = |device: &PublicKey| self.0.get(device).is_some_and(|name| name == text);
-        match devices.clone().filter(has_name).collect::<Vec<_>>()[..] {
-            [] => find_id(text, &DEVICES, devices),
-            [only] => Ok(only),
-            _ => Err(Failure::usage(format!(
-                "several devices have the name '{}'",
-                text::escape(text)
-            ))
-            .next("give the end of the key instead")),
-        }
-    }
-
-    pub(super) fn of(&self, device: &PublicKey) -> String {
-        match self.0.get(device) {
-            Some(name) => format!("{} {name}", device.short()),
-            None => device.short(),
-        }
-    }
-}
 
 pub(in crate::commands) fn presence(online: Option<bool>) -> &'static str {
     match online {

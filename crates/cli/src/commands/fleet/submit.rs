@@ -6,9 +6,9 @@ use super::{
         scheduling_options::{self, SchedulingOptions},
     },
     follow,
-    report::{DeviceNames, label_text, presence},
+    report::{label_text, presence},
 };
-use crate::out;
+use crate::{device_names::DeviceNames, out};
 use api::NodeApi;
 use client::{
     exit::Exit,

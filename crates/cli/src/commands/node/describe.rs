@@ -1,11 +1,7 @@
 //! `polity node describe`: shows the user's node, or what it knows about another one.
 
 use super::super::Context;
-use crate::{
-    connect,
-    id_lookup::{NODES, find_id},
-    out,
-};
+use crate::{connect, device_names::DeviceNames, out};
 use api::{LostRight, NodeApi, NodeInfo, Reach, Status};
 use client::{exit::Exit, failure::Failure, text};
 use protocol::Distinct;
@@ -14,7 +10,7 @@ use std::time::Duration;
 /// `polity node describe`
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct Args {
-    /// The node, given by its key, or the beginning or end of it. Default: your own
+    /// The node, given by its name, its key, or either end of the key. Default: your own
     #[arg(value_name = "NODE")]
     node: Option<String>,
 }
@@ -27,7 +23,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Ok(Exit::Success);
     };
     let nodes = node.nodes().await?;
-    let found = find_id(&wanted, &NODES, nodes.iter().map(|node| node.node))?;
+    let found = DeviceNames::fetch(&node).await?.find_node(&wanted, &nodes)?;
     for node in nodes.iter().filter(|node| node.node == found) {
         context.out.data(node, || show_node(node))?;
     }

@@ -1,7 +1,11 @@
 //! `polity node list`: lists the admitted nodes.
 
 use super::super::{Context, scheduling_options::label};
-use crate::{connect, out};
+use crate::{
+    connect,
+    device_names::{DeviceNames, NAME_LABEL},
+    out,
+};
 use api::{LostRight, NodeApi, NodeInfo};
 use client::{exit::Exit, failure::Failure, text};
 use std::collections::BTreeSet;
@@ -13,12 +17,14 @@ const LABELS: usize = 24;
 
 const AFTER: &str = "\
 NODE and OWNER show the end of a key.
+DEVICE     the node's label 'name', which commands accept in place of its key
 COUNTS AS  the owner itself, or the owner who invited it, until another owner
            types 'polity vouch'. Owners with the same value never check the same
            task.
 VOTES      whether the node is a validator, which decides about the ledger
 TASKS      whether the node may get tasks of other owners
 LABELS     what the node's owner set as labels in config.toml
+NAME       the name of the owner
 
 Examples:
   polity node list --label zone=north --label gpu=yes";
@@ -36,24 +42,34 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let node = connect::node(&context.data()?)?;
     let mut nodes = node.nodes().await?;
     nodes.retain(|node| has_labels(node, &args.label));
-    context.out.data(&nodes, || table(&nodes))?;
+    let names = DeviceNames::fetch(&node).await?;
+    context.out.data(&nodes, || table(&nodes, &names))?;
     Ok(Exit::Success)
 }
 
 /// A table of nodes. Below it, one line for each owner with a sanction.
-pub(in crate::commands) fn table(nodes: &[NodeInfo]) -> String {
+pub(in crate::commands) fn table(nodes: &[NodeInfo], names: &DeviceNames) -> String {
     let mut rows: Vec<_> = nodes.iter().map(row).collect();
     let mut head = vec!["NODE", "OWNER", "COUNTS AS", "VOTES", "CONNECTED", "TASKS", "NAME"];
     // The column is left out if no node has labels.
     if nodes.iter().any(|node| labels_of(node).next().is_some()) {
         head.insert(6, "LABELS");
         for (row, node) in rows.iter_mut().zip(nodes) {
-            let labels: Vec<_> =
-                labels_of(node).map(|(name, value)| format!("{name}={value}")).collect();
+            let is_named = names.get(&node.node).is_some();
+            let labels = labels_of(node).filter(|(name, _)| !is_named || *name != NAME_LABEL);
+            let labels: Vec<_> = labels.map(|(name, value)| format!("{name}={value}")).collect();
             row.insert(6, text::truncate(&labels.join(","), LABELS));
         }
     }
-    out::table(&head, &rows) + &sanctions(nodes)
+    if nodes.iter().all(|node| names.get(&node.node).is_none()) {
+        return out::table(&head, &rows) + &sanctions(nodes);
+    }
+    head.insert(6, "DEVICE");
+    for (row, node) in rows.iter_mut().zip(nodes) {
+        row.insert(6, names.get(&node.node).unwrap_or("-").into());
+    }
+    // Users copy these names, so they stay whole.
+    out::list(&head, &rows) + &sanctions(nodes)
 }
 
 fn labels_of(node: &NodeInfo) -> impl Iterator<Item = (&String, &String)> {
@@ -133,8 +149,11 @@ mod tests {
 
     #[test]
     fn the_column_for_labels_appears_if_any_node_has_labels() {
-        assert!(!table(&[node(1, &[])]).contains("LABELS"));
-        let both = table(&[node(1, &[]), node(2, &[("rack", "7"), ("zone", "north")])]);
+        assert!(!table(&[node(1, &[])], &DeviceNames::default()).contains("LABELS"));
+        let both = table(
+            &[node(1, &[]), node(2, &[("rack", "7"), ("zone", "north")])],
+            &DeviceNames::default(),
+        );
         assert!(both.contains("LABELS") && both.contains("rack=7,zone=north"), "{both}");
     }
 

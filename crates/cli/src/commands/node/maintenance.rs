@@ -4,7 +4,7 @@
 use super::super::Context;
 use crate::{
     connect,
-    id_lookup::{NODES, find_id},
+    device_names::DeviceNames,
     quorum::{why_ledger_stops_without, why_queue_stops_without},
 };
 use api::{ClusterApi, ClusterChange, NodeApi};
@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Which node.
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct NodeChoice {
-    /// The node, given by its key, or the beginning or end of it. Default: your own
+    /// The node, given by its name, its key, or either end of the key. Default: your own
     #[arg(value_name = "NODE")]
     node: Option<String>,
 }
@@ -96,7 +96,7 @@ impl NodeChoice {
     /// The chosen node, or the node that answers.
     async fn find(&self, api: &impl NodeApi) -> Result<PublicKey, Failure> {
         let Some(wanted) = &self.node else { return Ok(api.status().await?.node) };
-        find_id(wanted, &NODES, api.nodes().await?.into_iter().map(|node| node.node))
+        DeviceNames::fetch(api).await?.find_node(wanted, &api.nodes().await?)
     }
 }
 

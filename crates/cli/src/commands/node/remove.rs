@@ -1,10 +1,7 @@
 //! `polity node remove`: takes a node of the owner out of the network.
 
 use super::super::{Context, confirm::confirmed};
-use crate::{
-    connect,
-    id_lookup::{NODES, find_id},
-};
+use crate::{connect, device_names::DeviceNames};
 use api::{
     NodeApi,
     request::{call, list::RemoveNode},
@@ -24,7 +21,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The node, given by its key, or the beginning or end of it
+    /// The node, given by its name, its key, or either end of the key
     #[arg(value_name = "NODE")]
     node: String,
     /// Do not ask
@@ -35,7 +32,7 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let api = connect::node(&context.data()?)?;
     let nodes = api.nodes().await?;
-    let node = find_id(&args.node, &NODES, nodes.iter().map(|node| node.node))?;
+    let node = DeviceNames::fetch(&api).await?.find_node(&args.node, &nodes)?;
     let shown = text::short_id(node);
     context.out.print_message(format!("{shown} can then never be in this network again."));
     if !confirmed(args.yes, "Remove it?", context)? {

@@ -5,6 +5,7 @@ use super::{
     Node, change, control,
     pack::find_or_pack,
 };
+use crate::device_names::DeviceNames;
 use api::{
     NodeApi, ServiceChange, ServiceOrder,
     request::{call, list::RunService},
@@ -144,7 +145,7 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
         durability: args.durability,
     };
     check_name(&name).and(settings.check()).map_err(|error| Failure::usage(error.to_string()))?;
-    let nodes = node.nodes().await?;
+    let (nodes, names) = (node.nodes().await?, DeviceNames::fetch(&**node).await?);
     let needs = NodeRequirements {
         labels: scheduling_options::distinct_labels(&args.label)?,
         owners: args
@@ -155,7 +156,7 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
         nodes: args
             .node
             .iter()
-            .map(|it| scheduling_options::node(it, &nodes))
+            .map(|it| scheduling_options::node(it, &nodes, &names))
             .collect::<Result<_, _>>()?,
         ..NodeRequirements::default()
     };

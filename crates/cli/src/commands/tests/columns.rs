@@ -91,7 +91,10 @@ fn nodes() {
         load: None,
     };
     let lost = LostRight { right: Right::Execute, until: Time(1_900_000_000_000) };
-    assert_fits("node list", &nodes::table(&[node(Vec::new()), node(vec![lost])]));
+    assert_fits(
+        "node list",
+        &nodes::table(&[node(Vec::new()), node(vec![lost])], &Default::default()),
+    );
 }
 
 #[test]

@@ -6,7 +6,8 @@ mod recover;
 use super::Context;
 use crate::{
     connect,
-    id_lookup::{ItemNames, NODES, find_id},
+    device_names::DeviceNames,
+    id_lookup::{ItemNames, find_id},
     out,
 };
 use api::{
@@ -55,7 +56,7 @@ pub(super) enum Command {
 /// `polity validator propose`
 #[derive(Debug, clap::Args)]
 pub(super) struct ProposeArgs {
-    /// A node that becomes a validator, given by its key, or the beginning or end of it
+    /// A node that becomes a validator, given by its name, its key, or either end of the key
     #[arg(long, value_name = "NODE", required_unless_present = "remove")]
     add: Vec<String>,
     /// A validator that no longer is one
@@ -80,10 +81,10 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
             Ok(Exit::Success)
         }
         Command::Propose(args) => {
-            let nodes: Vec<_> = node.nodes().await?.iter().map(|node| node.node).collect();
+            let (nodes, names) = (node.nodes().await?, DeviceNames::fetch(&node).await?);
             let change = ValidatorChange {
-                add: find_nodes(&args.add, &nodes)?,
-                remove: find_nodes(&args.remove, &nodes)?,
+                add: find_nodes(&args.add, &nodes, &names)?,
+                remove: find_nodes(&args.remove, &nodes, &names)?,
             };
             vote(&node, change, &info, context).await
         }
@@ -108,8 +109,12 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
 }
 
 /// The keys of the nodes that a user means, sorted.
-fn find_nodes(texts: &[String], among: &[PublicKey]) -> Result<Vec<PublicKey>, Failure> {
-    let keys = texts.iter().map(|text| find_id(text, &NODES, among.iter().copied()));
+fn find_nodes(
+    texts: &[String],
+    among: &[NodeInfo],
+    names: &DeviceNames,
+) -> Result<Vec<PublicKey>, Failure> {
+    let keys = texts.iter().map(|text| names.find_node(text, among));
     Ok(keys.collect::<Result<BTreeSet<_>, _>>()?.into_iter().collect())
 }
 

@@ -4,7 +4,10 @@ use super::{
     super::{Context, confirm::confirmed},
     describe_tolerance, find_nodes, names,
 };
-use crate::id_lookup::{ItemNames, find_id};
+use crate::{
+    device_names::DeviceNames,
+    id_lookup::{ItemNames, find_id},
+};
 use api::{
     NodeApi, NodeInfo, RecoveryInfo, ValidatorsInfo,
     request::{
@@ -87,7 +90,7 @@ failure.next("a node goes through recoveries in order; see its next one: polity 
         context.out.data(&open, || describe_open(&open, &nodes))?;
         return Ok(Exit::Success);
     } else {
-        let validators = new_validators(&args, present, &nodes)?;
+        let validators = new_validators(&args, present, &nodes, &DeviceNames::fetch(node).await?)?;
         call(node, ProposeRecovery { validators: validators.clone(), dry_run: true }).await?;
         if !confirm(&validators)? {
             return Ok(Exit::Success);
@@ -103,11 +106,11 @@ fn new_validators(
     args: &Args,
     present: &ValidatorsInfo,
     nodes: &[NodeInfo],
+    names: &DeviceNames,
 ) -> Result<Vec<PublicKey>, Failure> {
-    let all: Vec<_> = nodes.iter().map(|info| info.node).collect();
     let connected = present.validators.iter().filter(|info| info.connected).map(|info| info.node);
-    let wanted: BTreeSet<_> = connected.chain(find_nodes(&args.add, &all)?).collect();
-    let removed = find_nodes(&args.remove, &all)?;
+    let wanted: BTreeSet<_> = connected.chain(find_nodes(&args.add, nodes, names)?).collect();
+    let removed = find_nodes(&args.remove, nodes, names)?;
     Ok(wanted.into_iter().filter(|node| !removed.contains(node)).collect())
 }
 
