@@ -182,6 +182,7 @@ test("every other screen shows what the node has, as it happens", async () => {
     ["Content", "only on this node"],
     ["Ledger", /^Nodes agree on/],
     ["Metrics", /^Tasks running/],
+    ["Metrics", /^\/metrics$/],
     ["Jobs", "cancelled"],
     ["Disputes", "No nodes have disagreed."],
     ["Network", "What happens"],

@@ -7,12 +7,14 @@ use client::{
 use std::path::Path;
 
 /// Verbs that talk to the node of a data directory. The other verbs start a node or need none.
-const ABOUT_NODE: [&str; 28] = [
+const ABOUT_NODE: &[&str] = &[
     "cluster",
     "doctor",
     "down",
+    "edge",
     "export",
     "get",
+    "grant",
     "import",
     "job",
     "key",
@@ -38,6 +40,8 @@ const ABOUT_NODE: [&str; 28] = [
     "web",
 ];
 const COMMAND: &str = "polity ";
+/// These words come before a command for somebody else, who has another directory.
+const FOR_OTHERS: &str = "owner to type: ";
 
 /// Adds `--data DIR` to the commands in `advice` if the user named this directory.
 pub(crate) fn for_data_dir(data: &DataDir, advice: &str) -> String {
@@ -55,7 +59,8 @@ pub(crate) fn with_data_dir(data: Option<&Path>, advice: &str) -> String {
         let verb = command.split(|c: char| !c.is_ascii_lowercase()).next().unwrap_or_default();
         let is_word =
             !before[..start].ends_with(|c: char| c.is_alphanumeric() || "-/_".contains(c));
-        if is_word && ABOUT_NODE.contains(&verb) {
+        let is_for_others = before[..start].ends_with(FOR_OTHERS);
+        if is_word && !is_for_others && ABOUT_NODE.contains(&verb) {
             output.push_str(&format!("--data {} ", text::shell_quote(&data.to_string_lossy())));
         }
         rest = command;
@@ -87,7 +92,10 @@ mod tests {
             "see them with: polity --data 'my node' job list; stop it all the same: polity --data \
              'my node' down --force"
         );
+        assert_eq!(with_dir("polity edge list"), "polity --data 'my node' edge list");
+        assert_eq!(with_dir("polity grant list"), "polity --data 'my node' grant list");
         for same in [
+            "ask their owner to type: polity grant KEY --may run",
             "ask an owner of this network to run: polity invite",
             "start it with: polity up --data /srv/polity",
             "the polity runs",

@@ -20,6 +20,7 @@ mod interruption;
 mod job;
 mod launch;
 mod ledger_watch;
+mod node_user;
 mod out;
 mod pasted;
 mod quorum;

@@ -63,14 +63,13 @@ pub enum Refusal {
     #[error("valid until {expires}, which is longer than the genesis allows")]
     Lifetime { expires: Time },
     /// An endorsement that changes nothing.
-    #[error(
-        "{by} cannot vouch for {owner}: nobody invited it, {by} vouched for it already, or both are one party"
-    )]
+    #[error("…{} cannot vouch for …{}: {reason}", by.short(), owner.short())]
     Endorsement {
         /// The endorsing owner.
         by: PublicKey,
         /// The endorsed owner.
         owner: PublicKey,
+        reason: &'static str,
     },
     #[error("task {task} of {job} is final already")]
     Final { job: JobId, task: TaskIndex },

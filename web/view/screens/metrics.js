@@ -56,7 +56,7 @@ export const metricsScreen = () => ({
   render: () => [
     heading("Metrics", [
       "Since this page was opened, for up to an hour. Prometheus can keep more from ",
-      h("code", null, "/v1/metrics"),
+      h("code", null, "/metrics"),
       ".",
     ]),
     h("div.charts", null, FIGURES.map(chart)),

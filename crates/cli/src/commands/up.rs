@@ -88,6 +88,7 @@ pub(super) struct Args {
 
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
+    crate::node_user::refuse_root(&data)?;
     if let Some(api) = args.api.filter(|api| !api.ip().is_loopback()) {
         return Err(Failure::usage(format!(
             "the API can only listen on this machine, not on {api}"

@@ -20,11 +20,15 @@ pub(crate) fn apply(
     }
     let record = roster.owner(&owner).ok_or(Refusal::NotAnOwner(owner))?;
     ledger.check_not_expelled(&owner)?;
-    let useless = record.sponsor.is_none()
-        || record.seconds.contains(&by)
-        || roster.party(&by) == roster.party(&owner);
-    if useless {
-        return Err(Refusal::Endorsement { by, owner });
+    let refuse = |reason| Err(Refusal::Endorsement { by, owner, reason });
+    if record.sponsor.is_none() {
+        return refuse("a founder is independent already");
+    }
+    if record.seconds.contains(&by) {
+        return refuse("it has done so already");
+    }
+    if roster.party(&by) == roster.party(&owner) {
+        return refuse("the two count as one, so another owner must vouch");
     }
     ledger.charge(ledger.account(&by), &[(Quota::Owners, 1)], time)?;
     ledger.change_roster(height, RosterChange::Endorse { owner, by });

@@ -42,6 +42,9 @@ fn an_endorsement_makes_a_sponsored_owner_its_own_party() {
     };
     for by in [1, 6] {
         assert!(matches!(polity.refusal(second(by)), Some(Refusal::Endorsement { .. })), "{by}");
+        assert!(
+            polity.refusal(second(by)).unwrap().to_string().ends_with("another owner must vouch")
+        );
     }
     let tx = second(2);
     polity.block(vec![tx]);

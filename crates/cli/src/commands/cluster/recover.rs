@@ -33,6 +33,7 @@ pub(in crate::commands) struct Args {
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
+    crate::node_user::refuse_root(&data)?;
     let question = "Shall this machine go on alone?";
     continue_from(
         args.yes,

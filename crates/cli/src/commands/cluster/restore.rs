@@ -34,6 +34,7 @@ pub(in crate::commands) struct Args {
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
+    crate::node_user::refuse_root(&data)?;
     let question = "Shall this machine go on with this copy?";
     let restart = |confirm: Confirm<'_>| context.launch.restore(&data, &args.file, confirm);
     recover::continue_from(args.yes, question, describe, restart, context)

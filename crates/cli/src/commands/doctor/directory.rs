@@ -1,6 +1,7 @@
 //! Checks the data directory: its permissions, its secrets and its locks.
 
 use super::{Check, NodeFacts};
+use crate::node_user;
 use client::{
     data::{DataDir, DirOrigin, LOCKED},
     text,
@@ -48,7 +49,10 @@ pub(super) fn checks(data: &DataDir) -> Vec<Check> {
     if !metadata.is_dir() {
         return vec![Check::bad("directory", format!("{shown} is not a directory."))];
     }
-    let mut checks = vec![genesis(data, which), keys(root)];
+    let me = rustix::process::geteuid().as_raw();
+    let is_mine = metadata.uid() == me && me != node_user::ROOT;
+    let user = node_user::of(root).filter(|_| !is_mine).unwrap_or(me);
+    let mut checks = vec![genesis(data, which), keys(root, user)];
     if metadata.permissions().mode() & 0o022 != 0 {
         let message = format!("Other users can change {shown}.");
         checks.push(Check::bad("directory", message).next(format!("chmod 700 {shown}")));
@@ -76,16 +80,20 @@ fn genesis(data: &DataDir, which: &str) -> Check {
 }
 
 /// Checks the secrets: a user who can read these files can act as the owner or the node.
-fn keys(root: &Path) -> Check {
+/// `user` is the one who runs the node.
+fn keys(root: &Path, user: u32) -> Check {
     let further = (2..=16).map(|number| format!("node-{number}.key"));
     let (mut found, mut exposed, mut foreign) = (0, Vec::new(), Vec::new());
     let me = rustix::process::geteuid().as_raw();
+    let mut misowned = None;
     for name in SECRETS.into_iter().map(String::from).chain(further) {
         let path = root.join(&name);
         let Ok(metadata) = fs::metadata(&path) else { continue };
         found += 1;
         if metadata.permissions().mode() & 0o077 != 0 {
             exposed.push(text::path(&path));
+        } else if metadata.uid() != user && user != node_user::ROOT {
+            misowned = Some((name, metadata.uid()));
         } else if metadata.uid() != me && File::open(&path).is_err() {
             foreign.push(text::path(&path));
         }
@@ -94,6 +102,13 @@ fn keys(root: &Path) -> Check {
         let files = exposed.join(" ");
         return Check::bad("keys", format!("Other users can read these secrets: {files}."))
             .next(format!("if nobody has read them, protect them with: chmod 600 {files}"));
+    }
+    if let Some((name, other)) = misowned {
+        let message = format!("The node's user cannot read {name}, which belongs to user {other}.");
+        let dir = text::path(root);
+        // The files of boxes belong to further users, and must stay so.
+        return Check::bad("keys", message)
+            .next(format!("sudo chown -R --from={other} {user} {}", text::shell_quote(&dir)));
     }
     if !foreign.is_empty() {
         let files = foreign.join(" ");
@@ -138,4 +153,21 @@ fn is_held(path: &Path) -> bool {
     let Ok(file) = File::open(path) else { return false };
     // Closing the file releases the lock.
     matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_that_another_user_left_behind_needs_chown() {
+        let dir = tempfile::tempdir().unwrap();
+        let token = dir.path().join("api.token");
+        fs::write(&token, "token").unwrap();
+        fs::set_permissions(&token, fs::Permissions::from_mode(0o600)).unwrap();
+        let me = fs::metadata(&token).unwrap().uid();
+        assert_eq!(keys(dir.path(), me).next, None);
+        let advice = keys(dir.path(), me + 1).next.unwrap();
+        assert!(advice.starts_with(&format!("sudo chown -R --from={me} {} ", me + 1)), "{advice}");
+    }
 }
