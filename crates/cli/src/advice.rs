@@ -41,7 +41,7 @@ const ABOUT_NODE: &[&str] = &[
 ];
 const COMMAND: &str = "polity ";
 /// These words come before a command for somebody else, who has another directory.
-const FOR_OTHERS: &str = "owner to type: ";
+const FOR_OTHERS: [&str; 3] = ["their owner to type: ", "who types: ", "for the output of: "];
 
 /// Adds `--data DIR` to the commands in `advice` if the user named this directory.
 pub(crate) fn for_data_dir(data: &DataDir, advice: &str) -> String {
@@ -59,7 +59,7 @@ pub(crate) fn with_data_dir(data: Option<&Path>, advice: &str) -> String {
         let verb = command.split(|c: char| !c.is_ascii_lowercase()).next().unwrap_or_default();
         let is_word =
             !before[..start].ends_with(|c: char| c.is_alphanumeric() || "-/_".contains(c));
-        let is_for_others = before[..start].ends_with(FOR_OTHERS);
+        let is_for_others = FOR_OTHERS.iter().any(|words| before[..start].ends_with(words));
         if is_word && !is_for_others && ABOUT_NODE.contains(&verb) {
             output.push_str(&format!("--data {} ", text::shell_quote(&data.to_string_lossy())));
         }

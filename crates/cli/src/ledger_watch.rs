@@ -51,12 +51,7 @@ async fn watch(data: &DataDir, out: Out) {
                 // A node that reaches too few validators may still get blocks through others.
                 Ok(None) if reported == Some(Stall::NoBlock) => reported = None,
                 // The user's grant does not cover these requests.
-                Err(error)
-                    if matches!(
-                        error.code,
-                        Code::Unauthorized | Code::Refused | Code::NotAdmitted
-                    ) =>
-                {
+                Err(error) if error.code == Code::Unauthorized => {
                     return;
                 }
                 Ok(_) | Err(_) => {}

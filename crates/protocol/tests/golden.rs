@@ -194,6 +194,8 @@ fn disputed(t: &mut String) {
     let (_, contradiction, _) = contradictions(104).remove(0);
     let accusation = accusation(102, 104, contradiction.clone());
     line(t, "accusation", &accusation);
+    let job = Some(protocol::AccusedJob { order: order().payload, addition: None }.into());
+    line(t, "accusation with job", &protocol::Accusation { job, ..accusation.payload.clone() });
     line(t, "evidence contradiction", &evidence(Proof::Contradiction(Box::new(contradiction))));
     line(t, "evidence verdict", &evidence_of_verdict());
     line(

@@ -58,6 +58,7 @@ pub(crate) fn ensure(data: &DataDir) -> Result<ApiEndpoint, Failure> {
         }
         None => {}
     }
+    crate::node_user::refuse_root(data)?;
     found_alone(data)?;
     let pid = spawn::start(data)?;
     print_message(&format!(

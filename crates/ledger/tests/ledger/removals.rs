@@ -38,7 +38,7 @@ fn an_owner_pays_for_a_lie_of_a_removed_node_for_as_long_as_a_job_lasts() {
     let order = polity.order(2, 3);
     let removal = removal(&polity, 5, 105);
     polity.block(vec![removal]);
-    let accusation = polity.accuse(102, 105, polity.commits(105, &order, 0));
+    let accusation = polity.accuse_in(&order, 102, 105, polity.commits(105, &order, 0));
     let effects = polity.block(vec![accusation]);
     let found = effects.iter().find_map(|effect| match effect {
         Effect::Sanctioned(sanction) => Some((sanction.owner, sanction.right)),
@@ -46,6 +46,6 @@ fn an_owner_pays_for_a_lie_of_a_removed_node_for_as_long_as_a_job_lasts() {
     });
     assert_eq!(found, Some((public(5), Right::Execute)));
     polity.block_at(polity.time().after_ms(polity.genesis.params.job_lifetime_ms), vec![]);
-    let late = polity.accuse(102, 105, polity.commits(105, &order, 1));
+    let late = polity.accuse_in(&order, 102, 105, polity.commits(105, &order, 1));
     assert_eq!(polity.refusal(late), Some(Refusal::Removed(public(105))));
 }

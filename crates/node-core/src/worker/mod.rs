@@ -404,7 +404,7 @@ impl Worker {
             None => {
                 let execution = fault_injection.execute(replica, executor).await?;
                 // There is no other replica that could copy them.
-                unrevealed.release(&execution.hidden_blocks);
+                unrevealed.withdraw(&execution.hidden_blocks);
                 box_outcomes.keep(replica, execution.outcome).await.map_err(failed)?
             }
         };

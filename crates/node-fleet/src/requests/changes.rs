@@ -37,7 +37,7 @@ impl Fleet {
         let home = records.last().ok_or_else(|| not_running(job))?.order.payload.home.short();
         let mut changes = Vec::new();
         for record in records {
-            match self.power_over(&ledger, record, caller) {
+            match self.power_over(&ledger, record, &caller) {
                 Some(Power::Steer(key)) => {
                     changes.push(Either::Left(self.steer(record.job, change, *key)))
                 }
@@ -54,7 +54,12 @@ impl Fleet {
         try_join_all(changes).await.map(drop)
     }
 
-    fn power_over(&self, ledger: &Ledger, record: &LedgerCommand, caller: Caller) -> Option<Power> {
+    fn power_over(
+        &self,
+        ledger: &Ledger,
+        record: &LedgerCommand,
+        caller: &Caller,
+    ) -> Option<Power> {
         if caller.holder().is_some_and(|key| key != Job::submitter(&record.order)) {
             return None;
         }
