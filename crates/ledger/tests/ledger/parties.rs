@@ -17,7 +17,7 @@ fn polity(rules: u32) -> Polity {
 
 /// Proves that a node contradicted itself, and returns the strike of its owner.
 fn convict(polity: &mut Polity, node: u8) -> u32 {
-    polity.block(vec![polity.accuse(101, node, polity.commits(node, &polity.order(2, 3), 0))]);
+    polity.block(vec![polity.expose(101, node, &polity.order(2, 3), 0)]);
     polity.ledger.sanctions().last().unwrap().strike
 }
 
@@ -47,7 +47,7 @@ fn failed_accusations_of_a_party_add_up_even_if_it_exposes_itself() {
         let mut polity = polity(rules);
         let order = polity.order(2, 3);
         for node in 106..=108 {
-            let of_itself = polity.accuse(node, node, polity.commits(node, &order, 0));
+            let of_itself = polity.expose(node, node, &order, 0);
             polity.block(vec![of_itself, polity.unfounded_accusation(node, 101, &order, 0)]);
         }
         assert_eq!(polity.ledger.may_dispute(&public(5)), may_dispute);

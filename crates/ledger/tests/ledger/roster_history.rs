@@ -68,7 +68,7 @@ fn a_candidate_may_be_skipped_for_a_sanction_that_began_and_ended_after_the_draw
     let tx = agree(polity.agreement(&order, (0, Height(0)), &outcomes, &skips));
     polity.refute(&order, 1, drawn[4]);
     assert_eq!(polity.refusal(tx.clone()), Some(Refusal::NotSanctioned(public(skipped))));
-    polity.block(vec![polity.accuse(101, skipped, polity.commits(skipped, &order, 2))]);
+    polity.block(vec![polity.expose(101, skipped, &order, 2)]);
     polity.block_at(polity.time().after_ms(10_000), vec![]);
     assert_eq!(polity.refusal(tx), None);
 }

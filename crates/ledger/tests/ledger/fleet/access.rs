@@ -41,7 +41,7 @@ const TABLE: &[Row] = &[
     ("order", "owner run", Scene::command),
     ("dispute", "owner member", |s, by| s.polity.file(by, s.polity.disputed(&s.order, 2, &[(103, fair(2)), (104, lie(2))]))),
     ("verdict", "owner", |s, by| s.polity.verdict(by, &s.order, &[(1, Some(fair(1)))])),
-    ("accuse", "owner member", |s, by| s.polity.accuse(by, 104, s.polity.commits(104, &s.order, 3))),
+    ("accuse", "owner member", |s, by| s.polity.expose(by, 104, &s.order, 3)),
     // The member's node and the expelled one were drawn for this audit.
     ("audit", "member", |s, by| Tx::Audit(s.polity.audit(by, &s.order, s.audited, fair(s.audited)))),
     ("rules", "", |s, by| Tx::Rules(RulesAdoption { votes: vec![s.polity.sign(by, RulesVote { rules: RULES, issued: s.polity.time() })] }.into())),
