@@ -110,15 +110,6 @@ fn wrong_owner(
     let Some(owner) = roster.node(node).map(|record| record.owner) else {
         return Some(Ineligible::NotDrawn);
     };
-    let named = needs.owners.contains(&owner);
-    let own = || owner == *submitter || roster.party(&owner) == roster.party(submitter);
-    match needs.class {
-        Class::Internal if !named && !own() => return Some(Ineligible::Class),
-        Class::Restricted if !own() => return Some(Ineligible::Class),
-        Class::Public | Class::Restricted if !needs.owners.is_empty() && !named => {
-            return Some(Ineligible::Owner);
-        }
-        Class::Public | Class::Internal | Class::Restricted => {}
-    }
-    (!needs.nodes.is_empty() && !needs.nodes.contains(node)).then_some(Ineligible::Node)
+    let is_left_out = !needs.nodes.is_empty() && !needs.nodes.contains(node);
+    needs.excludes_owner(submitter, &owner).or(is_left_out.then_some(Ineligible::Node))
 }

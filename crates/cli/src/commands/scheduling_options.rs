@@ -47,7 +47,9 @@ pub(super) struct SchedulingOptions {
     #[arg(long, value_name = "MS", value_parser = text::parse_ms)]
     pub(super) near: Option<u32>,
     /// Who may see the data: public (all owners), internal (you and the owners given with --owner),
-    /// restricted (your nodes with the label restricted=yes). Default: public
+    /// restricted (your nodes with the label restricted=yes). This chooses who runs the tasks. Until
+    /// private jobs exist, auditors and validators can see such data too, as can members that know
+    /// its CID. Default: public
     #[arg(long, value_name = "C")]
     pub(super) class: Option<Class>,
     /// The values for options that are not given.

@@ -1,6 +1,6 @@
 //! The scheduling of a job: its priority, its deadline, and its requirements for nodes.
 
-use crate::{Error, Time, limits};
+use crate::{Error, Ineligible, Time, limits};
 use identity::PublicKey;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -140,6 +140,21 @@ pub struct NodeRequirements {
     pub near_ms: Option<u32>,
     #[serde(skip_serializing_if = "is_default")]
     pub class: Class,
+}
+
+impl NodeRequirements {
+    /// Why the nodes of an owner may not run a job of `submitter`, if so. Owners whom the submitter
+    /// has invited count like all others.
+    pub fn excludes_owner(&self, submitter: &PublicKey, owner: &PublicKey) -> Option<Ineligible> {
+        let (is_own, is_named) = (owner == submitter, self.owners.contains(owner));
+        match self.class {
+            Class::Internal => (!is_own && !is_named).then_some(Ineligible::Class),
+            Class::Restricted if !is_own => Some(Ineligible::Class),
+            Class::Public | Class::Restricted => {
+                (!self.owners.is_empty() && !is_named).then_some(Ineligible::Owner)
+            }
+        }
+    }
 }
 
 /// How the queue treats a job, and which nodes may run it. Orders from before these fields existed

@@ -103,8 +103,9 @@ pub(super) fn check<'a>(
     let needs = &deployment.order.payload.terms.needs;
     let is_named = needs.owners.contains(&host.owner) || needs.nodes.contains(node);
     unless(needs.nodes.is_empty() || needs.nodes.contains(node), "is not among --node")?;
-    unless(needs.owners.is_empty() || needs.owners.contains(&host.owner), "is not of --owner")?;
-    let may_know = is_named || host.owner == Job::submitter(&deployment.order);
+    let submitter = Job::submitter(&deployment.order);
+    unless(needs.excludes_owner(&submitter, &host.owner).is_none(), "is not of --owner")?;
+    let may_know = is_named || host.owner == submitter;
     unless(
         may_know || component.secrets.is_empty(),
         "gets secrets only if --owner or --node names it",

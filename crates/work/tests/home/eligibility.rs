@@ -132,6 +132,31 @@ fn a_job_runs_only_on_the_owners_and_nodes_that_it_names() {
 }
 
 #[test]
+fn data_of_a_class_does_not_go_to_owners_whom_the_submitter_invited() {
+    for class in [Class::Internal, Class::Restricted] {
+        let (mut world, others) = start();
+        let (me, mut roster) = (world.me(), world.ledger.roster.clone());
+        let sponsor = roster.node(&me).map(|node| node.owner);
+        for node in &others {
+            let owner = roster.node(node).unwrap().owner;
+            let record = roster.owner(&owner).unwrap().clone();
+            roster.set_owner(owner, protocol::OwnerRecord { sponsor, ..record });
+        }
+        world.ledger.roster = roster.clone();
+        world.step(Input::Roster { height: world.ledger.height, roster });
+        for node in others.into_iter().chain([me]) {
+            let labels = BTreeMap::from([("restricted".into(), "yes".into())]);
+            send_profile(&mut world, node, Profile { labels, ..profile(1) }, 0);
+        }
+        let needs = NodeRequirements { class, ..NodeRequirements::default() };
+        let job = world.submit_as(0, 12, "single", Scheduling { needs, ..Scheduling::default() });
+        world.finish(job);
+        assert!((0..12).all(|task| world.is_final(job, task)), "{class}");
+        assert!(world.started().iter().all(|(.., node)| *node == me), "{class}");
+    }
+}
+
+#[test]
 fn a_cordoned_node_finishes_its_tasks_and_gets_no_new_ones() {
     let (mut world, others) = start();
     let only =

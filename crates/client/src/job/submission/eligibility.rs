@@ -3,7 +3,7 @@
 use crate::{exit::Exit, failure::Failure, text};
 use api::NodeInfo;
 use identity::PublicKey;
-use protocol::{Class, Job, Profile};
+use protocol::{Class, Ineligible, Job, Profile};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that nodes of enough parties meet the job's requirements. Nodes that have not described
@@ -48,20 +48,13 @@ pub fn ineligibility(job: &Job, submitter: &PublicKey, node: &NodeInfo) -> Optio
     if !needs.nodes.is_empty() && !needs.nodes.contains(&node.node) {
         return Some("not named by --node".into());
     }
-    if !needs.owners.is_empty() && !needs.owners.contains(&node.owner) {
-        return Some("of an owner not named by --owner".into());
-    }
-    let own = node.owner == *submitter;
-    match needs.class {
-        Class::Internal if !own && !needs.owners.contains(&node.owner) => {
-            return Some("of other owners, which may not see internal data".into());
+    match needs.excludes_owner(submitter, &node.owner) {
+        Some(Ineligible::Class) => {
+            Some(format!("of other owners, which may not see {} data", needs.class))
         }
-        Class::Restricted if !own => {
-            return Some("of other owners, which may not see restricted data".into());
-        }
-        _ => {}
+        Some(_) => Some("of an owner not named by --owner".into()),
+        None => node.profile.as_ref().and_then(|profile| missing_requirement(job, profile)),
     }
-    node.profile.as_ref().and_then(|profile| missing_requirement(job, profile))
 }
 
 /// The first requirement that a machine does not meet.
@@ -228,5 +221,11 @@ mod tests {
             |profile| ineligibility(&job(needs.clone(), 1), &key(1), &node(1, profile));
         assert_eq!(ineligibility_of(None), None);
         assert!(ineligibility_of(machine("north", 4)).is_some());
+    }
+
+    #[test]
+    fn internal_data_goes_to_the_submitter_beside_the_named_owners() {
+        let (class, owners) = (Class::Internal, [key(2)].into());
+        assert_eq!(problem_text(NodeRequirements { class, owners, ..Default::default() }, 2), None);
     }
 }
