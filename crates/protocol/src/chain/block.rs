@@ -380,7 +380,7 @@ impl Finality {
         check_header(at, network, expected)?;
         for above in &self.above {
             check_header(above, network, expected)?;
-            if above.parent != at.digest() || above.height != at.height.next() {
+            if above.parent != at.digest() || Some(above.height.0) != at.height.0.checked_add(1) {
                 return Err(Error::invalid("finality", "the headers are not a chain"));
             }
             at = above;
@@ -423,6 +423,18 @@ mod tests {
         let genesis = genesis.expect("a genesis");
         let header = Header::of_genesis(&genesis, Digest::default());
         Block { header: Header { tx_root: Block::tx_root(&txs), ..header }, txs }
+    }
+
+    #[test]
+    fn no_header_follows_the_greatest_height() {
+        let validators = [SecretKey::from_seed([1; 32]).public()];
+        let last = Header { height: Height(u64::MAX), ..block(0).header };
+        let above = Header { height: Height(0), parent: last.digest(), ..last.clone() };
+        let (payload, signatures) = (above.digest(), Vec::new());
+        let certificate = Certificate { epoch: 0, view: 1, parent_view: 0, payload, signatures };
+        let finality = Finality { above: vec![above], certificate };
+        let error = finality.check(&last, last.network, &validators).expect_err("it wraps around");
+        assert!(error.to_string().contains("not a chain"), "{error}");
     }
 
     #[test]
