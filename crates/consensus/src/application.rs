@@ -3,7 +3,8 @@
 
 use identity::{Digest, PublicKey};
 use protocol::{
-    Block, Certificate, HashedBlock, HashedTx, Header, Height, Time, VotePair, port::Answer,
+    Block, Certificate, HashedBlock, HashedTx, Header, Height, Time, TxTicket, VotePair,
+    port::Answer,
 };
 use std::sync::Arc;
 
@@ -25,14 +26,15 @@ pub struct Draft {
     pub block: Option<Block>,
     /// Candidates that will never apply. They leave the mempool.
     pub stale: Vec<Digest>,
+    /// Candidates that may apply later. The mempool parks them.
+    pub deferred: Vec<Digest>,
 }
 
 /// A request to this validator to propose a block.
 #[derive(Clone, Debug)]
 pub struct ProposalRequest {
     pub parent: Parent,
-    /// The waiting transactions that are not in `parent`, oldest first. Together they fit into a
-    /// block.
+    /// The waiting transactions that are not in `parent`. Together they fit into a block.
     pub candidates: Vec<Arc<HashedTx>>,
     /// The clock of this validator.
     pub now: Time,
@@ -77,7 +79,7 @@ pub trait Application: Send + Sync + 'static {
     /// Checks whether transactions may wait: their form, their signatures, and whether each could
     /// apply to the current state. Returns one result for each, in order; the submitter gets the
     /// reason of a refusal. Must not wait.
-    fn check(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<(), String>>;
+    fn check(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<TxTicket, String>>;
 
     /// Builds a block on `request.parent`, with this validator as its proposer.
     fn propose(&self, call: ProposalRequest) -> Answer<'static, Draft>;

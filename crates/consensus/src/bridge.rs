@@ -133,6 +133,7 @@ impl Bridge {
         if !draft.stale.is_empty() {
             self.mempool.remove(draft.stale.iter().copied());
         }
+        self.mempool.park(&draft.deferred);
         draft
     }
 

@@ -28,8 +28,8 @@ pub struct Config {
 impl Default for Config {
     fn default() -> Self {
         Self {
-            pool_txs: 16_384,
-            pool_bytes: 64 << 20,
+            pool_txs: protocol::PoolSize::DEFAULT_LIMIT.txs,
+            pool_bytes: protocol::PoolSize::DEFAULT_LIMIT.bytes,
             retain_blocks: 16_384,
             retain_bytes: 1 << 30,
             threads: 2,

@@ -438,8 +438,9 @@ impl<E: Runtime> EngineBuilder<E> {
         let (mempool, submissions) =
             (self.setup.mempool.clone(), self.setup.submission_sender.clone());
         let context = self.context.child("gather");
-        let task = context
-            .spawn(move |_| gossip::receive_transactions(mempool, submissions, receiver, blocker));
+        let task = context.spawn(move |clock| {
+            gossip::receive_transactions(clock, mempool, submissions, receiver, blocker)
+        });
         self.add_task("receiving transactions", task);
     }
 

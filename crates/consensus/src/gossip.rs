@@ -3,6 +3,7 @@
 //! A message holds one transaction or more, each preceded by its length (u32, big endian).
 
 use crate::{
+    bridge::now,
     convert,
     convert::Key,
     mempool::Mempool,
@@ -86,27 +87,37 @@ fn unpack(mut message: Bytes) -> impl Iterator<Item = Option<Bytes>> {
 
 /// Receives transactions of other validators and passes them on to the check.
 pub(crate) async fn receive_transactions(
+    clock: impl Clock,
     mempool: Arc<Mempool>,
     submissions: mpsc::Sender<Submission>,
     mut receiver: impl Receiver<PublicKey = Key>,
     mut blocker: impl Blocker<PublicKey = Key>,
 ) -> String {
+    // The time that has passed, even if the clock is set back.
+    let (mut elapsed_ms, mut last) = (0, now(&clock));
     loop {
         let (peer, message) = match receiver.recv().await {
             Ok(message) => message,
             Err(error) => return format!("no transactions arrive any more: {error}"),
         };
+        let before = std::mem::replace(&mut last, now(&clock));
+        elapsed_ms += last.since_ms(before);
+        let sender = convert::public(&peer);
         for bytes in unpack(Bytes::from(message)) {
             let known = bytes.as_ref().is_some_and(|bytes| mempool.contains(&Tx::digest_of(bytes)));
             if known {
                 continue;
             }
+            if bytes.as_ref().is_some_and(|bytes| !mempool.charge(sender, bytes, elapsed_ms)) {
+                // The sender repeats its transactions, and proposes them in its own turn.
+                break;
+            }
             let Some(tx) = bytes.and_then(|bytes| HashedTx::decode(bytes).ok()) else {
-                tracing::warn!(peer = %convert::public(&peer).short(), "a validator sent an invalid transaction");
+                tracing::warn!(peer = %sender.short(), "a validator sent an invalid transaction");
                 blocker.block(peer);
                 break;
             };
-            let from = Origin::Peer(convert::public(&peer));
+            let from = Origin::Peer(sender);
             if submissions.send(Submission { tx: Arc::new(tx), from }).await.is_err() {
                 return "nobody checks transactions any more".into();
             }

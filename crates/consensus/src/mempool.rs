@@ -4,63 +4,59 @@ use crate::{Config, SubmitError, signal::Signal};
 use bytes::Bytes;
 use commonware_utils::sync::Mutex;
 use identity::{Digest, PublicKey};
-use protocol::HashedTx;
+use protocol::{Budgets, HashedTx, Height, PoolSize, TxPool, TxTicket};
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::HashSet,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
 
-/// A transaction that no leader included expires after this many blocks.
-const LIFETIME_BLOCKS: u64 = 1_024;
-/// The transactions of one validator may fill the mempool's limits divided by this number.
-const PEER_SHARE_DIVISOR: usize = 2;
+/// The gossip of one validator that may be useless, on average and at once.
+const WASTED_BYTES_PER_MS: u64 = 500;
+const WASTED_BURST_BYTES: u64 = 16 << 20;
+/// A transaction of any size costs as much as this many further bytes.
+const TX_OVERHEAD_BYTES: u64 = 500;
 
-/// A bounded queue of transactions, oldest first.
+/// The pool that the tasks of the engine share.
 pub(crate) struct Mempool {
-    limit_txs: usize,
-    limit_bytes: usize,
     state: Mutex<State>,
+    gossip_budgets: Mutex<Budgets<PublicKey>>,
     /// Whether the ledger wants a block even without transactions.
     wanted: AtomicBool,
     changes: Signal,
 }
 
-#[derive(Default)]
 struct State {
-    entries: BTreeMap<u64, Entry>,
-    positions: HashMap<Digest, u64>,
-    next: u64,
-    bytes: usize,
-    /// Transactions and bytes that came from each other validator.
-    per_peer: HashMap<PublicKey, (usize, usize)>,
-    /// Height of the last final block.
-    height: u64,
+    pool: TxPool,
     closed: bool,
-}
-
-struct Entry {
-    tx: Arc<HashedTx>,
-    /// The validator that sent it; none if it was submitted on this node.
-    from: Option<PublicKey>,
-    inserted_at: u64,
 }
 
 impl Mempool {
     pub(crate) fn new(config: &Config) -> Self {
+        let pool = TxPool::new(PoolSize { txs: config.pool_txs, bytes: config.pool_bytes });
         Self {
-            limit_txs: config.pool_txs,
-            limit_bytes: config.pool_bytes,
-            state: Mutex::default(),
+            state: Mutex::new(State { pool, closed: false }),
+            gossip_budgets: Mutex::new(Budgets::new(WASTED_BYTES_PER_MS, WASTED_BURST_BYTES)),
             wanted: AtomicBool::new(false),
             changes: Signal::default(),
         }
     }
 
     pub(crate) fn contains(&self, digest: &Digest) -> bool {
-        self.state.lock().positions.contains_key(digest)
+        self.state.lock().pool.contains(digest)
+    }
+
+    /// Charges another validator for a transaction before that is decoded. Returns `false` if its
+    /// budget is spent. [`Self::insert`] refunds the cost of a transaction that applies.
+    pub(crate) fn charge(&self, peer: PublicKey, tx: &[u8], now_ms: u64) -> bool {
+        let mut budgets = self.gossip_budgets.lock();
+        let can_pay = !budgets.is_spent(&peer, now_ms);
+        if can_pay {
+            budgets.charge(peer, gossip_cost(tx), now_ms);
+        }
+        can_pay
     }
 
     /// Adds a checked transaction. Returns `false` if it is here already. The caller must call
@@ -71,36 +67,21 @@ impl Mempool {
     pub(crate) fn insert(
         &self,
         tx: Arc<HashedTx>,
+        ticket: TxTicket,
         from: Option<PublicKey>,
     ) -> Result<bool, SubmitError> {
-        let mut guard = self.state.lock();
-        let state = &mut *guard;
+        let mut state = self.state.lock();
         if state.closed {
             return Err(SubmitError::Closed);
         }
-        if state.positions.contains_key(&tx.digest()) {
-            return Ok(false);
+        let cost = gossip_cost(tx.bytes());
+        let inserted = state.pool.insert(tx, ticket, from.is_none());
+        let is_new =
+            inserted.map_err(|PoolSize { txs, bytes }| SubmitError::Full { txs, bytes })?;
+        if let Some(peer) = from.filter(|_| !ticket.is_parked) {
+            self.gossip_budgets.lock().refund(&peer, cost);
         }
-        let size = tx.bytes().len();
-        let mut full =
-            state.entries.len() >= self.limit_txs || state.bytes + size > self.limit_bytes;
-        if let Some((txs, held)) = from.and_then(|peer| state.per_peer.get(&peer)) {
-            full |= *txs >= self.limit_txs.div_ceil(PEER_SHARE_DIVISOR);
-            full |= held + size > self.limit_bytes / PEER_SHARE_DIVISOR;
-        }
-        if full {
-            return Err(SubmitError::Full { txs: state.entries.len(), bytes: state.bytes });
-        }
-        let position = state.next;
-        state.next += 1;
-        state.bytes += size;
-        state.positions.insert(tx.digest(), position);
-        if let Some(peer) = from {
-            let share = state.per_peer.entry(peer).or_default();
-            *share = (share.0 + 1, share.1 + size);
-        }
-        state.entries.insert(position, Entry { tx, from, inserted_at: state.height });
-        Ok(true)
+        Ok(is_new)
     }
 
     /// Reports that there are new transactions.
@@ -108,39 +89,36 @@ impl Mempool {
         self.changes.raise();
     }
 
-    /// The oldest transactions that are not in `except` and together fit into `budget_bytes`.
+    /// Transactions that are not in `except` and together fit into `budget_bytes`.
     pub(crate) fn candidates(
         &self,
         except: &HashSet<Digest>,
         budget_bytes: usize,
     ) -> Vec<Arc<HashedTx>> {
-        let mut left = budget_bytes;
-        let mut chosen = Vec::new();
-        for entry in self.state.lock().entries.values() {
-            if except.contains(&entry.tx.digest()) {
-                continue;
-            }
-            match left.checked_sub(entry.tx.bytes().len()) {
-                Some(rest) => left = rest,
-                None => break,
-            }
-            chosen.push(entry.tx.clone());
-        }
-        chosen
+        self.state.lock().pool.candidates(|tx| !except.contains(&tx.digest()), budget_bytes)
     }
 
     /// The oldest transactions that were submitted on this node, at most `count`.
     pub(crate) fn local_txs(&self, count: usize) -> Vec<Bytes> {
-        let state = self.state.lock();
-        let own = state.entries.values().filter(|entry| entry.from.is_none());
-        own.take(count).map(|entry| entry.tx.bytes().clone()).collect()
+        self.state.lock().pool.local_txs().take(count).map(|tx| tx.bytes().clone()).collect()
+    }
+
+    /// Parks transactions that do not apply now.
+    pub(crate) fn park(&self, digests: &[Digest]) {
+        let mut has_changed = false;
+        for digest in digests {
+            has_changed |= self.state.lock().pool.park(digest);
+        }
+        if has_changed {
+            self.changes.raise();
+        }
     }
 
     /// Removes transactions that are final or will never apply.
     pub(crate) fn remove(&self, digests: impl IntoIterator<Item = Digest>) {
         let mut state = self.state.lock();
         for digest in digests {
-            state.remove(&digest);
+            state.pool.remove(&digest);
         }
         drop(state);
         self.changes.raise();
@@ -148,19 +126,7 @@ impl Mempool {
 
     /// Removes the transactions of a final block and those that have expired.
     pub(crate) fn finalize(&self, height: u64, digests: impl IntoIterator<Item = Digest>) {
-        let mut state = self.state.lock();
-        state.height = state.height.max(height);
-        for digest in digests {
-            state.remove(&digest);
-        }
-        let oldest = state.height.saturating_sub(LIFETIME_BLOCKS);
-        while let Some(digest) =
-            state.entries.values().next().and_then(|entry| entry.expired(oldest))
-        {
-            tracing::debug!(%digest, "dropped a transaction that no leader included");
-            state.remove(&digest);
-        }
-        drop(state);
+        self.state.lock().pool.finalize(Height(height), digests);
         self.changes.raise();
     }
 
@@ -182,7 +148,7 @@ impl Mempool {
 
     /// Whether there is a reason to make a block.
     pub(crate) fn has_work(&self) -> bool {
-        self.is_block_wanted() || !self.state.lock().entries.is_empty()
+        self.is_block_wanted() || !self.state.lock().pool.is_empty()
     }
 
     /// Raised whenever the transactions or the wish for a block change, and for each block after
@@ -192,29 +158,8 @@ impl Mempool {
     }
 }
 
-impl Entry {
-    fn expired(&self, oldest: u64) -> Option<Digest> {
-        (self.inserted_at < oldest).then_some(self.tx.digest())
-    }
-}
-
-impl State {
-    fn remove(&mut self, digest: &Digest) {
-        let Some(entry) =
-            self.positions.remove(digest).and_then(|position| self.entries.remove(&position))
-        else {
-            return;
-        };
-        let size = entry.tx.bytes().len();
-        self.bytes -= size;
-        let Some(peer) = entry.from else { return };
-        if let Some(share) = self.per_peer.get_mut(&peer) {
-            *share = (share.0 - 1, share.1 - size);
-            if share.0 == 0 {
-                self.per_peer.remove(&peer);
-            }
-        }
-    }
+fn gossip_cost(tx: &[u8]) -> u64 {
+    tx.len() as u64 + TX_OVERHEAD_BYTES
 }
 
 #[cfg(test)]
@@ -227,7 +172,8 @@ mod tests {
     }
 
     fn put(mempool: &Mempool, number: u64, from: Option<PublicKey>) -> Result<bool, SubmitError> {
-        mempool.insert(Arc::new(HashedTx::new(tx(number))), from)
+        let ticket = TxTicket { party: from, is_parked: false };
+        mempool.insert(Arc::new(HashedTx::new(tx(number))), ticket, from)
     }
 
     fn names(mempool: &Mempool, except: &[u64], budget: usize) -> Vec<Digest> {
@@ -255,14 +201,14 @@ mod tests {
     fn a_full_mempool_accepts_again_after_a_final_block() {
         let mempool = mempool(2, 1 << 20);
         put(&mempool, 0, None).unwrap();
-        put(&mempool, 1, None).unwrap();
+        put(&mempool, 1, Some(key(1).public())).unwrap();
         assert!(matches!(put(&mempool, 2, None), Err(SubmitError::Full { txs: 2, .. })));
         mempool.finalize(1, [tx(0).digest()]);
         assert_eq!(put(&mempool, 2, None), Ok(true));
     }
 
     #[test]
-    fn one_validator_cannot_fill_the_mempool() {
+    fn one_party_cannot_fill_the_mempool() {
         let mempool = mempool(4, 1 << 20);
         let peer = key(1).public();
         put(&mempool, 0, Some(peer)).unwrap();
@@ -277,10 +223,11 @@ mod tests {
     fn a_transaction_that_no_leader_includes_expires() {
         let mempool = mempool(4, 1 << 20);
         put(&mempool, 0, None).unwrap();
-        mempool.finalize(LIFETIME_BLOCKS, []);
+        mempool.finalize(1, []);
+        mempool.finalize(TxPool::LIFETIME_BLOCKS, []);
         assert!(mempool.has_work());
         put(&mempool, 1, None).unwrap();
-        mempool.finalize(LIFETIME_BLOCKS + 1, []);
+        mempool.finalize(TxPool::LIFETIME_BLOCKS + 1, []);
         assert_eq!(names(&mempool, &[], 1 << 20), [tx(1).digest()]);
     }
 
@@ -302,5 +249,16 @@ mod tests {
         let mempool = mempool(4, 1 << 20);
         mempool.close();
         assert_eq!(put(&mempool, 0, None), Err(SubmitError::Closed));
+    }
+
+    #[test]
+    fn a_validator_pays_for_useless_gossip_only() {
+        let (mempool, peer, bytes) = (mempool(4, 1 << 20), key(1).public(), tx(0).encode());
+        let affordable = WASTED_BURST_BYTES.div_ceil(gossip_cost(&bytes));
+        assert!((0..affordable).all(|_| mempool.charge(peer, &bytes, 0)));
+        assert!(!mempool.charge(peer, &bytes, 0));
+        assert!(mempool.charge(key(2).public(), &bytes, 0));
+        put(&mempool, 0, Some(peer)).unwrap();
+        assert!(mempool.charge(peer, &bytes, 0));
     }
 }

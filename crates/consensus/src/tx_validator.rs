@@ -52,12 +52,12 @@ impl TxValidator {
         let answers = self.app.check(&txs);
         let mut any_inserted = false;
         for (Submission { tx, from }, answer) in new.into_iter().zip(answers) {
-            let result = answer.map_err(SubmitError::Refused).and_then(|()| {
+            let result = answer.map_err(SubmitError::Refused).and_then(|ticket| {
                 let peer = match from {
                     Origin::Local(_) => None,
                     Origin::Peer(peer) => Some(peer),
                 };
-                self.mempool.insert(tx.clone(), peer)
+                self.mempool.insert(tx.clone(), ticket, peer)
             });
             any_inserted |= matches!(result, Ok(true));
             self.answer(&tx, from, result);

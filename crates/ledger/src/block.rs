@@ -23,6 +23,18 @@ impl Ledger {
         now: Time,
         candidates: impl IntoIterator<Item = &'a CheckedTx>,
     ) -> (Block, Vec<(Digest, Refusal)>) {
+        let (block, mut refused) = self.draft(key, now, candidates);
+        refused.retain(|(_, refusal)| !refusal.is_temporary());
+        (block, refused)
+    }
+
+    /// As [`Self::propose`], but also returns the candidates that may apply later.
+    pub fn draft<'a>(
+        &self,
+        key: &SecretKey,
+        now: Time,
+        candidates: impl IntoIterator<Item = &'a CheckedTx>,
+    ) -> (Block, Vec<(Digest, Refusal)>) {
         let height = self.tip.height.next();
         let time = self.next_time(now);
         let (beacon_proof, beacon) =
@@ -43,7 +55,6 @@ impl Ledger {
                     effort += checked.effort();
                     taken.push(checked);
                 }
-                Err(refusal) if refusal.is_temporary() => {}
                 Err(refusal) => refused.push((checked.digest(), refusal)),
             }
         }

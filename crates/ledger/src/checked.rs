@@ -70,6 +70,12 @@ impl CheckedTx {
         network: NetworkId,
         verifier: &mut impl SignatureVerifier,
     ) -> Result<Self, Error> {
+        let size_bytes = named.bytes().len();
+        if size_bytes > protocol::limits::TX_BYTES {
+            let limit_bytes = protocol::limits::TX_BYTES;
+            return Err(identity::Error::TooLarge { size_bytes, limit_bytes }.into());
+        }
+        let effort = effort::within_block(named.tx())?;
         let mut result = CheckResult::Nothing;
         match named.tx() {
             Tx::Admit(admission) => Admission::check(admission, network)?,
@@ -103,17 +109,6 @@ impl CheckedTx {
                 // author.
                 result = CheckResult::Proven(accusation.payload.check(network).ok());
             }
-        }
-        let size_bytes = named.bytes().len();
-        if size_bytes > protocol::limits::TX_BYTES {
-            let limit_bytes = protocol::limits::TX_BYTES;
-            return Err(identity::Error::TooLarge { size_bytes, limit_bytes }.into());
-        }
-        let effort = effort::of(named.tx());
-        if effort > effort::OF_BLOCK {
-            let reason =
-                format!("it costs {effort} to check, a block {} at most", effort::OF_BLOCK);
-            return Err(Error::Invalid { noun: "transaction", reason });
         }
         let leaf = merkle::leaf(named.bytes());
         Ok(Self { named, leaf, effort, result })

@@ -45,6 +45,16 @@ pub(crate) fn of(tx: &Tx) -> u64 {
     }
 }
 
+/// The cost of a transaction that fits into a block.
+pub(crate) fn within_block(tx: &Tx) -> Result<u64, protocol::Error> {
+    let effort = of(tx);
+    if effort > OF_BLOCK {
+        let reason = format!("it costs {effort} to check, a block {OF_BLOCK} at most");
+        return Err(protocol::Error::Invalid { noun: "transaction", reason });
+    }
+    Ok(effort)
+}
+
 fn count(len: usize) -> u64 {
     len as u64
 }

@@ -2,10 +2,11 @@
 
 use crate::{
     Config, Error,
-    gossip::{self, Gossipsub},
+    gate::Gate,
+    gated_gossip::GatedGossip,
+    gossip,
     names::Names,
-    pings, providers,
-    relay::{self, Members},
+    pings, providers, relay,
     streams::{self, Acceptors},
 };
 use libp2p::{
@@ -32,7 +33,7 @@ pub(crate) struct Behaviour {
     pub(crate) banned: allow_block_list::Behaviour<BlockedPeers>,
     pub(crate) ping: pings::Behaviour,
     pub(crate) identify: identify::Behaviour,
-    pub(crate) gossip: Gossipsub,
+    pub(crate) gossip: GatedGossip,
     pub(crate) providers: Toggle<providers::Behaviour>,
     /// Carries connections of other members.
     pub(crate) relay: Toggle<libp2p::relay::Behaviour>,
@@ -54,7 +55,7 @@ impl Behaviour {
         key: &Keypair,
         acceptors: Arc<Acceptors>,
         relay_client: libp2p::relay::client::Behaviour,
-        members: &Members,
+        gate: &Arc<Gate>,
     ) -> Result<Self, Error> {
         let guests = if config.guests.allowed { config.guests.max } else { 0 };
         let limits = ConnectionLimits::default()
@@ -69,7 +70,8 @@ impl Behaviour {
         let ping = ping::Config::new()
             .with_interval(Duration::from_millis(config.ping_interval_ms))
             .with_timeout(Duration::from_millis(config.ping_timeout_ms));
-        let gossip = gossip::behaviour(config, names, key)?;
+        let gossip =
+            GatedGossip { inner: gossip::behaviour(config, names, key)?, gate: gate.clone() };
         let timeout = config.open_timeout();
         let me = key.public().to_peer_id();
         let providers = providers::behaviour(&config.providers, names, me).into();
@@ -80,12 +82,17 @@ impl Behaviour {
             identify: identify::Behaviour::new(identify),
             gossip,
             providers,
-            relay: relay::server(&config.relay, me, members).into(),
+            relay: relay::server(&config.relay, me, gate).into(),
             relay_client,
             holes: dcutr::Behaviour::new(me),
             neighbours: None.into(),
             ports: None.into(),
-            streams: streams::Behaviour::new(acceptors, config.max_streams_per_peer, timeout),
+            streams: streams::Behaviour::new(
+                acceptors,
+                gate.clone(),
+                config.max_streams_per_peer,
+                timeout,
+            ),
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::{Address, Error, GuestConfig, RelayConfig, providers::ProviderConfig};
 use libp2p::Multiaddr;
+use protocol::port::Protocol;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -91,6 +92,10 @@ pub struct Config {
     /// Duration of a ban, in milliseconds. Default: 600000.
     pub ban_ms: u64,
 
+    /// The protocols that peers may use without being members ([`crate::Network::set_members`]), set
+    /// by the program. Default: `None`, for a program without a roster, which serves every peer.
+    #[serde(skip)]
+    pub for_strangers: Option<Vec<Protocol>>,
     /// Settings for peers that belong to no polity.
     pub guests: GuestConfig,
     /// Settings for provider records, which name the nodes that have an object.
@@ -134,6 +139,7 @@ impl Default for Config {
             offence_limit: 10,
             offence_decay_ms: 30_000,
             ban_ms: 600_000,
+            for_strangers: None,
             guests: GuestConfig::default(),
             providers: ProviderConfig::default(),
             relay: RelayConfig::default(),

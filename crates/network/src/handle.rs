@@ -7,12 +7,12 @@ use crate::{
     address::{MAX_ADDRESSES, is_own, peer_id, plausible_addresses, socket, without_peer},
     address_book::{AddressBook, PeerAddresses},
     config::multiaddr,
+    gate::Gate,
     gossip::{Listeners, Publication, Topics},
     guests::Guests,
     names::Names,
     offences::Offences,
     providers::ProviderRequest,
-    relay::Members,
     sessions::{self, Sessions},
     streams::{AcceptError, Acceptors, OpenError, Opened},
 };
@@ -27,7 +27,7 @@ use protocol::port::{
     ProvideError, Providers, Stream, StreamError, Streams, Topic,
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, HashMap},
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -55,10 +55,12 @@ pub(crate) struct Shared {
     pub(crate) offences: Mutex<Offences>,
     pub(crate) refused: Mutex<RefusedConnections>,
     pub(crate) guests: Mutex<Guests>,
-    pub(crate) members: Members,
+    pub(crate) gate: Arc<Gate>,
+    /// The protocols that each connected peer has announced.
+    pub(crate) protocols: Mutex<HashMap<PublicKey, Vec<StreamProtocol>>>,
     /// Whether an address of the last run is gone.
     pub(crate) has_moved: AtomicBool,
-    /// Wakes the thread after a change of the address book, the bans or the topics.
+    /// Wakes the thread after a change of the address book, the bans, the members or the topics.
     pub(crate) changed: Notify,
 }
 
@@ -138,9 +140,31 @@ impl Network {
         lock(&self.shared.refused).clone()
     }
 
-    /// Relays connections for these members from now on. Nobody else can use this node as a relay.
+    /// Says who is a member. Nobody else can use this node as a relay, or gets more than
+    /// [`Config::for_strangers`].
     pub fn set_members(&self, is_member: IsMember) {
-        self.shared.members.set(is_member);
+        self.shared.gate.set_members(is_member);
+        self.check_members();
+    }
+
+    /// Applies a change of the members: new ones are let in, and former ones lose their connections.
+    pub fn check_members(&self) {
+        self.shared.gate.notify();
+        self.shared.changed.notify_one();
+    }
+
+    /// The protocols that a connected peer has announced.
+    pub fn protocols_of(&self, peer: &PublicKey) -> BTreeSet<String> {
+        let protocols = lock(&self.shared.protocols);
+        let announced = protocols.get(peer).into_iter().flatten();
+        announced.map(|name| self.shared.names.plain(name.as_ref())).collect()
+    }
+
+    /// The topics to which a connected peer listens.
+    pub fn topics_of(&self, peer: &PublicKey) -> BTreeSet<String> {
+        let (listeners, peer) = (self.listeners.borrow(), peer_id(peer));
+        let topics = listeners.iter().filter(|(_, peers)| peers.contains(&peer));
+        topics.map(|(topic, _)| self.shared.names.plain(topic)).collect()
     }
 
     /// Whether the owner announced an address at which others reach this node.
@@ -287,9 +311,16 @@ impl Streams for Network {
         let network = self.clone();
         let name = self.shared.names.protocol(protocol);
         async move {
+            let is_allowed = || network.shared.gate.allows(&peer, &name);
             for _ in 0..ATTEMPTS {
+                if !is_allowed() {
+                    return Err(StreamError::NotAMember(peer));
+                }
                 return match network.try_open(peer, name.clone()).await? {
-                    Ok(stream) => Ok(stream),
+                    Ok(stream) if is_allowed() => Ok(stream),
+                    // The peer was removed while it was dialled.
+                    Ok(_) => Err(StreamError::NotAMember(peer)),
+                    Err(OpenError::Refused) => Err(StreamError::NotAMember(network.me())),
                     Err(OpenError::Lost) => continue,
                     Err(OpenError::Unreachable) => Err(StreamError::Unreachable(peer)),
                     Err(OpenError::Unsupported) => Err(StreamError::Unsupported(peer, protocol)),

@@ -8,6 +8,8 @@
 //! share no protocol; their connections are closed and counted ([`Network::refused`]). Peers that
 //! belong to no polity may stay as guests if the settings allow it ([`GuestConfig`]). A protocol
 //! whose name does not begin with `/polity` keeps its name, and both members and guests can use it.
+//!
+//! One gate keeps streams and gossip among the members ([`Config::for_strangers`]).
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -18,6 +20,8 @@ mod config;
 #[cfg(feature = "contract")]
 pub mod contract;
 mod error;
+mod gate;
+mod gated_gossip;
 mod gossip;
 mod guests;
 mod handle;
@@ -40,11 +44,13 @@ mod transport;
 pub use address::Address;
 pub use config::Config;
 pub use error::Error;
+pub use gate::IsMember;
 pub use guests::GuestConfig;
 pub use handle::Network;
 pub use offences::OffenceRecord;
+pub use peer_exchange::PEERS;
 pub use providers::{DhtNetwork, ProviderConfig};
 pub use reach::{KnownAddresses, Reach, Reachability};
 pub use refusals::{ForeignPeer, RefusedConnections};
-pub use relay::{IsMember, RelayConfig};
+pub use relay::RelayConfig;
 pub use service::{Service, start};

@@ -53,6 +53,11 @@ impl Names {
         format!("{}{rest}", self.topics())
     }
 
+    /// The name of a protocol or topic without the id of the network.
+    pub(crate) fn plain(&self, name: &str) -> String {
+        name.replacen(&format!("/{}/", self.short()), "/", 1)
+    }
+
     /// The prefix of all topics of this network.
     pub(crate) fn topics(&self) -> String {
         format!("polity/{}/", self.short())

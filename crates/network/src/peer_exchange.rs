@@ -5,8 +5,9 @@
 //! stream is not kept open, because it would keep a surplus connection alive. A frame is a
 //! [`PeerList`] in canonical bytes.
 
-use crate::{Network, address};
+use crate::{Network, address, rate_limiter::RateLimiter};
 use bytes::Bytes;
+use concurrency::lock;
 use futures::{AsyncWriteExt, StreamExt};
 use identity::{PublicKey, canonical};
 use libp2p::Multiaddr;
@@ -14,10 +15,16 @@ use protocol::port::{
     Incoming, Offence, PeerEvent, Protocol, Stream, Streams, read_frame, write_frame,
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::HashMap, io};
+use std::{
+    collections::HashMap,
+    io,
+    sync::{Arc, Mutex},
+    time::Instant,
+};
 use tokio::task::{AbortHandle, JoinSet};
 
-const PEERS: Protocol = Protocol("/polity/peers/1");
+/// The protocol in which nodes tell each other the addresses of their peers.
+pub const PEERS: Protocol = Protocol("/polity/peers/1");
 /// Most peers in one frame.
 const MAX_PEERS: usize = 64;
 /// Most characters of one address.
@@ -29,6 +36,9 @@ const MAX_FRAMES: usize = 1_024;
 const MAX_READERS: usize = 32;
 /// Largest frame. The limits above never give as much.
 const MAX_FRAME_BYTES: usize = 256 * 1024;
+/// Frames that this node reads from all strangers together: each second, and at once.
+const STRANGER_FRAMES_PER_S: u32 = 20;
+const STRANGER_BURST: u32 = 256;
 
 /// Peers that the sender is connected to.
 #[derive(Serialize, Deserialize, Debug, PartialEq)]
@@ -56,6 +66,8 @@ pub(crate) async fn run(network: Network) {
     let mut senders = JoinSet::new();
     let mut sender_of = HashMap::<PublicKey, AbortHandle>::new();
     let mut receivers = JoinSet::new();
+    let strangers = RateLimiter::new(STRANGER_FRAMES_PER_S, STRANGER_BURST, Instant::now());
+    let strangers = Arc::new(Mutex::new(strangers));
     loop {
         tokio::select! {
             Some(event) = events.next() => match event {
@@ -72,7 +84,7 @@ pub(crate) async fn run(network: Network) {
                 }
             },
             Some(Incoming { peer, stream }) = incoming.next(), if receivers.len() < MAX_READERS => {
-                let receive = receive_update(network.clone(), peer, stream);
+                let receive = receive_update(network.clone(), peer, stream, strangers.clone());
                 receivers.spawn(tokio::time::timeout(network.config().open_timeout(), receive));
             }
             Some(_) = senders.join_next() => {}
@@ -123,8 +135,18 @@ async fn send_changes(network: &Network, peer: PublicKey, since: u64) -> io::Res
 }
 
 /// Reads an update from `peer`.
-async fn receive_update(network: Network, peer: PublicKey, mut stream: Stream) {
+async fn receive_update(
+    network: Network,
+    peer: PublicKey,
+    mut stream: Stream,
+    strangers: Arc<Mutex<RateLimiter>>,
+) {
     for _ in 0..MAX_FRAMES {
+        if !network.shared.gate.admits(&peer) {
+            let ready = lock(&strangers).ready();
+            lock(&strangers).take(Instant::now());
+            tokio::time::sleep_until(ready.into()).await;
+        }
         match read_frame(&mut stream, MAX_FRAME_BYTES).await {
             Ok(Some(frame)) => match decode(&frame) {
                 Some(list) => network.add_reported_peers(peer, list),

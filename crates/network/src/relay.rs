@@ -4,15 +4,10 @@
 //! Source: libp2p specification "Circuit Relay v2". The ends of a relayed connection authenticate
 //! each other and encrypt everything, so a relay can only drop or delay what it carries.
 
-use crate::address;
-use identity::PublicKey;
+use crate::gate::Gate;
 use libp2p::{Multiaddr, PeerId, relay};
 use serde::{Deserialize, Serialize};
-use std::{
-    num::NonZeroU32,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 /// The longest time that the specification can express, in milliseconds.
 const MAX_CIRCUIT_MS: u64 = u32::MAX as u64 * 1_000;
@@ -65,35 +60,15 @@ impl Default for RelayConfig {
     }
 }
 
-/// Tells whether a node is a member.
-pub type IsMember = Arc<dyn Fn(&PublicKey) -> bool + Send + Sync>;
-
-/// The members of the polity, for which this node is a relay. There are none until the node knows
-/// them.
-#[derive(Clone, Default)]
-pub(crate) struct Members(Arc<OnceLock<IsMember>>);
-
-impl Members {
-    pub(crate) fn set(&self, is_member: IsMember) {
-        // Only the first call counts. The function itself answers for every later state.
-        let _known = self.0.set(is_member);
-    }
-
-    fn contains(&self, peer: &PeerId) -> bool {
-        let known = self.0.get().zip(address::public_key(peer));
-        known.is_some_and(|(is_member, key)| is_member(&key))
-    }
-}
-
 /// The behaviour of a relay; `None` if this node is none.
 pub(crate) fn server(
     config: &RelayConfig,
     me: PeerId,
-    members: &Members,
+    gate: &Arc<Gate>,
 ) -> Option<relay::Behaviour> {
     let members_only = || -> Box<dyn relay::RateLimiter> {
-        let members = members.clone();
-        Box::new(move |peer: PeerId, _: &Multiaddr, _| members.contains(&peer))
+        let gate = gate.clone();
+        Box::new(move |peer: PeerId, _: &Multiaddr, _| gate.relays_for(&peer))
     };
     // Libp2p-relay allows a peer one connection more than its setting says.
     let per_member = (config.max_connections_per_member as usize).checked_sub(1);

@@ -120,8 +120,8 @@ impl PeerInfoProtocol {
         let _finished = tokio::time::timeout(EXCHANGE_TIMEOUT, exchange).await;
     }
 
-    /// Asks each peer when it connects, all peers at long intervals, and peers without a measured
-    /// profile more often at first.
+    /// Asks each peer when it connects or is admitted, all peers at long intervals, and peers without
+    /// a measured profile more often at first.
     async fn ask_all(&self) {
         let mut events = self.streams.events();
         let permits = Arc::new(Semaphore::new(MAX_ASKED));
@@ -129,6 +129,8 @@ impl PeerInfoProtocol {
         let after = |ms| self.clock.pause(ms);
         let (mut refresh, mut pause_ms) = (after(REFRESH_MS), FIRST_RETRY_MS);
         let mut retry = after(pause_ms);
+        let mut head = self.chain.head();
+        let mut ledger = self.chain.ledger();
         loop {
             let peers = tokio::select! {
                 next = events.next() => match next {
@@ -144,6 +146,18 @@ impl PeerInfoProtocol {
                         continue;
                     }
                 },
+                Ok(()) = head.changed() => {
+                    let before = std::mem::replace(&mut ledger, self.chain.ledger());
+                    let is_new = |node: &PublicKey| {
+                        before.roster().node(node).is_none() && ledger.roster().node(node).is_some()
+                    };
+                    let mut peers = self.streams.peers();
+                    peers.retain(|peer| is_new(peer) || is_new(&self.me));
+                    if !peers.is_empty() {
+                        (retry, pause_ms) = (after(FIRST_RETRY_MS), FIRST_RETRY_MS);
+                    }
+                    peers
+                }
                 () = &mut refresh => {
                     refresh = after(REFRESH_MS);
                     self.streams.peers()

@@ -1,6 +1,7 @@
 //! Starts all parts of a node from top to bottom, and stops them in the reverse order.
 
 mod capabilities;
+mod gate;
 mod gateways;
 mod jobs;
 mod ledger_role;
@@ -219,6 +220,7 @@ fn start_engine(startup: &StartupContext) -> JoinHandle<anyhow::Result<Engine>> 
 fn start_network(startup: &StartupContext) -> anyhow::Result<(Network, network::Service)> {
     let network = startup.genesis.network();
     let mut config = startup.config.network.clone();
+    config.for_strangers = Some(gate::FOR_STRANGERS.to_vec());
     config.guests.allowed = startup.config.ipfs.enabled;
     config.providers.table = startup.config.ipfs.table();
     let (handle, service) = network::start(config, &startup.key, network)?;

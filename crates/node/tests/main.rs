@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod access;
 mod background_node;
 mod catalog;
 mod cluster;

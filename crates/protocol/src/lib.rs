@@ -42,10 +42,12 @@ mod time;
 
 pub use chain::beacon;
 pub use chain::block::{Block, Finality, HashedBlock, HashedTx, Header, Tx, validators_digest};
+pub use chain::budgets::Budgets;
 pub use chain::certificate::{Certificate, CertificateError};
 pub use chain::genesis::{Distinct, Founder, Genesis, Params};
 pub use chain::recovery::{Recovery, RecoveryReport};
 pub use chain::rules::{ADOPTION_BLOCKS, PROOF_RULES, RULES, RulesAdoption, RulesVote};
+pub use chain::tx_pool::{PoolSize, TxPool, TxTicket};
 pub use chain::validators::{
     CHECKPOINT_BLOCKS, HAND_OVER_BLOCKS, HandOver, ProvenValidators, ValidatorChange,
     ValidatorsVote,

@@ -51,6 +51,19 @@ fn the_trace_of_one_lie_matches_the_golden_file() {
 }
 
 #[test]
+fn a_flood_of_transactions_that_never_apply_does_not_hold_up_a_job() {
+    let mut setting = Setting::calm(1);
+    setting.behaviours[4] = NodeBehaviour::lying(LiarKind::Flooder);
+    // The flood begins with the first block, which holds this order.
+    setting.plans[0].sealed = true;
+    let ending = World::new(setting).run();
+    assert_eq!(ending.report().settled.len(), 3);
+    for refused in ["refused strangers", "transactions without room"] {
+        assert!(ending.statistics.of(refused) > 0, "{}", ending.statistics);
+    }
+}
+
+#[test]
 fn a_seed_always_gives_the_same_run() {
     let settings: [fn(u64) -> Setting; 3] = [Setting::calm, Setting::rough, Setting::hostile];
     for (setting, seed) in settings.into_iter().flat_map(|s| (0..3).map(move |seed| (s, seed))) {

@@ -221,13 +221,13 @@ impl Chain {
         let stale = stale.iter().map(|c| c.digest()).collect();
         let txs: Vec<Tx> = fine.iter().map(|c| c.tx().clone()).collect();
         if txs.is_empty() && !call.due {
-            return Draft { block: None, stale };
+            return Draft { block: None, stale, ..Draft::default() };
         }
         let parent = &call.parent.header;
         let time = call.now.max(parent.time.after_ms(1));
         let mut block = extend(parent, txs, time, self.me);
         block.header.beacon_proof = vec![7; self.state.lock().unwrap().padding];
-        Draft { block: Some(block), stale }
+        Draft { block: Some(block), stale, ..Draft::default() }
     }
 
     fn verify_now(&self, parent: &Parent, block: &Block, now: Time) -> BlockValidity {
@@ -303,11 +303,11 @@ impl Application for Ledger {
         async move { chain.reaches(height.0).await }.boxed()
     }
 
-    fn check(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<(), String>> {
+    fn check(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<protocol::TxTicket, String>> {
         let state = self.0.state.lock().unwrap();
         let check = |tx: &Arc<HashedTx>| match state.txs.contains(&tx.digest()) {
             true => Err("it is on the chain already".into()),
-            false => Ok(()),
+            false => Ok(protocol::TxTicket::default()),
         };
         txs.iter().map(check).collect()
     }

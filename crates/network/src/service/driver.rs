@@ -97,14 +97,8 @@ impl Driver {
         let me = keypair.public().to_peer_id();
         let (relays, relay_client) = relay::client::new(me);
         let acceptors = shared.acceptors.clone();
-        let behaviour = Behaviour::new(
-            config,
-            &shared.names,
-            keypair,
-            acceptors,
-            relay_client,
-            &shared.members,
-        )?;
+        let behaviour =
+            Behaviour::new(config, &shared.names, keypair, acceptors, relay_client, &shared.gate)?;
         let transport = with_relays(transport(config, keypair)?, relays, config, keypair)?;
         let settings = swarm::Config::with_tokio_executor()
             .with_max_negotiating_inbound_streams(config.max_streams_per_peer as usize);
@@ -219,7 +213,7 @@ impl Driver {
     fn publish(&mut self, (topic, bytes): Publication) {
         self.rate_limiter.take(Instant::now());
         let name = TopicHash::from_raw(topic.clone());
-        match self.swarm.behaviour_mut().gossip.publish(name, bytes) {
+        match self.swarm.behaviour_mut().gossip.inner.publish(name, bytes) {
             Ok(_) => {}
             Err(error @ (PublishError::NoPeersSubscribedToTopic | PublishError::Duplicate)) => {
                 tracing::debug!(topic, %error, "a message was not published");
@@ -228,10 +222,11 @@ impl Driver {
         }
     }
 
-    /// Applies changes from the handle: bans, topics, and peers to dial.
+    /// Applies changes from the handle: bans, members, topics, and peers to dial.
     fn apply_changes(&mut self) {
         self.has_moved |= self.shared.has_moved.load(Ordering::Relaxed);
         self.apply_bans();
+        self.disconnect_removed();
         self.apply_topics();
         self.dial_missing();
     }
@@ -252,12 +247,22 @@ impl Driver {
         }
     }
 
+    /// Ends all streams, gossip and relayed connections of former members. They may connect again as
+    /// strangers.
+    fn disconnect_removed(&mut self) {
+        for peer in self.shared.gate.take_removed() {
+            if self.swarm.disconnect_peer_id(peer_id(&peer)).is_ok() {
+                tracing::info!(%peer, "disconnected a node that was removed from the network");
+            }
+        }
+    }
+
     fn apply_topics(&mut self) {
         let wanted = self.shared.topics.wanted();
         if wanted == self.subscribed {
             return;
         }
-        let gossip = &mut self.swarm.behaviour_mut().gossip;
+        let gossip = &mut self.swarm.behaviour_mut().gossip.inner;
         for topic in wanted.difference(&self.subscribed) {
             if let Err(error) = gossip.subscribe(&IdentTopic::new(topic.clone())) {
                 tracing::error!(topic, %error, "a topic cannot be subscribed to");

@@ -151,6 +151,7 @@ impl Driver {
             }
             return;
         }
+        lock(&self.shared.protocols).insert(peer, info.protocols);
         let mut own = plausible_addresses(info.listen_addrs, loopback);
         if let Some(address) = reached_at.filter(|address| !own.contains(address)) {
             // Other nodes refuse longer lists.
@@ -236,6 +237,7 @@ impl Driver {
             self.repeat_topics(&id);
             self.report_reach(&id);
         } else {
+            lock(&self.shared.protocols).remove(&peer);
             gossip::forget(&self.channels.listeners, id);
             self.fail_pending(&id);
         }
@@ -261,6 +263,10 @@ impl Driver {
 
     fn on_message(&mut self, message: gossipsub::Message) {
         let Some(source) = message.source.as_ref().and_then(public_key) else { return };
+        if !self.shared.gate.admits(&source) {
+            // A member with another roster, or with an earlier version, has passed it on.
+            return tracing::debug!(?source, "ignored gossip of a node that is not a member");
+        }
         if message.data.len() > self.shared.config.gossip_max_bytes {
             // gossipsub allows a little more for the envelope, but the payload that the author
             // signed is too large.

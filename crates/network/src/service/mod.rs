@@ -13,13 +13,13 @@ use crate::{
     Config, Error, Network, RefusedConnections,
     address::keypair,
     address_book::AddressBook,
+    gate::Gate,
     gossip::{Listeners, Topics},
     guests::Guests,
     handle::{Listening, Shared},
     names::Names,
     offences::Offences,
     peer_exchange,
-    relay::Members,
     sessions::Sessions,
     streams::Acceptors,
 };
@@ -97,16 +97,18 @@ fn connect(config: Config, key: &SecretKey, network: NetworkId) -> (Network, Dri
     let (listener_sender, listeners) = watch::channel(Listeners::new());
     let (version_sender, versions) = watch::channel(0);
     let (connection_sender, connections) = watch::channel(0);
+    let names = Names::new(network);
     let shared = Arc::new(Shared {
         me,
-        names: Names::new(network),
+        gate: Arc::new(Gate::new(&config, &names)),
+        names,
         acceptors: Arc::new(Acceptors::new(config.accept_queue)),
         topics: Topics::new(config.gossip_listener_queue),
         book: Mutex::new(AddressBook::new(me, &config)),
         offences: Mutex::new(Offences::new(&config)),
         refused: Mutex::new(RefusedConnections::default()),
         guests: Mutex::new(Guests::new(&config.guests)),
-        members: Members::default(),
+        protocols: Mutex::default(),
         has_moved: AtomicBool::new(false),
         changed: Notify::new(),
         config,

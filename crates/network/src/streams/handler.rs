@@ -5,6 +5,7 @@ use super::{
     stream::CountedStream,
     upgrade::{Inbound, Outbound},
 };
+use crate::gate::Gate;
 use identity::PublicKey;
 use libp2p::{
     StreamProtocol,
@@ -46,6 +47,7 @@ pub(crate) struct Opening {
 pub(crate) struct Handler {
     peer: PublicKey,
     acceptors: Arc<Acceptors>,
+    gate: Arc<Gate>,
     inbound: Arc<Semaphore>,
     used: Arc<ConnectionUse>,
     timeout: Duration,
@@ -58,12 +60,13 @@ impl Handler {
     pub(super) fn new(
         peer: PublicKey,
         acceptors: Arc<Acceptors>,
+        gate: Arc<Gate>,
         inbound: Arc<Semaphore>,
         used: Arc<ConnectionUse>,
         timeout: Duration,
     ) -> Self {
         let requests = VecDeque::new();
-        Self { peer, acceptors, inbound, used, timeout, requests, waker: None }
+        Self { peer, acceptors, gate, inbound, used, timeout, requests, waker: None }
     }
 }
 
@@ -79,6 +82,7 @@ impl ConnectionHandler for Handler {
         let inbound = Inbound {
             peer: self.peer,
             acceptors: self.acceptors.clone(),
+            gate: self.gate.clone(),
             limit: self.inbound.clone(),
             used: self.used.clone(),
         };

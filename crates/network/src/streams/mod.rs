@@ -13,7 +13,7 @@ mod upgrade;
 pub(crate) use acceptors::{AcceptError, Acceptors};
 pub(crate) use handler::Request;
 
-use crate::address;
+use crate::{address, gate::Gate};
 use handler::Handler;
 use libp2p::{
     Multiaddr, PeerId,
@@ -46,6 +46,8 @@ pub(crate) enum OpenError {
     /// The peer's queue is full, or there are too many open streams.
     Busy,
     Timeout,
+    /// The peer does not know this node as a member.
+    Refused,
     /// The connection broke meanwhile. Another one may work.
     Lost,
 }
@@ -71,6 +73,7 @@ struct ConnectionUse {
 /// each connection that it has accepted.
 pub(crate) struct Behaviour {
     acceptors: Arc<Acceptors>,
+    gate: Arc<Gate>,
     max_streams: usize,
     timeout: Duration,
     peers: HashMap<PeerId, Limits>,
@@ -79,9 +82,15 @@ pub(crate) struct Behaviour {
 }
 
 impl Behaviour {
-    pub(crate) fn new(acceptors: Arc<Acceptors>, max_streams: u32, timeout: Duration) -> Self {
+    pub(crate) fn new(
+        acceptors: Arc<Acceptors>,
+        gate: Arc<Gate>,
+        max_streams: u32,
+        timeout: Duration,
+    ) -> Self {
         Self {
             acceptors,
+            gate,
             max_streams: max_streams as usize,
             timeout,
             peers: HashMap::new(),
@@ -128,7 +137,14 @@ impl Behaviour {
         let used = Arc::new(ConnectionUse::default());
         self.uses.insert(id, used.clone());
         let inbound = limits.inbound.clone();
-        Ok(Handler::new(key, self.acceptors.clone(), inbound, used, self.timeout))
+        Ok(Handler::new(
+            key,
+            self.acceptors.clone(),
+            self.gate.clone(),
+            inbound,
+            used,
+            self.timeout,
+        ))
     }
 }
 

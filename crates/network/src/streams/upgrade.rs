@@ -1,7 +1,7 @@
 //! The negotiation of a stream: the accepting side first sends one byte that accepts or refuses it.
 
 use super::{Acceptors, ConnectionUse, OpenError, stream::CountedStream};
-use crate::names::Names;
+use crate::{gate::Gate, names::Names};
 use futures::{AsyncReadExt, AsyncWriteExt, FutureExt, future::BoxFuture};
 use identity::PublicKey;
 use libp2p::{
@@ -21,11 +21,14 @@ use tokio::sync::Semaphore;
 const ACCEPTED: u8 = 1;
 /// The acceptor's queue is full.
 const BUSY: u8 = 0;
+/// The protocol is for members only. Earlier versions read this as [`BUSY`].
+const REFUSED: u8 = 2;
 
 /// The accepting side.
 pub(crate) struct Inbound {
     pub(super) peer: PublicKey,
     pub(super) acceptors: Arc<Acceptors>,
+    pub(super) gate: Arc<Gate>,
     pub(super) limit: Arc<Semaphore>,
     pub(super) used: Arc<ConnectionUse>,
 }
@@ -62,13 +65,14 @@ impl InboundUpgrade<libp2p::Stream> for Inbound {
 
 impl Inbound {
     async fn answer(self, mut stream: libp2p::Stream, protocol: &StreamProtocol) -> io::Result<()> {
-        let permit = self.limit.try_acquire_owned().ok();
-        let slot = permit.zip(self.acceptors.reserve(protocol));
+        let is_allowed = self.gate.allows_soon(&self.peer, protocol).await;
+        let permit = self.limit.try_acquire_owned().ok().filter(|_| is_allowed);
+        let slot = permit.and_then(|permit| Some((permit, self.acceptors.reserve(protocol)?)));
         // A foreign peer does not expect this byte. If the queue is full, its stream just ends.
         let confirmed = !Names::is_foreign(protocol);
         let Some((permit, slot)) = slot else {
             if confirmed {
-                stream.write_all(&[BUSY]).await?;
+                stream.write_all(&[if is_allowed { BUSY } else { REFUSED }]).await?;
             }
             return stream.close().await;
         };
@@ -113,6 +117,7 @@ impl OutboundUpgrade<libp2p::Stream> for Outbound {
             let mut answer = [BUSY];
             match stream.read_exact(&mut answer).await {
                 Ok(()) if answer == [ACCEPTED] => Ok(stream),
+                Ok(()) if answer == [REFUSED] => Err(OpenError::Refused),
                 Ok(()) => Err(OpenError::Busy),
                 Err(_) => Err(OpenError::Lost),
             }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod gate;
 mod gossip;
 mod lifecycle;
 mod membership;

@@ -6,7 +6,7 @@ use consensus::{Application, BlockValidity, Draft, Parent, ProposalRequest};
 use identity::SecretKey;
 use ledger::{CheckedTx, Ledger};
 use protocol::{
-    Block, Certificate, HashedBlock, HashedTx, Header, Height, Time, Tx,
+    Block, Certificate, HashedBlock, HashedTx, Header, Height, Time, Tx, TxTicket,
     port::{Answer, Clock},
 };
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub trait Proposing: Send + Sync + 'static {
     }
 }
 
-/// Proposes all transactions that apply, in the order in which they came.
+/// Proposes all transactions that apply.
 pub struct Fair;
 
 impl Proposing for Fair {}
@@ -121,7 +121,7 @@ impl Chain {
                 return Draft::default();
             }
         };
-        let mut stale = Vec::new();
+        let (mut stale, mut deferred) = (Vec::new(), Vec::new());
         let mut checked = Vec::with_capacity(call.candidates.len());
         let considers = |waiting: &&Arc<HashedTx>| proposing.considers(waiting.tx());
         let candidates: Vec<_> = call.candidates.iter().filter(considers).cloned().collect();
@@ -131,8 +131,12 @@ impl Chain {
                 Err(_) => stale.push(candidate.digest()),
             }
         }
-        let (block, refused) = state.propose(key, call.now, checked.iter().map(AsRef::as_ref));
+        let (block, refused) = state.draft(key, call.now, checked.iter().map(AsRef::as_ref));
         for (digest, refusal) in refused {
+            if refusal.is_temporary() {
+                deferred.push(digest);
+                continue;
+            }
             tracing::debug!(
                 %digest, %refusal,
                 "dropped a waiting transaction that does not apply any more"
@@ -140,7 +144,8 @@ impl Chain {
             stale.push(digest);
         }
         let wanted = call.due || !block.txs.is_empty();
-        Draft { block: wanted.then_some(block).and_then(|fair| proposing.proposes(fair)), stale }
+        let block = wanted.then_some(block).and_then(|fair| proposing.proposes(fair));
+        Draft { block, stale, deferred }
     }
 }
 
@@ -169,14 +174,17 @@ impl Application for Proposer {
         })
     }
 
-    fn check(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<(), String>> {
+    fn check(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<TxTicket, String>> {
         let (ledger, now) = (self.chain.ledger(), self.clock.now());
         let check = |checked: Result<Arc<CheckedTx>, protocol::Error>| {
             let checked = checked.map_err(|error| error.to_string())?;
-            match ledger.check_tx(&checked, now) {
-                Err(refusal) if !refusal.is_temporary() => Err(refusal.to_string()),
-                _ => Ok(()),
+            let ticket = ledger.ticket(&checked, now);
+            let cache = &mut self.chain.state().checked;
+            match ticket {
+                Ok(TxTicket { is_parked: false, .. }) => cache.mark_useful(checked.digest()),
+                _ => cache.remove(&checked.digest()),
             }
+            ticket.map_err(|refusal| refusal.to_string())
         };
         self.chain.check_all(txs).into_iter().map(check).collect()
     }

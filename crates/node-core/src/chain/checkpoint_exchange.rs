@@ -4,6 +4,7 @@ use super::{
     Chain, ChainError, History,
     checkpoint::{StoredCheckpoint, all_nodes},
     run_to_end,
+    throttle::cost_of_sending,
 };
 use concurrency::{StreamLimits, StreamPermits};
 use futures::{AsyncWriteExt, io::BufReader};
@@ -17,11 +18,13 @@ use protocol::{
 use std::{io, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-pub(super) const CHECKPOINTS: Protocol = Protocol("/polity/checkpoint/1");
+pub const CHECKPOINTS: Protocol = Protocol("/polity/checkpoint/1");
 /// Checkpoints that are sent at the same time. New nodes are not in the roster.
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 16, strangers: 8, per_peer: 4 };
 const REQUEST_BYTES: usize = 64;
 const FRAME_BYTES: usize = 1 << 20;
+/// Sending bytes costs a stranger as much as reading them from disk this many times.
+const READS_PER_SEND: usize = 16;
 /// How long a peer may take for a frame.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -35,7 +38,7 @@ pub async fn serve_checkpoints(chain: Chain, streams: Arc<dyn Streams>) -> Resul
     let handle = |Incoming { peer, stream }, permit| {
         let chain = chain.clone();
         async move {
-            if let Err(error) = send(&chain, stream).await {
+            if let Err(error) = send(&chain, peer, stream).await {
                 tracing::debug!(?peer, %error, "a checkpoint was not sent");
             }
             drop(permit);
@@ -45,14 +48,21 @@ pub async fn serve_checkpoints(chain: Chain, streams: Arc<dyn Streams>) -> Resul
     Ok(())
 }
 
-async fn send(chain: &Chain, mut stream: Stream) -> io::Result<()> {
+async fn send(chain: &Chain, peer: PublicKey, mut stream: Stream) -> io::Result<()> {
     let request = timeout(FRAME_TIMEOUT, read_frame(&mut stream, REQUEST_BYTES)).await??;
     let request = request.ok_or(io::ErrorKind::UnexpectedEof)?;
     let request = canonical::decode(&request, REQUEST_BYTES).map_err(io::Error::other)?;
+    let account = chain.account(peer);
+    timeout(FRAME_TIMEOUT, account.pay_for_sending(0)).await?;
     let found = chain.checkpoint(request).await.map_err(ChainError::for_peer)?;
     if let Some((head, state)) = found {
+        if account.is_stranger {
+            // The whole state was read, even if the peer takes none of it.
+            account.charge(cost_of_sending(state.len() / READS_PER_SEND));
+        }
         let head = canonical::encode(&head);
         for frame in [head.as_slice()].into_iter().chain(state.chunks(FRAME_BYTES)) {
+            timeout(FRAME_TIMEOUT, account.pay_for_sending(frame.len())).await?;
             timeout(FRAME_TIMEOUT, write_frame(&mut stream, frame)).await??;
         }
     }

@@ -50,7 +50,10 @@ pub async fn unblock_engine(
                 // If the validators of this epoch are gone, other nodes know what came after it.
                 match engine.check().await? || round.is_multiple_of(FAR_CHECKS) {
                     true => sync.ask_next_peers(round),
-                    false => sync.ask_next_validator(round, Request::Head),
+                    false => {
+                        sync.ask_next_validator(round, Request::Head);
+                        sync.ask_next_stranger(round);
+                    }
                 }
             }
             Some(done) = sync.tasks.join_next() => sync.finish(done)?,

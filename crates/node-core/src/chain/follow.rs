@@ -19,6 +19,9 @@ use tokio::task::{JoinError, JoinSet};
 const HEADS: Topic = Topic("polity/heads/1");
 /// How often a follower asks for blocks even if no peer announced one.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// A node gets no announcements before its admission, so it asks this often at first.
+const JOINING_INTERVAL: Duration = Duration::from_millis(200);
+const JOINING_CHECKS: usize = 150;
 /// Requests to peers at the same time.
 const MAX_REQUESTS: usize = 4;
 /// Requests to peers that are not in the roster, out of [`MAX_REQUESTS`].
@@ -52,10 +55,18 @@ pub async fn follow(
     let mut heads = gossip.subscribe(HEADS);
     let mut peers = streams.events();
     let mut check = tokio::time::interval(CHECK_INTERVAL);
-    let mut round = 0_usize;
+    let mut joining = tokio::time::interval(JOINING_INTERVAL);
+    let (mut round, mut joining_round) = (0_usize, 0);
     let mut sync = BlockSync::new(chain, streams.clone());
     loop {
+        let is_joining = joining_round < JOINING_CHECKS && !sync.chain.admits(&streams.me());
         tokio::select! {
+            _ = joining.tick(), if is_joining => {
+                joining_round += 1;
+                if sync.requests.is_empty() {
+                    sync.ask_next_validator(joining_round, Request::Blocks);
+                }
+            }
             message = heads.next() => match message {
                 Some(message) => if let Some(height) = height_of(&message.bytes) {
                     sync.on_new_height(message.source, height);
@@ -186,6 +197,16 @@ impl BlockSync {
         peers.retain(|peer| ledger.validators().contains(peer));
         if let Some(peer) = peers.get(round % peers.len().max(1)) {
             self.start(*peer, request);
+        }
+    }
+
+    /// Asks one peer outside the roster for blocks; each round asks another one. The peer may be a
+    /// member, or even a validator, by blocks that this node lacks.
+    pub(super) fn ask_next_stranger(&mut self, round: usize) {
+        let mut peers = self.streams.peers();
+        peers.retain(|peer| !self.chain.admits(peer));
+        if let Some(peer) = peers.get(round % peers.len().max(1)) {
+            self.start(*peer, Request::Blocks);
         }
     }
 

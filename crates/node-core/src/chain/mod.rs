@@ -17,24 +17,26 @@ mod history;
 mod member_proofs;
 mod network_height;
 mod peer_heights;
+mod peer_tx;
 mod recovery;
 mod recovery_exchange;
 mod serve;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 pub use application::{Fair, Proposer, Proposing};
 pub use catch_up::catch_up;
-pub use checkpoint_exchange::serve_checkpoints;
+pub use checkpoint_exchange::{CHECKPOINTS, serve_checkpoints};
 pub use config::Config;
 pub use engine_events::handle_engine_events;
 pub use engine_recovery::unblock_engine;
 pub use follow::{announce, follow};
 pub use member_proofs::MemberProofs;
 pub(crate) use network_height::network_height;
-pub use recovery_exchange::{OpenRecovery, RecoveryExchange};
+pub use recovery_exchange::{OpenRecovery, RECOVERIES, RecoveryExchange};
 pub(crate) use serve::ask;
-pub use serve::{Submit, serve, submit_to_validators};
+pub use serve::{CHAIN, Submit, serve, submit_to_validators};
 
 use bytes::Bytes;
 use checked_txs::CheckedTxCache;
@@ -58,6 +60,7 @@ use std::{
     },
     time::Instant,
 };
+use throttle::Throttle;
 use tokio::sync::watch;
 
 const SNAPSHOT_BLOCKS: u64 = 512;
@@ -120,6 +123,7 @@ struct Inner {
     /// Held while a new node receives its first state.
     fetching_checkpoint: tokio::sync::Mutex<()>,
     recovery: watch::Sender<RecoveryState>,
+    throttle: Throttle,
 }
 
 /// What some consecutive blocks change.
@@ -188,6 +192,7 @@ impl Chain {
             last_gap_attempt: tokio::sync::Mutex::new(None),
             fetching_checkpoint: tokio::sync::Mutex::new(()),
             recovery: watch::Sender::new(RecoveryState::new(agreed)),
+            throttle: Throttle::default(),
         }));
         chain.replay().await?;
         Ok(chain)
@@ -332,6 +337,7 @@ impl Chain {
             state.proposals.retain(|_, ledger| ledger.tip().height > height);
             for (height, digests) in txs {
                 digests.iter().for_each(|digest| state.checked.remove(digest));
+                state.checked.count_block();
                 cache_tx_heights(&mut state.tx_heights, height, digests.into_iter());
             }
         }

@@ -14,7 +14,7 @@ use protocol::{
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::Mutex, time::timeout};
 
-const RECOVERIES: Protocol = Protocol("/polity/recovery/1");
+pub const RECOVERIES: Protocol = Protocol("/polity/recovery/1");
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 64, strangers: 8, per_peer: 4 };
 /// How long a peer may take for its report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -264,8 +264,12 @@ impl RecoveryExchange {
             let exchange = self.clone();
             async move {
                 let send = async {
+                    let account = exchange.chain.account(peer);
+                    account.pay_for_sending(0).await;
                     let report = exchange.report().await.map_err(ChainError::for_peer)?;
-                    write_frame(&mut stream, &canonical::encode(&report)).await?;
+                    let report = canonical::encode(&report);
+                    account.pay_for_sending(report.len()).await;
+                    write_frame(&mut stream, &report).await?;
                     stream.close().await
                 };
                 let sent =

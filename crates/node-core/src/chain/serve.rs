@@ -1,6 +1,10 @@
 //! Answers requests for blocks and submitted transactions, and sends such requests to peers.
 
-use super::{Chain, ChainError};
+use super::{
+    Chain, ChainError,
+    peer_tx::PeerTx,
+    throttle::{Account, cost_of_reading, cost_of_sending},
+};
 use concurrency::{StreamLimits, StreamPermits};
 use futures::{AsyncWriteExt, future::join_all, io::BufReader};
 use identity::{PublicKey, canonical};
@@ -15,7 +19,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
 /// Protocol of requests about the chain.
-pub(super) const CHAIN: Protocol = Protocol("/polity/chain/1");
+pub const CHAIN: Protocol = Protocol("/polity/chain/1");
 /// Streams that are answered at the same time. An honest node has [`MAX_SUBMISSIONS`] and a few
 /// more.
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 64, strangers: 32, per_peer: 16 };
@@ -34,6 +38,15 @@ const MAX_REASON_CHARS: usize = 512;
 const ENOUGH_BYTES: usize = 1 << 20;
 /// The largest request is a transaction.
 const REQUEST_BYTES: usize = limits::TX_BYTES + 1024;
+/// No request for blocks is larger.
+const BLOCKS_REQUEST_BYTES: usize = 64;
+
+/// A request for which the peer has paid.
+enum PaidRequest {
+    Blocks { from: Height },
+    Submit(PeerTx),
+    Refused(String),
+}
 
 /// Submits a transaction: to the local engine on a validator, to validators on other nodes.
 pub type Submit = Arc<dyn Fn(Tx) -> Answer<'static, Result<(), String>> + Send + Sync>;
@@ -62,13 +75,17 @@ async fn answer_peer(chain: &Chain, streams: &dyn Streams, submit: &Submit, inco
     let Incoming { peer, stream } = incoming;
     let mut stream = BufReader::with_capacity(READ_AHEAD_BYTES, stream);
     loop {
-        let read = tokio::time::timeout(REQUEST_TIMEOUT, read_requests(&mut stream)).await;
+        let account = chain.account(peer);
+        let reading = read_requests(chain, streams.me(), account, &mut stream);
+        let read = tokio::time::timeout(REQUEST_TIMEOUT, reading).await;
         let requests = match read {
             Ok(Ok(requests)) if !requests.is_empty() => requests,
             Ok(Err(offence)) => return streams.penalise(peer, offence),
             _ => return,
         };
-        let answers = requests.into_iter().map(|request| answer(chain, submit, request));
+        let wants_blocks = matches!(requests.last(), Some(PaidRequest::Blocks { .. }));
+        let answers =
+            requests.into_iter().map(|request| answer(chain, streams, account, submit, request));
         let mut replies = Vec::new();
         for reply in join_all(answers).await {
             let reply = match reply {
@@ -80,6 +97,11 @@ async fn answer_peer(chain: &Chain, streams: &dyn Streams, submit: &Submit, inco
             let length = u32::try_from(reply.len()).expect("the size of a reply fits in 32 bits");
             replies.extend(length.to_be_bytes());
             replies.extend(reply);
+        }
+        if wants_blocks && account.is_stranger {
+            // The stranger has paid for an answer of the usual size.
+            account.charge(cost_of_sending(replies.len()));
+            account.refund(cost_of_sending(ENOUGH_BYTES));
         }
         let write = async {
             stream.get_mut().write_all(&replies).await?;
@@ -93,7 +115,12 @@ async fn answer_peer(chain: &Chain, streams: &dyn Streams, submit: &Submit, inco
 
 /// Waits for a request and reads those that arrived with it. A request for blocks, whose answer may
 /// be large, is the last one of a group. Empty if the stream ended or broke.
-async fn read_requests(stream: &mut BufReader<Stream>) -> Result<Vec<ChainRequest>, Offence> {
+async fn read_requests(
+    chain: &Chain,
+    me: PublicKey,
+    account: Account<'_>,
+    stream: &mut BufReader<Stream>,
+) -> Result<Vec<PaidRequest>, Offence> {
     let mut requests = Vec::new();
     loop {
         let bytes = match read_frame(stream, REQUEST_BYTES).await {
@@ -103,13 +130,34 @@ async fn read_requests(stream: &mut BufReader<Stream>) -> Result<Vec<ChainReques
             }
             _ => return Ok(requests),
         };
-        let request = canonical::decode(&bytes, REQUEST_BYTES).map_err(|_| Offence::Malformed)?;
-        let is_large = matches!(request, ChainRequest::Blocks { .. });
+        let request = pay_and_decode(chain, me, account, &bytes).await?;
+        let is_large = matches!(request, PaidRequest::Blocks { .. });
         requests.push(request);
-        if is_large || requests.len() == MAX_GROUP || !has_frame(stream.buffer()) {
+        // The refunds for this group may be what the next request needs.
+        let is_full = requests.len() == MAX_GROUP || account.is_spent();
+        if is_large || is_full || !has_frame(stream.buffer()) {
             return Ok(requests);
         }
     }
+}
+
+async fn pay_and_decode(
+    chain: &Chain,
+    me: PublicKey,
+    account: Account<'_>,
+    bytes: &[u8],
+) -> Result<PaidRequest, Offence> {
+    if let Ok(ChainRequest::Blocks { from }) = canonical::decode(bytes, BLOCKS_REQUEST_BYTES) {
+        account.pay_for_sending(ENOUGH_BYTES).await;
+        return Ok(PaidRequest::Blocks { from });
+    }
+    let cost = cost_of_reading(bytes.len());
+    account.pay(cost).await;
+    let Ok(ChainRequest::Submit(tx)) = canonical::decode(bytes, REQUEST_BYTES) else {
+        return Err(Offence::Malformed);
+    };
+    Ok(PeerTx::charge(chain, me, account, tx, cost)
+        .map_or_else(PaidRequest::Refused, PaidRequest::Submit))
 }
 
 /// Whether the buffer holds a complete frame.
@@ -121,15 +169,18 @@ fn has_frame(bytes: &[u8]) -> bool {
 
 async fn answer(
     chain: &Chain,
+    streams: &dyn Streams,
+    account: Account<'_>,
     submit: &Submit,
-    request: ChainRequest,
+    request: PaidRequest,
 ) -> Result<ChainReply, ChainError> {
     Ok(match request {
-        ChainRequest::Blocks { from } => {
+        PaidRequest::Blocks { from } => {
             let head = chain.ledger().tip().height;
             ChainReply::Blocks { head, blocks: blocks(chain, from, ENOUGH_BYTES).await? }
         }
-        ChainRequest::Submit(tx) => match submit(*tx).await {
+        PaidRequest::Refused(reason) => ChainReply::Refused(reason),
+        PaidRequest::Submit(tx) => match tx.submit(chain, streams, account, submit).await {
             Ok(()) => ChainReply::Taken,
             Err(reason) => ChainReply::Refused(reason),
         },
@@ -238,10 +289,13 @@ mod tests {
     }
 
     async fn chain() -> Chain {
-        let founder = Founder { node: key(101).public(), name: "1".into(), addresses: Vec::new() };
-        let founder = Signed::new(founder, NetworkId::FOUNDING, &key(1));
+        let founder = |n: u8| {
+            let (node, name) = (key(100 + n).public(), n.to_string());
+            Signed::new(Founder { node, name, addresses: Vec::new() }, NetworkId::FOUNDING, &key(n))
+        };
+        let founders = vec![founder(1), founder(2)];
         let genesis =
-            Genesis::found("ask".into(), Time(1), vec![founder], 1, Params::default()).unwrap();
+            Genesis::found("ask".into(), Time(1), founders, 1, Params::default()).unwrap();
         Chain::in_memory(genesis).await
     }
 
@@ -355,5 +409,23 @@ mod tests {
         }
         let kinds: Vec<_> = mesh.offences().into_iter().map(|(_, _, offence)| offence).collect();
         assert_eq!(kinds, [Offence::Malformed, Offence::Oversized]);
+    }
+
+    #[tokio::test]
+    async fn a_peer_pays_before_the_check_and_then_waits_alone() {
+        let (chain, me) = (chain().await, key(101).public());
+        let submit = canonical::encode(&ChainRequest::Submit(Box::new(endorsement(&chain))));
+        let blocks = canonical::encode(&ChainRequest::Blocks { from: Height(u64::MAX) });
+        let waits = |peer: u8, request: &[u8]| {
+            let paying = pay_and_decode(&chain, me, chain.account(key(peer).public()), request);
+            futures::FutureExt::now_or_never(paying).is_none()
+        };
+        assert!((0..100_000).any(|_| waits(102, &submit)), "a member has a budget");
+        assert!(!waits(101, &submit), "each has its own");
+        assert!((0..1_000).all(|_| !waits(102, &blocks)), "it reads the ledger for free");
+        assert!((0..1_000).any(|_| waits(0, &blocks)), "a stranger does not");
+        assert!(!waits(1, &blocks), "another stranger can still join");
+        let mut few_each = (2..100).flat_map(|peer| [peer; 20]);
+        assert!(few_each.any(|peer| waits(peer, &blocks)), "new keys do not help");
     }
 }

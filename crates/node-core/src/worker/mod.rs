@@ -442,7 +442,10 @@ impl Worker {
         let sets: BTreeMap<_, _> = sets.into_iter().collect();
         for (task, members) in &sets {
             if !shown.contains_set(*task, members, ledger.roster()) {
-                self.parts.streams.penalise(from, Offence::Malformed);
+                // This ledger may lack the endorsement that made a newcomer a party of its own.
+                if !shown.contains_set(*task, members, &Roster::default()) {
+                    self.parts.streams.penalise(from, Offence::Malformed);
+                }
                 continue;
             }
             for member in members.iter().filter(|member| member.node == me) {

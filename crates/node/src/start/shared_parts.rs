@@ -1,6 +1,6 @@
 //! Starts the protocols on which the other parts of a node build.
 
-use super::tx_routes::TxRoutes;
+use super::{gate, tx_routes::TxRoutes};
 use crate::{known_addresses, startup::StartupContext};
 use network::Network;
 use node_core::{
@@ -46,7 +46,7 @@ impl SharedParts {
     ) -> anyhow::Result<(Self, InboundQueues)> {
         let StartupContext { config, clock, steady, .. } = startup;
         let root = startup.options.data.root();
-        network.set_members(chain.is_admitted());
+        gate::follow_roster(&network, &chain, tasks);
         known_addresses::recall(root, &network);
         let keeping = known_addresses::keep(root.into(), network.clone(), chain.clone());
         tasks.spawn("the addresses of other nodes", keeping);

@@ -2,9 +2,11 @@
 
 pub mod beacon;
 pub(crate) mod block;
+pub(crate) mod budgets;
 pub(crate) mod certificate;
 pub(crate) mod genesis;
 pub(crate) mod recovery;
 pub(crate) mod rules;
+pub(crate) mod tx_pool;
 pub(crate) mod validators;
 pub(crate) mod vote;

@@ -77,6 +77,9 @@ pub enum StreamError {
     /// The network is shutting down.
     #[error("the network is closed")]
     Closed,
+    /// The protocol is for members, and this end of the stream is not in the other end's roster.
+    #[error("refused: …{} is not known as a member (see: polity node list)", .0.short())]
+    NotAMember(PublicKey),
 }
 
 /// Streams between nodes; implemented by `network`, faked in `sim`.

@@ -9,6 +9,7 @@ mod colluders;
 mod copied_result;
 mod double_voter;
 mod false_accuser;
+mod flooder;
 mod forged_receipt;
 mod invented_owners;
 mod leaky_home;
@@ -23,6 +24,8 @@ mod unfair_home;
 mod unopened_reveal;
 mod usurper;
 mod wrong_result;
+
+pub(crate) use flooder::stranger;
 
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed};
 use ledger::{Ledger, PendingAudit};
@@ -65,6 +68,8 @@ pub enum LiarKind {
     ForgedReceipt,
     /// Accuses honest nodes, and disputes correct outcomes.
     FalseAccuser,
+    /// Floods the validators with transactions that never apply.
+    Flooder,
     /// One of several owners that claim the same wrong outcomes.
     Colluders,
     /// A validator that signs two rulings about each task.
@@ -79,7 +84,7 @@ pub enum LiarKind {
 
 impl LiarKind {
     /// All kinds.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         Self::InventedOwners,
         Self::Usurper,
         Self::WrongResult,
@@ -95,6 +100,7 @@ impl LiarKind {
         Self::UnfairHome,
         Self::ForgedReceipt,
         Self::FalseAccuser,
+        Self::Flooder,
         Self::Colluders,
         Self::DoubleVoter,
         Self::BeaconWithholder,
@@ -144,6 +150,7 @@ impl LiarKind {
             Self::UnfairHome => &unfair_home::UnfairHome,
             Self::ForgedReceipt => &forged_receipt::ForgedReceipt,
             Self::FalseAccuser => &false_accuser::FalseAccuser,
+            Self::Flooder => &flooder::Flooder,
             Self::Colluders => &colluders::Colluders,
             Self::DoubleVoter => &double_voter::DoubleVoter,
             Self::BeaconWithholder => &beacon_withholder::BeaconWithholder,
@@ -284,6 +291,11 @@ pub trait Liar: Sync {
 
     /// Any node: the transactions that it submits when it sees a final block.
     fn files(&self, _context: &NodeContext<'_>, _block: &Block) -> Vec<Tx> {
+        Vec::new()
+    }
+
+    /// Any node: the transactions that it submits under a key outside the roster. None may be taken.
+    fn files_as_stranger(&self, _context: &NodeContext<'_>, _block: &Block) -> Vec<Tx> {
         Vec::new()
     }
 

@@ -1,10 +1,10 @@
 //! How transactions get into blocks, and how nodes apply the blocks.
 
 use super::{Event, World};
-use crate::liars::ProposerAction;
+use crate::liars::{ProposerAction, stranger};
 use identity::PublicKey;
 use ledger::{Effect, Ledger};
-use protocol::{Certificate, Height, Job, Tx};
+use protocol::{Block, Certificate, Height, Job, Tx};
 use std::collections::BTreeSet;
 use work::Input;
 
@@ -29,11 +29,27 @@ impl World {
                 }
             }
         }
-        if !self.chain.submit(tx, self.polity.network(), holders) {
-            self.statistics.count("malformed transactions");
+        match self.chain.submit(self.now, &self.nodes[from].public(), tx, &holders) {
+            Ok(true) => {}
+            Ok(false) => self.statistics.count("transactions without room"),
+            Err(refusal) => {
+                self.statistics.count("refused transactions");
+                self.log(format_args!("= refused: {refusal}"));
+            }
         }
         self.fresh = true;
         self.schedule_block();
+    }
+
+    /// Lets a liar submit transactions under a key outside the roster.
+    fn submit_as_stranger(&mut self, from: usize, block: &Block) {
+        let Some(liar) = self.nodes[from].liar() else { return };
+        for tx in liar.files_as_stranger(&self.nodes[from].context(), block) {
+            let validators = self.chain.tip().validators().iter().copied().collect();
+            let taken = self.chain.submit(self.now, &stranger().public(), tx, &validators);
+            assert!(taken.is_err(), "the validators keep a stranger's transaction");
+            self.statistics.count("refused strangers");
+        }
     }
 
     /// Validators that are running and that a node can reach.
@@ -153,6 +169,7 @@ impl World {
                     _ => {}
                 }
             }
+            self.submit_as_stranger(node, &block);
             let filed = match self.nodes[node].liar() {
                 Some(liar) => liar.files(&self.nodes[node].context(), &block),
                 None => Vec::new(),

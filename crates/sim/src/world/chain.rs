@@ -1,20 +1,14 @@
 //! The chain: the real ledger with a simplified consensus engine, which finalises a block whenever
 //! enough validators are reachable.
 
-use super::Polity;
-use identity::{Digest, NetworkId, PublicKey, SecretKey};
+use super::{Polity, pools::Pools};
+use identity::{Digest, PublicKey, SecretKey};
 use ledger::{CheckedTx, DisputeStatus, Effect, Ledger, Refusal};
 use protocol::{
     Agreements, Block, Certificate, Finality, HandOver, Height, JobId, Part, Recovery, TaskIndex,
     Time, Tx, merkle::Inclusion,
 };
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A waiting transaction and the validators that have it.
-struct Waiting {
-    checked: CheckedTx,
-    held_by: BTreeSet<PublicKey>,
-}
 
 /// The final blocks, and the waiting transactions.
 pub(super) struct Chain {
@@ -24,7 +18,7 @@ pub(super) struct Chain {
     blocks: Vec<FinalBlock>,
     /// The place in `blocks` of each transaction's block, and its position there.
     index: BTreeMap<Digest, (usize, usize)>,
-    pool: BTreeMap<Digest, Waiting>,
+    pools: Pools,
     /// The current view of the consensus engine.
     view: u64,
 }
@@ -55,7 +49,7 @@ impl Chain {
             forgotten: 0,
             blocks: Vec::new(),
             index: BTreeMap::new(),
-            pool: BTreeMap::new(),
+            pools: Pools::default(),
             view: 1,
         }
     }
@@ -87,7 +81,7 @@ impl Chain {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.pool.is_empty()
+        self.pools.is_empty()
     }
 
     /// The validator whose turn it is.
@@ -101,47 +95,28 @@ impl Chain {
         self.view += 1;
     }
 
-    /// Gives a transaction to these validators. Returns false if it is invalid.
+    /// Gives the transaction of a peer to these validators. Returns false if one has no room for it.
     pub(super) fn submit(
         &mut self,
+        now: Time,
+        peer: &PublicKey,
         tx: Tx,
-        network: NetworkId,
-        held_by: impl IntoIterator<Item = PublicKey>,
-    ) -> bool {
-        let digest = tx.digest();
-        if self.index.contains_key(&digest) {
-            return true;
+        validators: &BTreeSet<PublicKey>,
+    ) -> Result<bool, Refusal> {
+        if self.index.contains_key(&tx.digest()) {
+            return Ok(true);
         }
-        if let Some(waiting) = self.pool.get_mut(&digest) {
-            waiting.held_by.extend(held_by);
-            return true;
-        }
-        let held_by: BTreeSet<_> = held_by.into_iter().collect();
-        match CheckedTx::new(tx, network) {
-            Ok(checked) if !held_by.is_empty() => {
-                self.pool.insert(digest, Waiting { checked, held_by });
-                true
-            }
-            Ok(_) => true,
-            Err(_) => false,
-        }
+        self.pools.submit(&self.tip, now, peer, tx, validators)
     }
 
     /// Removes the transactions that a validator had in memory.
     pub(super) fn forget(&mut self, validator: &PublicKey) {
-        self.pool.retain(|_, waiting| {
-            waiting.held_by.remove(validator);
-            !waiting.held_by.is_empty()
-        });
+        self.pools.forget(validator);
     }
 
     /// Shares the waiting transactions among these validators.
-    pub(super) fn gossip(&mut self, group: &BTreeSet<PublicKey>) {
-        for waiting in self.pool.values_mut() {
-            if !waiting.held_by.is_disjoint(group) {
-                waiting.held_by.extend(group);
-            }
-        }
+    pub(super) fn gossip(&mut self, now: Time, group: &BTreeSet<PublicKey>) {
+        self.pools.gossip(&self.tip, now, group);
     }
 
     /// The beacon of the next block if this validator proposes it.
@@ -180,20 +155,17 @@ impl Chain {
         want: impl Fn(&Tx) -> bool,
     ) -> BlockAttempt {
         let me = key.public();
-        let seen = |waiting: &&Waiting| waiting.held_by.contains(&me) && want(waiting.checked.tx());
-        let candidates = self.pool.values().filter(seen).map(|waiting| &waiting.checked);
-        let (block, refused) = self.tip.propose(key, now, candidates);
+        let (block, refused) = self.tip.draft(key, now, self.pools.candidates(&me, want));
         let refused: Vec<_> = refused
             .into_iter()
             .filter_map(|(digest, refusal)| {
-                Some((self.pool.remove(&digest)?.checked.tx().clone(), refusal))
+                Some((self.pools.refuse(&me, &digest, &refusal)?, refusal))
             })
             .collect();
         if block.txs.is_empty() && !empty && !self.tip.needs_next_block() {
             return BlockAttempt { height: None, refused };
         }
-        let taken = |tx: &Tx| self.pool.remove(&tx.digest()).map(|waiting| waiting.checked);
-        let checked: Vec<_> = block.txs.iter().filter_map(taken).collect();
+        let checked = self.pools.finalize(block.header.height, &block.txs);
         let epoch = (self.tip.epoch(), self.tip.validators().to_vec());
         let (after, effects) =
             self.tip.apply(&block, &checked).expect("the proposed block applies");

@@ -124,7 +124,7 @@ impl World {
         let validators = self.chain.tip().validators().to_vec();
         for validator in validators.iter().filter_map(|key| self.polity.index_of(key)) {
             let group = self.validators_with(validator);
-            self.chain.gossip(&group);
+            self.chain.gossip(self.now, &group);
         }
         for node in 0..self.nodes.len() {
             let others: Vec<_> = (0..self.nodes.len())

@@ -19,6 +19,7 @@ mod lie_records;
 mod newcomer;
 mod node;
 mod polity;
+mod pools;
 mod receipt;
 mod recover;
 mod replace;

@@ -65,7 +65,7 @@ fn corrupt_block(
         block.header.tx_root = Block::tx_root(&txs);
     }
     block.txs = txs;
-    Some(Draft { block: Some(block), stale: Vec::new() })
+    Some(Draft { block: Some(block), ..Draft::default() })
 }
 
 /// The kinds of invalid blocks that were proposed.

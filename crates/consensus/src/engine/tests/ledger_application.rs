@@ -115,7 +115,7 @@ impl LedgerApplication {
         let (block, refused) = state.propose(&self.key, call.now, &checked);
         let stale = refused.into_iter().map(|(digest, _)| digest).collect();
         let wanted = call.due || !block.txs.is_empty();
-        Draft { block: wanted.then_some(block), stale }
+        Draft { block: wanted.then_some(block), stale, ..Draft::default() }
     }
 
     /// The answer of an honest validator to a proposed block.
@@ -178,15 +178,12 @@ impl Application for LedgerApplication {
         async move { chain.reaches(height.0).await }.boxed()
     }
 
-    fn check(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<(), String>> {
+    fn check(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<protocol::TxTicket, String>> {
         let ledger = self.ledger();
         let check = |tx: &Arc<HashedTx>| {
             let checked = CheckedTx::new(tx.tx().clone(), ledger.network());
             let checked = checked.map_err(|error| error.to_string())?;
-            match ledger.check_tx(&checked, ledger.tip().time) {
-                Err(refusal) if !refusal.is_temporary() => Err(refusal.to_string()),
-                _ => Ok(()),
-            }
+            ledger.ticket(&checked, ledger.tip().time).map_err(|refusal| refusal.to_string())
         };
         txs.iter().map(check).collect()
     }

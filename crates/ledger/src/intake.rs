@@ -1,0 +1,111 @@
+//! Decides which submitted transactions may wait for a block. Each validator decides that for itself,
+//! so none of this is a rule of the ledger.
+
+use crate::{CheckedTx, Ledger, Refusal, effort};
+use identity::PublicKey;
+use protocol::{
+    Time, Tx, TxTicket,
+    fleet::{FleetTx, GrantChain},
+};
+
+/// The conditions under which a node checks the transaction of a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Screening {
+    /// The cost of the check, in units of about 10 µs.
+    pub cost: u64,
+    /// Whether it may not be parked. Strangers get no place for that, and a node that does not vote
+    /// passes transactions on at its own expense.
+    pub must_apply_now: bool,
+}
+
+impl Ledger {
+    /// Looks at a transaction that `peer` sends to `receiver`. This checks no signature, so the peer
+    /// can be charged first.
+    ///
+    /// # Errors
+    /// If the transaction is not worth a check: it is too large, or a peer outside the roster sends
+    /// something other than an admission or a change of keys.
+    pub fn screen(
+        &self,
+        peer: &PublicKey,
+        receiver: &PublicKey,
+        tx: &Tx,
+    ) -> Result<Screening, Refusal> {
+        let is_stranger = self.roster().node(peer).is_none();
+        if is_stranger && !matches!(tx, Tx::Admit(_) | Tx::Key(_)) {
+            return Err(Refusal::NotANode(*peer));
+        }
+        check_size_of_grants(tx)?;
+        let must_apply_now = is_stranger || !self.validators().contains(receiver);
+        Ok(Screening { cost: effort::within_block(tx)?, must_apply_now })
+    }
+
+    /// How a transaction may wait for a block.
+    ///
+    /// # Errors
+    /// If it can never apply.
+    pub fn ticket(&self, tx: &CheckedTx, now: Time) -> Result<TxTicket, Refusal> {
+        let is_parked = match self.check_tx_now(tx, now) {
+            Ok(()) => false,
+            Err(refusal) if refusal.is_temporary() => true,
+            Err(refusal) => return Err(refusal),
+        };
+        Ok(TxTicket {
+            party: signer(tx.tx()).and_then(|key| self.party_of_signer(&key)),
+            is_parked,
+        })
+    }
+
+    /// Checks that a transaction needs no other block before its own.
+    fn check_tx_now(&self, tx: &CheckedTx, now: Time) -> Result<(), Refusal> {
+        match self.check_tx(tx, now) {
+            // The last block of an idle ledger is older than a new statement.
+            Err(Refusal::Early { .. }) if self.check_tx_at(tx, now).is_ok() => Ok(()),
+            checked => checked,
+        }
+    }
+
+    fn party_of_signer(&self, key: &PublicKey) -> Option<PublicKey> {
+        let roster = self.roster();
+        let of_owner = |key| self.owner_of_key(key).map(|owner| roster.party(&owner));
+        let of_edge_device = || roster.party_of_node(&self.edge_voucher(key)?.payload.node?);
+        roster.party_of_node(key).or_else(|| of_owner(key)).or_else(of_edge_device)
+    }
+}
+
+fn check_size_of_grants(tx: &Tx) -> Result<(), protocol::Error> {
+    match tx {
+        Tx::Order(order) => {
+            let mut chains = order.payload.command.iter().flat_map(|command| &command.grants);
+            chains.try_for_each(GrantChain::check_size)
+        }
+        Tx::Fleet(tx) => match tx.as_ref() {
+            FleetTx::Revoke(signed) => signed.payload.chain.check_size(),
+            _ => Ok(()),
+        },
+        _ => Ok(()),
+    }
+}
+
+/// The key whose party a transaction counts for.
+fn signer(tx: &Tx) -> Option<PublicKey> {
+    Some(match tx {
+        Tx::Admit(admission) => admission.payload.invitation.by,
+        Tx::Second(signed) => signed.by,
+        Tx::Agree(agreements) => agreements.order.by,
+        Tx::Order(order) => order.by,
+        Tx::Dispute(signed) => signed.by,
+        Tx::Verdict(signed) => signed.by,
+        Tx::Accuse(signed) => signed.by,
+        Tx::Audit(signed) => signed.by,
+        Tx::Rules(adoption) => adoption.votes.first()?.by,
+        Tx::Remove(signed) => signed.by,
+        Tx::Validators(signed) => signed.by,
+        Tx::Key(signed) => signed.by,
+        Tx::Fleet(tx) => tx.signer(),
+        Tx::Attest(signed) => signed.by,
+        Tx::Expel(signed) => signed.by,
+        Tx::Withdraw(signed) => signed.by,
+        Tx::Recover(_) => return None,
+    })
+}

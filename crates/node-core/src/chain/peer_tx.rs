@@ -1,0 +1,73 @@
+//! A transaction that a peer submits: what the peer pays for it, and whether it is passed on.
+
+use super::{Chain, Submit, throttle::Account};
+use consensus::SubmitError;
+use identity::PublicKey;
+use ledger::{Refusal, Screening};
+use protocol::{
+    Tx,
+    port::{Offence, Streams},
+};
+
+/// A transaction whose sender has paid for reading and checking it.
+pub(super) struct PeerTx {
+    tx: Box<Tx>,
+    reading_cost: u64,
+    screening: Screening,
+}
+
+impl PeerTx {
+    /// Charges the cost of the check.
+    ///
+    /// # Errors
+    /// Why the transaction is not worth a check.
+    pub(super) fn charge(
+        chain: &Chain,
+        me: PublicKey,
+        account: Account<'_>,
+        tx: Box<Tx>,
+        reading_cost: u64,
+    ) -> Result<Self, String> {
+        let screening = chain.ledger().screen(&account.peer, &me, &tx).map_err(refused)?;
+        account.charge(screening.cost);
+        Ok(Self { tx, reading_cost, screening })
+    }
+
+    /// Submits the transaction, and refunds what was not wasted.
+    ///
+    /// # Errors
+    /// Why it does not wait for a block.
+    pub(super) async fn submit(
+        self,
+        chain: &Chain,
+        streams: &dyn Streams,
+        account: Account<'_>,
+        submit: &Submit,
+    ) -> Result<(), String> {
+        let (ledger, digest) = (chain.ledger(), self.tx.digest());
+        if self.screening.must_apply_now {
+            let checked = chain.check(&self.tx).map_err(|error| {
+                // No state of the ledger excuses this. A member may only have passed it on.
+                if account.is_stranger {
+                    streams.penalise(account.peer, Offence::BadSignature);
+                }
+                refused(error.into())
+            })?;
+            if let Err(refusal) = ledger.check_tx(&checked, ledger.tip().time) {
+                chain.state().checked.remove(&digest);
+                return Err(refused(refusal));
+            }
+            return submit(*self.tx).await;
+        }
+        submit(*self.tx).await?;
+        // Reading a repeated or parked transaction stays at the sender's expense.
+        let is_useful = chain.state().checked.take_useful(&digest);
+        account.refund(self.screening.cost + if is_useful { self.reading_cost } else { 0 });
+        Ok(())
+    }
+}
+
+/// A refusal in the words of the engine, which a joining node recognises.
+fn refused(refusal: Refusal) -> String {
+    SubmitError::Refused(refusal.to_string()).to_string()
+}

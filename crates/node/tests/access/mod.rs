@@ -1,0 +1,3 @@
+//! Tables of who may do what, tried against real nodes.
+
+mod peers;
