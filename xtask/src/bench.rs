@@ -14,6 +14,7 @@ mod execution;
 mod figure;
 mod fleet;
 mod idle;
+mod junk;
 mod ledger;
 pub(crate) mod local_network;
 mod machine;
@@ -34,7 +35,7 @@ pub(crate) mod trivial;
 mod warm;
 mod web;
 
-use crate::{project::Project, steps::Steps};
+use crate::{debug_build::PLAIN, project::Project, steps::Steps};
 use anyhow::{Context as _, bail};
 use bench_env::BenchEnv;
 use figure::Figure;
@@ -43,11 +44,12 @@ use std::path::PathBuf;
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 20] = [
+const BENCHES: [(&str, Bench); 21] = [
     ("warm", warm::run),
     ("sweep", sweep::run),
     ("ledger", ledger::run),
     ("epochs", epochs::run),
+    ("junk", junk::run),
     ("execution", execution::run),
     ("programs", programs::run),
     ("pool", pool::run),
@@ -66,26 +68,28 @@ const BENCHES: [(&str, Bench); 20] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 8] =
-    ["web", "build", "programs", "pool", "streams", "fleet", "snapshots", "services"];
+const ONLY_IF_NAMED: [&str; 9] =
+    ["web", "build", "programs", "pool", "streams", "fleet", "snapshots", "services", "junk"];
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
     names: Vec<String>,
     quick: bool,
     build: bool,
+    debug: bool,
     dir: PathBuf,
 }
 
 impl Options {
     fn parse(args: &[String]) -> anyhow::Result<Self> {
         let dir = std::env::temp_dir();
-        let mut options = Self { names: Vec::new(), quick: false, build: true, dir };
+        let mut options = Self { names: Vec::new(), quick: false, build: true, debug: false, dir };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             match arg.as_str() {
                 "--quick" => options.quick = true,
                 "--no-build" => options.build = false,
+                "--debug" => options.debug = true,
                 "--dir" => options.dir = args.next().context("--dir needs a directory")?.into(),
                 name if BENCHES.iter().any(|(known, _)| *known == name) => {
                     options.names.push(name.into());
@@ -93,7 +97,8 @@ impl Options {
                 other => {
                     let names = BENCHES.map(|(name, _)| name).join(", ");
                     bail!(
-                        "{other} is no bench; there are {names}; and --quick, --no-build, --dir DIR"
+                        "{other} is no bench; there are {names}; and --quick, --debug, --no-build, \
+                         --dir DIR"
                     )
                 }
             }
@@ -116,15 +121,23 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         let examples = [
             ("ledger", ledger::EXAMPLE),
             ("epochs", ledger::EXAMPLE),
+            ("junk", ledger::EXAMPLE),
             ("execution", execution::EXAMPLE),
             ("queue", queue::EXAMPLE),
             ("fleet", fleet::EXAMPLE),
             ("catalog", catalog::EXAMPLE),
         ];
         let examples = examples.iter().filter(|(name, _)| options.includes(name));
-        bench_env::build_binaries(steps, examples.map(|(_, example)| *example))?;
+        if options.debug {
+            let mut build = steps.cargo(&format!("build {PLAIN} --bin polity --test rules"));
+            build.args(examples.flat_map(|(_, (_, example))| ["--example", *example]));
+            steps.run("polity and examples", &mut build)?;
+        } else {
+            bench_env::build_binaries(steps, examples.map(|(_, example)| *example))?;
+        }
     }
-    let env = BenchEnv::new(project, &options.dir, options.quick)?;
+    let new_env = if options.debug { BenchEnv::debug } else { BenchEnv::new };
+    let env = new_env(project, &options.dir, options.quick)?;
     let mut new_rows = Vec::new();
     let mut failed = Vec::new();
     for (name, bench) in BENCHES {
@@ -144,7 +157,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             }
         }
     }
-    if !options.quick {
+    if !options.quick && !options.debug {
         let path = project.root.join("docs/benchmarks.md");
         table::write(&path, &BENCHES.map(|(name, _)| name), &new_rows)?;
     }

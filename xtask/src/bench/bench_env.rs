@@ -14,7 +14,7 @@ use tempfile::TempDir;
 pub(crate) struct BenchEnv {
     /// The `polity` binary under test.
     pub(crate) polity: PathBuf,
-    /// The directory with the release builds of examples.
+    /// The directory with the builds of examples.
     pub(crate) examples: PathBuf,
     /// Whether `polity` finds the Python interpreter.
     pub(crate) has_python: bool,
@@ -47,6 +47,12 @@ impl BenchEnv {
         let polity = project.target.join("release/polity");
         ensure!(polity.is_file(), "{} is missing; leave out --no-build", polity.display());
         Self::with_binary(polity, project, dir, quick)
+    }
+
+    /// Like [`BenchEnv::new`], with the debug builds of `polity` and the examples.
+    pub(crate) fn debug(project: &Project, dir: &Path, quick: bool) -> anyhow::Result<Self> {
+        let env = Self::with_binary(project.debug_polity(), project, dir, quick)?;
+        Ok(Self { examples: project.target.join("debug/examples"), ..env })
     }
 
     /// Like [`BenchEnv::new`], with another `polity` binary.
@@ -101,7 +107,7 @@ impl BenchEnv {
         if self.quick { quick } else { full }
     }
 
-    /// The release build of an example.
+    /// The build of an example.
     pub(crate) fn example(&self, name: &str) -> anyhow::Result<PathBuf> {
         let path = self.examples.join(name);
         ensure!(path.is_file(), "{} is missing; leave out --no-build", path.display());

@@ -102,9 +102,14 @@ fn usage_of(node: &Node) -> anyhow::Result<NodeUsage> {
 
 /// Resident memory: `VmRSS` of proc_pid_status(5).
 fn resident_bytes(status: &str) -> anyhow::Result<f64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib = line.context("no VmRSS")?.trim().trim_end_matches("kB").trim();
-    Ok(kib.parse::<f64>().context("VmRSS")? * 1024.0)
+    memory_bytes(status, "VmRSS")
+}
+
+/// A size in proc_pid_status(5).
+pub(super) fn memory_bytes(status: &str, field: &str) -> anyhow::Result<f64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    let kib = line.with_context(|| format!("no {field}"))?.trim().trim_end_matches("kB").trim();
+    Ok(kib.parse::<f64>().with_context(|| field.to_string())? * 1024.0)
 }
 
 /// Processor time of all threads of a process so far: proc_pid_stat(5), fields 14 and 15.

@@ -70,12 +70,12 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
         let program = trivial::write_program(&env.new_dir("program")?)?;
         // Afterwards every node that the draw can choose has compiled the program.
         for _ in 0..15 {
-            run_task(env, &network, &program, &CASES[3])?;
+            run_to_final(env, &network, &program, &[])?;
         }
         for case in &CASES {
             let mut taken = Vec::new();
             for _ in 0..times {
-                let (took, has_files) = run_task(env, &network, &program, case)?;
+                let (took, has_files) = run_task(env, &network, &program, case, &[])?;
                 runs_without_files += u64::from(!has_files);
                 taken.push(took);
             }
@@ -98,6 +98,16 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     Ok(figures.collect())
 }
 
+/// The time until one task with 2of3 and these further options is final.
+pub(super) fn run_to_final(
+    env: &BenchEnv,
+    network: &LocalNetwork,
+    program: &Path,
+    options: &[String],
+) -> anyhow::Result<Duration> {
+    Ok(run_task(env, network, program, &CASES[3], options)?.0)
+}
+
 /// Runs one task with a new input. Returns the time, and whether there was an output file, which is
 /// checked after the clock has stopped.
 fn run_task(
@@ -105,6 +115,7 @@ fn run_task(
     network: &LocalNetwork,
     program: &Path,
     case: &Case,
+    options: &[String],
 ) -> anyhow::Result<(Duration, bool)> {
     let numbers = env.unused_numbers(1);
     let (inputs, out) = (env.new_dir("in")?, env.unused_path("out"));
@@ -112,7 +123,7 @@ fn run_task(
     let name = format!("{}.bin", numbers.start);
     let mut command = network.home().polity(&["run"]);
     command.arg(program).arg("--input").arg(inputs.join(&name)).args(["--arg", &name]);
-    command.args(case.args).arg("-o").arg(&out);
+    command.args(case.args).args(options).arg("-o").arg(&out);
     let client = process::run(&env.scratch, &mut command, LIMIT)?;
     let has_files = !case.may_lack_files() || out.join(&name).exists();
     if has_files {

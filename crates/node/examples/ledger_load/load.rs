@@ -8,10 +8,11 @@ use crate::{
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use futures::AsyncWriteExt;
-use identity::{NetworkId, PublicKey, canonical};
+use identity::{PublicKey, SecretKey, canonical};
+use node_core::chain::CHAIN;
 use protocol::{
     ChainReply, ChainRequest, Height, limits,
-    port::{Protocol, Stream, Streams, read_frame},
+    port::{Stream, Streams, read_frame},
 };
 use std::{
     sync::Arc,
@@ -23,8 +24,6 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// The protocol of requests about the chain: see `chain/serve.rs`.
-const CHAIN: Protocol = Protocol("/polity/chain/1");
 /// Streams to each validator.
 const STREAMS: usize = 4;
 /// Transactions that are sent before their answers are read.
@@ -65,7 +64,8 @@ impl Shared {
 impl Load {
     pub(crate) async fn run(&self, polity: &Polity, kind: Kind) -> anyhow::Result<String> {
         let genesis = polity.genesis()?;
-        let (streams, service) = connect(polity, genesis.network(), &genesis)?;
+        ensure!(polity.owners > polity.validators, "one owner must not vote");
+        let (streams, service) = connect(&polity.node(polity.validators + 1), &genesis)?;
         let validators = genesis.validators.clone();
         let requests = txs::make(polity, &genesis, kind, self.count)?;
         let size_bytes = requests.first().map_or(0, Bytes::len);
@@ -127,21 +127,27 @@ impl Load {
 }
 
 /// Connects to the network as a node that is no validator.
-fn connect(
-    polity: &Polity,
-    network: NetworkId,
+pub(crate) fn connect(
+    key: &SecretKey,
     genesis: &protocol::Genesis,
 ) -> anyhow::Result<(network::Network, network::Service)> {
-    ensure!(polity.owners > polity.validators, "one owner must not vote");
-    let config = network::Config { listen: Vec::new(), ..network::Config::default() };
-    let (streams, service) = network::start(config, &polity.node(polity.validators + 1), network)?;
+    let config = network::Config {
+        listen: Vec::new(),
+        map_ports: false,
+        search_locally: false,
+        ..network::Config::default()
+    };
+    let (streams, service) = network::start(config, key, genesis.network())?;
     for founder in genesis.founders.iter().filter(|f| !f.payload.addresses.is_empty()) {
         streams.know(founder.payload.node, founder.payload.addresses.clone());
     }
     Ok((streams, service))
 }
 
-async fn wait_for_all(streams: &network::Network, wanted: &[PublicKey]) -> anyhow::Result<()> {
+pub(crate) async fn wait_for_all(
+    streams: &network::Network,
+    wanted: &[PublicKey],
+) -> anyhow::Result<()> {
     let end = Instant::now() + TIMEOUT;
     loop {
         let peers = streams.peers();

@@ -2,6 +2,8 @@
 //! starts, and follows them until they are final. `cargo xtask bench ledger` starts the validators
 //! between `found` and `load`.
 
+mod junk;
+mod junk_txs;
 mod load;
 mod polity;
 mod progress;
@@ -21,6 +23,9 @@ ledger_load load DIR OWNERS VALIDATORS KIND COUNT RATE LIMIT_S
     Sends COUNT transactions of OWNERS keys to all validators and prints what came of them, as JSON.
     KIND is order (one signature) or agree (three); RATE is how many in a second, 0 for as many as
     they take; after LIMIT_S it gives up. It prints 'started' when the clock starts.
+ledger_load junk DIR OWNERS VALIDATORS all|valid
+    Floods those validators until it is ended: with all junk of the last owner and of a stranger, or
+    only with the owner's transactions that apply.
 ledger_load year DIR BLOCKS TXS_PER_BLOCK CHANGES HEARTBEAT_MS
     Founds a polity a year ago, and writes its ledger with so many changes of the validators into
     the directory owner-1 of its last validator. Prints the bytes of all blocks.";
@@ -44,6 +49,10 @@ fn main() -> anyhow::Result<()> {
             let report = runtime.block_on(load.run(&polity, kind))?;
             println!("{report}");
             Ok(())
+        }
+        ["junk", dir, owners, validators, kinds @ ("all" | "valid")] => {
+            let polity = Polity::new(dir.into(), number(owners)?, number(validators)?);
+            tokio::runtime::Runtime::new()?.block_on(junk::run(&polity, *kinds == "valid"))
         }
         ["year", dir, blocks, txs_per_block, changes, heartbeat_ms] => {
             let year = year::Year {

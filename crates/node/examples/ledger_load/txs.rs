@@ -139,7 +139,7 @@ impl Signers {
     }
 
     /// An agreement whose executor is the node that the beacon of the genesis draws.
-    fn agreements(&self, order: Signed<Job>) -> anyhow::Result<Agreements> {
+    pub(crate) fn agreements(&self, order: Signed<Job>) -> anyhow::Result<Agreements> {
         let (id, task, attempt) = (order.payload.id(), TaskIndex(0), Attempt(0));
         let drawn = draw::candidates(&self.beacon, &id, task, &self.roster);
         let node = drawn.first().context("no node is drawn")?.node;
