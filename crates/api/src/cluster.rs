@@ -138,6 +138,12 @@ pub struct ClusterInfo {
     /// Why the node no longer takes part: the cluster was recovered without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_behind: Option<String>,
+    /// What keeps members from working together, each in a sentence with its remedy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<String>,
+    /// The owner's nodes that were removed from the network, and so from the cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<PublicKey>,
     /// The members, sorted by their keys.
     pub members: Vec<MemberInfo>,
     /// Cordoned nodes that are not members, and the reasons.

@@ -121,7 +121,8 @@ impl<M: Replicated> Driver<M> {
             let has_quorum = self.has_quorum(metrics);
             return if has_quorum { Role::Leads(vote.leader_id) } else { Role::Follows(None) };
         }
-        Role::Follows(metrics.current_leader.map(|m| m.0).filter(|leader| *leader != self.me.0))
+        let leader = metrics.current_leader.map(|member| member.0);
+        Role::Follows(leader.filter(|leader| *leader != self.me.0 && !self.wire.has_left(leader)))
     }
 
     /// Whether a majority of the voters answered within `quorum_timeout`.

@@ -310,6 +310,10 @@ impl<M: Replicated> Cluster<M> {
             snapshot: index(metrics.snapshot),
             at_rest: is_at_rest(&metrics),
             behind: log_client.wire.superseded(),
+            problems: log_client
+                .wire
+                .problems
+                .with(|node| *node == me.0 || membership.get_node(&Member(*node)).is_some()),
             members: membership.nodes().map(member).collect(),
         }
     }

@@ -17,6 +17,7 @@
 //! A cluster has up to [`MEMBERS`] members. The leader chooses an odd number of voters (`voters`)
 //! and spreads them over failure domains; all other members follow. Every member takes inputs and
 //! answers reads, and forwards to the leader what only the leader can do (`log_client`, `wire`).
+//! A node that leaves the [`Roster`] loses its membership and its lead without being asked.
 //!
 //! An [`OfflineState`] is the state that a stopped node has on its disk, or that a copy
 //! ([`Cluster::snapshot`]) holds. When a majority is lost for ever, a new cluster of one node
@@ -38,14 +39,17 @@ mod member_history;
 mod members;
 mod membership_controller;
 mod offline_state;
+mod problems;
 mod record;
 mod removed;
 mod replica;
 mod replicated;
 mod role;
+mod roster;
 mod service;
 mod snapshot;
 mod store;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -64,5 +68,6 @@ pub use members::{ClusterId, ClusterStatus, MEMBERS, MemberStatus, Superseded};
 pub use offline_state::{ClusterSnapshot, OfflineState};
 pub use replica::Applied;
 pub use replicated::Replicated;
+pub use roster::Roster;
 pub use service::{Begin, Parts, start};
 pub use wire::Admits;

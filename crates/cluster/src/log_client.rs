@@ -38,6 +38,8 @@ pub(crate) struct LogClient<M: Replicated> {
     pub(crate) failure: Failure,
     /// One permit for each KiB of the inputs that are in progress.
     pub(crate) queue_permits: Arc<Semaphore>,
+    /// Whoever has the permit keeps the regular check from changing the voters.
+    pub(crate) voter_change: Arc<Semaphore>,
     pub(crate) input_bytes: usize,
     pub(crate) wire: Arc<Wire>,
     pub(crate) idle_streams: IdleStreams,
@@ -58,6 +60,7 @@ impl<M: Replicated> Clone for LogClient<M> {
             role: self.role.clone(),
             failure: self.failure.clone(),
             queue_permits: self.queue_permits.clone(),
+            voter_change: self.voter_change.clone(),
             input_bytes: self.input_bytes,
             wire: self.wire.clone(),
             idle_streams: self.idle_streams.clone(),

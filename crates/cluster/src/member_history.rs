@@ -15,6 +15,8 @@ use tokio::time::Instant;
 const MEMBERS: usize = 1_024;
 /// Most processes of one member that are remembered.
 const PROCESSES: usize = 8;
+/// A process that was silent for this long has ended, and an earlier one may take its place again.
+const ENDED_AFTER: Duration = Duration::from_secs(5);
 
 /// The log state of a member, which must never go back.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -68,6 +70,8 @@ struct MemberRecord {
     before: DurableState,
     /// The `life` numbers of its processes, the latest last.
     processes: Vec<u64>,
+    /// When its latest process last sent something.
+    heard: Option<Instant>,
     /// When it last answered a request.
     answered: Option<Instant>,
 }
@@ -79,6 +83,25 @@ struct DurableState {
     term: u64,
     /// The last entry that it acknowledged to the leader with this vote.
     acked: Option<(Vote, LogId)>,
+}
+
+impl DurableState {
+    /// Checks that a member still has all of this.
+    fn check(&self, standing: &Standing, vote: Option<Vote>) -> Result<(), MemberFault> {
+        if standing.term < self.term {
+            return Err(MemberFault::ForgottenVote { known: self.term, reported: standing.term });
+        }
+        // Another leader may have replaced entries that were not committed.
+        let acked = self.acked.filter(|(by, _)| Some(*by) == vote).map(|(_, id)| id);
+        let last = standing.last.map(LogId::from);
+        match acked {
+            Some(acked) if last < Some(acked) => {
+                let reported = last.map_or(0, |id| id.index);
+                Err(MemberFault::ForgottenEntries { known: acked.index, reported })
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// One record for each member.
@@ -103,6 +126,14 @@ impl MemberHistory {
     pub(crate) fn answered(&self, member: PublicKey) {
         if let Some(known) = lock(&self.records).get_mut(&member) {
             known.answered = Some(Instant::now());
+        }
+    }
+
+    /// Records that this process of a member still runs.
+    pub(crate) fn heard(&self, member: PublicKey, life: u64) {
+        let mut all = lock(&self.records);
+        if let Some(known) = all.get_mut(&member).filter(|it| it.processes.last() == Some(&life)) {
+            known.heard = Some(Instant::now());
         }
     }
 
@@ -137,34 +168,25 @@ impl MemberHistory {
             return Ok(());
         }
         let known = all.entry(member).or_default();
-        match known.processes.iter().position(|life| *life == standing.life) {
-            Some(at) if at + 1 < known.processes.len() => {
+        if known.processes.last() == Some(&standing.life) {
+            known.before.check(standing, vote)?;
+        } else {
+            let other_runs = known.heard.is_some_and(|at| at.elapsed() < ENDED_AFTER);
+            if other_runs && known.processes.contains(&standing.life) {
                 return Err(MemberFault::DuplicateProcess);
             }
-            Some(_) => {}
-            None => {
-                if known.processes.len() == PROCESSES {
-                    known.processes.remove(0);
-                }
-                known.processes.push(standing.life);
-                known.before = known.current;
+            // An outdated copy must not displace the original.
+            known.current.check(standing, vote)?;
+            known.processes.retain(|life| *life != standing.life);
+            if known.processes.len() == PROCESSES {
+                known.processes.remove(0);
             }
+            known.processes.push(standing.life);
+            known.before = known.current;
         }
-        let before = known.before;
-        if standing.term < before.term {
-            return Err(MemberFault::ForgottenVote { known: before.term, reported: standing.term });
-        }
+        known.heard = Some(Instant::now());
         known.current.term = known.current.term.max(standing.term);
-        // Another leader may have replaced entries that were not committed.
-        let acked = before.acked.filter(|(by, _)| Some(*by) == vote).map(|(_, id)| id);
-        let last = standing.last.map(LogId::from);
-        match acked {
-            Some(acked) if last < Some(acked) => {
-                let reported = last.map_or(0, |id| id.index);
-                Err(MemberFault::ForgottenEntries { known: acked.index, reported })
-            }
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     /// Forgets a removed member, which may join again with an empty disk.
@@ -202,6 +224,27 @@ mod tests {
         assert_eq!(check(&member_history, 1, 3), Ok(()));
         assert_eq!(check(&member_history, 2, 3), Ok(()));
         assert_eq!(check(&member_history, 1, 3), Err(MemberFault::DuplicateProcess));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_original_is_refused_only_while_its_copy_runs() {
+        let history = MemberHistory::default();
+        assert_eq!((check(&history, 1, 3), check(&history, 2, 3)), (Ok(()), Ok(())));
+        tokio::time::advance(ENDED_AFTER).await;
+        history.heard(MEMBER, 2);
+        assert_eq!(check(&history, 1, 3), Err(MemberFault::DuplicateProcess));
+        tokio::time::advance(ENDED_AFTER).await;
+        history.heard(MEMBER, 1);
+        assert_eq!(check(&history, 1, 3), Ok(()));
+        assert_eq!(check(&history, 2, 3), Err(MemberFault::DuplicateProcess));
+    }
+
+    #[test]
+    fn an_outdated_copy_does_not_displace_the_original() {
+        let history = MemberHistory::default();
+        assert_eq!(check(&history, 1, 3), Ok(()));
+        assert!(check(&history, 2, 2).is_err());
+        assert_eq!(check(&history, 1, 3), Ok(()));
     }
 
     #[test]

@@ -75,6 +75,8 @@ pub struct ClusterStatus {
     pub at_rest: bool,
     /// Set if the cluster was recovered without this node.
     pub behind: Option<Superseded>,
+    /// What keeps members from working together, each in a sentence with its remedy.
+    pub problems: Vec<String>,
     /// The members, sorted by key.
     pub members: Vec<MemberStatus>,
 }

@@ -129,9 +129,29 @@ impl<M: Replicated> LogClient<M> {
         }
     }
 
+    /// Removes a member that has left the network, or else chooses the voters.
     async fn update_voters(&self) -> Result<(), Error> {
+        let Ok(_permit) = self.voter_change.try_acquire() else { return Ok(()) };
         let metrics = self.engine.metrics().borrow_watched().clone();
-        self.change_voters(&metrics, None).await
+        let last = &metrics.membership_config;
+        // An earlier leader was cut off halfway through a change, which blocks all further ones.
+        if let [_, wanted] = &last.membership().get_joint_config()[..]
+            && last.log_id().is_some_and(|id| id.leader_id != metrics.vote.leader_id)
+        {
+            let finished = self.engine.change_membership(wanted.clone(), true).await;
+            return finished.map(drop).map_err(|error| self.change_error(error));
+        }
+        let members = last.membership().nodes();
+        let gone = members.map(|(member, _)| member.0).find(|node| self.is_gone(node));
+        match gone {
+            Some(node) => self.remove_member(&metrics, node).await,
+            None => self.change_voters(&metrics, None).await,
+        }
+    }
+
+    /// Whether another member has left the network.
+    fn is_gone(&self, node: &PublicKey) -> bool {
+        *node != self.wire.me && self.wire.has_left(node)
     }
 
     /// Makes the best members voters. `leaving` is about to be removed and cannot vote.
@@ -147,7 +167,7 @@ impl<M: Replicated> LogClient<M> {
         let mut all =
             candidates(&self.wire.member_history, metrics, self.me(), self.voter_policy.silence_ms);
         for candidate in &mut all {
-            candidate.leaving = Some(candidate.key) == leaving;
+            candidate.leaving = Some(candidate.key) == leaving || self.is_gone(&candidate.key);
         }
         let (history, replace_ms) = (&self.wire.member_history, self.voter_policy.replace_ms);
         let is_new_leader = history.time_as_leader() <= Duration::from_millis(replace_ms);
@@ -225,7 +245,7 @@ impl<M: Replicated> LogClient<M> {
             Err(error) => return Err(error),
         };
         if node == self.wire.me {
-            self.transfer_leadership(None).await?;
+            self.hand_over_for_good().await?;
             let mut role = self.role.clone();
             let led = role.wait_for(
                 |role| matches!(role, Role::Follows(Some(leader)) if *leader != self.wire.me),
@@ -238,21 +258,43 @@ impl<M: Replicated> LogClient<M> {
         }
         let metrics = self.engine.metrics().borrow_watched().clone();
         if metrics.membership_config.membership().get_node(&Member(node)).is_none() {
+            if self.wire.has_left(&node) {
+                return Ok(());
+            }
             if self.state.read().is_removed(&node) {
                 return Err(Error::Members(format!("{node} is no member of this cluster")));
             }
             // The node could try to join at any time.
             return self.set_removed(leader, node, true).await;
         }
-        let settled = async {
-            self.change_voters(&metrics, Some(node)).await?;
-            let removal = ChangeMembers::RemoveNodes(BTreeSet::from([Member(node)]));
-            let changed = self.engine.change_membership(removal, true).await;
-            changed.map(drop).map_err(|error| self.change_error(error))
-        };
-        settled.await?;
+        self.remove_member(&metrics, node).await
+    }
+
+    async fn remove_member(&self, metrics: &Metrics, node: PublicKey) -> Result<(), Error> {
+        self.change_voters(metrics, Some(node)).await?;
+        let removal = ChangeMembers::RemoveNodes(BTreeSet::from([Member(node)]));
+        let changed = self.engine.change_membership(removal, true).await;
+        changed.map_err(|error| self.change_error(error))?;
         self.wire.member_history.forget(&node);
         Ok(())
+    }
+
+    /// Makes another member the leader. The only voter gives that member a vote first.
+    async fn hand_over_for_good(&self) -> Result<(), Error> {
+        let _permit = self.voter_change.try_acquire().map_err(|_| Error::UnderWay)?;
+        let metrics = self.engine.metrics().borrow_watched().clone();
+        let (history, silence_ms) = (&self.wire.member_history, self.voter_policy.silence_ms);
+        let mut others = candidates(history, &metrics, self.me(), silence_ms);
+        others.retain(|it| it.key != self.wire.me);
+        if others.iter().all(|it| !it.votes) {
+            let ready: Vec<_> = others.iter().filter(|it| it.ready).map(|it| it.key).collect();
+            if let Some(successor) = self.first_alive(&ready).await? {
+                let voters = BTreeSet::from([self.me(), Member(successor)]);
+                let changed = self.engine.change_membership(voters, true).await;
+                changed.map_err(|error| self.change_error(error))?;
+            }
+        }
+        self.transfer_leadership(None).await
     }
 
     /// Allows a removed node to join again.

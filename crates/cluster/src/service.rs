@@ -1,7 +1,7 @@
 //! Starts this node's part of its owner's cluster.
 
 use crate::{
-    Admits, Applied, Cluster, ClusterId, Config, Error, Replicated,
+    Admits, Applied, Cluster, ClusterId, Config, Error, Replicated, Roster,
     driver::Driver,
     engine::{Member, Tags, Types},
     failure::Failure,
@@ -14,7 +14,7 @@ use crate::{
     role::Role,
     snapshot::Snapshots,
     store::{self, CLUSTER_IDENTITY, JOINED, ORIGIN},
-    watch,
+    takeover, watch,
     wire::{LeaderConfirmations, Peers, Server, Wire},
 };
 use bytes::Bytes;
@@ -64,6 +64,7 @@ pub struct Parts<M> {
     pub streams: Arc<dyn Streams>,
     /// Whether a node may be a member.
     pub admits: Admits,
+    pub roster: Roster,
     /// A random number that identifies this process.
     pub life: u64,
 }
@@ -81,7 +82,8 @@ pub struct Parts<M> {
 pub async fn start<M: Replicated>(
     parts: Parts<M>,
 ) -> Result<(Cluster<M>, mpsc::Receiver<Applied<M::Effect>>), Error> {
-    let Parts { config, me, labels, initial, begin, log, clock, streams, admits, life } = parts;
+    let Parts { config, me, labels, initial, begin, log, clock, streams, admits, roster, life } =
+        parts;
     config.check()?;
     let mut engine_config = config.engine()?;
     let failure = Failure::new();
@@ -102,7 +104,7 @@ pub async fn start<M: Replicated>(
         clock.now(),
         election_timeout,
     );
-    let wire = Arc::new(wire);
+    let wire = Arc::new(wire.with_roster(roster));
     if wire.cluster().is_none() {
         join::join_cluster(&wire, &*log, &mut opened.store, &*clock, &labels).await?;
     } else if let Some(joined) = log.value(JOINED).await? {
@@ -135,6 +137,7 @@ pub async fn start<M: Replicated>(
         role: role.clone(),
         failure: failure.clone(),
         queue_permits: Arc::new(Semaphore::new(config.queue_kib())),
+        voter_change: Arc::new(Semaphore::new(1)),
         input_bytes: config.input_bytes,
         wire,
         idle_streams: IdleStreams::default(),
@@ -159,6 +162,7 @@ pub async fn start<M: Replicated>(
         tick_ms: config.tick_ms,
         quorum_timeout: Duration::from_millis(config.election_ms * 4),
     };
+    let taking_over = takeover::run(log_client.clone());
     let probing = leaderless_probe::run(log_client.clone(), clock.clone());
     tasks.spawn(async move {
         let probing = async {
@@ -169,6 +173,7 @@ pub async fn start<M: Replicated>(
             biased;
             () = driver.run() => {}
             () = probing => {}
+            () = taking_over => {}
         }
     });
     let removed_before = Arc::new(opened.removed);

@@ -76,7 +76,10 @@ impl<M: Replicated> LogClient<M> {
 
     /// Sends a heartbeat and waits for the answer of the first member. If there is none, it returns
     /// the next member in the list that has answered.
-    async fn first_alive(&self, members: &[PublicKey]) -> Result<Option<PublicKey>, Error> {
+    pub(crate) async fn first_alive(
+        &self,
+        members: &[PublicKey],
+    ) -> Result<Option<PublicKey>, Error> {
         let Some(first) = members.first() else { return Ok(None) };
         let start = Instant::now();
         let has_answered = |metrics: &Metrics, key: &PublicKey| {

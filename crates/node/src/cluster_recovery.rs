@@ -287,6 +287,7 @@ mod tests {
             clock: Arc::new(SystemClock::default()),
             streams: Mesh::new().node(node.me),
             admits: Arc::new(|_| Some(true)),
+            roster: cluster::Roster::default(),
             life: 1,
         };
         let (cluster, _effects) = cluster::start(parts).await.unwrap();

@@ -4,6 +4,7 @@
 use crate::startup::StartupContext;
 use anyhow::Context;
 use cluster::{Cluster, Leading};
+use identity::PublicKey;
 use node_core::chain::Chain;
 use protocol::{
     InvitationKind,
@@ -51,9 +52,24 @@ pub(crate) async fn start_cluster(
         clock: startup.clock.clone(),
         streams: streams.clone(),
         admits: Arc::new(move |node| ledger.has_same_owner_if_known(&me, node)),
+        roster: roster(chain, me),
         life: u64::from_be_bytes(random),
     };
     Ok(cluster::start(parts).await?)
+}
+
+fn roster(chain: &Chain, me: PublicKey) -> cluster::Roster {
+    let (removals, chain) = (chain.clone(), chain.clone());
+    let own_nodes = move || {
+        let ledger = chain.ledger();
+        let owner = ledger.roster().node(&me).map(|record| record.owner);
+        let own = ledger.roster().nodes().filter(|(_, record)| Some(record.owner) == owner);
+        own.map(|(node, _)| *node).collect()
+    };
+    cluster::Roster {
+        has_left: Arc::new(move |node| removals.ledger().roster().removed_node(node).is_some()),
+        own_nodes: Arc::new(own_nodes),
+    }
 }
 
 /// Hands leadership to another member before this node stops. Otherwise the cluster would have no

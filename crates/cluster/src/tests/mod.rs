@@ -10,6 +10,7 @@ mod inputs_and_effects;
 mod offline_state;
 mod records;
 mod recovery;
+mod roster;
 pub(crate) mod runtime;
 mod slow_link;
 mod store;
@@ -61,6 +62,7 @@ fn founding_parts<M>(
         clock,
         streams: Mesh::new().node(key(1)),
         admits: Arc::new(|_| Some(true)),
+        roster: crate::Roster::default(),
         life: 1,
     }
 }

@@ -6,7 +6,8 @@ use super::{
     test_log::TestLog,
     test_machine::{Effect, Input, TestMachine},
 };
-use crate::{Begin, Cluster, Config, Error, Leading, Parts, start};
+use crate::{Begin, Cluster, Config, Error, Leading, Parts, Roster, start};
+use concurrency::lock;
 use identity::PublicKey;
 use protocol::{
     Time,
@@ -16,7 +17,7 @@ use sim::streams::Mesh;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -44,6 +45,8 @@ impl Clock for TestClock {
 pub(super) struct TestCluster {
     pub(super) mesh: Mesh,
     pub(super) clock: Arc<TestClock>,
+    /// The nodes that have started, and whether each has left the network since.
+    roster: Arc<Mutex<BTreeMap<PublicKey, bool>>>,
     next_life: AtomicU64,
     config: Config,
 }
@@ -70,7 +73,29 @@ impl TestCluster {
 
     pub(super) fn with(config: Config) -> Self {
         let clock = Arc::new(TestClock(Instant::now()));
-        Self { mesh: Mesh::new(), clock, next_life: AtomicU64::new(1), config }
+        Self {
+            mesh: Mesh::new(),
+            clock,
+            roster: Arc::default(),
+            next_life: AtomicU64::new(1),
+            config,
+        }
+    }
+
+    /// The roster of a node. Like a thief, the node ignores its own removal.
+    fn admit(&self, me: PublicKey) -> Roster {
+        lock(&self.roster).entry(me).or_insert(false);
+        let (roster, nodes) = (self.roster.clone(), self.roster.clone());
+        Roster {
+            has_left: Arc::new(move |node| *node != me && lock(&roster).get(node) == Some(&true)),
+            own_nodes: Arc::new(move || {
+                lock(&nodes).iter().filter(|(_, left)| !**left).map(|(node, _)| *node).collect()
+            }),
+        }
+    }
+
+    pub(super) fn remove_from_network(&self, n: u8) {
+        lock(&self.roster).insert(key(n), true);
     }
 
     fn parts(
@@ -92,6 +117,7 @@ impl TestCluster {
             // Key 99 belongs to another owner.
             // Node 99 has another owner, and the ledger does not know node 98.
             admits: Arc::new(|node| (*node != key(98)).then(|| *node != key(99))),
+            roster: self.admit(key(n)),
             life: self.next_life.fetch_add(1, Ordering::Relaxed),
         }
     }
@@ -446,6 +472,8 @@ async fn a_member_with_an_old_disk_gets_no_entries_and_the_cluster_continues() {
         members[0].add(5).await;
     }
     assert!(!back.added().contains(&149));
+    let problems = members[0].cluster.status().problems;
+    assert!(matches!(&problems[..], [only] if only.contains("its disk is older")), "{problems:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 
 use super::{
     MemberStream, Request, RequestError, Response, Wire,
-    member_stream::{in_time, read_response},
+    member_stream::{check_present, in_time, read_response},
     message::{Append, encode},
 };
 use crate::{
@@ -140,9 +140,6 @@ impl Peer {
     }
 
     fn request_failed(&self, why: RequestError) -> RPCError<Types> {
-        if let RequestError::MemberFault(fault) = &why {
-            tracing::error!(member = %self.target, "{fault}");
-        }
         unreachable(self.target, why)
     }
 }
@@ -245,7 +242,7 @@ impl RaftNetworkV2<Types> for Peer {
             biased;
             // A large snapshot takes as long as it takes. The engine cancels a transfer that is no
             // longer useful.
-            response = member_stream.request_without_timeout(&request) => {
+            response = member_stream.request_without_timeout(&self.wire, &request) => {
                 response.map_err(|e| self.request_failed(e))?
             }
             closed = cancel => return Err(StreamingError::Closed(closed)),
@@ -291,6 +288,7 @@ type Writing<'s> = Fuse<BoxFuture<'s, Result<Writer, RequestError>>>;
 struct Session<'s> {
     wire: Arc<Wire>,
     target: Member,
+    life: u64,
     /// Takes the stream back when no request is pending.
     idle_slot: &'s mut Option<MemberStream>,
     writing: Writing<'s>,
@@ -305,11 +303,12 @@ impl<'s> Session<'s> {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let MemberStream { reader, mut writer } = member_stream;
+        let MemberStream { to, life, reader, mut writer } = member_stream;
         let (pending, awaited) = mpsc::channel(MAX_PENDING);
         let wire = peer.wire.clone();
         let writing = async move {
             while let Some(request) = input.next().await {
+                check_present(&wire, to)?;
                 let vote = request.vote;
                 let request = encode(&Request::Append(Append::from(request)));
                 if pending.send((vote, wire.response_timeout(request.len()))).await.is_err() {
@@ -322,6 +321,7 @@ impl<'s> Session<'s> {
         Self {
             wire: peer.wire.clone(),
             target: peer.target,
+            life,
             idle_slot: &mut peer.append_stream,
             writing: writing.boxed().fuse(),
             written: None,
@@ -331,11 +331,13 @@ impl<'s> Session<'s> {
     }
 
     async fn next(&mut self) -> Next {
-        let Self { wire, target, writing, written, reader, awaited, .. } = self;
+        let Self { wire, target, life, writing, written, reader, awaited, .. } = self;
         let response = async {
             let Some((vote, time)) = awaited.recv().await else { return Ok(None) };
             // All earlier responses have arrived, so the timeout covers only this request.
             let response = in_time(time, read_response(reader)).await?;
+            check_present(wire, target.0)?;
+            wire.member_history.heard(target.0, *life);
             wire.member_history.answered(target.0);
             Ok(Some((vote, response)))
         };
@@ -368,7 +370,12 @@ impl<'s> Session<'s> {
     /// Returns the stream for later use.
     fn end(self) {
         if let Some(writer) = self.written {
-            *self.idle_slot = Some(MemberStream { reader: self.reader, writer });
+            *self.idle_slot = Some(MemberStream {
+                to: self.target.0,
+                life: self.life,
+                reader: self.reader,
+                writer,
+            });
         }
     }
 }

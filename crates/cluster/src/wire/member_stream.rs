@@ -7,8 +7,13 @@ use super::{
 use crate::{Error, member_history::MemberFault, members::Superseded};
 use futures::io::{AsyncReadExt, ReadHalf, WriteHalf};
 use identity::PublicKey;
-use protocol::port::{Stream, StreamError, read_frame, write_frame};
+use protocol::{
+    port::{Stream, StreamError, read_frame, write_frame},
+    printable,
+};
 use std::{future::Future, io, time::Duration};
+
+const REASON_CHARS: usize = 400;
 
 /// Why a request to a member failed.
 #[derive(Debug, thiserror::Error)]
@@ -19,6 +24,8 @@ pub(crate) enum RequestError {
     Broken(#[from] io::Error),
     #[error("it closed the stream")]
     Closed,
+    #[error("it was removed from the network")]
+    Left,
     #[error("it took too long")]
     TooLong,
     #[error(transparent)]
@@ -31,6 +38,9 @@ pub(crate) enum RequestError {
 
 /// An open stream.
 pub(crate) struct MemberStream {
+    pub(super) to: PublicKey,
+    /// The process at the other end.
+    pub(super) life: u64,
     pub(super) reader: ReadHalf<Stream>,
     pub(super) writer: WriteHalf<Stream>,
 }
@@ -39,16 +49,17 @@ impl MemberStream {
     /// Opens a stream and checks the log state that the member reports.
     pub(crate) async fn open(wire: &Wire, to: PublicKey) -> Result<Self, RequestError> {
         let opening = async {
+            check_present(wire, to)?;
             let stream = wire.streams.open(to, CLUSTER).await?;
             let (reader, writer) = stream.split();
-            let mut member_stream = Self { reader, writer };
+            let mut member_stream = Self { to, life: 0, reader, writer };
             let hello = Hello { cluster: wire.cluster(), standing: wire.standing() };
             write_frame(&mut member_stream.writer, &encode(&hello)).await?;
-            match member_stream.request_without_timeout(&Request::Standing).await? {
+            match member_stream.request_without_timeout(wire, &Request::Standing).await? {
                 Response::Standing(standing) => {
-                    wire.member_history
-                        .check(to, &standing, wire.log_status.vote())
-                        .map_err(RequestError::MemberFault)?;
+                    wire.problems.clear(to, None);
+                    wire.check_standing(to, &standing).map_err(RequestError::MemberFault)?;
+                    member_stream.life = standing.life;
                     wire.member_history.answered(to);
                     Ok(member_stream)
                 }
@@ -57,7 +68,12 @@ impl MemberStream {
                     wire.set_superseded(superseded);
                     Err(RequestError::Refused(superseded.to_string()))
                 }
-                other => Err(RequestError::Refused(other.reason())),
+                other => {
+                    let reason = printable(&other.reason(), REASON_CHARS);
+                    let problem = format!("the machine {} refuses this one: {reason}", to.short());
+                    wire.problems.report(to, None, problem);
+                    Err(RequestError::Refused(reason))
+                }
             }
         };
         in_time(wire.response_timeout(0), opening).await
@@ -70,21 +86,29 @@ impl MemberStream {
         request: &Request,
     ) -> Result<Response, RequestError> {
         let request = encode(request);
-        in_time(wire.response_timeout(request.len()), self.exchange(&request)).await
+        in_time(wire.response_timeout(request.len()), self.exchange(wire, &request)).await
     }
 
     /// Sends a request and waits for its response, however long that takes.
     pub(crate) async fn request_without_timeout(
         &mut self,
+        wire: &Wire,
         request: &Request,
     ) -> Result<Response, RequestError> {
-        self.exchange(&encode(request)).await
+        self.exchange(wire, &encode(request)).await
     }
 
-    async fn exchange(&mut self, request: &[u8]) -> Result<Response, RequestError> {
+    async fn exchange(&mut self, wire: &Wire, request: &[u8]) -> Result<Response, RequestError> {
+        check_present(wire, self.to)?;
         write_frame(&mut self.writer, request).await?;
-        read_response(&mut self.reader).await
+        let response = read_response(&mut self.reader).await?;
+        wire.member_history.heard(self.to, self.life);
+        check_present(wire, self.to).map(|()| response)
     }
+}
+
+pub(super) fn check_present(wire: &Wire, node: PublicKey) -> Result<(), RequestError> {
+    if wire.has_left(&node) { Err(RequestError::Left) } else { Ok(()) }
 }
 
 pub(super) async fn read_response(reader: &mut ReadHalf<Stream>) -> Result<Response, RequestError> {

@@ -69,6 +69,8 @@ pub(crate) enum Request {
     Remove { node: PublicKey },
     /// Asks the leader to allow a removed node to join again.
     LetIn { node: PublicKey },
+    /// Asks for the log state of a member that has no quorum since these voters left the network.
+    TakeOver { gone: Vec<PublicKey> },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -14,10 +14,11 @@ pub(crate) use server::Server;
 pub(crate) use trust::LeaderConfirmations;
 
 use crate::{
-    ClusterId,
+    ClusterId, Roster,
     engine::LogId,
-    member_history::{MemberHistory, Standing},
+    member_history::{MemberFault, MemberHistory, Standing},
     members::Superseded,
+    problems::Problems,
     record::ClusterIdentity,
     store::LogStatus,
     watch,
@@ -43,6 +44,8 @@ pub(crate) struct Wire {
     /// When this process began.
     since: Time,
     pub(crate) member_history: MemberHistory,
+    pub(crate) problems: Problems,
+    pub(crate) roster: Roster,
     /// Set when a member reports that the cluster was recovered without this node.
     superseded: watch::Sender<Option<Superseded>>,
     /// The base of all timeouts for other members.
@@ -74,9 +77,34 @@ impl Wire {
             life,
             since,
             member_history,
+            problems: Problems::default(),
+            roster: Roster::default(),
             superseded,
             election_timeout,
         }
+    }
+
+    pub(crate) fn with_roster(self, roster: Roster) -> Self {
+        Self { roster, ..self }
+    }
+
+    /// Whether a node has left the network. This node then exchanges nothing with it, also on streams
+    /// that are open.
+    pub(crate) fn has_left(&self, node: &PublicKey) -> bool {
+        (self.roster.has_left)(node)
+    }
+
+    /// Checks the state that a member reports at the start of a stream.
+    fn check_standing(&self, member: PublicKey, standing: &Standing) -> Result<(), MemberFault> {
+        let checked = self.member_history.check(member, standing, self.log_status.vote());
+        match checked {
+            Ok(()) => self.problems.clear(member, Some(standing.life)),
+            Err(fault) => {
+                let problem = format!("the machine {} is refused: {fault}", member.short());
+                self.problems.report(member, Some(standing.life), problem);
+            }
+        }
+        checked
     }
 
     /// The timeout for the response to a request of this size. A dead node is noticed sooner,

@@ -119,19 +119,18 @@ impl<M: Replicated> Server<M> {
             None => return,
         };
         if let Some(refused) = self.refusal(peer, &hello) {
-            let reason = refused.reason();
-            tracing::warn!(member = %peer.short(), reason, "refused a node");
             return refuse(&refused, reader, writer, time_limit).await;
         }
         // A peer opens a stream for a request, so the first one must come soon. Later ones may take
         // any time.
         let first = timeout(time_limit, self.read_request(peer, &hello, &mut reader)).await;
         let mut next = first.ok().flatten();
-        while let Some(request) = next {
+        while let Some(request) = next.filter(|_| !self.wire().has_left(&peer)) {
+            self.wire().member_history.heard(peer, hello.standing.life);
             let response = match request {
                 // The leader uses this stream for entries only from here on.
                 Ok(Request::Append(first)) if hello.cluster.is_some() => {
-                    return self.append(peer, first, reader, writer).await;
+                    return self.append(peer, hello.standing.life, first, reader, writer).await;
                 }
                 Ok(request) => self.respond(peer, &hello, request).await,
                 Err(refused) => refused,
@@ -199,6 +198,8 @@ impl<M: Replicated> Server<M> {
                 if let Some(PreviousCluster { until, .. }) = previous {
                     return Some(Response::Recovered { into: ours, at: *until });
                 }
+                let problem = format!("refused the node {} of another cluster", peer.short());
+                self.wire().problems.report(peer, Some(hello.standing.life), problem);
                 return refused(format!(
                     "it means cluster {theirs}, this is {ours}: a node is a member of one cluster"
                 ));
@@ -209,8 +210,7 @@ impl<M: Replicated> Server<M> {
         if hello.cluster.is_none() && !self.is_member(&peer) {
             self.wire().member_history.forget(&peer);
         }
-        let vote = self.wire().log_status.vote();
-        let fault = self.wire().member_history.check(peer, &hello.standing, vote).err();
+        let fault = self.wire().check_standing(peer, &hello.standing).err();
         fault.and_then(|fault| refused(fault.to_string()))
     }
 
@@ -228,6 +228,7 @@ impl<M: Replicated> Server<M> {
                 let superseded = self.wire().superseded().map(|by| by.to_string());
                 Response::Refused { reason: superseded.unwrap_or_default() }
             }
+            Request::TakeOver { gone } => self.log_client.confirm_takeover(peer, &gone),
             Request::Vote(ballot) => self.vote(peer, ballot, true).await,
             Request::PreVote(ballot) => self.vote(peer, ballot, false).await,
             Request::Snapshot { vote, snapshot } => match self.may_lead(peer, vote.into()).await {
@@ -286,7 +287,14 @@ impl<M: Replicated> Server<M> {
     }
 
     /// Appends entries as long as each request follows the last one.
-    async fn append(&self, peer: PublicKey, first: Append, reader: Reader, mut writer: Writer) {
+    async fn append(
+        &self,
+        peer: PublicKey,
+        life: u64,
+        first: Append,
+        reader: Reader,
+        mut writer: Writer,
+    ) {
         let first = match self.check_append(peer, first).await {
             Ok(first) => first,
             Err(refused) => {
@@ -298,6 +306,7 @@ impl<M: Replicated> Server<M> {
         let further =
             stream::unfold((self.clone(), reader), move |(server, mut reader)| async move {
                 let request = server.next_append(peer, &mut reader).await?;
+                server.wire().member_history.heard(peer, life);
                 Some((request, (server, reader)))
             });
         let input = stream::once(async move { first }).chain(further).boxed();

@@ -91,6 +91,9 @@ impl<M: Replicated> Server<M> {
 
     fn check_sender(&self, peer: PublicKey, vote: Vote) -> Result<(), Response> {
         let refused = |reason: String| Err(Response::Refused { reason });
+        if self.wire().has_left(&peer) {
+            return refused(RequestError::Left.to_string());
+        }
         let leader = vote.leader_id;
         if leader.node_id.0 != peer {
             return refused(format!("{peer} speaks as {}", leader.node_id));

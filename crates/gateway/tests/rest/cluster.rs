@@ -37,6 +37,8 @@ fn info() -> ClusterInfo {
         snapshot: 5,
         at_rest: true,
         left_behind: None,
+        problems: Vec::new(),
+        removed: Vec::new(),
         members: vec![MemberInfo {
             node,
             votes: true,

@@ -16,6 +16,8 @@ use work::{Input, Window};
 
 /// How long a linearizable read may take.
 const CURRENT_TIMEOUT_MS: u64 = 1_000;
+/// How long the removal of a node waits for the cluster to continue without it.
+const DEPARTURE_TIMEOUT_MS: u64 = 10_000;
 
 /// What the queue knows about nodes and owners.
 struct QueueState {
@@ -109,6 +111,8 @@ impl ApiService {
             snapshot: status.snapshot,
             at_rest: status.at_rest,
             left_behind: status.behind.map(|behind| behind.to_string()),
+            problems: status.problems,
+            removed: self.removed_own_nodes(),
             members,
             cordons: cordons.collect(),
             usual_quota: Some(usual_quota),
@@ -118,6 +122,43 @@ impl ApiService {
                 .map(|(name, reservation)| (name, reservation_info(reservation)))
                 .collect(),
         }
+    }
+
+    fn removed_own_nodes(&self) -> Vec<PublicKey> {
+        let ledger = self.home().chain.ledger();
+        let owner = ledger.roster().node(&self.me()).map(|record| record.owner);
+        let own = ledger.roster().removed_nodes().filter(|(_, it)| Some(it.owner) == owner);
+        own.map(|(node, _)| *node).collect()
+    }
+
+    /// Waits a while until a node that has left the network is no member. Returns whether it is none.
+    pub(super) async fn wait_for_departure(&self, node: PublicKey) -> bool {
+        let cluster = &self.home().cluster;
+        let is_gone = || cluster.status().members.iter().all(|member| member.node != node);
+        let mut applied = cluster.watch_applied();
+        let gone = async { while !is_gone() && applied.changed().await.is_ok() {} };
+        tokio::select! {
+            () = gone => {}
+            () = self.home().clock.pause(DEPARTURE_TIMEOUT_MS) => {}
+        }
+        is_gone()
+    }
+
+    async fn remove_member(&self, node: PublicKey) -> Result<(), ApiError> {
+        if !self.removed_own_nodes().contains(&node) {
+            self.check_node_admitted(&node)?;
+            return self.home().cluster.remove(node).await.map_err(|error| {
+                cluster_refusal(error).next(format!(
+                    "see 'polity cluster status'; if the machine is lost or stolen, type: polity \
+                     node remove {node}"
+                ))
+            });
+        }
+        if self.wait_for_departure(node).await {
+            return Ok(());
+        }
+        let message = "the machine is shut out, but the others have no leader to record that";
+        Err(ApiError::new(Code::Unavailable, message).next("see why with: polity cluster status"))
     }
 
     /// Creates a backup: the signed head, then both states in pieces that share their memory.
@@ -159,10 +200,7 @@ impl ApiService {
             ClusterChange::HandOver { to } => {
                 cluster.transfer_leadership(to).await.map_err(cluster_refusal)
             }
-            ClusterChange::Remove { node } => {
-                self.check_node_admitted(&node)?;
-                cluster.remove(node).await.map_err(cluster_refusal)
-            }
+            ClusterChange::Remove { node } => self.remove_member(node).await,
             ClusterChange::LetIn { node } => {
                 self.check_node_admitted(&node)?;
                 cluster.allow_rejoin(node).await.map_err(cluster_refusal)

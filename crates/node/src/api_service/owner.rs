@@ -63,7 +63,11 @@ impl ApiService {
         }
         let tx = Tx::Remove(Signed::new(Removal { node }, network, &key));
         let is_removed = |ledger: &Ledger| ledger.roster().removed_node(&node).is_some();
-        self.context.submit_until_final(&tx, is_removed).await
+        self.context.submit_until_final(&tx, is_removed).await?;
+        if !self.wait_for_departure(node).await {
+            tracing::warn!(%node, "the cluster has no leader to record the removal of a member");
+        }
+        Ok(())
     }
 
     /// Endorses an owner with this machine's owner key, and waits until that is final.

@@ -118,6 +118,8 @@ impl SimulatedHome {
             snapshot: 0,
             at_rest: true,
             left_behind: None,
+            problems: Vec::new(),
+            removed: Vec::new(),
             members: vec![MemberInfo {
                 node,
                 votes: true,

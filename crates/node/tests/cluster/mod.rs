@@ -7,5 +7,6 @@ mod chaos;
 mod failover;
 mod maintenance;
 mod recovery;
+mod removal;
 mod standing_order;
 pub(crate) mod test_cluster;

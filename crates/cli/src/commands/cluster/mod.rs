@@ -70,14 +70,15 @@ pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failu
     }
 }
 
+const MEMBERS: ItemNames =
+    ItemNames { singular: "member", plural: "members", list_command: "polity cluster members" };
+
 /// Finds a member by name or key.
 async fn member(
     api: &impl NodeApi,
     cluster: &ClusterInfo,
     wanted: &str,
 ) -> Result<PublicKey, Failure> {
-    const MEMBERS: ItemNames =
-        ItemNames { singular: "member", plural: "members", list_command: "polity cluster members" };
     let names = DeviceNames::fetch(api).await?;
     names.find_among(wanted, &MEMBERS, cluster.members.iter().map(|member| member.node))
 }

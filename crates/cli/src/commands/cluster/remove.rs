@@ -1,6 +1,6 @@
 //! `polity cluster remove`: removes a machine from the cluster.
 
-use super::{super::Context, member};
+use super::{super::Context, DeviceNames, MEMBERS};
 use crate::connect;
 use api::{ClusterApi, ClusterChange};
 use client::{exit::Exit, failure::Failure, text};
@@ -9,6 +9,7 @@ const AFTER: &str = "\
 The machine keeps its directory, but cannot join again as it is. To add it
 again, type 'polity cluster add KEY', and let it join with an empty directory.
 To keep out a machine that has not joined yet, give its whole key.
+For a machine that is lost or stolen, use 'polity node remove'.
 
 Examples:
   polity cluster remove 7hTqK2Lm";
@@ -25,7 +26,8 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let api = connect::node(&context.data()?)?;
     let cluster = api.cluster().await?;
-    let found = member(&api, &cluster, &args.node).await;
+    let known = cluster.members.iter().map(|member| member.node).chain(cluster.removed.clone());
+    let found = DeviceNames::fetch(&api).await?.find_among(&args.node, &MEMBERS, known);
     let node = found.or_else(|failure| args.node.parse().map_err(|_| failure))?;
     if cluster.members.len() == 1 && cluster.members[0].node == node {
         return Err(Failure::usage("this is your last machine, which cannot be removed"));

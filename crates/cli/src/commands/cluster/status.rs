@@ -67,11 +67,11 @@ fn show(cluster: &ClusterInfo) -> String {
         fields.push(("cordoned", shut.join("\n")));
     }
     let fields = out::fields(&fields);
-    let behind = cluster.left_behind.as_ref().map(|why| text::wrap_sentences(why) + "\n");
-    let behind = behind.unwrap_or_default();
+    let problems = cluster.left_behind.iter().chain(&cluster.problems);
+    let problems: String = problems.map(|why| text::wrap_sentences(why) + "\n").collect();
     let is_changing = has_leader && !cluster.at_rest;
     let change = if is_changing { "A machine is being added or removed.\n" } else { "" };
-    format!("{fields}{behind}{change}\n{}", members::table(cluster))
+    format!("{fields}{problems}{change}\n{}", members::table(cluster))
 }
 
 /// How many more voters may be missing, if `missing` of `voters` are missing now.

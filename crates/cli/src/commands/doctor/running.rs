@@ -88,7 +88,7 @@ fn cordoned(node: &NodeAnswers) -> Option<Check> {
 fn cluster(cluster: &ClusterInfo) -> Option<Check> {
     const START_THEM: &str = "start the others with 'polity up'; if they run and have new addresses, tell one where \
          another is: polity up --bootstrap ADDRESS (from 'polity node describe')";
-    if let Some(why) = &cluster.left_behind {
+    if let Some(why) = cluster.left_behind.as_ref().or(cluster.problems.first()) {
         return Some(Check::bad("cluster", format!("{}.", capitalized(why))));
     }
     let voters = cluster.members.iter().filter(|member| member.votes);
@@ -333,6 +333,8 @@ mod tests {
             snapshot: 0,
             at_rest: true,
             left_behind: None,
+            problems: Vec::new(),
+            removed: Vec::new(),
             members: (0..3).map(member).collect(),
             cordons: Default::default(),
             usual_quota: None,
@@ -350,6 +352,8 @@ mod tests {
         let alone =
             ClusterInfo { members: three_machines(3).members[..1].to_vec(), ..three_machines(3) };
         assert!(cluster(&alone).is_none());
+        let refused = ClusterInfo { problems: vec!["one is refused".into()], ..three_machines(3) };
+        assert_eq!(cluster(&refused).map(|check| check.grade), Some(Grade::Bad));
         let behind =
             ClusterInfo { left_behind: Some("it was recovered".into()), ..three_machines(3) };
         assert_eq!(cluster(&behind).map(|check| check.grade), Some(Grade::Bad));

@@ -11,8 +11,8 @@ use client::{exit::Exit, failure::Failure, text};
 const AFTER: &str = "\
 Do this when a machine is gone for good, or when somebody else has it: nobody
 gives it tasks any more, or listens to it. Replace a validator first, see
-'polity validator --help'. If the machine belongs to your cluster, also type
-'polity cluster remove'. Jobs that were ordered on it get no further results.
+'polity validator --help'. The machine also leaves your cluster, even if it
+leads. Jobs that were ordered on it get no further results.
 
 Examples:
   polity node remove 7hTqK2Lm";

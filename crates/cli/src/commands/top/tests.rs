@@ -122,6 +122,8 @@ fn answer(at: u64, settled: u32) -> Answer {
         snapshot: 0,
         at_rest: true,
         left_behind: None,
+        problems: Vec::new(),
+        removed: Vec::new(),
         members: (1..=3).map(member).collect(),
         cordons: BTreeMap::new(),
         usual_quota: None,

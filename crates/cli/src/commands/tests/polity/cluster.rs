@@ -96,6 +96,8 @@ impl FakePolity {
             snapshot: 0,
             at_rest: true,
             left_behind: None,
+            problems: Vec::new(),
+            removed: Vec::new(),
             members: all
                 .iter()
                 .filter(|node| !managed.removed.contains(node))
