@@ -2,7 +2,7 @@
 
 use crate::{Ledger, Refusal, hashed::Rooted};
 use identity::{Digest, PublicKey, Signed, canonical};
-use protocol::{Job, KeyChange, Time, pairs};
+use protocol::{Job, KeyChange, KeyPurpose, Time, pairs};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,6 +63,12 @@ impl Ledger {
     /// The recovery keys of an owner. Each overrules those after it.
     pub fn recovery_keys(&self, owner: &PublicKey) -> &[PublicKey] {
         self.keys.0.get(owner).map_or(&[], |keys| &keys.recovery_keys)
+    }
+
+    /// How often an owner has revoked its earlier keys.
+    pub fn key_revocations(&self, owner: &PublicKey) -> usize {
+        let changes = self.keys.0.get(owner).into_iter().flat_map(|keys| &keys.changes);
+        changes.filter(|change| change.payload.purpose() == KeyPurpose::Revocation).count()
     }
 
     /// The owner that has this key, or had it, for any purpose.

@@ -20,6 +20,7 @@ mod orders;
 mod probe;
 mod read;
 mod requests;
+mod revoked_keys;
 mod roots;
 mod sink;
 mod source;
@@ -54,6 +55,8 @@ pub struct Flows {
     runtime: Arc<dyn Runtime>,
     /// By the id of the flow.
     shared: Arc<Mutex<BTreeMap<u64, Arc<Shared>>>>,
+    /// One task at a time acts on a revoked key.
+    stopping: Arc<Semaphore>,
 }
 
 /// What the tasks and the requests of one flow share on this machine.
@@ -71,6 +74,7 @@ impl Capability for Flows {
     }
 
     fn spawn(self: Arc<Self>, api: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
+        tasks.spawn("the end of revoked flows", Self::clone(&self).watch_keys());
         tasks.spawn("the flows", Self::clone(&self).run(api.clone()));
         Ok(())
     }
@@ -92,7 +96,7 @@ impl Capability for Flows {
 
 impl Flows {
     pub fn new(context: NodeContext, runtime: Arc<dyn Runtime>) -> Self {
-        Self { context, runtime, shared: Arc::default() }
+        Self { context, runtime, shared: Arc::default(), stopping: Arc::new(Semaphore::new(1)) }
     }
 
     fn home(&self) -> &Home {

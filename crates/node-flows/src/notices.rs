@@ -1,6 +1,6 @@
 //! Says why the parts of a flow wait or have failed, and what will go wrong.
 
-use crate::{info::lag, orders::ORDER_TASKS, stage::EARLY_STEPS};
+use crate::{info::lag, orders::ORDER_TASKS, revoked_keys, stage::EARLY_STEPS};
 use api::{FlowNotice, NoticeLevel};
 use client::text::{format_duration, format_number, format_size, format_time};
 use protocol::{
@@ -45,6 +45,8 @@ pub(crate) fn notices(work: &Work, name: &str, flow: &Flow, now: Time) -> Vec<Fl
         notices.sources();
         notices.buffers();
         notices.sinks();
+    } else if flow.problems.values().any(|problem| problem.message == revoked_keys::STOPPED) {
+        notices.problems();
     } else if !flow.is_finished() {
         let state = if flow.state == RunState::Paused { "paused" } else { "stopped" };
         let next = format!("let it go on with: polity stream resume {name}");

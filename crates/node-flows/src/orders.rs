@@ -10,7 +10,7 @@ use protocol::{Kind, flow::OrderTerms};
 use std::time::Duration;
 use work::{
     Work,
-    flow::{Flow, FlowOrder, FlowUpdate},
+    flow::{Flow, FlowOrder, FlowUpdate, RunState},
 };
 
 /// Tasks after which an order is renewed, because the home has them all in memory until its end. While
@@ -27,7 +27,12 @@ impl FlowHandle {
             let due = self.read_with_jobs(|flow, work| self.due_terms(flow, work))?;
             // A machine without the key leaves the orders to others. If none has it, the notices say so.
             match due.filter(|_| !matches!(self.flows.context.data.owner_key(), Ok(None))) {
-                Some(terms) => self.open_order(node, terms).await?,
+                Some(terms) => {
+                    self.flows.stop_revoked().await?;
+                    if self.read(|flow| flow.state != RunState::Stopped)? {
+                        self.open_order(node, terms).await?;
+                    }
+                }
                 None => drop(tokio::time::timeout(LOOK, changes.changed()).await),
             }
         }
@@ -76,6 +81,8 @@ impl FlowHandle {
             }
             error
         })?;
+        // The key may have been revoked meanwhile. A stopped flow cancels the order.
+        self.flows.stop_revoked().await?;
         let (job, expires) = (ordered.job, ordered.expires);
         let issued = protocol::Time(expires.0.saturating_sub(lifetime_ms));
         let order = FlowOrder { job, terms, issued, expires, finished: None, receipt: None };

@@ -56,6 +56,7 @@ impl Flows {
         node: &dyn NodeApi,
     ) -> Result<FlowInfo, ApiError> {
         self.check(&name, &spec)?;
+        self.stop_revoked().await?;
         let running = self.spec_of(&name).await?;
         if running.is_none() && !spec.stages.is_empty() {
             self.context.owner_key()?;
@@ -87,6 +88,7 @@ impl Flows {
                 self.check_stage_files(code).await?;
             }
             FlowChange::Rules { rules, .. } => self.require_file(*rules, "the rules").await?,
+            FlowChange::Resume {} => self.stop_revoked().await?,
             _ => {}
         }
         flow.change(change).await

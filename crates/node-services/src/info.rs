@@ -1,8 +1,9 @@
-//! Describes services to their owner.
+//! Describes services to their owner and their callers.
 
 use crate::{Services, records::no_service};
 use api::{
-    ApiError, Code, InstanceInfo, LogPage, ServiceInfo, SlotInfo, request::list::GetServiceLog,
+    ApiError, Code, InstanceInfo, LogPage, ServiceInfo, SlotInfo,
+    request::{Caller, Scope, list::GetServiceLog},
 };
 use client::text;
 use protocol::service::{
@@ -34,6 +35,36 @@ impl Services {
         Ok(self.info(name.into(), self.record(name).await?).await)
     }
 
+    /// A caller that may not read learns only what it needs to connect.
+    pub(crate) async fn describe_to(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<ServiceInfo, ApiError> {
+        if caller.check(Scope::Read).is_ok() {
+            return self.describe(name).await;
+        }
+        caller.check_call(name)?;
+        let ServiceInfo { name, program, order, expires, wanted, slots, .. } =
+            self.describe(name).await?;
+        Ok(ServiceInfo {
+            name,
+            program,
+            order,
+            expires,
+            wanted,
+            slots,
+            settings: Default::default(),
+            needs: Default::default(),
+            instances: Vec::new(),
+            updating: None,
+            failed_update: None,
+            states: Default::default(),
+            listeners: Vec::new(),
+            notices: Vec::new(),
+        })
+    }
+
     async fn info(&self, name: String, record: ServiceRecord) -> ServiceInfo {
         let ServiceRecord { wanted, current, next, failed_update, states, listeners, .. } = record;
         let job = &current.order.payload;
@@ -63,7 +94,12 @@ impl Services {
                 )
             }));
         }
-        if wanted > 0 && job.expires.since_ms(now) < job.expires.since_ms(job.issued) / 3 {
+        if self.is_revoked(&current.order) {
+            notices.push(format!(
+                "the key that ordered it was revoked; if its program, settings and addresses are \
+                 yours, start it with: polity service scale {name} 1"
+            ));
+        } else if wanted > 0 && job.expires.since_ms(now) < job.expires.since_ms(job.issued) / 3 {
             notices.push(format!(
                 "its order ends at {}; a running node of the cluster needs owner.key to renew it",
                 job.expires

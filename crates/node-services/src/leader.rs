@@ -239,6 +239,7 @@ impl Leader {
         let mut changes = Vec::new();
         for (name, (revision, record)) in &records {
             let mut next = record.clone();
+            self.services.stop_if_revoked(&mut next);
             advance(&mut next, hosts, now);
             if next != *record {
                 changes.push(self.services.replace(name, Some(*revision), Some(next)));

@@ -93,6 +93,7 @@ impl Capability for Services {
         tasks.spawn("the requests about services", services().serve(wire::CONTROL)?);
         tasks.spawn("the connections to services", services().serve(wire::CONNECTION)?);
         tasks.spawn("the end of forgotten services", services().forget_silent_homes());
+        tasks.spawn("the end of revoked services", services().end_revoked_instances());
         tasks.spawn("the instances of services", services().run_instances(api.clone()));
         tasks.spawn("the placement of services", services().lead_when_elected(api.clone()));
         tasks.spawn("the addresses of services", services().run_listeners());

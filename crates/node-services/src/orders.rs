@@ -20,6 +20,14 @@ const INSTANCES: usize = 256;
 const CHECKS_PER_LIFETIME: u64 = 16;
 const LONGEST_PAUSE_MS: u64 = 60_000;
 
+/// Who asks for a new order.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Renewal {
+    Automatic,
+    /// Only the owner can adopt a service that a revoked key ordered.
+    ByOwner,
+}
+
 impl Services {
     pub(crate) async fn run_service(
         &self,
@@ -49,7 +57,8 @@ impl Services {
             let new = &deployment.order.payload;
             record.failed_update = None;
             if (old.program, old.table, &old.terms) == (new.program, new.table, &new.terms) {
-                (record.current.order, record.next) = (deployment.order.clone(), None);
+                self.replace_order(&mut record.current, &deployment.order);
+                record.next = None;
             } else {
                 record.next = Some(deployment.clone());
             }
@@ -77,7 +86,7 @@ impl Services {
             }
             ServiceChange::Scale { instances } => {
                 if instances > 0 {
-                    self.renew_if_old(&name).await?;
+                    self.renew_if_old(&name, Renewal::ByOwner).await?;
                 }
                 self.change(&name, |record| set_instances(record, instances)).await?;
             }
@@ -155,14 +164,37 @@ impl Services {
             // A machine without the key leaves the orders to others. If none has it, the notices say so.
             for name in names.iter().filter(|_| !matches!(self.context.data.owner_key(), Ok(None)))
             {
-                if let Err(error) = self.renew_if_old(name).await {
+                if let Err(error) = self.renew_if_old(name, Renewal::Automatic).await {
                     tracing::warn!(service = name, %error, "the order of a service was not renewed");
                 }
             }
         }
     }
 
-    async fn renew_if_old(&self, name: &str) -> Result<(), ApiError> {
+    /// Whether the owner has revoked the key of an order, which may then be a thief's.
+    pub(crate) fn is_revoked(&self, order: &Signed<Job>) -> bool {
+        self.home().chain.ledger().check_signer(&order.by, order.payload.issued).is_err()
+    }
+
+    /// Stops what a revoked key has ordered. The service keeps its state.
+    pub(crate) fn stop_if_revoked(&self, record: &mut ServiceRecord) {
+        if record.next.take_if(|update| self.is_revoked(&update.order)).is_some() {
+            record.failed_update = Some("the key that ordered it was revoked".into());
+        }
+        if record.next.is_none() && self.is_revoked(&record.current.order) {
+            record.wanted = 0;
+        }
+    }
+
+    fn replace_order(&self, deployment: &mut Deployment, order: &Signed<Job>) {
+        // Hosts that refused the old order take the new one.
+        if self.home().chain.ledger().check_order_is_live(&deployment.order).is_err() {
+            deployment.refusals.clear();
+        }
+        deployment.order = order.clone();
+    }
+
+    async fn renew_if_old(&self, name: &str, renewal: Renewal) -> Result<(), ApiError> {
         let (found, _) = self
             .home()
             .cluster
@@ -172,13 +204,16 @@ impl Services {
         let ledger = self.home().chain.ledger();
         let is_young =
             self.home().clock.now().since_ms(job.issued) < job.expires.since_ms(job.issued) / 2;
-        if is_young && ledger.check_present_key(&Job::submitter(&old), &old.by).is_ok() {
+        let is_current = ledger.check_present_key(&Job::submitter(&old), &old.by).is_ok()
+            && ledger.check_order_is_live(&old).is_ok();
+        let may_renew = || renewal == Renewal::ByOwner || !self.is_revoked(&old);
+        if (is_young && is_current) || !may_renew() {
             return Ok(());
         }
         let new = self.order_service(job.program, &settings, job.terms.needs.clone()).await?;
         let replace = |record: &mut ServiceRecord| {
-            if record.current.order == old {
-                record.current.order = new.clone();
+            if record.current.order == old && may_renew() {
+                self.replace_order(&mut record.current, &new);
             }
             Ok(())
         };

@@ -12,8 +12,8 @@ pub(crate) fn routes(routes: &mut RoutesTo<'_, Services>) {
         services.run_service(service, *order).boxed()
     });
     routes.on(|services, ListServices {}, _| services.list().boxed());
-    routes.on(|services, GetService { service }, _| {
-        async move { services.describe(&service).await }.boxed()
+    routes.on(|services, GetService { service }, call| {
+        async move { services.describe_to(&call.caller, &service).await }.boxed()
     });
     routes.on(|services, ChangeService { service, change }, _| {
         services.change_service(service, change).boxed()

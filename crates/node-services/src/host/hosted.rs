@@ -37,6 +37,8 @@ pub(super) struct Hosted {
     pub(super) home: HomeId,
     /// The last assignment, and whether it still holds.
     assignment: watch::Sender<(Arc<Assignment>, bool)>,
+    /// Whether the key of its order was revoked.
+    revoked: watch::Sender<bool>,
     signals: Arc<HomeSignals>,
     status: Mutex<Status>,
     endpoint: Mutex<Option<Endpoint>>,
@@ -59,6 +61,7 @@ impl Hosted {
             id: assignment.id,
             home,
             assignment: watch::Sender::new((Arc::new(assignment), true)),
+            revoked: watch::Sender::new(false),
             signals,
             status: Mutex::new(Status { phase: Phase::Preparing, ..Status::default() }),
             endpoint: Mutex::default(),
@@ -100,8 +103,25 @@ impl Hosted {
         }
     }
 
-    /// Waits until the home wants the instance to end, or is forgotten.
+    pub(super) fn revoke(&self) {
+        self.revoked.send_replace(true);
+    }
+
+    pub(super) fn is_revoked(&self) -> bool {
+        *self.revoked.borrow()
+    }
+
+    /// Waits until the program must end.
     pub(super) async fn until_ending(&self) {
+        let mut revoked = self.revoked.subscribe();
+        tokio::select! {
+            () = self.until_dismissed() => {}
+            _ = revoked.wait_for(|revoked| *revoked) => {}
+        }
+    }
+
+    /// Waits until the home wants the instance to end, or is forgotten.
+    pub(super) async fn until_dismissed(&self) {
         tokio::select! {
             () = self.until(|assignment, is_assigned| (assignment.stop || !is_assigned).then_some(())) => {}
             () = self.until_forgotten() => {}

@@ -42,19 +42,11 @@ impl Services {
                 Arc::new(prepared).serve_calls().await
             }
             Some(Ok(prepared)) => Arc::new(prepared).keep_box_running().await,
-            Some(Err(error)) => {
-                hosted.release_memory();
-                // The state is saved before the refusal is reported: after a restart of the node, its
-                // disk may hold newer state than any snapshot.
-                tokio::select! {
-                    () = hosted.until_ending() => {}
-                    () = self.save_until_done(&hosted, &node) => {
-                        hosted.note(Some(Phase::Refused), format!("{error:#}"));
-                        hosted.until_ending().await;
-                    }
-                }
-            }
+            Some(Err(error)) => self.refuse(&hosted, &node, format!("{error:#}")).await,
             None => {}
+        }
+        if hosted.is_revoked() {
+            self.refuse(&hosted, &node, "the key that ordered it was revoked".into()).await;
         }
         hosted.release_memory();
         tokio::select! {
@@ -62,6 +54,21 @@ impl Services {
             () = hosted.until(|_, is_assigned| (!is_assigned).then_some(())) => {}
             () = hosted.until_forgotten() => {}
             () = self.leave_last_snapshot(&hosted, &node) => {}
+        }
+    }
+
+    /// Reports that this node does not run the instance, until the home takes it back.
+    async fn refuse(&self, hosted: &Hosted, node: &Node, reason: String) {
+        hosted.release_memory();
+        // The state is saved before the refusal is reported: the disk may hold newer state than any
+        // snapshot.
+        tokio::select! {
+            biased;
+            () = hosted.until_dismissed() => {}
+            () = self.save_until_done(hosted, node) => {
+                hosted.note(Some(Phase::Refused), reason);
+                hosted.until_dismissed().await;
+            }
         }
     }
 

@@ -74,6 +74,8 @@ struct Table {
 }
 
 struct KnownHome {
+    /// The node that polled last.
+    leader: PublicKey,
     revision: u64,
     digest: Option<Digest>,
     standby: BTreeSet<Cid>,
@@ -127,7 +129,7 @@ impl Services {
         let owner = self.owner_of(&peer).context("the asking node is not admitted")?;
         match request {
             HostRequest::Poll(poll) => {
-                Ok((HostReply::Report(self.answer_poll(owner, poll).await?), None))
+                Ok((HostReply::Report(self.answer_poll(peer, owner, poll).await?), None))
             }
             HostRequest::Connect { instance, slot, from } => {
                 let stream =
@@ -151,7 +153,12 @@ impl Services {
         self.owner_of(&self.me()) == Some(owner)
     }
 
-    async fn answer_poll(&self, owner: PublicKey, poll: Poll) -> anyhow::Result<Report> {
+    async fn answer_poll(
+        &self,
+        leader: PublicKey,
+        owner: PublicKey,
+        poll: Poll,
+    ) -> anyhow::Result<Report> {
         let memory_bytes = self.memory_bytes;
         let id = (owner, poll.cluster);
         let is_own = self.is_own(owner);
@@ -159,7 +166,8 @@ impl Services {
         let refuses_boxes =
             self.check_boxes(is_own).await.err().map(|reason| format!("runs no boxes: {reason}"));
         let (seen, digest) = (poll.seen, poll.digest);
-        let (signals, is_current) = self.take_assignments(id, poll, refuses_boxes.is_none())?;
+        let (signals, is_current) =
+            self.take_assignments(id, leader, poll, refuses_boxes.is_none())?;
         if let Some(ReportAck { stamp, change_count }) = seen.filter(|_| is_current) {
             let time = self.host.time_of(stamp);
             signals.confirmed.send_modify(|confirmed| *confirmed = time.max(*confirmed));
@@ -210,6 +218,7 @@ impl Services {
     fn take_assignments(
         &self,
         id: HomeId,
+        leader: PublicKey,
         poll: Poll,
         runs_boxes: bool,
     ) -> anyhow::Result<(Arc<HomeSignals>, bool)> {
@@ -226,13 +235,19 @@ impl Services {
                 last_poll: Instant::now().into(),
             };
             KnownHome {
+                leader,
                 revision: 0,
                 digest: None,
                 standby: BTreeSet::new(),
                 signals: Arc::new(signals),
             }
         });
-        ensure!(poll.revision >= home.revision, "another node of the cluster knows more");
+        // The cluster may have dropped the last changes of a leader that was removed from the network.
+        ensure!(
+            poll.revision >= home.revision || self.owner_of(&home.leader).is_none(),
+            "another node of the cluster knows more"
+        );
+        home.leader = leader;
         (home.revision, *lock(&home.signals.last_poll)) = (poll.revision, Instant::now());
         if let Some(Assignments { instances: assigned, standby }) = poll.assignments {
             ensure!(
@@ -246,7 +261,9 @@ impl Services {
                 .for_each(|it| it.unassign());
             for assignment in assigned.into_iter().filter(|it| it.id.owner == id.0) {
                 let new = || Arc::new(Hosted::new(id, assignment.clone(), home.signals.clone()));
-                instances.entry(assignment.id).or_insert_with(new).reassign(assignment);
+                let hosted = instances.entry(assignment.id).or_insert_with(new);
+                hosted
+                    .reassign(vetted(&hosted.assignment(), assignment, |it| self.check_order(it)));
             }
             let accepts = runs_boxes && self.config.accept.includes(self.is_own(id.0));
             home.standby = standby.into_iter().filter(|_| accepts).take(STANDBY_PER_HOME).collect();
@@ -279,5 +296,75 @@ impl Services {
         );
         ensure!(job.expires > self.home().clock.now(), "its order has expired");
         Ok(settings.check()?)
+    }
+}
+
+/// The assignment that follows `old`. An instance keeps its path, program and settings for life, and
+/// takes a renewed order only if that passes `check`.
+fn vetted(
+    old: &Assignment,
+    new: Assignment,
+    check: impl Fn(&Assignment) -> anyhow::Result<()>,
+) -> Assignment {
+    let mut next = Assignment { path: old.path.clone(), settings: old.settings.clone(), ..new };
+    let is_same_program = next.order.payload.program == old.order.payload.program;
+    if next.order != old.order && !(is_same_program && check(&next).is_ok()) {
+        next.order = old.order.clone();
+    }
+    next
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use identity::{NetworkId, SecretKey, Signed};
+    use protocol::{
+        Placement, Time, Verification,
+        service::{InstancePath, Settings},
+    };
+
+    fn assignment(program: u8, expires: u64) -> Assignment {
+        let (key, network) = (SecretKey::from_seed([1; 32]), NetworkId::FOUNDING);
+        let job = Job {
+            network,
+            home: key.public(),
+            program: Cid::of_value(&program),
+            table: Cid::of_value(&Settings::default()),
+            tasks: 1,
+            engine: node_core::engine_settings::engine_fingerprint(),
+            seed: Digest::default(),
+            limits: Default::default(),
+            placement: Placement::Fast,
+            verification: Verification::SINGLE,
+            issued: Time(0),
+            expires: Time(expires),
+            nonce: Digest::default(),
+            terms: Default::default(),
+            kind: Kind::Service,
+            owner: None,
+            command: None,
+        };
+        Assignment {
+            id: InstanceId { owner: key.public(), service: 1, epoch: 1 },
+            name: "shop".into(),
+            path: InstancePath::root(0),
+            order: Signed::new(job, network, &key),
+            settings: Settings::default(),
+            state: None,
+            secrets: BTreeMap::new(),
+            relatives: BTreeMap::new(),
+            stop: false,
+        }
+    }
+
+    #[test]
+    fn a_later_assignment_brings_no_settings_and_no_unchecked_order() {
+        let old = assignment(1, 10);
+        let mut changed = old.clone();
+        changed.settings.env.insert("MODE".into(), "open".into());
+        assert!(vetted(&old, changed, |_| Ok(())) == old);
+        assert!(vetted(&old, assignment(2, 10), |_| Ok(())) == old);
+        assert!(vetted(&old, assignment(1, 20), |_| Err(anyhow!("forged"))) == old);
+        assert!(vetted(&old, assignment(1, 20), |_| Ok(())) == assignment(1, 20));
     }
 }

@@ -103,6 +103,18 @@ impl Services {
         std::future::pending().await
     }
 
+    /// Ends the instances whose order a revoked key has signed, whatever their home says.
+    pub(crate) async fn end_revoked_instances(self) -> anyhow::Result<()> {
+        let mut head = self.home().chain.head();
+        loop {
+            head.changed().await?;
+            let table = lock(&self.host.table);
+            let revoked =
+                table.instances.values().filter(|it| self.is_revoked(&it.assignment().order));
+            revoked.for_each(|hosted| hosted.revoke());
+        }
+    }
+
     /// Drops the homes that no longer ask, and much later their states.
     pub(crate) async fn forget_silent_homes(self) -> anyhow::Result<()> {
         let mut unused_since = BTreeMap::new();

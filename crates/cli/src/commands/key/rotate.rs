@@ -2,7 +2,13 @@
 
 use super::{super::Context, recovery::read_line};
 use crate::connect;
-use api::{NodeApi, NodeInfo};
+use api::{
+    ApiError, FlowState, NodeApi, NodeInfo,
+    request::{
+        call,
+        list::{ListFlows, ListServices},
+    },
+};
 use client::{exit::Exit, failure::Failure, owner_key::KeyChanger, text};
 use protocol::KeyPurpose;
 
@@ -11,7 +17,10 @@ You stay the same owner, with the same nodes. Your receipts stay valid, and your
 running jobs go on. Invitations that nobody has used yet become invalid.
 
 If somebody else may have the old key, use --recovery, or without a recovery
-line --revoke. Then jobs that the old key ordered get no further results.
+line --revoke. Then jobs that the old key ordered get no further results, and
+services and flows stop until you start them again.
+
+Clients that use TLS need the new output of 'polity key authority'.
 
 Examples:
   polity key rotate
@@ -25,7 +34,7 @@ pub(in crate::commands) struct Args {
     /// Use a line of 'polity key recovery' instead of the old key; - reads it from stdin
     #[arg(long, value_name = "-|FILE")]
     recovery: Option<String>,
-    /// Also end the jobs that earlier keys ordered; --recovery always does
+    /// Also end the jobs, services and flows that earlier keys ordered; --recovery always does
     #[arg(long)]
     revoke: bool,
 }
@@ -45,12 +54,24 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         "Your new key is in {file}. Copy it to your backup, and to other machines that had the old \
          one."
     ));
+    context.out.print_message(context.advice(
+        "Your TLS authority has changed with the key. If clients of your API or your services trust \
+         the old one, give them the output of:\n  polity key authority",
+    ));
     if revokes {
         let mut machines = node.nodes().await?;
         machines.retain(|info| info.owner == keys.owner && info.node != status.node);
         context
             .out
             .print_message(context.advice(&describe_machines(&machines, keys.recovery_keys.len())));
+        let stopped = describe_stopped(&node).await.unwrap_or_else(|error| {
+            vec![format!(
+                "Your services and flows stop, but cannot be listed now: {}. Later, type:\n  \
+                 polity service list\n  polity stream list",
+                error.message
+            )]
+        });
+        stopped.iter().for_each(|message| context.out.print_message(context.advice(message)));
     }
     if !status.admitted {
         context.out.print_message(format!(
@@ -61,6 +82,29 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         ));
     }
     Ok(Exit::Success)
+}
+
+/// The services and flows of the node's cluster. Nothing tells the owner's from a thief's.
+async fn describe_stopped(node: &impl NodeApi) -> Result<Vec<String>, ApiError> {
+    let services = call(node, ListServices {}).await?.into_iter().map(|service| service.name);
+    let mut flows = call(node, ListFlows {}).await?;
+    flows.retain(|flow| flow.state != FlowState::Finished);
+    let flows = flows.into_iter().map(|flow| flow.name);
+    let describe = |kind: &str, names: Vec<String>, command: &str, start: &str| {
+        (!names.is_empty()).then(|| {
+            format!(
+                "These {kind} stop, because a thief may have started or changed them: {}. Check \
+                 each one, and start yours again:\n  polity {command} describe NAME\n  polity \
+                 {command} {start}",
+                text::escape(&names.join(", "))
+            )
+        })
+    };
+    let services = describe("services", services.collect(), "service", "scale NAME 1");
+    Ok(services
+        .into_iter()
+        .chain(describe("flows", flows.collect(), "stream", "resume NAME"))
+        .collect())
 }
 
 /// What a thief may have left behind.
