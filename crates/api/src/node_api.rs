@@ -66,6 +66,12 @@ pub trait NodeApi: StorageApi + ClusterApi {
         Err(ApiError::new(crate::Code::Unauthorized, "this node takes no grants"))
     }
 
+    /// Waits until a token that [`Self::authenticate`] has accepted no longer holds, and gives the
+    /// reason.
+    fn token_ended(&self, _token: GrantToken) -> Answer<'_, ApiError> {
+        Box::pin(std::future::pending())
+    }
+
     fn jobs(&self) -> Reply<'_, Vec<JobSummary>> {
         call(self, ListJobs {})
     }

@@ -6,9 +6,10 @@ use crate::{
     failure::Failure,
     machine, text, tls,
 };
-use api::{Client, client::Connect};
+use api::{ApiError, Client, Code, client::Connect};
 use futures::FutureExt;
 use protocol::port::{Answer, Stream};
+use rustls::CertificateError;
 use std::{
     io,
     sync::{
@@ -78,9 +79,29 @@ async fn open(data: &DataDir) -> io::Result<Stream> {
         return Ok(Box::new(stream.compat()));
     };
     let connector = tls::connector(&authority).map_err(io::Error::other)?;
-    Ok(Box::new(
-        connector.connect(host.try_into().map_err(io::Error::other)?, stream).await?.compat(),
-    ))
+    let connected = connector.connect(host.try_into().map_err(io::Error::other)?, stream).await;
+    Ok(Box::new(connected.map_err(explain_certificate)?.compat()))
+}
+
+/// A node whose certificate is refused does run, so the usual advice would mislead.
+fn explain_certificate(error: io::Error) -> io::Error {
+    let cause = error.get_ref().and_then(|it| it.downcast_ref::<rustls::Error>());
+    let Some(rustls::Error::InvalidCertificate(reason)) = cause else { return error };
+    let error = match reason {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            let message = "the node's certificate is not from the authority that you trust; its \
+                           owner may have a new key";
+            ApiError::new(Code::Unreachable, message).next(
+                "ask the owner for the output of 'key authority', and type again: polity \
+                 grant accept FILE --api HOST:PORT --authority FILE.pem",
+            )
+        }
+        _ => {
+            ApiError::new(Code::Unreachable, format!("the node's certificate is refused: {reason}"))
+                .next("check your clock, and ask the node's owner for the name to use with --api")
+        }
+    };
+    io::Error::other(error)
 }
 
 /// A client for the node that runs in a directory.

@@ -1,6 +1,6 @@
 //! Authorizes API requests: checks the bearer token and the `Host` header.
 
-use api::{ApiError, Code, NodeApi, path, request::Caller};
+use api::{ApiError, Code, GrantToken, NodeApi, path, request::Caller};
 use axum::{
     extract::Request,
     http::{HeaderMap, header},
@@ -13,9 +13,15 @@ use std::sync::Arc;
 pub(crate) struct TokenAuth {
     owner_token: Digest,
     /// Checks the tokens of grants.
-    api: Arc<dyn NodeApi>,
+    pub(crate) api: Arc<dyn NodeApi>,
     /// With TLS the client has checked the host name itself.
     has_tls: bool,
+}
+
+pub(crate) struct Authenticated {
+    pub(crate) caller: Caller,
+    /// `None` for the owner.
+    pub(crate) token: Option<GrantToken>,
 }
 
 impl TokenAuth {
@@ -24,7 +30,7 @@ impl TokenAuth {
     }
 
     /// The rights of the caller; none for the description of the API, which anybody may read.
-    pub(crate) fn check(&self, request: &Request) -> Result<Option<Caller>, ApiError> {
+    pub(crate) fn check(&self, request: &Request) -> Result<Option<Authenticated>, ApiError> {
         let headers = request.headers();
         // A web page can send requests to loopback, but the browser sets the `Host` header to the
         // name that the page used (DNS rebinding).
@@ -37,10 +43,13 @@ impl TokenAuth {
         }
         let token = bearer_token(headers);
         if token.is_some_and(|token| digest(token) == self.owner_token) {
-            return Ok(Some(Caller::owner()));
+            return Ok(Some(Authenticated { caller: Caller::owner(), token: None }));
         }
         match token.and_then(|token| token.parse().ok()) {
-            Some(token) => self.api.authenticate(&token).map(Some),
+            Some(token) => {
+                let caller = self.api.authenticate(&token)?;
+                Ok(Some(Authenticated { caller, token: Some(token) }))
+            }
             None => Err(ApiError::new(Code::Unauthorized, "the token is missing or wrong")
                 .next("send 'Authorization: Bearer' with the content of api.token")),
         }

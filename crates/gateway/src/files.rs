@@ -9,8 +9,12 @@ use crate::{
         abort_body, applicable_range, matches_etag, parse_path, parse_range, resolve,
     },
 };
-use api::{ApiError, Code, FileEntry, path};
+use api::{
+    ApiError, Code, FileEntry, path,
+    request::{Caller, Scope},
+};
 use axum::{
+    Extension,
     body::{Body, Bytes},
     extract::{Request, State},
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
@@ -24,7 +28,12 @@ use tokio::sync::OwnedSemaphorePermit;
 /// Names that the listing of one directory may have.
 const ENTRIES: u64 = 10_000_000;
 
-pub(crate) async fn file(State(state): State<ApiState>, request: Request) -> HandlerResult {
+pub(crate) async fn file(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> HandlerResult {
+    caller.check(Scope::Read)?;
     let permit = state.files.clone().try_acquire_owned().map_err(|_| {
         ApiError::new(Code::Busy, "too many files are sent now").next("ask again when one is done")
     })?;

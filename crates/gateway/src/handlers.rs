@@ -60,7 +60,7 @@ async fn answer_with<R: Request>(
     request: extract::Request,
 ) -> HandlerResult {
     // A caller without the right must not make the node read a large body.
-    caller.check(R::SCOPE)?;
+    caller.check_request::<R>()?;
     let query = request.uri().query().unwrap_or_default().to_string();
     let body = match R::METHOD {
         "POST" => read_whole(request, R::BODY_BYTES, state.idle_timeout).await?,
@@ -100,13 +100,19 @@ pub(crate) async fn submit_job(
 
 pub(crate) async fn job_events(
     State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
     Path(job): Path<String>,
 ) -> HandlerResult {
+    caller.check(Scope::Read)?;
     let job: JobId = job.parse().map_err(malformed)?;
     Ok(events_response(state.api.events(job).await?))
 }
 
-pub(crate) async fn changes(State(state): State<ApiState>) -> HandlerResult {
+pub(crate) async fn changes(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+) -> HandlerResult {
+    caller.check(Scope::Read)?;
     Ok(events_response(state.api.changes().await?))
 }
 

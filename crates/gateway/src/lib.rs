@@ -33,4 +33,4 @@ mod write_timeout;
 pub use block_server::{BlockServer, BlockSource};
 pub use config::{Config, TlsConfig};
 pub use error::Error;
-pub use server::{ServerHandle, serve, serve_tls};
+pub use server::{ServerHandle, serve, serve_tls, unlisted_routes};

@@ -203,6 +203,13 @@ fn router(state: ApiState, token: TokenAuth) -> Router {
         .with_state(state)
 }
 
+/// The method and path of every route of the API that does not follow from the list of requests.
+pub fn unlisted_routes() -> Vec<(String, String)> {
+    let streams = stream_routes().into_iter().map(|(method, path, _)| (method.into(), path));
+    let decube = decube::routes().into_iter().map(|it| (it.method.to_string(), it.path.into()));
+    streams.chain(decube).collect()
+}
+
 /// Method, path and handler of a request that the list lacks.
 type StreamRoute = (&'static str, String, MethodRouter<ApiState>);
 

@@ -1,6 +1,9 @@
 //! Turns a connection to the API into one to a service (RFC 9110, section 7.8).
 
-use crate::handlers::{ApiState, HandlerResult, malformed};
+use crate::{
+    access::Lease,
+    handlers::{ApiState, HandlerResult, malformed},
+};
 use api::{ApiError, Code, path, request::Caller};
 use axum::{
     Extension,
@@ -37,14 +40,19 @@ pub(crate) async fn connect(
     let busy = |_| ApiError::new(Code::Busy, "too many connections to services are open");
     let permit = state.tunnels.try_acquire_owned().map_err(busy)?;
     let mut slot = state.api.connect_service(service, slot).await?.compat();
+    let lease = request.extensions().get::<Lease>().cloned();
     let upgrade = hyper::upgrade::on(request);
-    // The task ends with either connection, and the node closes its own when it stops.
+    // The task ends with the caller's grant or either connection. The node closes its own when it stops.
     tokio::spawn(async move {
         let carry = async {
             let mut client = TokioIo::new(upgrade.await.map_err(std::io::Error::other)?);
             tokio::io::copy_bidirectional(&mut client, &mut slot).await
         };
-        if let Err(error) = carry.await {
+        let carried = match lease {
+            Some(lease) => lease.run(carry).await.map_err(std::io::Error::other).flatten(),
+            None => carry.await,
+        };
+        if let Err(error) = carried {
             tracing::debug!(%error, "a connection to a service ended early");
         }
         drop(permit);

@@ -157,8 +157,8 @@ impl CatalogReplica {
             && ledger.principal(&grant.holder) == holder
             && grant.allows(&Permission::Write(key.name.clone()));
         if is_meant {
+            self.context.check_grants(chain)?;
             chain.check(ledger.network())?;
-            ledger.check_grants(chain, ledger.next_time(self.home().clock.now()))?;
         }
         Ok(is_meant)
     }

@@ -31,6 +31,6 @@ mod task_set;
 pub mod worker;
 
 pub use capability::Capability;
-pub use context::NodeContext;
+pub use context::{NodeContext, grant_has_ended};
 pub use routes::{Call, Routes, RoutesTo};
 pub use task_set::TaskSet;

@@ -10,7 +10,7 @@ mod shared_parts;
 mod tx_routes;
 
 use crate::{
-    api_service::{ApiService, KeyedOrders, Router, StoredInterpreters},
+    api_service::{ApiService, KeyedOrders, RevocationQuota, Router, StoredInterpreters},
     idle::IdleMonitor,
     maintenance::Maintenance,
     membership,
@@ -101,7 +101,8 @@ impl Node {
 
         // The capabilities. Maintenance starts after them, because it asks each what to keep.
         let context =
-            NodeContext::new(data, home.clone(), objects.clone(), executor, parts.network);
+            NodeContext::new(data, home.clone(), objects.clone(), executor, parts.network)?;
+        tasks.spawn("the revocations of grants", context.clone().submit_revocations());
         let Capabilities { all: capabilities, fleet, services } =
             Capabilities::start(&startup, &context, engine, boxes, &peer_info, &mut tasks).await?;
         let maintenance = Maintenance {
@@ -122,6 +123,7 @@ impl Node {
             reserve_bytes: config.storage.reserve_bytes,
             started: Instant::now(),
             keyed_orders: KeyedOrders::default(),
+            revocation_quota: RevocationQuota::default(),
             interpreters: StoredInterpreters::default(),
             maintenance,
             capabilities: capabilities.clone(),

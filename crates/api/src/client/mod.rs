@@ -28,7 +28,7 @@ use zeroize::Zeroizing;
 
 /// Opens connections to the node. The caller provides the transport.
 pub trait Connect: Send + Sync + 'static {
-    /// Opens a new connection.
+    /// Opens a new connection. An [`ApiError`] inside the error reaches the caller as it is.
     fn connect(&self) -> Answer<'static, io::Result<Stream>>;
 }
 
@@ -86,6 +86,9 @@ impl<C: Connect> Client<C> {
 
     async fn open(&self) -> Result<Stream, ApiError> {
         self.connect.connect().await.map_err(|error| {
+            if let Some(known) = error.get_ref().and_then(|it| it.downcast_ref::<ApiError>()) {
+                return known.clone();
+            }
             ApiError::new(Code::Unreachable, format!("no node answers at {}: {error}", self.host))
                 .next("start one with: polity up")
         })

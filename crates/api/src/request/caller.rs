@@ -1,5 +1,9 @@
 //! Who makes a request, and with which rights.
 
+use super::{
+    Request,
+    list::{GetService, RevokeGrant},
+};
 use crate::{ApiError, Code};
 use identity::PublicKey;
 use protocol::{
@@ -24,7 +28,8 @@ pub enum Scope {
 /// The caller of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    scope: Scope,
+    /// `None` for a grant that only calls services.
+    scope: Option<Scope>,
     /// The holder, and what its grant allows.
     grant: Option<(PublicKey, Arc<Grant>)>,
 }
@@ -36,13 +41,14 @@ impl Caller {
     }
 
     pub fn with(scope: Scope) -> Self {
-        Self { scope, grant: None }
+        Self { scope: Some(scope), grant: None }
     }
 
     /// A caller whose rights come from a grant.
     pub fn of_grant(holder: PublicKey, grant: Grant) -> Self {
         let acts = grant.allows(&Permission::Run) || grant.allows_some_write();
-        let scope = if acts { Scope::Command } else { Scope::Read };
+        let scope =
+            if acts { Some(Scope::Command) } else { grant.reads_api().then_some(Scope::Read) };
         Self { scope, grant: Some((holder, Arc::new(grant))) }
     }
 
@@ -82,12 +88,36 @@ impl Caller {
     /// # Errors
     /// [`Code::Unauthorized`] if the caller lacks this right.
     pub fn check(&self, scope: Scope) -> Result<(), ApiError> {
-        if self.scope >= scope {
+        if self.scope >= Some(scope) {
             return Ok(());
         }
-        let message =
-            format!("this needs the right '{scope:?}', and the caller has '{:?}'", self.scope);
-        Err(ApiError::new(Code::Unauthorized, message.to_lowercase())
-            .next("ask the owner of the node to do it"))
+        const ASK_OWNER: &str = "ask the owner of the node to do it";
+        let refuse =
+            |message: String, next| Err(ApiError::new(Code::Unauthorized, message).next(next));
+        if let (Some(own), None) = (self.scope, &self.grant) {
+            let message = format!("this needs the right '{scope:?}', and the caller has '{own:?}'");
+            return refuse(message.to_lowercase(), ASK_OWNER);
+        }
+        let (what, next) = match scope {
+            Scope::Read => ("reading", "ask the owner of the node for one with: --may read"),
+            Scope::Command => (
+                "uploads, changes of names or commands to devices",
+                "ask the owner of the node for one with --may write:NAME or --may run",
+            ),
+            Scope::Submit => ("jobs or changes to the owner's data, and no grant does", ASK_OWNER),
+            Scope::Manage => ("managing the node, and no grant does", ASK_OWNER),
+        };
+        refuse(format!("your grant does not allow {what}"), next)
+    }
+
+    /// # Errors
+    /// [`Code::Unauthorized`] if the caller may send no request of this type.
+    pub fn check_request<R: Request>(&self) -> Result<(), ApiError> {
+        // Every holder can look up the slots that it may call, and revoke what it has passed on. The
+        // handlers of these requests check that.
+        if [GetService::NAME, RevokeGrant::NAME].contains(&R::NAME) {
+            return Ok(());
+        }
+        self.check(R::SCOPE)
     }
 }

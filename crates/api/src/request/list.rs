@@ -433,7 +433,9 @@ requests! {
         -> Vec<GrantStatus> as Json, Read, "POST", GRANTS_PATH "/checks",
         check few_chains, body_bytes ORDER_BYTES;
 
-    /// Puts a signed revocation on the ledger, and waits until it is final.
+    /// Ends a grant on this node at once, and waits until its revocation is final on the ledger. After
+    /// [`Code::Unavailable`] the node keeps submitting it. The holder of a grant may send only its own
+    /// revocations, of grants that come from this node's owner.
     RevokeGrant { revocation: Signed<Revocation> }
         -> () as Json, Read, "POST", GRANTS_PATH "/revocations";
 
@@ -541,7 +543,7 @@ requests! {
     /// Lists the services of this node's cluster by their names.
     ListServices {} -> Vec<ServiceInfo> as Json, Read, "GET", SERVICES_PATH "";
 
-    /// Describes a service.
+    /// Describes a service. A grant that only calls it sees no settings, hosts or states.
     GetService { service: String } -> ServiceInfo as Json, Read, "GET", SERVICES_PATH "/{service}";
 
     /// Changes a service. Returns once the cluster has the change.

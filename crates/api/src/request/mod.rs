@@ -118,7 +118,7 @@ pub fn call_as<R: Request>(
     request: R,
 ) -> Reply<'_, R::Answer> {
     async move {
-        caller.check(R::SCOPE)?;
+        caller.check_request::<R>()?;
         request.check()?;
         node.answer(caller, request.into_any()).await?.into_answer::<R>()
     }

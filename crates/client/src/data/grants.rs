@@ -5,6 +5,7 @@ use crate::whole_file::{read_bounded, replace};
 use disk::{Disk, RealDisk};
 use identity::{Digest, canonical};
 use protocol::fleet::GrantChain;
+use serde::{Serialize, de::DeserializeOwned};
 
 const GRANTS: &str = "grants";
 const FILE_BYTES: usize = 1 << 20;
@@ -15,7 +16,17 @@ impl DataDir {
     /// # Errors
     /// An error of the file system, or a damaged file.
     pub fn grants(&self) -> Result<Vec<GrantChain>, Error> {
-        let dir = self.root.join(GRANTS);
+        let mut chains: Vec<GrantChain> = self.read_values(GRANTS)?;
+        chains.sort_by_key(|chain| chain.last().payload.issued);
+        Ok(chains)
+    }
+
+    /// Reads the files of a directory that are named after the id of a grant.
+    pub(super) fn read_values<T: Serialize + DeserializeOwned>(
+        &self,
+        dir: &str,
+    ) -> Result<Vec<T>, Error> {
+        let dir = self.root.join(dir);
         if !exists(&dir)? {
             return Ok(Vec::new());
         }
@@ -27,9 +38,7 @@ impl DataDir {
                 .map_err(|error| Error::Malformed { path, reason: error.to_string() })
         };
         let names = names.iter().filter(|name| name.parse::<Digest>().is_ok());
-        let mut chains: Vec<GrantChain> = names.map(read).collect::<Result<_, _>>()?;
-        chains.sort_by_key(|chain| chain.last().payload.issued);
-        Ok(chains)
+        names.map(read).collect()
     }
 
     /// Stores a grant durably.
@@ -37,9 +46,18 @@ impl DataDir {
     /// # Errors
     /// An error of the file system.
     pub fn keep_grant(&self, chain: &GrantChain) -> Result<(), Error> {
-        let dir = self.root.join(GRANTS);
+        self.write_value(GRANTS, chain.id(), chain)
+    }
+
+    pub(super) fn write_value(
+        &self,
+        dir: &str,
+        grant: Digest,
+        value: &impl Serialize,
+    ) -> Result<(), Error> {
+        let dir = self.root.join(dir);
         RealDisk.make_dir(&dir).map_err(|error| Error::io(&dir, error))?;
-        let path = dir.join(chain.id().to_string());
-        replace(&path, &canonical::encode(chain), 0o600).map_err(|error| Error::io(path, error))
+        let path = dir.join(grant.to_string());
+        replace(&path, &canonical::encode(value), 0o600).map_err(|error| Error::io(path, error))
     }
 }

@@ -12,6 +12,7 @@
 //! reruns/                which jobs run failed tasks of which others
 //! collected/             which files `--collect` wrote, so that it replaces no others
 //! invitations/           the invitations that the node has made, without their secrets
+//! revocations/           grants that the node refuses before the ledger does
 //! secrets/         0700  passwords that flows name, one file each (`polity secret set`)
 //! api.token        0600  the token of the API, created at the first start
 //! keys.lock        0600  locked while a command changes the owner's keys
@@ -27,6 +28,7 @@ mod grants;
 mod invitations;
 mod key_file;
 mod process;
+mod revocations;
 mod secrets;
 mod settings;
 

@@ -1,9 +1,10 @@
 //! Limits for each holder of a grant, so that one of them cannot occupy the node. The owner has none.
+//! Grants that a holder passes on share its limits.
 //! The rate follows the generic cell rate algorithm (GCRA).
 
 use api::{ApiError, Code};
 use concurrency::lock;
-use identity::PublicKey;
+use identity::Digest;
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex},
@@ -14,7 +15,7 @@ use tokio::{
     time::Instant,
 };
 
-/// Requests and streams of one holder that are under way: half of the files that a server sends at once.
+/// Open requests, streams and tunnels of one holder: half of the files that a server sends at once.
 const MAX_OPEN_REQUESTS: usize = 32;
 /// Each request uses up this much of its holder's time: a thousand are possible in a second.
 const COST: Duration = Duration::from_millis(1);
@@ -24,7 +25,7 @@ const BURST: Duration = Duration::from_secs(20);
 const MAX_IDLE_HOLDERS: usize = 1_024;
 
 #[derive(Default)]
-pub(super) struct CallerLimits(Mutex<HashMap<PublicKey, Usage>>);
+pub(super) struct CallerLimits(Mutex<HashMap<Digest, Usage>>);
 
 struct Usage {
     open: Arc<Semaphore>,
@@ -33,17 +34,17 @@ struct Usage {
 }
 
 impl CallerLimits {
-    /// Counts a request, which is under way until the permit is dropped.
-    pub(super) fn admit(&self, holder: PublicKey) -> Result<OwnedSemaphorePermit, ApiError> {
+    /// Counts a request for the first grant of its chain. It is under way until the permit is dropped.
+    pub(super) fn admit(&self, grant: Digest) -> Result<OwnedSemaphorePermit, ApiError> {
         let now = Instant::now();
         let mut all = lock(&self.0);
-        if all.len() >= MAX_IDLE_HOLDERS && !all.contains_key(&holder) {
+        if all.len() >= MAX_IDLE_HOLDERS && !all.contains_key(&grant) {
             all.retain(|_, usage| {
                 usage.due > now || usage.open.available_permits() < MAX_OPEN_REQUESTS
             });
         }
         let unused = || Usage { open: Arc::new(Semaphore::new(MAX_OPEN_REQUESTS)), due: now };
-        let usage = all.entry(holder).or_insert_with(unused);
+        let usage = all.entry(grant).or_insert_with(unused);
         if usage.due >= now + BURST {
             return Err(ApiError::new(Code::Busy, "you send more than 1,000 requests in a second")
                 .next("wait a moment, and send fewer"));
@@ -60,8 +61,8 @@ impl CallerLimits {
 mod tests {
     use super::*;
 
-    const ONE: PublicKey = PublicKey([1; 32]);
-    const OTHER: PublicKey = PublicKey([2; 32]);
+    const ONE: Digest = Digest([1; 32]);
+    const OTHER: Digest = Digest([2; 32]);
 
     #[tokio::test(start_paused = true)]
     async fn a_holder_with_too_many_open_requests_holds_up_no_other() {

@@ -2,20 +2,25 @@
 //! caller, and logged if it is refused or privileged.
 
 mod audit;
+mod lease;
 mod limits;
 
-use crate::{auth::TokenAuth, error_response::ErrorResponse};
-use api::{path, request::Caller};
+pub(crate) use lease::Lease;
+
+use crate::{
+    auth::{Authenticated, TokenAuth},
+    error_response::ErrorResponse,
+};
+use api::{ApiError, path};
 use audit::{AuditLog, AuditedRequest};
 use axum::{
-    body::Body,
     extract::{Request, State},
     http::HeaderMap,
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use http_body_util::BodyExt;
 use limits::CallerLimits;
+use protocol::fleet::Grant;
 use std::{net::SocketAddr, sync::Arc};
 use tracing::{Instrument, Span};
 
@@ -33,45 +38,41 @@ impl Access {
     pub(crate) fn new(auth: TokenAuth) -> Arc<Self> {
         Arc::new(Self { auth, limits: CallerLimits::default(), audit: AuditLog::new() })
     }
+
+    async fn answer(
+        &self,
+        Authenticated { caller, token }: Authenticated,
+        mut request: Request,
+        next: Next,
+    ) -> Result<Response, ApiError> {
+        request.extensions_mut().insert(caller);
+        let Some(token) = token else { return Ok(next.run(request).await) };
+        let permit = self.limits.admit(Grant::id(&token.0.payload.chain.grants()[0]))?;
+        let lease = Lease::new(self.auth.api.clone(), token, permit);
+        request.extensions_mut().insert(lease.clone());
+        let response = lease.run(next.run(request)).await?;
+        Ok(lease.bind(response))
+    }
 }
 
 /// Middleware that passes an authorized request on and answers any other with its error.
 pub(crate) async fn guard(
     State(access): State<Arc<Access>>,
-    mut request: Request,
+    request: Request,
     next: Next,
 ) -> Response {
     let checked = access.auth.check(&request);
-    let caller = checked.as_ref().ok().and_then(Option::as_ref);
+    let caller = checked.as_ref().ok().and_then(Option::as_ref).map(|it| &it.caller);
     let mut audited = AuditedRequest::of(&access.audit, &request, caller);
-    let holder = caller.and_then(Caller::holder);
-    let admitted = checked.and_then(|caller| {
-        Ok((caller, holder.map(|holder| access.limits.admit(holder)).transpose()?))
-    });
-    let response = match admitted {
-        Err(error) => ErrorResponse(error).into_response(),
-        Ok((caller, permit)) => {
-            if let Some(caller) = caller {
-                request.extensions_mut().insert(caller);
-            }
-            let span = request_span(request.headers());
-            let response = next.run(request).instrument(span).await;
-            match permit {
-                Some(permit) => response.map(|body| holding(body, permit)),
-                None => response,
-            }
-        }
+    let span = request_span(request.headers());
+    let answered = match checked {
+        Ok(Some(caller)) => access.answer(caller, request, next).instrument(span).await,
+        Ok(None) => Ok(next.run(request).instrument(span).await),
+        Err(error) => Err(error),
     };
+    let response = answered.unwrap_or_else(|error| ErrorResponse(error).into_response());
     audited.status = Some(response.status());
     response
-}
-
-/// A body that keeps `permit` until it has been sent, because a stream outlives its handler.
-fn holding(body: Body, permit: impl Send + 'static) -> Body {
-    Body::new(body.map_err(move |error| {
-        let _held = &permit;
-        error
-    }))
 }
 
 /// The log span of a request: everything that the node logs while it handles the request carries

@@ -12,7 +12,7 @@ use crate::{
 };
 use api::{
     ApiError, Code, EntryInfo, path,
-    request::{Caller, Format, Json, Request, call_as, list::GetName, read_json},
+    request::{Caller, Format, Json, Request, Scope, call_as, list::GetName, read_json},
 };
 use axum::{
     RequestExt,
@@ -100,6 +100,7 @@ impl FromRequest<ApiState> for Call {
         let caller = request.extensions().get::<Caller>().cloned();
         let caller =
             caller.ok_or_else(|| ApiError::new(Code::Unauthorized, "the token is missing"))?;
+        caller.check(Scope::Read)?;
         Ok(Self { node: Node { state: state.clone(), caller }, request })
     }
 }
@@ -120,7 +121,7 @@ impl Call {
         limit_bytes: usize,
     ) -> Result<(Node, T), ErrorResponse> {
         // A caller without the right must not make the node read a large body.
-        self.node.caller.check(api::request::Scope::Command)?;
+        self.node.caller.check(Scope::Command)?;
         let bytes = read_whole(self.request, limit_bytes, self.node.state.idle_timeout).await?;
         if !bytes.trim_ascii_start().starts_with(b"{") {
             return Err(malformed("the body is no JSON object").into());

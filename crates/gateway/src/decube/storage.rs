@@ -187,7 +187,7 @@ async fn get_object(mut call: Call) -> HandlerResult {
 
 async fn send(Call { node, mut request }: Call, cid: Cid) -> HandlerResult {
     *request.uri_mut() = format!("{}/{cid}", path::FILES_PATH).parse().map_err(malformed)?;
-    files::file(State(node.state), request).await
+    files::file(State(node.state), axum::Extension(node.caller), request).await
 }
 
 async fn put_chunk(call: Call) -> HandlerResult {

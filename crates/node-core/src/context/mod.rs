@@ -2,6 +2,9 @@
 
 mod final_tx;
 mod programs;
+mod revocations;
+
+pub use revocations::grant_has_ended;
 
 use crate::{errors::refused_key, fetch::ObjectFetcher, home::Home, worker::Executor};
 use api::{ApiError, Code};
@@ -11,6 +14,7 @@ use ledger::Refusal;
 use network::Network;
 use programs::CheckedPrograms;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -23,17 +27,21 @@ pub struct NodeContext {
     /// process.
     pub network: Network,
     checked_programs: Arc<CheckedPrograms>,
+    revocations: watch::Sender<revocations::Pending>,
 }
 
 impl NodeContext {
+    /// # Errors
+    /// If the pending revocations cannot be read.
     pub fn new(
         data: DataDir,
         home: Home,
         objects: ObjectFetcher,
         executor: Arc<Executor>,
         network: Network,
-    ) -> Self {
-        Self { data, home, objects, executor, network, checked_programs: Arc::default() }
+    ) -> anyhow::Result<Self> {
+        let (checked_programs, revocations) = (Arc::default(), revocations::load(&data)?);
+        Ok(Self { data, home, objects, executor, network, checked_programs, revocations })
     }
 
     /// The key of this node.

@@ -25,12 +25,14 @@ mod placement;
 mod reach;
 mod recovery;
 mod results;
+mod revocations;
 mod router;
 mod status;
 mod validators;
 
 pub(crate) use interpreters::StoredInterpreters;
 pub(crate) use keyed_orders::KeyedOrders;
+pub(crate) use revocations::RevocationQuota;
 pub(crate) use router::Router;
 pub(crate) use status::admitted_nodes;
 
@@ -56,6 +58,7 @@ pub(crate) struct ApiService {
     pub(crate) started: Instant,
     /// Orders whose clients may ask again.
     pub(crate) keyed_orders: KeyedOrders,
+    pub(crate) revocation_quota: RevocationQuota,
     pub(crate) interpreters: StoredInterpreters,
     pub(crate) maintenance: Maintenance,
     pub(crate) capabilities: Arc<[Arc<dyn Capability>]>,
@@ -82,6 +85,7 @@ fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     owner::routes(routes);
     recovery::routes(routes);
     results::routes(routes);
+    revocations::routes(routes);
     status::routes(routes);
     validators::routes(routes);
 }

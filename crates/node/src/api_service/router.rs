@@ -8,7 +8,10 @@ use api::{
 };
 use futures::FutureExt;
 use node_core::{Call, Routes};
-use protocol::{JobId, port::Stream};
+use protocol::{
+    JobId,
+    port::{Answer, Stream},
+};
 use std::{future::ready, sync::Arc};
 
 /// Passes requests to their handlers, and streams to the [`ApiService`].
@@ -61,6 +64,10 @@ impl NodeApi for Router {
 
     fn authenticate(&self, token: &GrantToken) -> Result<Caller, ApiError> {
         self.service.caller_of(token)
+    }
+
+    fn token_ended(&self, token: GrantToken) -> Answer<'_, ApiError> {
+        self.service.token_ended(token).boxed()
     }
 }
 

@@ -1,3 +1,7 @@
-//! Tables of who may do what, tried against real nodes.
+//! Who gets what from a real node, and how access ends.
 
+mod grants;
+mod key_recovery;
 mod peers;
+mod requests;
+mod tokens;

@@ -3,7 +3,7 @@
 use super::decube::curl;
 use crate::{
     storage::TestNetwork,
-    test_network::{free_port, polity},
+    test_network::{free_port, polity, until},
 };
 use std::fs;
 
@@ -49,4 +49,13 @@ fn a_guest_reaches_the_api_by_tls_with_the_rights_of_its_grant() {
     assert_eq!(send("lab.test", &[], r#"{"id":"os"}"#), 401);
     assert_eq!(send("elsewhere.test", &[], "{}"), 0, "the certificate does not have this name");
     assert_eq!(send("lab.test", &["--tls-max", "1.2"], "{}"), 0);
+
+    assert!(network.polity(0, &["key", "rotate"]).ok().err.contains("key authority"));
+    let refused = until("the new certificate", || {
+        Some(guest(&["name", "list"])).filter(|output| output.code != Some(0))
+    });
+    assert!(refused.err.contains("key authority"), "{}", refused.err);
+    fs::write(&authority, network.polity(0, &["key", "authority"]).ok().out).unwrap();
+    guest(&["grant", "accept", "grant", "--api", &addr, "--authority", "owner.pem"]).ok();
+    guest(&["name", "list"]).ok();
 }

@@ -40,7 +40,7 @@ fn start_new(data: &Path, args: &[&str], stdin: Option<&str>) -> Node {
 }
 
 /// Lets a new node join with an invitation, and waits until it is admitted.
-fn join(inviter: &Node, invite: &[&str], name: &str) -> Node {
+pub(crate) fn join(inviter: &Node, invite: &[&str], name: &str) -> Node {
     let line = inviter.polity(invite).ok().out;
     let mut node = start_new(&inviter.data.with_file_name(name), &["--join", "-"], Some(&line));
     node.ready(2);

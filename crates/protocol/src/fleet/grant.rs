@@ -12,12 +12,16 @@ use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed, canonical}
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
+/// The label that marks a grant as one for calls only. Every version can read a label, and every grant
+/// that is derived from this one must repeat it.
+const CALLS_ONLY: (&str, &str) = ("polity/api", "calls-only");
+
 /// What the holder of a grant may do: `read`, `run`, `write:NAME` or `call:SERVICE`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Permission {
-    /// Read from the API of the owner's nodes. Labels do not narrow this, and every other right
-    /// includes it.
+    /// Read from the API of the owner's nodes. Labels of devices do not narrow this. `run` and
+    /// `write` include it; for `call` see [`Grant::reads_api`].
     Read,
     /// Give commands to the owner's devices.
     Run,
@@ -115,6 +119,12 @@ impl Grant {
         }
     }
 
+    /// Whether the holder may read from the API. [`GrantChain::sign`] marks a grant that has only
+    /// rights to call, and such a grant reads nothing. Earlier versions signed them without the mark.
+    pub fn reads_api(&self) -> bool {
+        self.labels.get(CALLS_ONLY.0).is_none_or(|value| value != CALLS_ONLY.1)
+    }
+
     pub fn allows_some_write(&self) -> bool {
         self.may.iter().any(|own| matches!(own, Permission::Write(_)))
     }
@@ -172,7 +182,13 @@ impl GrantChain {
         network: NetworkId,
         key: &SecretKey,
     ) -> Result<Self, Error> {
-        let grant = Grant { parent: parent.map(Self::id), ..grant };
+        let mut grant = Grant { parent: parent.map(Self::id), ..grant };
+        if grant.may.iter().all(|right| matches!(right, Permission::Call(_))) {
+            grant.labels.insert(CALLS_ONLY.0.into(), CALLS_ONLY.1.into());
+        } else if parent.is_some_and(|chain| !chain.last().payload.reads_api()) {
+            let reason = "it is wider than the one before it: that one allows only calls";
+            return Err(Error::invalid("grant", reason));
+        }
         let mut grants = parent.map(|chain| chain.0.clone()).unwrap_or_default();
         grants.push(Signed::new(grant, network, key));
         let chain = Self::try_from(grants)?;

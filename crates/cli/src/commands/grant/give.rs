@@ -22,7 +22,7 @@ pub(super) struct Args {
     #[arg(value_name = "KEY", required = true)]
     key: Option<PublicKey>,
     /// run: give commands to devices; write:NAME: set this name and those below it; call:SERVICE:
-    /// call this service; read: only read from the API of your nodes, which the others include
+    /// call this service; read: only read from the API of your nodes, which run and write include
     #[arg(long, value_name = "RIGHT", required = true)]
     may: Vec<Permission>,
     /// Only for devices with this label

@@ -1,14 +1,21 @@
-//! `polity grant revoke`: ends grants on the ledger.
+//! `polity grant revoke`: ends grants on this node and on the ledger.
 
 use super::{super::Context, find, own_key, read};
 use crate::connect;
 use api::request::{call, list::RevokeGrant};
 use client::{data::DataDir, exit::Exit, failure::Failure, text};
+use futures::{StreamExt, stream};
 use identity::{PublicKey, Signed};
 use protocol::fleet::{GrantChain, Revocation};
 use serde_json::json;
 
+/// Fewer than the requests that the holder of a grant can have under way.
+const CONCURRENT_REQUESTS: usize = 24;
+
 const AFTER: &str = "\
+Your node refuses the grant at once, and closes its streams and connections. If
+the ledger is stalled, the node submits the revocation when it continues.
+
 From the block with the revocation on, no device begins a command that needs the
 grant, also none that was ordered before. Programs that run are not stopped.
 
@@ -30,12 +37,20 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let data = context.data()?;
     let (chains, key) = (named(&args.grant, &data)?, own_key(&data)?);
     let node = connect::node(&data)?;
-    let network = api::NodeApi::status(&node).await?.network;
-    for chain in &chains {
+    // A grant that only calls services cannot read the node's status.
+    let network = match data.genesis()? {
+        Some(genesis) => genesis.network(),
+        None => api::NodeApi::status(&node).await?.network,
+    };
+    let revoke = async |chain: &GrantChain| {
         let revocation = Signed::new(Revocation { chain: chain.clone() }, network, &key);
         call(&node, RevokeGrant { revocation }).await?;
         context.out.print_message(format!("Grant {} is revoked.", text::short_id(chain.id())));
-    }
+        Ok::<_, Failure>(())
+    };
+    // The node must get every revocation, also while the first one waits for the ledger.
+    let requests = stream::iter(&chains).map(&revoke).buffered(CONCURRENT_REQUESTS);
+    requests.collect::<Vec<_>>().await.into_iter().collect::<Result<(), _>>()?;
     let ids: Vec<_> = chains.iter().map(GrantChain::id).collect();
     context.out.data(&json!({ "revoked": ids }), String::new)?;
     Ok(Exit::Success)

@@ -75,9 +75,13 @@ pub(in crate::commands) fn listen_address(text: &str) -> Result<SocketAddr, &'st
 
 /// An address as a browser takes it, if the slot speaks HTTP.
 pub(super) fn url(service: &ServiceInfo, Listener { address, slot, tls, .. }: &Listener) -> String {
+    slot_url(service, slot, address, *tls)
+}
+
+fn slot_url(service: &ServiceInfo, slot: &str, address: &str, tls: bool) -> String {
     match service.slot(Some(slot)).is_some_and(|slot| slot.protocol == "http") {
-        true => format!("{}://{address}/", if *tls { "https" } else { "http" }),
-        false => address.clone(),
+        true => format!("{}://{address}/", if tls { "https" } else { "http" }),
+        false => address.into(),
     }
 }
 
@@ -107,10 +111,7 @@ pub(super) async fn open(args: OpenArgs, node: &Node, out: Out) -> Result<Exit, 
     let socket =
         TcpListener::bind((Ipv4Addr::LOCALHOST, args.port.unwrap_or(0))).await.map_err(failed)?;
     let address = socket.local_addr().map_err(failed)?.to_string();
-    let url = url(
-        &service,
-        &Listener { node: node.status().await?.node, address, slot: slot.name.clone(), tls: false },
-    );
+    let url = slot_url(&service, &slot.name, &address, false);
     out.data(&json!({ "url": url }), || url.clone())?;
     out.print_message("Press Ctrl-C to close it.");
     let carry = |mut caller: TcpStream| {

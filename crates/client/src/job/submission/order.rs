@@ -274,6 +274,12 @@ impl Home {
         let genesis = network_genesis(data, &status)?;
         let present = status.owner_keys.as_ref().map_or(status.owner, |keys| keys.present_key);
         let key = data.owner_key()?.ok_or_else(|| crate::owner_key::missing(data))?;
+        if key.public() != present && !data.has_node() && !data.grants()?.is_empty() {
+            return Err(Failure::usage("your grant does not allow jobs, and no grant does").next(
+                "ask the node's owner to run the job, or for an invitation. A grant with --may run \
+                 allows commands to devices: polity run --all-nodes",
+            ));
+        }
         if key.public() != present && present != status.owner {
             return Err(crate::owner_key::replaced(data));
         }
