@@ -17,7 +17,7 @@
 //! A cluster has up to [`MEMBERS`] members. The leader chooses an odd number of voters (`voters`)
 //! and spreads them over failure domains; all other members follow. Every member takes inputs and
 //! answers reads, and forwards to the leader what only the leader can do (`log_client`, `wire`).
-//! A node that leaves the [`Roster`] loses its membership and its lead without being asked.
+//! A node that leaves the [`RosterView`] loses its membership and its lead without being asked.
 //!
 //! An [`OfflineState`] is the state that a stopped node has on its disk, or that a copy
 //! ([`Cluster::snapshot`]) holds. When a majority is lost for ever, a new cluster of one node
@@ -68,6 +68,6 @@ pub use members::{ClusterId, ClusterStatus, MEMBERS, MemberStatus, Superseded};
 pub use offline_state::{ClusterSnapshot, OfflineState};
 pub use replica::Applied;
 pub use replicated::Replicated;
-pub use roster::Roster;
+pub use roster::RosterView;
 pub use service::{Begin, Parts, start};
 pub use wire::Admits;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 /// The roster as this node's ledger has it now. The default is an empty one.
 #[derive(Clone)]
-pub struct Roster {
+pub struct RosterView {
     /// Whether a node was removed from the network. Such a node never returns.
     pub has_left: Arc<dyn Fn(&PublicKey) -> bool + Send + Sync>,
     /// The admitted nodes of this node's owner, whichever cluster they are in.
     pub own_nodes: Arc<dyn Fn() -> Vec<PublicKey> + Send + Sync>,
 }
 
-impl Default for Roster {
+impl Default for RosterView {
     fn default() -> Self {
         Self { has_left: Arc::new(|_| false), own_nodes: Arc::new(Vec::new) }
     }

@@ -1,7 +1,7 @@
 //! Starts this node's part of its owner's cluster.
 
 use crate::{
-    Admits, Applied, Cluster, ClusterId, Config, Error, Replicated, Roster,
+    Admits, Applied, Cluster, ClusterId, Config, Error, Replicated, RosterView,
     driver::Driver,
     engine::{Member, Tags, Types},
     failure::Failure,
@@ -64,7 +64,7 @@ pub struct Parts<M> {
     pub streams: Arc<dyn Streams>,
     /// Whether a node may be a member.
     pub admits: Admits,
-    pub roster: Roster,
+    pub roster: RosterView,
     /// A random number that identifies this process.
     pub life: u64,
 }

@@ -287,7 +287,7 @@ mod tests {
             clock: Arc::new(SystemClock::default()),
             streams: Mesh::new().node(node.me),
             admits: Arc::new(|_| Some(true)),
-            roster: cluster::Roster::default(),
+            roster: cluster::RosterView::default(),
             life: 1,
         };
         let (cluster, _effects) = cluster::start(parts).await.unwrap();

@@ -58,7 +58,7 @@ pub(crate) async fn start_cluster(
     Ok(cluster::start(parts).await?)
 }
 
-fn roster(chain: &Chain, me: PublicKey) -> cluster::Roster {
+fn roster(chain: &Chain, me: PublicKey) -> cluster::RosterView {
     let (removals, chain) = (chain.clone(), chain.clone());
     let own_nodes = move || {
         let ledger = chain.ledger();
@@ -66,7 +66,7 @@ fn roster(chain: &Chain, me: PublicKey) -> cluster::Roster {
         let own = ledger.roster().nodes().filter(|(_, record)| Some(record.owner) == owner);
         own.map(|(node, _)| *node).collect()
     };
-    cluster::Roster {
+    cluster::RosterView {
         has_left: Arc::new(move |node| removals.ledger().roster().removed_node(node).is_some()),
         own_nodes: Arc::new(own_nodes),
     }

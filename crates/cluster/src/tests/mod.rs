@@ -62,7 +62,7 @@ fn founding_parts<M>(
         clock,
         streams: Mesh::new().node(key(1)),
         admits: Arc::new(|_| Some(true)),
-        roster: crate::Roster::default(),
+        roster: crate::RosterView::default(),
         life: 1,
     }
 }

@@ -6,7 +6,7 @@ use super::{
     test_log::TestLog,
     test_machine::{Effect, Input, TestMachine},
 };
-use crate::{Begin, Cluster, Config, Error, Leading, Parts, Roster, start};
+use crate::{Begin, Cluster, Config, Error, Leading, Parts, RosterView, start};
 use concurrency::lock;
 use identity::PublicKey;
 use protocol::{
@@ -83,10 +83,10 @@ impl TestCluster {
     }
 
     /// The roster of a node. Like a thief, the node ignores its own removal.
-    fn admit(&self, me: PublicKey) -> Roster {
+    fn admit(&self, me: PublicKey) -> RosterView {
         lock(&self.roster).entry(me).or_insert(false);
         let (roster, nodes) = (self.roster.clone(), self.roster.clone());
-        Roster {
+        RosterView {
             has_left: Arc::new(move |node| *node != me && lock(&roster).get(node) == Some(&true)),
             own_nodes: Arc::new(move || {
                 lock(&nodes).iter().filter(|(_, left)| !**left).map(|(node, _)| *node).collect()

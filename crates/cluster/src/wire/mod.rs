@@ -14,7 +14,7 @@ pub(crate) use server::Server;
 pub(crate) use trust::LeaderConfirmations;
 
 use crate::{
-    ClusterId, Roster,
+    ClusterId, RosterView,
     engine::LogId,
     member_history::{MemberFault, MemberHistory, Standing},
     members::Superseded,
@@ -45,7 +45,7 @@ pub(crate) struct Wire {
     since: Time,
     pub(crate) member_history: MemberHistory,
     pub(crate) problems: Problems,
-    pub(crate) roster: Roster,
+    pub(crate) roster: RosterView,
     /// Set when a member reports that the cluster was recovered without this node.
     superseded: watch::Sender<Option<Superseded>>,
     /// The base of all timeouts for other members.
@@ -78,13 +78,13 @@ impl Wire {
             since,
             member_history,
             problems: Problems::default(),
-            roster: Roster::default(),
+            roster: RosterView::default(),
             superseded,
             election_timeout,
         }
     }
 
-    pub(crate) fn with_roster(self, roster: Roster) -> Self {
+    pub(crate) fn with_roster(self, roster: RosterView) -> Self {
         Self { roster, ..self }
     }
 

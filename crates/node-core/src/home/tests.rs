@@ -65,7 +65,7 @@ async fn world(input_bytes: usize) -> World {
         clock: clock.clone(),
         streams: streams.clone(),
         admits: Arc::new(|_| Some(true)),
-        roster: cluster::Roster::default(),
+        roster: cluster::RosterView::default(),
         life: 1,
     };
     let (cluster, effects) = cluster::start(parts).await.unwrap();

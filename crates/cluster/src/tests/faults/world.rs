@@ -248,7 +248,7 @@ impl World {
             clock,
             streams: Arc::new(ProcessStreams { node, died, random }),
             admits: Arc::new(|_| Some(true)),
-            roster: crate::Roster::default(),
+            roster: crate::RosterView::default(),
             life: self.next_life.replace(self.next_life.get() + 1),
         };
         self.with(n, |machine| machine.awake = true);
