@@ -52,12 +52,12 @@ impl DataDir {
     pub(super) fn write_value(
         &self,
         dir: &str,
-        grant: Digest,
+        id: impl ToString,
         value: &impl Serialize,
     ) -> Result<(), Error> {
         let dir = self.root.join(dir);
         RealDisk.make_dir(&dir).map_err(|error| Error::io(&dir, error))?;
-        let path = dir.join(grant.to_string());
+        let path = dir.join(id.to_string());
         replace(&path, &canonical::encode(value), 0o600).map_err(|error| Error::io(path, error))
     }
 }

@@ -1,7 +1,7 @@
 //! The invitations that a node has made, without their secrets: one file each.
 
 use super::{DataDir, Error};
-use crate::whole_file::{read_bounded, replace};
+use crate::whole_file::read_bounded;
 use disk::{Disk, RealDisk, if_present};
 use identity::{PublicKey, Signed, canonical};
 use protocol::{Invitation, Time};
@@ -43,10 +43,6 @@ impl DataDir {
     /// # Errors
     /// An error of the file system.
     pub fn keep_invitation(&self, invitation: &Signed<Invitation>) -> Result<(), Error> {
-        let dir = self.root.join(INVITATIONS);
-        RealDisk.make_dir(&dir).map_err(|error| Error::io(&dir, error))?;
-        let path = dir.join(invitation.payload.key.to_string());
-        replace(&path, &canonical::encode(invitation), 0o600)
-            .map_err(|error| Error::io(path, error))
+        self.write_value(INVITATIONS, invitation.payload.key, invitation)
     }
 }

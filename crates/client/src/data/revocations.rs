@@ -1,8 +1,10 @@
 //! The revocations that the node of a data directory has accepted and the ledger lacks: one file each.
 
 use super::{DataDir, Error};
+use disk::if_present;
 use identity::{Digest, Signed};
 use protocol::fleet::Revocation;
+use std::fs;
 
 const REVOCATIONS: &str = "revocations";
 
@@ -25,11 +27,6 @@ impl DataDir {
     /// An error of the file system.
     pub fn remove_revocation(&self, grant: Digest) -> Result<(), Error> {
         let path = self.root.join(REVOCATIONS).join(grant.to_string());
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(Error::io(path, error))
-            }
-            _ => Ok(()),
-        }
+        if_present(fs::remove_file(&path)).map(drop).map_err(|error| Error::io(path, error))
     }
 }
