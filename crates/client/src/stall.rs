@@ -67,7 +67,7 @@ impl Stall {
         Ok(no_quorum.or(is_overdue.then_some(Self::NoBlock)))
     }
 
-    /// `None` if so many connected validators are a quorum.
+    /// `None` if this many connected validators are a quorum.
     pub fn of_validators(connected: usize, validators: usize) -> Option<Self> {
         let has_quorum = connected >= Certificate::quorum(validators);
         (!has_quorum).then_some(Self::NoQuorum { connected, validators })

@@ -13,10 +13,10 @@ use std::{
     },
 };
 
-/// The gossip of one validator that may be useless, on average and at once.
+/// The rate and burst of useless gossip that one validator may send.
 const WASTED_BYTES_PER_MS: u64 = 500;
 const WASTED_BURST_BYTES: u64 = 16 << 20;
-/// A transaction of any size costs as much as this many further bytes.
+/// The fixed cost of a transaction, added to its size.
 const TX_OVERHEAD_BYTES: u64 = 500;
 
 /// The pool that the tasks of the engine share.

@@ -13,7 +13,7 @@ use protocol::{
 pub struct Screening {
     /// The cost of the check, in units of about 10 µs.
     pub cost: u64,
-    /// Whether it may not be parked. Strangers get no place for that, and a node that does not vote
+    /// Whether it must apply now. Strangers cannot park transactions, and a node that does not vote
     /// passes transactions on at its own expense.
     pub must_apply_now: bool,
 }

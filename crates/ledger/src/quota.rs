@@ -74,7 +74,7 @@ impl fmt::Display for Quota {
     }
 }
 
-/// Who in a party uses a quota. Each group has its own, so that nobody can exhaust that of the owner
+/// A part of a party with its own quotas, so that its members cannot exhaust those of the owner
 /// who let them in. The discriminants are part of the state root.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Group {
@@ -85,7 +85,7 @@ enum Group {
     Holders = 2,
 }
 
-/// Those who share one set of quotas.
+/// The owners or holders that share one set of quotas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Account {
     party: PublicKey,

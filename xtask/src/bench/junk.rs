@@ -30,7 +30,7 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     Ok(figures)
 }
 
-/// Measures a new network, first in peace and then under the flood `kinds` of `ledger_load junk`.
+/// Measures a new network, first undisturbed and then under the flood `kinds` of `ledger_load junk`.
 fn measure(env: &BenchEnv, steps: &Steps, kinds: &str, title: &str) -> anyhow::Result<Vec<Figure>> {
     let (example, dir) = (env.example(ledger::EXAMPLE.1)?, env.new_dir("junk")?);
     let command = |name: &str| {
@@ -42,7 +42,7 @@ fn measure(env: &BenchEnv, steps: &Steps, kinds: &str, title: &str) -> anyhow::R
     let homes: Vec<_> = (1..=VALIDATORS).map(|n| dir.join(format!("owner-{n}"))).collect();
     let network = LocalNetwork::start_founded(env, &homes, dir.join("genesis.polity"))?;
     let program = trivial::write_program(&dir)?;
-    // The flooding member runs no tasks. A silent worker is another matter than junk.
+    // The flooding member runs no tasks. Waiting for it would distort the measurement.
     let owners: Vec<_> = (1..=VALIDATORS).map(|n| format!("--owner=owner {n}")).collect();
     let jobs = |seconds| run_jobs(env, &network, &program, &owners, Duration::from_secs(seconds));
     // Afterwards every node has compiled the program.

@@ -44,7 +44,7 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
     let run = background::running(&data)?.map(|(_, run)| run);
     let status = node.status().await?;
     let stall = Stall::of_ledger(&node, &status).await?;
-    // Other nodes than validators need not reach a quorum themselves.
+    // Only a validator has to reach a quorum itself.
     let is_stalled = status.ledger_is_stalled()
         || status.sync.block_is_overdue()
         || (status.validator && stall.is_some());

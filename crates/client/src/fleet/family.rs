@@ -49,7 +49,7 @@ impl Family {
         &self.members[0]
     }
 
-    /// The rollbacks, or the other members, that devices may still begin, with the number of these.
+    /// How many devices may still begin each rollback, or each other member. Leaves out zeros.
     pub fn open_members(&self, of_rollbacks: bool) -> BTreeMap<JobId, usize> {
         let mut open = BTreeMap::new();
         for (member, device) in self.devices(of_rollbacks) {

@@ -25,7 +25,7 @@ pub struct LedgerCommand {
     /// The reruns and rollbacks of this command.
     pub follow_ups: Vec<JobId>,
     pub(super) devices: Trie<DeviceProgress>,
-    /// For how many further devices a large order counts in its quota.
+    /// The number of extra devices that a large order is charged in its quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) surcharge: Option<NonZeroU64>,
     /// The owners that have cancelled the command on their devices; at most one for each of its grants,

@@ -20,7 +20,7 @@ const DEVICES_PER_OWNER: u64 = 300_000;
 const DEVICES_OF_HOLDERS: u64 = 100_000;
 /// Each command counts as so many devices more.
 const COMMAND_OVERHEAD_DEVICES: u64 = 50;
-/// So many bytes of an order count as one device. Decoded, they take about as much memory.
+/// This many bytes of an order count as one device. Decoded, they take about as much memory.
 const ORDER_BYTES_PER_DEVICE: u64 = 32;
 /// Reruns and rollbacks of one command. The second half is for the owner of its home.
 const FOLLOW_UPS: usize = 64;
@@ -113,7 +113,7 @@ fn check_rights(
     }
 }
 
-/// For how many devices the bytes of an order count, beyond its devices and the overhead.
+/// The number of extra devices that an order is charged for its size.
 fn surcharge(ledger: &Ledger, order: &Signed<Job>, command: &Command) -> Option<NonZeroU64> {
     if ledger.rules() < PARTY_RULES {
         return None;

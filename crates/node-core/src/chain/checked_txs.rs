@@ -9,7 +9,7 @@ use std::{
 
 /// Total size of the cached transactions, at most.
 const MAX_BYTES: usize = 64 << 20;
-/// A transaction stays for this many blocks. One that is not final by then has mostly left the pool.
+/// A transaction stays for this many blocks. One that is not final by then has usually left the pool.
 const MAX_BLOCKS: u64 = 2 * protocol::TxPool::PARKED_BLOCKS;
 
 /// The last checked transactions; the oldest one is dropped first.

@@ -47,7 +47,7 @@ impl PeerTx {
         let (ledger, digest) = (chain.ledger(), self.tx.digest());
         if self.screening.must_apply_now {
             let checked = chain.check(&self.tx).map_err(|error| {
-                // No state of the ledger excuses this. A member may only have passed it on.
+                // This is invalid in every state of the ledger. A member may only have passed it on.
                 if account.is_stranger {
                     streams.penalise(account.peer, Offence::BadSignature);
                 }

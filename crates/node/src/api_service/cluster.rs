@@ -131,7 +131,7 @@ impl ApiService {
         own.map(|(node, _)| *node).collect()
     }
 
-    /// Waits a while until a node that has left the network is no member. Returns whether it is none.
+    /// Waits for a node that has left the network to leave the cluster. Returns `false` on timeout.
     pub(super) async fn wait_for_departure(&self, node: PublicKey) -> bool {
         let cluster = &self.home().cluster;
         let is_gone = || cluster.status().members.iter().all(|member| member.node != node);

@@ -1,4 +1,4 @@
-//! How the validators put an owner out of the network.
+//! How the validators expel an owner from the network.
 
 use crate::Time;
 use identity::{PublicKey, Sign};

@@ -25,7 +25,7 @@ const AFTER: &str = "\
 The undo program is the one that 'polity run --undo' named. It runs on exactly
 the devices that have completed the command, one after the other, the latest
 first. No further device begins the command. Repeat the rollback for devices on
-which it failed. You can also roll back another's command on your own devices.
+which it failed. You can also roll back others' commands on your own devices.
 
 Examples:
   polity job rollback last

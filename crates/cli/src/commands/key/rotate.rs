@@ -84,7 +84,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     Ok(Exit::Success)
 }
 
-/// The services and flows of the node's cluster. Nothing tells the owner's from a thief's.
+/// The services and flows of the node's cluster. Any of them may be a thief's.
 async fn describe_stopped(node: &impl NodeApi) -> Result<Vec<String>, ApiError> {
     let services = call(node, ListServices {}).await?.into_iter().map(|service| service.name);
     let mut flows = call(node, ListFlows {}).await?;

@@ -1,4 +1,4 @@
-//! `polity validator expel`: votes to put an owner out of the network.
+//! `polity validator expel`: votes to expel an owner from the network.
 
 use super::super::{Context, confirm::confirmed, vouch::find_owner};
 use api::{

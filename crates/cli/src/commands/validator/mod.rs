@@ -47,7 +47,7 @@ pub(super) enum Command {
     Propose(ProposeArgs),
     /// Vote for a proposal with this node
     Approve(ApproveArgs),
-    /// Vote to put an owner out of the network
+    /// Vote to expel an owner from the network
     Expel(expel::Args),
     /// Continue the ledger when too many validators are gone for good
     Recover(recover::Args),
