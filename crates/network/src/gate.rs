@@ -93,9 +93,11 @@ impl Gate {
     }
 
     fn pass_member(&self, peer: &PublicKey) -> bool {
+        // Locked first, so that `take_removed` cannot run between the check and the insertion.
+        let mut passed = lock(&self.passed);
         let is_member = self.is_member(peer);
         if is_member {
-            lock(&self.passed).insert(*peer);
+            passed.insert(*peer);
         }
         is_member
     }

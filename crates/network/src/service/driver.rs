@@ -3,7 +3,7 @@
 use super::{bindings::Bindings, discovery::PortRequest, relays::Relays};
 use crate::{
     Error,
-    address::peer_id,
+    address::{peer_id, public_key},
     behaviour::Behaviour,
     config::multiaddr,
     gossip::{Listeners, Publication},
@@ -278,6 +278,10 @@ impl Driver {
     /// connection. They are lost if that connection was a surplus one, or if the peer was
     /// restarted. A repetition does no harm.
     pub(super) fn repeat_topics(&mut self, peer: &PeerId) {
+        // For a stranger they still wait in gossipsub's queue, which has no bound.
+        if !public_key(peer).is_some_and(|peer| self.shared.gate.admits(&peer)) {
+            return;
+        }
         let Some(link) = self.links.any_link(peer) else { return };
         let hello = ConnectionEstablished {
             peer_id: *peer,
