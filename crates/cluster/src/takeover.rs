@@ -10,7 +10,7 @@ use crate::{
     engine::{Entry, LeaderId, LogId, Member, Membership, Payload, Vote},
     log_client::LogClient,
     member_history::Standing,
-    wire::{MemberStream, Request, RequestError, Response},
+    wire::{MemberStream, OTHER_CLUSTER, Request, RequestError, Response},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use identity::PublicKey;
@@ -66,7 +66,10 @@ impl<M: Replicated> LogClient<M> {
             return Ok(());
         }
         let standings = self.standings(membership, &gone).await?;
-        let newest = standings.iter().max_by_key(|(node, it)| (it.last.map(LogId::from), **node));
+        // Equal logs name the same members, so all nodes break a tie in the same way.
+        let newest = standings.iter().max_by_key(|(node, it)| {
+            (it.last.map(LogId::from), membership.get_node(&Member(**node)).is_some(), **node)
+        });
         // An append that a member accepted just before the removal shows in the second round.
         if before.as_ref() == Some(&standings) && newest.is_some_and(|(node, _)| *node == wire.me) {
             return self.become_only_voter(membership, gone[0], &standings).await;
@@ -84,15 +87,19 @@ impl<M: Replicated> LogClient<M> {
     ) -> Result<Standings, Error> {
         let wire = &self.wire;
         let mut nodes: BTreeSet<_> = (wire.roster.own_nodes)().into_iter().collect();
-        nodes.retain(|node| !self.state.read().is_removed(node));
         nodes.extend(membership.nodes().map(|(member, _)| member.0));
         nodes.retain(|node| *node != wire.me && !wire.has_left(node));
         let ask = |member: PublicKey| async move {
             let is_member = membership.get_node(&Member(member)).is_some();
+            let was_removed = !is_member && self.state.read().is_removed(&member);
+            if was_removed && !self.may_compete(member).await {
+                return Ok(None);
+            }
             let failed = |reason: String| Error::Unreachable { member, reason };
             let mut stream = match MemberStream::open(wire, member).await {
-                // It belongs to another cluster.
-                Err(RequestError::Refused(_)) if !is_member => return Ok(None),
+                Err(RequestError::Refused(why)) if !is_member && why.ends_with(OTHER_CLUSTER) => {
+                    return Ok(None);
+                }
                 opened => opened.map_err(|error| failed(error.to_string()))?,
             };
             match stream.request(wire, &Request::TakeOver { gone: gone.to_vec() }).await {
@@ -104,6 +111,15 @@ impl<M: Replicated> LogClient<M> {
         let answers = stream::iter(nodes).map(ask).buffered(CONCURRENT_REQUESTS);
         let answers: Vec<_> = answers.try_collect().await?;
         Ok(answers.into_iter().flatten().chain([(wire.me, wire.standing())]).collect())
+    }
+
+    /// Whether a node that the cluster removed could take over as well, for instance because it has
+    /// joined again. A silent one does not count: most removed machines are switched off for good.
+    async fn may_compete(&self, node: PublicKey) -> bool {
+        let Ok(mut stream) = MemberStream::open(&self.wire, node).await else { return false };
+        let answer = stream.request(&self.wire, &Request::Standing).await;
+        let mine = self.wire.standing().last.map(LogId::from);
+        matches!(answer, Ok(Response::Standing(its)) if its.last.map(LogId::from) >= mine)
     }
 
     /// Tells `peer` where this node's log ends, if no leader can be elected without `peer`.

@@ -91,6 +91,21 @@ async fn a_takeover_waits_for_a_member_that_joined_unseen_and_keeps_its_entries(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_that_missed_the_return_of_a_removed_one_does_not_take_over() {
+    let (test_cluster, mut members) = with_one_voter(2).await;
+    members[0].cluster.remove(key(3)).await.unwrap();
+    members[1].add(11).await;
+    test_cluster.part(&[2], &[1]);
+    members[0].cluster.allow_rejoin(key(3)).await.unwrap();
+    members.push(test_cluster.join(3).await);
+    members[2].add(12).await;
+    test_cluster.remove_from_network(1);
+    members[2].add(13).await;
+    assert!(members[1].cluster.propose_with_retry(Input::Add(666), 30_000).await.is_err());
+    assert_eq!(members[2].added(), [1, 10, 11, 12, 13]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_only_voter_can_be_removed_from_the_cluster_first() {
     let (_test_cluster, members) = with_one_voter(2).await;
     members[1].cluster.remove(key(1)).await.unwrap();

@@ -31,6 +31,9 @@ use std::{
     time::Duration,
 };
 
+/// How every version ends its refusal of a node of another cluster.
+pub(crate) const OTHER_CLUSTER: &str = "a node is a member of one cluster";
+
 /// What the client and the server side of the protocol share on this node.
 pub(crate) struct Wire {
     pub(crate) streams: Arc<dyn Streams>,

@@ -1,7 +1,7 @@
 //! The server for other members: it checks each peer and answers its requests.
 
 use super::{
-    LeaderConfirmations, Request, Response, Wire,
+    LeaderConfirmations, OTHER_CLUSTER, Request, Response, Wire,
     message::{
         Append, Ballot, CLUSTER, HELLO_BYTES, Hello, REQUEST_BYTES, SMALL_REQUEST_BYTES, decode,
         encode, is_dag_cbor,
@@ -201,7 +201,7 @@ impl<M: Replicated> Server<M> {
                 let problem = format!("refused the node {} of another cluster", peer.short());
                 self.wire().problems.report(peer, Some(hello.standing.life), problem);
                 return refused(format!(
-                    "it means cluster {theirs}, this is {ours}: a node is a member of one cluster"
+                    "it means cluster {theirs}, this is {ours}: {OTHER_CLUSTER}"
                 ));
             }
             _ => {}
