@@ -4,7 +4,7 @@
 use crate::{CheckedTx, Ledger, Refusal, effort};
 use identity::PublicKey;
 use protocol::{
-    Time, Tx, TxTicket,
+    PROOF_RULES, Time, Tx, TxTicket,
     fleet::{FleetTx, GrantChain},
 };
 
@@ -51,7 +51,8 @@ impl Ledger {
             Err(refusal) => return Err(refusal),
         };
         Ok(TxTicket {
-            party: signer(tx.tx()).and_then(|key| self.party_of_signer(&key)),
+            party: signer(tx.tx(), self.rules_of_next_block())
+                .and_then(|key| self.party_of_signer(&key)),
             is_parked,
         })
     }
@@ -88,11 +89,13 @@ fn check_size_of_grants(tx: &Tx) -> Result<(), protocol::Error> {
 }
 
 /// The key whose party a transaction counts for.
-fn signer(tx: &Tx) -> Option<PublicKey> {
+fn signer(tx: &Tx, rules: u32) -> Option<PublicKey> {
     Some(match tx {
         Tx::Admit(admission) => admission.payload.invitation.by,
         Tx::Second(signed) => signed.by,
-        Tx::Agree(agreements) => agreements.order.by,
+        // Anybody can enclose another owner's order, but older agreements name no other sender.
+        Tx::Agree(agreements) if rules < PROOF_RULES => agreements.order.by,
+        Tx::Agree(agreements) => agreements.home?.by,
         Tx::Order(order) => order.by,
         Tx::Dispute(signed) => signed.by,
         Tx::Verdict(signed) => signed.by,

@@ -91,3 +91,16 @@ fn the_present_roster_proves_the_members_of_every_earlier_block() {
     assert_eq!(proves(&earlier), [true, false, false]);
     assert_eq!(proves(polity.ledger.tip()), [true, true, false]);
 }
+
+#[test]
+fn agreements_of_others_do_not_use_the_submitters_share_of_the_pool() {
+    let polity = under(PROOF_RULES);
+    let early = Agreements { drawn: protocol::Height(1_000), ..usurped(&polity) };
+    let party = |tx: Tx| {
+        let tx = CheckedTx::new(tx, polity.network()).unwrap();
+        polity.ledger.ticket(&tx, polity.time()).unwrap().party
+    };
+    assert_eq!(party(signed_by(101, &early)), Some(public(1)));
+    assert_eq!(party(signed_by(105, &early)), Some(public(5)));
+    assert_eq!(party(agree(early)), None);
+}
