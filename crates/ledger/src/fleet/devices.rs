@@ -73,7 +73,8 @@ impl Ledger {
             return Some((self.roster.node(device)?.owner, labels));
         }
         let EdgeRecord { owner, voucher, .. } = self.fleet.edges.get(&Digest(device.0))?;
-        voucher.payload.node.map(|_| (*owner, &voucher.payload.labels))
+        let is_present = voucher.payload.node.is_some() && !self.roster.is_expelled(owner);
+        is_present.then_some((*owner, &voucher.payload.labels))
     }
 
     fn was_node(&self, key: &PublicKey) -> bool {

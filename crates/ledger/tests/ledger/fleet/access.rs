@@ -57,6 +57,7 @@ const TABLE: &[Row] = &[
     ("start", "owner", |s, by| s.polity.start(s.waiting, by)),
     ("record", "owner", |s, by| s.polity.record(s.started, by, COMPLETED)),
     ("control", "owner", |s, by| s.polity.control(s.waiting, by, Action::Cancel)),
+    ("control", "owner", |s, by| s.polity.control(s.waiting, by, Action::CancelOnOwnDevices)),
     ("labels", "owner member", |s, by| s.polity.labels_tx(by, 1, &[])),
     ("edge", "owner", |s, by| s.polity.edge(by, 41, Some(101), s.polity.time())),
     ("revoke", "owner", |s, by| s.polity.revocation(by, &s.grants[&32])),
@@ -85,6 +86,16 @@ fn the_ledger_takes_each_transaction_only_from_the_parties_in_its_row() {
         wrong.extend((found != *expected).then(|| format!("{kind}: '{found}', not '{expected}'")));
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn the_edge_devices_of_an_expelled_owner_leave_with_it() {
+    let mut polity = Polity::with(|params| params.rules = RULES);
+    polity.block(vec![polity.admission(InvitationKind::Owner, 2, 8, 108)]);
+    polity.block(vec![polity.edge(8, 41, Some(108), polity.time())]);
+    assert!(polity.ledger.device(&public(41)).is_some());
+    polity.block((101..=103).map(|by| expel(&polity, by, 8)).collect());
+    assert!(polity.ledger.device(&public(41)).is_none());
 }
 
 /// The names of an enum's variants, which its decoder lists when it meets another name.
@@ -152,8 +163,9 @@ impl Scene {
     }
 
     fn agree(&self, by: u8) -> Tx {
-        let _ = by;
-        agree(self.polity.agreed(&self.order, &[0]))
+        let mut agreements = self.polity.agreed(&self.order, &[0]);
+        agreements.sign(&key(by));
+        agree(agreements)
     }
 
     fn sealed_order(&self, by: u8, in_name_of: Option<u8>) -> Tx {
