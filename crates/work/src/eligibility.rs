@@ -9,6 +9,11 @@ impl Work {
         self.workers.cordon(node).is_some()
     }
 
+    /// Whether the log contains [`crate::Input::StrictClasses`].
+    pub fn has_strict_classes(&self) -> bool {
+        self.strict_classes
+    }
+
     /// Whether a node may run a replica of a job now, regardless of its load.
     pub(crate) fn is_eligible(&self, record: &JobRecord, node: &PublicKey) -> bool {
         self.ineligibility(record, node).is_none()
@@ -54,7 +59,7 @@ impl Work {
             return Some(Ineligible::Owner);
         }
         roster
-            .and_then(|roster| wrong_owner(needs, &record.submitter(), roster, node))
+            .and_then(|roster| self.wrong_owner(needs, &record.submitter(), roster, node))
             .or_else(|| self.too_far(needs, node))
             .or_else(|| self.missing_resource(record, node))
     }
@@ -98,18 +103,24 @@ impl Work {
         }
         (needs.disk_bytes > profile.disk_bytes).then_some(Ineligible::Disk)
     }
-}
 
-/// Why the owner or the key of a node excludes it from a job, if they do.
-fn wrong_owner(
-    needs: &NodeRequirements,
-    submitter: &PublicKey,
-    roster: &Roster,
-    node: &PublicKey,
-) -> Option<Ineligible> {
-    let Some(owner) = roster.node(node).map(|record| record.owner) else {
-        return Some(Ineligible::NotDrawn);
-    };
-    let is_left_out = !needs.nodes.is_empty() && !needs.nodes.contains(node);
-    needs.excludes_owner(submitter, &owner).or(is_left_out.then_some(Ineligible::Node))
+    /// Why the owner or the key of a node excludes it from a job, if they do.
+    fn wrong_owner(
+        &self,
+        needs: &NodeRequirements,
+        submitter: &PublicKey,
+        roster: &Roster,
+        node: &PublicKey,
+    ) -> Option<Ineligible> {
+        let Some(owner) = roster.node(node).map(|record| record.owner) else {
+            return Some(Ineligible::NotDrawn);
+        };
+        // Earlier versions take the whole party for the submitter, and a log must give every version
+        // the same state.
+        let counts_as_submitter =
+            !self.strict_classes && roster.party(&owner) == roster.party(submitter);
+        let submitter = if counts_as_submitter { &owner } else { submitter };
+        let is_left_out = !needs.nodes.is_empty() && !needs.nodes.contains(node);
+        needs.excludes_owner(submitter, &owner).or(is_left_out.then_some(Ineligible::Node))
+    }
 }

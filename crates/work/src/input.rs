@@ -201,4 +201,7 @@ pub enum Input {
     },
     /// The time [`crate::Work::next_deadline`] has come.
     Tick,
+    /// From here on, the class of a job also excludes the other owners of the submitter's party.
+    /// Earlier versions cannot read this input, so the leader submits it only once all are updated.
+    StrictClasses,
 }

@@ -131,6 +131,8 @@ pub struct Work {
     /// follows clock jumps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     heartbeats: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    strict_classes: bool,
     #[serde(default, skip_serializing_if = "flow::Flows::is_unused")]
     flows: flow::Flows,
     #[serde(default, skip_serializing_if = "service::ServiceTable::is_unused")]
@@ -165,6 +167,7 @@ impl Work {
             runtime_stats: RuntimeStats::default(),
             reservations: BTreeMap::new(),
             heartbeats: false,
+            strict_classes: false,
             flows: flow::Flows::default(),
             services: service::ServiceTable::default(),
         }
@@ -306,6 +309,7 @@ impl Machine for Work {
             Input::Lead => self.on_lead(&mut step),
             Input::Led { by } => self.on_led(by, &mut step),
             Input::Tick => self.on_tick(&mut step),
+            Input::StrictClasses => self.strict_classes = true,
         }
         self.end_step(step);
     }

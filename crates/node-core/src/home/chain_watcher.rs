@@ -8,6 +8,8 @@ use work::{Input, JobRecord, TaskStatus, Work};
 
 /// The largest difference that is expected between the clocks of a home and of a block's proposer.
 const CLOCKS_MS: u64 = 60_000;
+/// Every version that follows these rules of the ledger can read [`Input::StrictClasses`].
+const STRICT_CLASS_RULES: u32 = 8;
 
 impl Home {
     /// Reads final blocks, starting with the first one that may concern a live job.
@@ -18,6 +20,7 @@ impl Home {
         let mut roster = self.submit_roster().await?;
         loop {
             let last = *head.borrow_and_update();
+            self.enable_strict_classes().await?;
             next = next.max(self.chain.first_block());
             while next <= last {
                 let Some((block, _)) = self.chain.block(next).await? else { break };
@@ -34,6 +37,14 @@ impl Home {
                 return Ok(());
             }
         }
+    }
+
+    async fn enable_strict_classes(&self) -> Result<(), HomeError> {
+        let is_readable = self.chain.ledger().rules() >= STRICT_CLASS_RULES;
+        if is_readable && !self.cluster.read_local(Work::has_strict_classes).0 {
+            self.submit_input(Input::StrictClasses).await?;
+        }
+        Ok(())
     }
 
     async fn read_block(&self, block: &Block) -> Result<(), HomeError> {

@@ -135,6 +135,7 @@ fn a_job_runs_only_on_the_owners_and_nodes_that_it_names() {
 fn data_of_a_class_does_not_go_to_owners_whom_the_submitter_invited() {
     for class in [Class::Internal, Class::Restricted] {
         let (mut world, others) = start();
+        world.step(Input::StrictClasses);
         let (me, mut roster) = (world.me(), world.ledger.roster.clone());
         let sponsor = roster.node(&me).map(|node| node.owner);
         for node in &others {

@@ -106,6 +106,7 @@ fn inputs() -> Vec<Input> {
         from: Some(2),
         record: None,
     })])
+    .chain([Input::StrictClasses])
     .collect()
 }
 
@@ -150,6 +151,7 @@ fn name(input: &Input) -> &'static str {
         Input::Lead => "lead",
         Input::Led { .. } => "led",
         Input::Tick => "tick",
+        Input::StrictClasses => "strict_classes",
     }
 }
 
