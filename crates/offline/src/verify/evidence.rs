@@ -173,6 +173,11 @@ impl ValidEvidence {
             });
         }
         lines.extend((!self.evidence.vouchers.is_empty()).then(|| owners::NOT_PROVEN.into()));
+        if matches!(&self.evidence.proof, Proof::Contradiction(it) if it.task().is_some()) {
+            let line = "that the task has only one right result: the file does not show the job, \
+                        and a program in a box can give another result when it runs again";
+            lines.push(line.into());
+        }
         let confirmed = self.rerun.as_ref().is_some_and(|rerun| rerun.exit() == Exit::Success);
         if self.report.verdict.is_some() && !confirmed {
             lines.push("that the validators were honest: check it with --rerun".into());
