@@ -165,7 +165,7 @@ impl Scene {
     fn agree(&self, by: u8) -> Tx {
         let mut agreements = self.polity.agreed(&self.order, &[0]);
         agreements.sign(&key(by));
-        agree(agreements)
+        Tx::Agree(agreements.into())
     }
 
     fn sealed_order(&self, by: u8, in_name_of: Option<u8>) -> Tx {
