@@ -33,7 +33,10 @@ pub(super) fn load(data: &DataDir) -> anyhow::Result<watch::Sender<Pending>> {
 pub fn grant_has_ended(ledger: &Ledger, chain: &GrantChain) -> bool {
     matches!(
         ledger.check_grants(chain, ledger.tip().time),
-        Err(Refusal::GrantRevoked(_) | Refusal::GrantExpired { .. } | Refusal::ReplacedKey(_))
+        Err(Refusal::GrantRevoked(_)
+            | Refusal::GrantExpired { .. }
+            | Refusal::ReplacedKey(_)
+            | Refusal::Expelled(_))
     )
 }
 
