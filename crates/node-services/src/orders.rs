@@ -210,6 +210,16 @@ impl Services {
         if (is_young && is_current) || !may_renew() {
             return Ok(());
         }
+        // Any machine of the cluster can write a record, also one without the owner's key.
+        let is_genuine = Job::check(&old, ledger.network()).is_ok()
+            && ledger.principal(&old.by) == self.context.owner_key()?.0
+            && job.kind == Kind::Service
+            && job.table == Cid::of_value(&settings);
+        if !is_genuine {
+            let message = "the owner has not signed this service's program and settings";
+            return Err(ApiError::new(Code::Refused, message)
+                .next("if it is yours, order it again with: polity service run"));
+        }
         let new = self.order_service(job.program, &settings, job.terms.needs.clone()).await?;
         let replace = |record: &mut ServiceRecord| {
             if record.current.order == old && may_renew() {
