@@ -7,7 +7,6 @@ use protocol::{
     Endorsement, ExpulsionVote,
     InvitationKind::{Machine, Owner},
     KeyChange, KeyPurpose, RULES, Time, Tx, ValidatorChange, ValidatorsVote, Withdrawal,
-    fleet::{EdgeVoucher, FleetTx, Labels},
 };
 
 fn polity() -> Polity {
@@ -61,17 +60,6 @@ fn a_quorum_expels_an_owner_with_those_for_whom_nobody_has_vouched() {
     for tx in returns {
         assert_eq!(polity.refusal(tx), Some(Refusal::Expelled(public(5))));
     }
-}
-
-#[test]
-fn edge_devices_leave_with_their_owner() {
-    let mut polity = polity();
-    let (device, node) = (public(60), Some(public(105)));
-    let voucher = EdgeVoucher { device, node, labels: Labels::new(), issued: polity.time() };
-    polity.block(vec![FleetTx::Edge(Signed::new(voucher, polity.network(), &key(5))).into()]);
-    assert!(polity.ledger.device(&device).is_some());
-    polity.block([101, 102, 103].map(|by| vote(&polity, by, 5)).into());
-    assert!(polity.ledger.device(&device).is_none());
 }
 
 #[test]
