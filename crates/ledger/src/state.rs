@@ -195,6 +195,11 @@ impl Ledger {
         self.jobs.is_final(job, task)
     }
 
+    /// The number of tasks that have ever become final.
+    pub fn final_tasks(&self) -> u64 {
+        self.settled.len()
+    }
+
     /// The dispute about a task. Known until its job expires.
     pub fn dispute(&self, job: &JobId, task: TaskIndex) -> Option<&DisputeRecord> {
         self.disputes.get(job, task)

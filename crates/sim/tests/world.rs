@@ -278,3 +278,45 @@ fn a_job_without_enough_honest_nodes_expires() {
     let unsettled: Vec<_> = ending.report().unsettled.values().collect();
     assert!(unsettled.iter().all(|why| **why == NotAgreed::Expired), "{unsettled:?}");
 }
+
+/// Runs two jobs, between which another member settles jobs that declare a million tasks.
+fn run_with_hoarder(rules: u32) -> RunResult {
+    let mut setting = Setting::calm(1);
+    setting.behaviours[4] = NodeBehaviour::lying(LiarKind::Hoarder);
+    setting.plans.push(Plan { at_ms: 5_000, ..setting.plans[0].clone() });
+    setting.params.rules = rules;
+    World::new(setting).run()
+}
+
+#[test]
+fn declared_tasks_do_not_fill_the_state() {
+    assert!(run_with_hoarder(PROOF_RULES).statistics.of("final tasks") > 6);
+}
+
+#[test]
+#[should_panic(expected = "the state outgrows the chain")]
+fn a_hoarder_succeeds_under_earlier_rules() {
+    run_with_hoarder(PROOF_RULES - 1);
+}
+
+/// Runs a job that is drawn early and then paused, while another member changes the roster.
+fn run_with_roster_churner(rules: u32) -> RunResult {
+    let mut setting = Setting::calm(1);
+    setting.behaviours[4] = NodeBehaviour::lying(LiarKind::RosterChurner);
+    (setting.plans[0].sealed, setting.plans[0].pause_ms) = (true, Some((50, 200_000)));
+    setting.params.rules = rules;
+    World::new(setting).run()
+}
+
+#[test]
+fn a_job_outlasts_a_thousand_changes_of_the_roster() {
+    let ending = run_with_roster_churner(PROOF_RULES);
+    assert!(ending.statistics.of("false filings") > 2_048);
+    assert_eq!(ending.report().settled.len(), 3);
+}
+
+#[test]
+#[should_panic(expected = "a beacon has lost its roster")]
+fn a_roster_churner_succeeds_under_earlier_rules() {
+    run_with_roster_churner(PROOF_RULES - 1);
+}

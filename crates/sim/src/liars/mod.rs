@@ -11,9 +11,11 @@ mod double_voter;
 mod false_accuser;
 mod flooder;
 mod forged_receipt;
+mod hoarder;
 mod invented_owners;
 mod leaky_home;
 mod repeater;
+mod roster_churner;
 mod selective;
 mod silent;
 mod slow;
@@ -80,11 +82,15 @@ pub enum LiarKind {
     Spoiler,
     /// A validator that never proposes the transactions of one owner.
     Censor,
+    /// Declares a million tasks for each job, and settles one.
+    Hoarder,
+    /// Changes the roster in every block.
+    RosterChurner,
 }
 
 impl LiarKind {
     /// All kinds.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 23] = [
         Self::InventedOwners,
         Self::Usurper,
         Self::WrongResult,
@@ -106,6 +112,8 @@ impl LiarKind {
         Self::BeaconWithholder,
         Self::Spoiler,
         Self::Censor,
+        Self::Hoarder,
+        Self::RosterChurner,
     ];
 
     /// Kinds that only validators can be, or that do more harm as validators.
@@ -156,6 +164,8 @@ impl LiarKind {
             Self::BeaconWithholder => &beacon_withholder::BeaconWithholder,
             Self::Spoiler => &spoiler::Spoiler,
             Self::Censor => &censor::Censor,
+            Self::Hoarder => &hoarder::Hoarder,
+            Self::RosterChurner => &roster_churner::RosterChurner,
         }
     }
 

@@ -6,7 +6,7 @@ use super::{
     polity::LIFETIME_MS,
     truth,
 };
-use identity::PublicKey;
+use identity::{PublicKey, canonical};
 use ledger::{DisputeRecord, DisputeStatus, Effect, Ledger};
 use protocol::{
     Agreements, Cause, Certificate, Claim, Finding, Height, JobId, Placement, Right, Time, Tx, draw,
@@ -28,6 +28,8 @@ impl World {
                 self.check_agreements(&before, &after, agreements);
             }
         }
+        let is_void = after.beacon_at(Height(0)).is_some() && after.roster_at(Height(0)).is_none();
+        assert!(!is_void, "a beacon has lost its roster");
         self.check_keys(&before, &after, &txs);
         self.check_effects(&effects, &after, time);
         self.check_disputes(&after);
@@ -49,6 +51,9 @@ impl World {
         }
         let beacon = before.beacon_at(agreements.drawn).expect("drawn with a known beacon");
         let roster = before.roster_at(agreements.drawn).expect("drawn from a known roster");
+        if let Some(made) = self.chain.made(agreements.drawn) {
+            assert!(roster == *made.after.roster(), "the roster of a draw has changed");
+        }
         if order.placement == Placement::Sealed {
             let ordered = before.order_height(&job).expect("a sealed job is ordered first");
             assert_eq!(ordered.next(), agreements.drawn, "drawn with the beacon after the order");
@@ -290,6 +295,7 @@ impl World {
             assert!(!self.is_honest_node(&finding.node), "an honest node has a finding");
         }
         self.check_lies(&tip);
+        self.check_size(&tip);
         for (node, (job, task)) in self.lie_records.rulers() {
             let cause = Cause::Verdicts { job: *job, task: *task };
             let named = tip.findings().iter().any(|f| f.node == *node && f.cause == cause)
@@ -302,6 +308,13 @@ impl World {
                 assert_eq!(settled.outcome, on_ledger.outcome, "a receipt says something else");
             }
         }
+    }
+
+    /// Checks that the state has grown no faster than the chain.
+    fn check_size(&self, tip: &Ledger) {
+        let blocks = self.chain.blocks().iter().map(|made| canonical::encode(&made.block).len());
+        let chain_bytes = self.polity.genesis.encode().len() + blocks.sum::<usize>();
+        assert!(canonical::encode(tip).len() <= 4 * chain_bytes, "the state outgrows the chain");
     }
 
     /// Checks that the ledger has a finding for everyone that the verdict refutes.

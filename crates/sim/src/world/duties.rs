@@ -337,7 +337,9 @@ impl World {
     /// its inputs do not exist.
     pub(super) fn finish_rerun(&mut self, node: usize, at: TaskId) {
         // An endless world forgets old jobs, and none of its nodes invents one.
-        let was_submitted = self.endless.is_some() || self.jobs.contains_key(&at.0);
+        let was_submitted = self.endless.is_some()
+            || self.jobs.contains_key(&at.0)
+            || self.settled.contains_key(&at);
         let found = was_submitted.then(|| truth::right(at.0, at.1));
         let duties = &mut self.nodes[node].duties;
         duties.running.remove(&at);
