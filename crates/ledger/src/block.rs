@@ -6,7 +6,7 @@ use crate::{
 };
 use identity::{Digest, PublicKey, SecretKey};
 use protocol::{
-    Block, Header, Height, Membership, PROOF_RULES, Time, Tx, beacon, limits, merkle,
+    Block, Header, Height, MembershipProof, PROOF_RULES, Time, Tx, beacon, limits, merkle,
     validators_digest,
 };
 use std::{borrow::Borrow, sync::Arc};
@@ -230,7 +230,7 @@ impl Ledger {
         self.rules_of_header()?;
         let unchanged =
             before.tip.members_root.filter(|_| Arc::ptr_eq(self.roster(), before.roster()));
-        Some(unchanged.unwrap_or_else(|| Membership::root(self.roster(), self.tip.height)))
+        Some(unchanged.unwrap_or_else(|| MembershipProof::root(self.roster(), self.tip.height)))
     }
 
     /// Ends the epoch with the present block.

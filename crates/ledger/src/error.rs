@@ -63,10 +63,8 @@ pub enum Refusal {
     #[error("valid until {expires}, which is longer than the genesis allows")]
     Lifetime { expires: Time },
     /// An endorsement that changes nothing.
-    #[error("…{} cannot vouch for …{}: {reason}", by.short(), owner.short())]
+    #[error("this owner cannot vouch for …{}: {reason}", owner.short())]
     Endorsement {
-        /// The endorsing owner.
-        by: PublicKey,
         /// The endorsed owner.
         owner: PublicKey,
         reason: &'static str,

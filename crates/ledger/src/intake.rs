@@ -16,6 +16,9 @@ pub struct Screening {
     /// Whether it must apply now. Strangers cannot park transactions, and a node that does not vote
     /// passes transactions on at its own expense.
     pub must_apply_now: bool,
+    /// Whether the sender gets the cost back if the transaction is useful. Changes of members, keys
+    /// and devices are rare and stay in the state, so even valid ones come at a limited rate.
+    pub is_refundable: bool,
 }
 
 impl Ledger {
@@ -37,7 +40,11 @@ impl Ledger {
         }
         check_size_of_grants(tx)?;
         let must_apply_now = is_stranger || !self.validators().contains(receiver);
-        Ok(Screening { cost: effort::within_block(tx)?, must_apply_now })
+        Ok(Screening {
+            cost: effort::within_block(tx)?,
+            must_apply_now,
+            is_refundable: !is_administrative(tx),
+        })
     }
 
     /// How a transaction may wait for a block.
@@ -71,6 +78,14 @@ impl Ledger {
         let of_owner = |key| self.owner_of_key(key).map(|owner| roster.party(&owner));
         let of_edge_device = || roster.party_of_node(&self.edge_voucher(key)?.payload.node?);
         roster.party_of_node(key).or_else(|| of_owner(key)).or_else(of_edge_device)
+    }
+}
+
+fn is_administrative(tx: &Tx) -> bool {
+    match tx {
+        Tx::Admit(_) | Tx::Second(_) | Tx::Remove(_) | Tx::Key(_) | Tx::Withdraw(_) => true,
+        Tx::Fleet(tx) => tx.job().is_none(),
+        _ => false,
     }
 }
 

@@ -88,7 +88,7 @@ pub use message::{
     ProgressReply, ProgressRequest, ReplicaProgress, ToHome, ToWorker,
 };
 pub use receipts::cover::{AgreedTask, Cover, UnrecordedPart};
-pub use receipts::membership::{AdmittedNode, Membership};
+pub use receipts::membership::{AdmittedNode, MembershipProof};
 pub use receipts::receipt::{
     Body, NotAgreed, Part, Receipt, Report, Ruled, Seal, SettledTask, Warning,
 };

@@ -194,8 +194,12 @@ fn disputed(t: &mut String) {
     let (_, contradiction, _) = contradictions(104).remove(0);
     let accusation = accusation(102, 104, contradiction.clone());
     line(t, "accusation", &accusation);
-    let job = Some(protocol::AccusedJob { order: order().payload, addition: None }.into());
-    line(t, "accusation with job", &protocol::Accusation { job, ..accusation.payload.clone() });
+    let accused = Some(protocol::AccusedJob { order: order().payload, addition: None }.into());
+    line(
+        t,
+        "accusation with job",
+        &protocol::Accusation { job: accused, ..accusation.payload.clone() },
+    );
     line(t, "evidence contradiction", &evidence(Proof::Contradiction(Box::new(contradiction))));
     line(t, "evidence verdict", &evidence_of_verdict());
     line(
@@ -243,8 +247,8 @@ fn disputed(t: &mut String) {
     line(t, "tx validators", &Tx::Validators(Box::new(Signed::new(elects, network(), &key(101)))));
     let removal = Signed::new(Removal { node: key(104).public() }, network(), &key(4));
     line(t, "tx remove", &Tx::Remove(removal));
-    let vote = protocol::ExpulsionVote { owner: key(4).public(), issued: Time(9) };
-    line(t, "tx expel", &Tx::Expel(Signed::new(vote, network(), &key(101))));
+    let expels = protocol::ExpulsionVote { owner: key(4).public(), issued: Time(9) };
+    line(t, "tx expel", &Tx::Expel(Signed::new(expels, network(), &key(101))));
     let withdrawal = protocol::Withdrawal { key: key(9).public(), expires: Time(9) };
     line(t, "tx withdraw", &Tx::Withdraw(Signed::new(withdrawal, network(), &key(4))));
     let mut header = header(7, Digest([6; 32]), &[]);

@@ -33,7 +33,7 @@ Examples:
 
 /// `polity invite`
 #[derive(Debug, clap::Args)]
-#[command(after_help = AFTER, args_conflicts_with_subcommands = true)]
+#[command(after_help = AFTER)]
 pub(super) struct Args {
     #[command(subcommand)]
     command: Option<Command>,

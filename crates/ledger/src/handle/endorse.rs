@@ -20,7 +20,7 @@ pub(crate) fn apply(
     }
     let record = roster.owner(&owner).ok_or(Refusal::NotAnOwner(owner))?;
     ledger.check_not_expelled(&owner)?;
-    let refuse = |reason| Err(Refusal::Endorsement { by, owner, reason });
+    let refuse = |reason| Err(Refusal::Endorsement { owner, reason });
     if record.sponsor.is_none() {
         return refuse("a founder is independent already");
     }

@@ -3,7 +3,7 @@
 use crate::fixture::{Polity, agree, key, public};
 use identity::{Digest, Signed};
 use ledger::{CheckedTx, Refusal};
-use protocol::{Agreements, Header, InvitationKind, Membership, PROOF_RULES, Removal, Tx};
+use protocol::{Agreements, Header, InvitationKind, MembershipProof, PROOF_RULES, Removal, Tx};
 
 fn under(rules: u32) -> Polity {
     Polity::with(|params| params.rules = rules)
@@ -85,7 +85,7 @@ fn the_present_roster_proves_the_members_of_every_earlier_block() {
     polity.block(Vec::new());
     let proves = |header: &Header| {
         [106, 107, 108].map(|node| {
-            Membership::prove(polity.ledger.roster(), header, &[public(node)].into()).is_some()
+            MembershipProof::prove(polity.ledger.roster(), header, &[public(node)].into()).is_some()
         })
     };
     assert_eq!(proves(&earlier), [true, false, false]);

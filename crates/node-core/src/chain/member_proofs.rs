@@ -2,7 +2,7 @@
 
 use super::{Chain, ChainError};
 use identity::{PublicKey, Signed};
-use protocol::{Admission, Header, Height, Membership, PROOF_RULES, Roster};
+use protocol::{Admission, Header, Height, MembershipProof, PROOF_RULES, Roster};
 use std::collections::BTreeSet;
 
 /// How many of the latest blocks are searched for a certificate. Nearly every block has one.
@@ -11,7 +11,7 @@ const SEARCHED_BLOCKS: usize = 64;
 /// The fields of a file that name owners. At most one of them has content.
 #[derive(Debug, Default)]
 pub struct MemberProofs {
-    pub membership: Option<Membership>,
+    pub membership: Option<MembershipProof>,
     pub vouchers: Vec<Signed<Admission>>,
 }
 
@@ -65,16 +65,19 @@ impl Chain {
         }
         let proofs =
             |membership| MemberProofs { membership: Some(membership), vouchers: Vec::new() };
-        if let Some(membership) = last.and_then(|last| Membership::prove(roster, last, &nodes)) {
+        if let Some(membership) = last.and_then(|last| MembershipProof::prove(roster, last, &nodes))
+        {
             return Ok(Some(proofs(membership)));
         }
         for height in (1..=ledger.tip().height.0).rev().take(SEARCHED_BLOCKS) {
             if let Some((block, Some(certificate))) = self.block(Height(height)).await?
                 && block.header.recovery_id().is_none()
             {
-                let membership = Membership::prove(roster, &block.header, &nodes);
+                let membership = MembershipProof::prove(roster, &block.header, &nodes);
                 let block = Some(Box::new((block.header, certificate)));
-                return Ok(membership.map(|membership| proofs(Membership { block, ..membership })));
+                return Ok(
+                    membership.map(|membership| proofs(MembershipProof { block, ..membership }))
+                );
             }
         }
         Ok(None)

@@ -62,7 +62,9 @@ impl PeerTx {
         submit(*self.tx).await?;
         // Reading a repeated or parked transaction stays at the sender's expense.
         let is_useful = chain.state().checked.take_useful(&digest);
-        account.refund(self.screening.cost + if is_useful { self.reading_cost } else { 0 });
+        if self.screening.is_refundable {
+            account.refund(self.screening.cost + if is_useful { self.reading_cost } else { 0 });
+        }
         Ok(())
     }
 }

@@ -1,10 +1,10 @@
 //! Names of owners from a receipt or evidence file.
 
 use identity::{PublicKey, Signed};
-use protocol::{Admission, Genesis, Membership};
+use protocol::{Admission, Genesis, MembershipProof};
 use std::collections::BTreeMap;
 
-/// What a file cannot prove if it has vouchers instead of a [`Membership`].
+/// What a file cannot prove if it has vouchers instead of a [`MembershipProof`].
 pub(super) const NOT_PROVEN: &str = "that the invited owners are members, or that these names and \
     nodes are theirs: this file has an older format, which does not show whom the ledger admitted";
 
@@ -15,7 +15,7 @@ pub(super) struct OwnerNames(BTreeMap<PublicKey, String>);
 impl OwnerNames {
     pub(super) fn of(
         genesis: &Genesis,
-        membership: Option<&Membership>,
+        membership: Option<&MembershipProof>,
         vouchers: &[Signed<Admission>],
     ) -> Self {
         let founders = genesis.founders.iter().map(|f| (f.by, f.payload.name.clone()));

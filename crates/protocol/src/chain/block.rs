@@ -124,7 +124,7 @@ pub struct Header {
     /// The rules that the block follows, from [`crate::PROOF_RULES`] on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules: Option<u32>,
-    /// The [`crate::Membership::root`] after the block, from [`crate::PROOF_RULES`] on.
+    /// The [`crate::MembershipProof::root`] after the block, from [`crate::PROOF_RULES`] on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members_root: Option<Digest>,
 }

@@ -2,8 +2,8 @@
 
 use crate::{
     Admission, Cause, Certificate, Contradiction, Dispute, Error, Genesis, HandOver, JobId,
-    KeyChange, Membership, OutcomeDigest, ProvenValidators, StatementIds, TaskIndex, TaskTable,
-    Verdicts, Warning,
+    KeyChange, MembershipProof, OutcomeDigest, ProvenValidators, StatementIds, TaskIndex,
+    TaskTable, Verdicts, Warning,
     chain::validators::is_first_epoch,
     disputes::dispute::verdicts_of,
     encoding::{checksummed_file, checksummed_file::FileError},
@@ -89,7 +89,7 @@ pub struct Evidence {
     pub vouchers: Vec<Signed<Admission>>,
     /// Replaces `vouchers` from [`crate::PROOF_RULES`] on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub membership: Option<Membership>,
+    pub membership: Option<MembershipProof>,
     pub proof: Proof,
     /// The proofs of the validators that followed those of the genesis, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -6,7 +6,7 @@
 use super::{Action, DeviceRecord, EdgeVoucher, FleetTx};
 use crate::{
     Admission, Error, Finality, Genesis, HandOver, Header, Height, Job, JobId, KeyChange,
-    Membership, Output, ProvenValidators, ReceiptError, TaskTable, Time, Tx, Warning,
+    MembershipProof, Output, ProvenValidators, ReceiptError, TaskTable, Time, Tx, Warning,
     disputes::evidence::warnings_of,
     encoding::{checksummed_file, checksummed_file::FileError},
     limits,
@@ -36,7 +36,7 @@ pub struct CommandReceipt {
     pub vouchers: Vec<Signed<Admission>>,
     /// Replaces `vouchers` from [`crate::PROOF_RULES`] on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub membership: Option<Membership>,
+    pub membership: Option<MembershipProof>,
     pub edge_vouchers: Vec<Signed<EdgeVoucher>>,
     pub key_changes: Vec<Signed<KeyChange>>,
     pub hand_overs: Vec<HandOver>,

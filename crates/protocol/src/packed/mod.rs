@@ -13,7 +13,7 @@ mod unpack;
 
 use crate::{
     Addition, Admission, Attempt, Axis, Common, End, Finality, Genesis, HandOver, Header, Height,
-    HomeSignature, Job, JobId, JobTables, KeyChange, Member, Membership, NotAgreed, Outcome,
+    HomeSignature, Job, JobId, JobTables, KeyChange, Member, MembershipProof, NotAgreed, Outcome,
     OutcomeDigest, Reveal, RevealBatch, Ruled, Salt, Seal, StatementIds, TaskIndex, TaskTable,
     UnrecordedPart, Verdicts, commitment_of, draw::Skip, merkle::Inclusion, set_digest,
 };
@@ -41,7 +41,7 @@ pub(crate) struct Packed {
     added: Vec<TaskTable>,
     vouchers: Vec<Signed<Admission>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    membership: Option<Membership>,
+    membership: Option<MembershipProof>,
     outcomes: Vec<PackedOutcome>,
     /// Every batch, in the order of its first use.
     commits: Vec<PackedBatch<PackedCommitment>>,

@@ -25,7 +25,7 @@ pub struct AdmittedNode {
 /// Nodes that the genesis does not name, with the proofs that a final block lists them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Membership {
+pub struct MembershipProof {
     /// That block; none if it is the last one with a transaction of the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block: Option<Box<(Header, Certificate)>>,
@@ -33,7 +33,7 @@ pub struct Membership {
     pub nodes: Vec<(AdmittedNode, Inclusion)>,
 }
 
-impl Membership {
+impl MembershipProof {
     /// The root over the nodes that were admitted up to the block at `height`.
     pub fn root(roster: &Roster, height: Height) -> Digest {
         merkle::root(admitted_nodes(roster, height).iter().map(canonical::encode))

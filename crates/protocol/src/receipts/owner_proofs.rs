@@ -1,12 +1,12 @@
 //! Finds the owners of the nodes in a receipt or an evidence file.
 //!
-//! A file has one of two forms. The current one proves a [`Membership`]. The older one only encloses
+//! A file has one of two forms. The current one proves a [`MembershipProof`]. The older one only encloses
 //! signed admissions, which anybody can make, so it is refused wherever the file shows that the
 //! network has the current one.
 
 use crate::{
-    Admission, Error, Finality, Genesis, HandOver, Header, Invitation, Membership, PROOF_RULES,
-    ProvenValidators, members::owner_keys::ProvenKeys,
+    Admission, Error, Finality, Genesis, HandOver, Header, Invitation, MembershipProof,
+    PROOF_RULES, ProvenValidators, members::owner_keys::ProvenKeys,
 };
 use identity::{NetworkId, PublicKey, Signed};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ pub(crate) struct OwnerProofs<'a> {
     pub(crate) hand_overs: &'a [HandOver],
     /// The blocks with its transactions, in order. The caller checks that they are final.
     pub(crate) blocks: Vec<(&'a Header, &'a Finality)>,
-    pub(crate) membership: Option<&'a Membership>,
+    pub(crate) membership: Option<&'a MembershipProof>,
     pub(crate) vouchers: &'a [Signed<Admission>],
 }
 

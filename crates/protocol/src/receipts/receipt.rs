@@ -7,7 +7,7 @@
 
 use crate::{
     Admission, AgreedTask, Agreements, Claim, Distinct, Error, Finality, Genesis, HandOver, Header,
-    Height, Job, JobId, JobTables, KeyChange, Membership, Outcome, OutcomeDigest, PROOF_RULES,
+    Height, Job, JobId, JobTables, KeyChange, MembershipProof, Outcome, OutcomeDigest, PROOF_RULES,
     Placement, ProvenValidators, ReceiptError, RevealBatch, Settled, StatementIds, TaskIndex,
     TaskTable, UnrecordedPart, Verdicts,
     chain::validators::is_first_epoch,
@@ -95,7 +95,7 @@ pub struct Body {
     pub vouchers: Vec<Signed<Admission>>,
     /// Replaces `vouchers` from [`crate::PROOF_RULES`] on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub membership: Option<Membership>,
+    pub membership: Option<MembershipProof>,
     /// The outcomes of all settled tasks, sorted by task.
     pub outcomes: Vec<Outcome>,
     /// The agreements, sorted by height.

@@ -5,7 +5,7 @@ use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed};
 use ledger::{CheckedTx, Ledger, Refusal};
 use protocol::{
     Admission, Block, Certificate, Consent, Finality, Header, Height, Invitation, InvitationKind,
-    JobId, Membership, Params, RULES, TaskTable, Time, Tx, Voucher,
+    JobId, MembershipProof, Params, RULES, TaskTable, Time, Tx, Voucher,
     fleet::{CommandReceipt, ProvenBlock},
 };
 use std::collections::BTreeSet;
@@ -125,9 +125,9 @@ impl Chain {
             |block: &Block| ProvenBlock::of(block.clone(), self.finality(&block.header), job);
         let blocks = self.blocks.iter().map(prove).filter(|block| !block.txs.is_empty());
         let blocks: Vec<_> = blocks.collect();
-        let membership = blocks
-            .last()
-            .and_then(|last| Membership::prove(self.tip().roster(), &last.header, &self.devices));
+        let membership = blocks.last().and_then(|last| {
+            MembershipProof::prove(self.tip().roster(), &last.header, &self.devices)
+        });
         CommandReceipt {
             genesis: self.polity.genesis.clone(),
             table: table(),

@@ -5,7 +5,7 @@ use crate::world::truth;
 use identity::{SecretKey, Signed};
 use protocol::{
     Addition, Admission, Body, Consent, Header, Height, Invitation, InvitationKind, Job, Kind,
-    Membership, NodeRecord, NotAgreed, Part, Placement, Receipt, TaskIndex, TaskTable, Time,
+    MembershipProof, NodeRecord, NotAgreed, Part, Placement, Receipt, TaskIndex, TaskTable, Time,
     UnrecordedPart, Voucher,
 };
 
@@ -77,20 +77,21 @@ fn admission(context: &NodeContext<'_>, key: &SecretKey) -> Signed<Admission> {
 
 /// Proofs from a roster with the invented owners: one with the genuine header of `part`, and one with
 /// a header that commits to that roster.
-fn memberships(context: &NodeContext<'_>, part: &Part, keys: &[SecretKey]) -> [Membership; 2] {
+fn memberships(context: &NodeContext<'_>, part: &Part, keys: &[SecretKey]) -> [MembershipProof; 2] {
     let mut roster = context.ledger.roster().as_ref().clone();
     let record = roster.owners().next().expect("a network has founders").1.clone();
     for key in keys.iter().map(SecretKey::public) {
         roster.set_owner(key, record.clone());
         roster.set_node(key, NodeRecord { owner: key, since: Height(1) });
     }
-    let members_root = Some(Membership::root(&roster, part.header.height));
+    let members_root = Some(MembershipProof::root(&roster, part.header.height));
     let forged = Header { members_root, ..part.header.clone() };
     let nodes = keys.iter().map(SecretKey::public).collect();
-    let membership = Membership::prove(&roster, &forged, &nodes).expect("the header lists them");
+    let membership =
+        MembershipProof::prove(&roster, &forged, &nodes).expect("the header lists them");
     [part.header.clone(), forged].map(|header| {
         let mut certificate = part.finality.certificate.clone();
         certificate.payload = header.digest();
-        Membership { block: Some(Box::new((header, certificate))), ..membership.clone() }
+        MembershipProof { block: Some(Box::new((header, certificate))), ..membership.clone() }
     })
 }

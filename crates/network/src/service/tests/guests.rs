@@ -70,9 +70,11 @@ impl Foreigner {
         let acceptors = Arc::new(Acceptors::new(8));
         let incoming = acceptors.accept(StreamProtocol::new(FOREIGN.0)).unwrap();
         let identify = identify::Config::new("ipfs/0.1.0".into(), keypair.public());
+        let names = crate::names::Names::new(identity::NetworkId::FOUNDING);
+        let gate = Arc::new(crate::gate::Gate::new(&Config::default(), &names));
         let behaviour = Behaviour {
             identify: identify::Behaviour::new(identify),
-            streams: streams::Behaviour::new(acceptors, 8, Duration::from_secs(10)),
+            streams: streams::Behaviour::new(acceptors, gate, 8, Duration::from_secs(10)),
         };
         let transport = transport(&Config::default(), &keypair).unwrap();
         let settings = swarm::Config::with_tokio_executor();
