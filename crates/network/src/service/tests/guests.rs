@@ -70,7 +70,7 @@ impl Foreigner {
         let acceptors = Arc::new(Acceptors::new(8));
         let incoming = acceptors.accept(StreamProtocol::new(FOREIGN.0)).unwrap();
         let identify = identify::Config::new("ipfs/0.1.0".into(), keypair.public());
-        let names = crate::names::Names::new(identity::NetworkId::FOUNDING);
+        let names = crate::names::Names::new(NetworkId::FOUNDING);
         let gate = Arc::new(crate::gate::Gate::new(&Config::default(), &names));
         let behaviour = Behaviour {
             identify: identify::Behaviour::new(identify),
