@@ -47,7 +47,7 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// List the invitations that were made on this machine, until they expire
+    /// List the unexpired invitations that this machine made
     List,
     /// Withdraw an invitation that nobody has used
     Withdraw {

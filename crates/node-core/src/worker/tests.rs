@@ -280,12 +280,19 @@ impl Runtime for Unseeded {
     }
 
     fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
-        self.0.prepared(program)
+        let wrap = |run: PreparedProgram| -> PreparedProgram {
+            Box::new(move |request| run(with_new_seed(request)))
+        };
+        self.0.prepared(program).map(move |prepared| prepared.map(wrap)).boxed()
     }
 
     fn run(&self, request: RunRequest) -> Answer<'_, RunResult> {
-        Runtime::run(&self.0, RunRequest { seed: client::machine::nonce().unwrap(), ..request })
+        Runtime::run(&self.0, with_new_seed(request))
     }
+}
+
+fn with_new_seed(request: RunRequest) -> RunRequest {
+    RunRequest { seed: client::machine::nonce().unwrap(), ..request }
 }
 
 const PRINTS_RANDOM_BYTES: &str = r#"(module

@@ -214,7 +214,8 @@ fn a_receipt_without_any_result_names_no_signers() {
     world.sweep(&["late.csv", "lost.csv"]);
     let text = world.check_receipt().text();
     assert!(!text.contains("signed: ") && !text.contains("accepted: "), "{text}");
-    assert!(text.contains("OK        network "), "{text}");
+    assert!(text.contains("FAIL      nothing is final") && !text.contains("OK  "), "{text}");
+    assert_eq!(world.run_polity("verify @out"), Exit::Unverified);
 }
 
 #[test]
