@@ -23,7 +23,10 @@ pub enum Refusal {
     Expelled(PublicKey),
     #[error("the invitation was withdrawn; ask for another one")]
     Withdrawn,
-    #[error("another owner is called {0:?}; use the same invitation with another --name")]
+    #[error(
+        "the name {0:?}, or one like it, belongs to a present or former owner; use the same \
+         invitation with another --name"
+    )]
     NameTaken(String),
     #[error(
         "{0} is at the end of a long chain of invitations, and can invite owners once another party \

@@ -22,6 +22,7 @@ mod intake;
 mod jobs;
 mod keys;
 mod orders;
+mod owner_names;
 mod quota;
 mod recovery;
 mod roster_history;

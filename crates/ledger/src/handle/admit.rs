@@ -1,7 +1,10 @@
 //! The admission of an owner or a node.
 
 use super::withdraw::withdrawal_key;
-use crate::{Effect, Ledger, Quota, Refusal, quota::PARTY_RULES, roster_history::RosterChange};
+use crate::{
+    Effect, Ledger, Quota, Refusal, owner_names::skeleton, quota::PARTY_RULES,
+    roster_history::RosterChange,
+};
 use identity::{Digest, PublicKey, Signed};
 use protocol::{Admission, Distinct, Height, Invitation, InvitationKind, Right, Time, Voucher};
 
@@ -63,7 +66,10 @@ fn check_new_owner(ledger: &Ledger, sponsor: &PublicKey, voucher: &Voucher) -> R
         ledger.check_not_expelled(&owner)?;
         return Err(Refusal::Admitted(voucher.owner));
     }
-    if ledger.rules() >= PARTY_RULES && ledger.roster.is_name_taken(&voucher.name) {
+    let name = skeleton(&voucher.name);
+    if ledger.rules() >= PARTY_RULES
+        && ledger.roster.owners().any(|(_, it)| skeleton(&it.name) == name)
+    {
         return Err(Refusal::NameTaken(voucher.name.clone()));
     }
     Ok(())

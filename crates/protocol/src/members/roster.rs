@@ -142,15 +142,6 @@ impl Roster {
         present.filter(|key| self.sponsor_chain(key).any(|sponsor| sponsor == *owner)).collect()
     }
 
-    /// Whether an owner has this name, apart from spaces and the case of ASCII letters. Other letters
-    /// must be equal, because their case depends on the version of Unicode.
-    pub fn is_name_taken(&self, name: &str) -> bool {
-        fn folded(name: &str) -> impl Iterator<Item = u8> {
-            name.bytes().filter(|byte| *byte != b' ').map(|byte| byte.to_ascii_lowercase())
-        }
-        self.owners.values().any(|record| folded(&record.name).eq(folded(name)))
-    }
-
     /// Records that the owner `by` endorses `owner`; false if there is no such owner.
     pub fn endorse(&mut self, owner: &PublicKey, by: PublicKey) -> bool {
         self.draw_cache = DrawCache::default();
