@@ -146,8 +146,11 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
             written => written?,
         }
     }
-    let caveats: Vec<_> =
+    let mut caveats: Vec<_> =
         checked.unsuccessful_tasks().into_iter().chain(checked.caveats()).collect();
+    if args.file.is_dir() && checked.compared_files().is_empty() {
+        caveats.push("the receipt covers no file in this directory".into());
+    }
     out.print_message(match exit {
         Exit::Success if caveats.is_empty() => out.paint(Tone::Good, "OK"),
         Exit::Success => format!("{}, but {}", out.paint(Tone::Warn, "OK"), caveats.join("; ")),

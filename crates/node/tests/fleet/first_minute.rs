@@ -38,6 +38,12 @@ fn a_script_runs_on_each_executor_and_changes_only_what_was_granted() {
     machine.polity(&["verify", "again"]).ok();
     fs::write(project.join("again/added"), "").unwrap();
     assert!(machine.polity(&["verify", "again"]).ok().out.contains("not covered by a receipt"));
+    // The receipt does not vouch for another directory, least of all for the results of a job.
+    fs::create_dir(project.join("other")).unwrap();
+    fs::copy(project.join("again/receipt.polity"), project.join("other/receipt.polity")).unwrap();
+    assert!(machine.polity(&["verify", "other"]).ok().err.contains("covers no file"));
+    fs::create_dir(project.join("other/.polity")).unwrap();
+    assert_eq!(machine.polity(&["verify", "other"]).code, Some(123));
     fs::write(&file, "another key").unwrap();
     let changed = machine.polity(&["verify", "out"]);
     assert!(changed.code == Some(123) && changed.out.contains("changed"), "{changed:?}");

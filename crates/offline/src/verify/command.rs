@@ -14,7 +14,7 @@ use crate::{
     devices::{DeviceState, access_text, files_of},
     exit::Exit,
     failure::Failure,
-    layout::ResultFile,
+    layout::{OWN_DIR, ResultFile},
     text,
 };
 use data_encoding::HEXLOWER;
@@ -65,7 +65,9 @@ pub(super) fn check(
         let placed: Vec<_> = placed
             .map(|file| ResultFile { path: file.path, cid: file.cid, former_path: None })
             .collect();
-        let has_files = outputs.is_some() || placed.iter().any(|it| dir.join(&it.path).exists());
+        let has_files = outputs.is_some()
+            || dir.join(OWN_DIR).exists()
+            || placed.iter().any(|it| dir.join(&it.path).exists());
         let files = has_files.then(|| Files::compare(dir, &placed)).map(|files| Files {
             unknown: unknown_files(dir, path, &files.known_paths()),
             ..files
