@@ -74,7 +74,7 @@ pub use live::{
     BlockSummary, ChangeEvents, Changes, Faults, ReadOnlyToken, Rights, SimulatedNode,
     SimulationInfo, Topic,
 };
-pub use members::{ExpulsionInfo, InvitationInfo, InvitationState, NamedOwner};
+pub use members::{Exclusion, ExpulsionInfo, InvitationInfo, InvitationState, NamedOwner};
 pub use node_api::{JobEvents, NodeApi, Reply};
 pub use owner_keys::OwnerKeysInfo;
 pub use program_name::{InterpreterName, ProgramName};

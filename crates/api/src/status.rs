@@ -22,6 +22,9 @@ pub struct Status {
     pub validator: bool,
     /// Whether the ledger admits the node and its owner.
     pub admitted: bool,
+    /// Why the node is no longer admitted, if it once was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exclusion: Option<crate::Exclusion>,
     /// Number of validators of the network.
     pub validators: u32,
     /// Height of the last final block that this node has.

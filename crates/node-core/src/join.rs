@@ -2,7 +2,7 @@
 
 use crate::chain::{self, Chain, Submit};
 use anyhow::Context;
-use api::{JoinLine, KnownPeer};
+use api::{Exclusion, JoinLine, KnownPeer};
 use consensus::SubmitError;
 use identity::{NetworkId, PublicKey, SecretKey, Signed};
 use ledger::{Ledger, Refusal};
@@ -278,6 +278,9 @@ pub async fn log_whether_admitted(chain: &Chain, streams: &dyn Streams, node: Pu
         tokio::select! {
             changed = head.changed() => if changed.is_err() { return },
             _ = again.tick() => {
+                if let Some(exclusion) = Exclusion::of(&node, chain.ledger().roster()) {
+                    return tracing::warn!("{}; {}", exclusion.reason(), exclusion.advice());
+                }
                 if has_all_blocks(chain, streams).await && !chain.admits(&node) {
                     tracing::warn!(
                         "this node is not a member of the network; ask a member for a line of \

@@ -67,6 +67,7 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
         "up_ms": up.map(text::as_ms),
         "network": status.network,
         "network_name": status.network_name,
+        "exclusion": status.exclusion,
         "height": status.height,
         "head_age_ms": status.head_age_ms(),
         "ledger_stands": is_stalled,
@@ -116,13 +117,17 @@ impl StatusText<'_> {
                 format!("unknown: {why}\nsee which machines are away with: polity cluster status")
             }
         };
+        let mut network = format!("{}\n{}", status.network_name, status.network);
+        if let Some(exclusion) = status.exclusion {
+            network.push_str(&format!("\n{};\n{}", exclusion.reason(), exclusion.advice()));
+        }
         out::fields(&[
             ("node", format!("{}\n{}", origin_text(data), status.node)),
             ("data", data.root().display().to_string()),
             ("pid", run.as_ref().map_or_else(unknown, |run| run.process.pid.to_string())),
             ("version", status.version.clone()),
             ("up for", up.map_or_else(unknown, text::format_duration)),
-            ("network", format!("{}\n{}", status.network_name, status.network)),
+            ("network", network),
             ("ledger", ledger_text(status, *stall)),
             ("jobs", jobs),
             ("receipts", receipts.clone()),

@@ -15,6 +15,7 @@ pub(crate) fn status() -> Status {
         addresses: vec!["/ip4/127.0.0.1/udp/1/quic-v1".into()],
         validator: true,
         admitted: true,
+        exclusion: None,
         validators: 4,
         height: Height(9),
         head_time: Time(10),

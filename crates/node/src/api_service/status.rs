@@ -47,6 +47,7 @@ impl ApiService {
             addresses: self.context.network.addresses().iter().map(ToString::to_string).collect(),
             validator: ledger.validators().contains(&me),
             admitted: owner.is_some(),
+            exclusion: api::Exclusion::of(&me, roster),
             validators: u32::try_from(ledger.validators().len()).unwrap_or(u32::MAX),
             height: ledger.tip().height,
             head_time: ledger.tip().time,

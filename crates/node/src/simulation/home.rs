@@ -74,6 +74,7 @@ impl SimulatedHome {
             addresses: Vec::new(),
             validator: ledger.validators().contains(&node),
             admitted: true,
+            exclusion: None,
             validators: count(ledger.validators().len()),
             height: ledger.tip().height,
             head_time: ledger.tip().time,

@@ -52,6 +52,10 @@ fn invitations_are_withdrawn_names_stay_unique_and_validators_expel_an_owner() {
     until("the guest and its friends to leave", || {
         (column(&nodes[0], &["node", "list"], "node").len() == 2).then_some(())
     });
+    until("the guest to learn why", || {
+        guest.polity(&["status"]).out.contains("have expelled").then_some(())
+    });
+    assert_refused(run(&guest, "refused"), "have expelled");
     run(&nodes[0], "after").ok();
     verify(dir, "before");
     verify(dir, "after");

@@ -30,6 +30,10 @@ pub(super) fn checks(facts: &NodeFacts<'_>) -> Vec<Check> {
 /// Checks whether the ledger has admitted this node and draws it for tasks.
 fn admission(node: &NodeAnswers) -> Check {
     let status = &node.status;
+    if let Some(exclusion) = status.exclusion {
+        return Check::bad("admission", format!("Not a member: {}.", exclusion.reason()))
+            .next(exclusion.advice());
+    }
     if !status.admitted {
         return Check::bad("admission", "This node is not a member of the network.")
             .next("ask a member for a line of 'polity invite', then type: polity up --join -");

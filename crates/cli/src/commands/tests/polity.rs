@@ -464,6 +464,7 @@ impl FakePolity {
             addresses: Vec::new(),
             validator: true,
             admitted: true,
+            exclusion: None,
             validators: 4,
             height: Height(2),
             head_time: Time(1_000),

@@ -75,6 +75,7 @@ fn answer(at: u64, settled: u32) -> Answer {
         addresses: Vec::new(),
         validator: true,
         admitted: true,
+        exclusion: None,
         validators: 4,
         height: Height(1_234),
         head_time: Time(at - 1_500),

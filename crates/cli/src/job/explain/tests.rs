@@ -54,6 +54,7 @@ fn status() -> Status {
         addresses: Vec::new(),
         validator: true,
         admitted: true,
+        exclusion: None,
         validators: 4,
         height: Height(41),
         head_time: Time(NOW - 2_000),

@@ -289,6 +289,9 @@ impl Home {
                 "submit jobs on the machine that has this key, or copy owner.key from there",
             ));
         }
+        if let Some(exclusion) = status.exclusion {
+            return Err(Failure::new(Exit::Refused, exclusion.reason()).next(exclusion.advice()));
+        }
         if !status.admitted {
             return Err(Failure::new(
                 Exit::Refused,
