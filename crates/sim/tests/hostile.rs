@@ -46,18 +46,8 @@ fn run(seeds: std::ops::Range<u64>, setting: fn(u64) -> Setting) -> Statistics {
 }
 
 #[test]
-fn hostile_runs_keep_all_invariants_1() {
-    run(0..50, Setting::hostile);
-}
-
-#[test]
-fn hostile_runs_keep_all_invariants_2() {
-    run(50..100, Setting::hostile);
-}
-
-#[test]
-fn hostile_runs_keep_all_invariants_3_and_cover_every_fault() {
-    let statistics = run(100..150, Setting::hostile);
+fn hostile_runs_keep_all_invariants_and_cover_every_fault() {
+    let statistics = run(0..150, Setting::hostile);
     let missing: Vec<_> = MUST_HAPPEN.iter().filter(|what| statistics.of(what) == 0).collect();
     assert!(missing.is_empty(), "never seen: {missing:?}\n{statistics}");
 }

@@ -103,7 +103,8 @@ impl Chain {
         tx: Tx,
         validators: &BTreeSet<PublicKey>,
     ) -> Result<bool, Refusal> {
-        if self.index.contains_key(&tx.digest()) {
+        // A validator that leaves and returns must send its rulings again.
+        if !matches!(tx, Tx::Verdict(_)) && self.index.contains_key(&tx.digest()) {
             return Ok(true);
         }
         self.pools.submit(&self.tip, now, peer, tx, validators)
