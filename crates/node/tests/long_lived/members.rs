@@ -21,7 +21,7 @@ fn invitations_are_withdrawn_names_stay_unique_and_validators_expel_an_owner() {
         ["id", "line"].map(|field| made[field].as_str().unwrap().to_string())
     };
     let try_to_join = |line: &str, name: &str| {
-        start_new(&dir.join("guest"), &["--join", "-", "--name", name], Some(line))
+        start_new(&dir.join("guest"), &["--join", "-", "--name", name], Some(&format!("{line}\n")))
     };
     let refusal = Node::expect_start_failure;
 

@@ -2,6 +2,7 @@
 
 mod keys;
 mod members;
+mod new_rules;
 mod pruning;
 mod validators;
 
@@ -54,7 +55,7 @@ pub(crate) fn run(node: &Node, out: &str) -> CommandOutput {
 }
 
 /// Opens a standing order, which lasts until something ends it.
-pub(crate) fn open_order(node: &Node) -> JobId {
+fn open_order(node: &Node) -> JobId {
     let client = ApiClient::of(&node.data);
     let program = client.put(fs::read(node.data.with_file_name("copy.wasm")).unwrap().into());
     let verify = Some(Verification::SINGLE);
@@ -68,7 +69,7 @@ fn settle_task(node: &Node, job: JobId) {
 }
 
 /// Adds a task that gets this index, and waits until it is final.
-pub(crate) fn settle_next_task(node: &Node, job: JobId, task: TaskIndex) {
+fn settle_next_task(node: &Node, job: JobId, task: TaskIndex) {
     let client = ApiClient::of(&node.data);
     let inputs = vec![("a.txt".into(), client.put("a".into()))];
     let (arguments, tasks) = (vec!["a.txt".into()], vec![TaskOrder::default()]);
@@ -82,7 +83,7 @@ pub(crate) fn settle_next_task(node: &Node, job: JobId, task: TaskIndex) {
 }
 
 /// Waits for the receipt of a job, and verifies it.
-pub(crate) fn report_of(node: &Node, job: JobId) -> Report {
+fn report_of(node: &Node, job: JobId) -> Report {
     let client = ApiClient::of(&node.data);
     let receipt = until("the receipt", || client.call(GetReceipt { job }).ok());
     Receipt::decode(&receipt).unwrap().verify(None).unwrap()

@@ -5,11 +5,7 @@ use super::{
     test_network::{Node, inputs, namespace::Namespace, program, until},
     unpacked,
 };
-use crate::long_lived::{
-    change_validators, key, open_order, propose_recovery, report_of, run, settle_next_task,
-    wait_for_validators,
-};
-use protocol::TaskIndex;
+use crate::long_lived::{change_validators, key, propose_recovery, run, wait_for_validators};
 
 #[test]
 fn old_validators_continue_and_change_and_their_receipts_and_evidence_verify() {
@@ -34,18 +30,12 @@ fn old_validators_continue_and_change_and_their_receipts_and_evidence_verify() {
         until("every validator to have the new blocks", || (node.height() > height).then_some(()));
     }
 
-    // This order has results under the earlier rules and under the newest ones.
-    let order = open_order(&nodes[0]);
-    settle_next_task(&nodes[0], order, TaskIndex(0));
-
     // The network adopts the newest rules, under which its keys and validators change.
     for node in &mut nodes {
         until("new rules", || node.status()?.get("owner_keys").map(drop));
     }
-    settle_next_task(&nodes[0], order, TaskIndex(1));
     std::fs::write(dir.join("line.txt"), nodes[0].polity(&["key", "recovery"]).ok().out).unwrap();
     nodes[0].polity(&["key", "rotate", "--recovery", "line.txt"]).ok();
-    assert_eq!(report_of(&nodes[0], order).settled.len(), 2);
     let running: Vec<_> = nodes.iter().map(key).collect();
     let list = nodes[0].polity(&["validator", "list", "--json"]).ok().json();
     let mut all =
