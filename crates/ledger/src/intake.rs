@@ -8,10 +8,14 @@ use protocol::{
     fleet::{FleetTx, GrantChain},
 };
 
+/// The extra cost of a transaction that is not refundable: every node applies and stores it. A peer can
+/// send a validator about 80 at once, and then four a second.
+const ADMINISTRATIVE_COST: u64 = 400;
+
 /// The conditions under which a node checks the transaction of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Screening {
-    /// The cost of the check, in units of about 10 µs.
+    /// What the sender pays, in units of about 10 µs.
     pub cost: u64,
     /// Whether it must apply now. Strangers cannot park transactions, and a node that does not vote
     /// passes transactions on at its own expense.
@@ -40,11 +44,9 @@ impl Ledger {
         }
         check_size_of_grants(tx)?;
         let must_apply_now = is_stranger || !self.validators().contains(receiver);
-        Ok(Screening {
-            cost: effort::within_block(tx)?,
-            must_apply_now,
-            is_refundable: !is_administrative(tx),
-        })
+        let is_refundable = !is_administrative(tx);
+        let cost = effort::within_block(tx)? + if is_refundable { 0 } else { ADMINISTRATIVE_COST };
+        Ok(Screening { cost, must_apply_now, is_refundable })
     }
 
     /// How a transaction may wait for a block.
