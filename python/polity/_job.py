@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import json
 import os
 import tempfile
 import time
@@ -138,7 +139,16 @@ class Job:
             self.wait()
             return verify(self._output)
         with tempfile.TemporaryDirectory(prefix="polity-") as directory:
-            return verify(self.save(Path(directory) / "results"))
+            results = self.save(Path(directory) / "results")
+            try:
+                return verify(results)
+            except VerificationError:
+                # An idle executor leaves jobs without tasks, in which nothing can be final.
+                report = json.loads(command("verify", "--json", os.fspath(results)).stdout or "{}")
+                if any(report.get(tasks) != [] for tasks in ("tasks", "agreed", "unsettled")):
+                    raise
+                text = "The job has no tasks, so there are no results to verify."
+                return Verification(text, pinned=report["pinned_by"] is not None)
 
     def table(
         self, path: str | None = None, *, skip_failed: bool = False, **options: Any
