@@ -30,10 +30,10 @@ fn invitations_are_withdrawn_names_stay_unique_and_validators_expel_an_owner() {
     assert!(refusal(try_to_join(&lost_line, "Guest")).contains("the invitation was withdrawn"));
     assert!(refusal(try_to_join(&line, "Owner 1")).contains("with another --name"));
     let mut guest = try_to_join(&line, "Guest");
-    guest.ready(3);
+    guest.ready(2);
     catch_up(&nodes[0], &guest);
     assert_eq!(column(&nodes[0], &["invite", "list"], "state"), ["withdrawn", "used"]);
-    assert_refused(nodes[0].polity(&["invite", "withdraw", &id]), "polity validator expel");
+    assert_refused(nodes[0].polity(&["invite", "withdraw", &id]), "validator expel --help");
 
     // Both have the default name, which is that of the user.
     let friends = ["first", "second"].map(|name| join(&guest, &["invite"], name));
