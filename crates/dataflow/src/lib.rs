@@ -13,6 +13,7 @@ mod error;
 mod http;
 mod local;
 mod mqtt;
+mod postgres_client;
 mod program;
 mod s3;
 mod shards;

@@ -4,14 +4,13 @@
 //! first, and changes it together with the lines.
 
 use super::{Delivery, Sink, check_correction, not_held, utc};
-use crate::{Error, Part, error::excerpt, tls};
+use crate::{Error, Part, error::excerpt, postgres_client};
 use bytes::Bytes;
 use futures::SinkExt;
 use protocol::port::Answer;
 use std::{io::Write, pin::pin, time::Duration};
 use tokio::task::JoinSet;
-use tokio_postgres::{Client, Config, SimpleQueryMessage, SimpleQueryRow, error::SqlState};
-use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow, error::SqlState};
 
 const POSITIONS: &str = "polity_sinks";
 const COLUMNS: &str = "flow text NOT NULL, flow_id text NOT NULL, sink text NOT NULL, line bigint \
@@ -20,8 +19,6 @@ const COLUMNS: &str = "flow text NOT NULL, flow_id text NOT NULL, sink text NOT 
 const NAME_BYTES: usize = 63;
 /// How long the server may take for one statement or one piece of a `COPY`.
 const ANSWER_TIME: Duration = Duration::from_secs(30);
-/// How long a connection may be without a sign of life from the other machine.
-const SILENCE: Duration = Duration::from_secs(10);
 const PIECE_BYTES: usize = 256 << 10;
 /// The settings are local to the transaction, so that they hold behind a connection pooler, too.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '3s'; \
@@ -56,27 +53,13 @@ struct Position {
 
 impl PostgresSink {
     pub(super) fn check(url: &str, table: &str) -> Result<(), Error> {
-        parse_url(url).and(quote_tables(table)).map(drop)
+        postgres_client::check_url(url).and(quote_tables(table)).map(drop)
     }
 
     pub(super) async fn open(url: &str, table: &str, part: &Part) -> Result<Self, Error> {
         let (table, positions) = quote_tables(table)?;
-        let (mut config, verifies) = parse_url(url)?;
-        if let Some(password) = &part.secret {
-            config.password(password.as_bytes());
-        }
-        config.application_name(format!("polity {} {:08x}", part.flow_id, checksum(&part.name)));
-        config.connect_timeout(SILENCE).tcp_user_timeout(SILENCE);
-        config.keepalives_idle(SILENCE / 2).keepalives_interval(SILENCE / 10);
-        let tls = if verifies { tls::verifying().await? } else { tls::encrypting() };
-        let (client, connection) = answer(config.connect(MakeRustlsConnect::new(tls))).await?;
-        let mut task = JoinSet::new();
-        task.spawn(async move {
-            // The next call of the client fails, too, and reports it.
-            if let Err(error) = connection.await {
-                tracing::debug!(%error, "the connection to PostgreSQL has ended");
-            }
-        });
+        let session_name = format!("polity {} {:08x}", part.flow_id, checksum(&part.name));
+        let (client, task) = postgres_client::connect(url, &session_name, part).await?;
         let mut row_start = Vec::new();
         for column in [&part.flow, &part.flow_id, &part.name] {
             escape(column.as_bytes(), &mut row_start);
@@ -242,24 +225,14 @@ async fn answer<T>(
 }
 
 fn explain(error: &tokio_postgres::Error) -> Error {
-    let password = "Check the user in the URL, and set the password with `polity secret set`.";
     let Some(refusal) = error.as_db_error() else {
-        return match Error::of_connection("The connection to PostgreSQL has failed", error) {
-            Error::Unavailable(text) if text.contains("password missing") => {
-                Error::Failed(format!("PostgreSQL wants a password. {password}"))
-            }
-            Error::Unavailable(text) if text.contains("server does not support TLS") => {
-                Error::Failed(format!("{text} Turn on `ssl` in the server, or change `sslmode`."))
-            }
-            error => error,
-        };
+        return Error::of_connection("The connection to PostgreSQL has failed", error);
     };
     let text = format!("PostgreSQL says: {}.", excerpt(refusal.message()));
     let code = refusal.code().code();
     // The first two characters are the class of the error (appendix A of PostgreSQL's manual).
     let advice = match code.get(..2).unwrap_or_default() {
-        "28" => password.into(),
-        "3D" | "3F" => "Create it, or correct the address of the sink.".into(),
+        "3F" => "Create it, or correct the address of the sink.".into(),
         "42" if code == "42501" => format!(
             "Grant the user SELECT, INSERT and DELETE on the table and SELECT, INSERT and UPDATE on \
              {POSITIONS}, or CREATE on the schema if they are missing."
@@ -271,31 +244,6 @@ fn explain(error: &tokio_postgres::Error) -> Error {
         _ => return Error::Unavailable(text),
     };
     Error::Failed(format!("{text} {advice}"))
-}
-
-/// Returns the settings, and whether the certificate of the server must be valid.
-fn parse_url(url: &str) -> Result<(Config, bool), Error> {
-    let wrong = |what: &str| {
-        Error::Failed(format!("{what} Write postgres://USER@HOST:PORT/DATABASE for PostgreSQL."))
-    };
-    if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
-        return Err(wrong("The URL has another scheme."));
-    }
-    // The library leaves the certificate to its caller, and knows only three of the modes.
-    let known = url
-        .replace("sslmode=verify-full", "sslmode=require")
-        .replace("sslmode=verify-ca", "sslmode=require");
-    let verifies = known != url;
-    let config = known.replace("sslmode=allow", "sslmode=prefer").parse::<Config>();
-    let config =
-        config.map_err(|error| wrong(&Error::of_connection("Wrong URL", &error).to_string()))?;
-    if config.get_password().is_some() {
-        return Err(wrong("The URL has a password, which belongs into a secret."));
-    }
-    if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
-        return Err(wrong("The URL has neither a host nor `?host=DIRECTORY` for a Unix socket."));
-    }
-    Ok((config, verifies))
 }
 
 /// The table, and the table of positions in the same schema.
