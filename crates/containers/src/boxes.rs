@@ -15,11 +15,12 @@ use protocol::{
     port::Blobs,
     service::{BoxProgram, Resources},
 };
+use rustix::io::Errno;
 use std::{
     collections::{BTreeMap, VecDeque},
     fs, io,
     net::{Ipv4Addr, SocketAddrV4},
-    os::unix::fs::DirBuilderExt,
+    os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
 };
@@ -54,7 +55,7 @@ pub(crate) struct Shared {
 /// What runs in a box, and what it gets.
 #[derive(Clone, Default)]
 pub struct BoxSpec {
-    /// They follow those of the entry.
+    /// They replace the default arguments of the program.
     pub args: Vec<String>,
     pub env: BTreeMap<String, String>,
     /// Small files for the scratch layer, by their paths.
@@ -147,6 +148,7 @@ impl Boxes {
             command: vec![ABSENT_ENTRY.into()],
             directory: "/".into(),
             scratch_bytes: 1 << 20,
+            limits: groups.is_some().then_some(Resources::USUAL_MOST),
             ..BoxPlan::default()
         };
         let create = move || {
@@ -186,20 +188,54 @@ impl Boxes {
         self.0.images.open(program.image, fetch).await
     }
 
-    /// Gives a directory with all its content to the user of a program.
+    /// Gives a directory with all its content to a user and a group of the box.
+    pub(crate) fn chown_tree(&self, dir: &Path, owner: (u32, u32)) -> io::Result<()> {
+        state::walk(dir, |path, _| self.0.ids.chown(path, owner))
+    }
+
+    /// Makes `dir` the state that a box sees at `path`. A restored directory keeps its mode. The parent of
+    /// `dir` must keep the other users of the machine out.
     ///
     /// # Errors
-    /// An error of the file system.
-    pub fn chown_tree(&self, dir: &Path, program: &BoxProgram) -> io::Result<()> {
-        state::walk(dir, |path, _| self.0.ids.chown(path, (program.uid, program.gid)))
+    /// If `dir` is not a directory, or an error of the file system.
+    pub fn prepare_state(
+        &self,
+        program: &BoxProgram,
+        image: &UnpackedImage,
+        path: &str,
+        dir: &Path,
+    ) -> io::Result<()> {
+        let (owner, mode) = state_owner_and_mode(program, image, path).context(path)?;
+        match disk::if_present(fs::symlink_metadata(dir))? {
+            None => {
+                fs::create_dir(dir)?;
+                fs::set_permissions(dir, fs::Permissions::from_mode(mode))?;
+            }
+            Some(found) if found.is_dir() => {}
+            Some(_) => {
+                return Err(io::Error::other(
+                    "a state directory is something else in the snapshot",
+                ));
+            }
+        }
+        self.chown_tree(dir, owner)
     }
 
     /// Gives a restored file to the user and the group that it had on its last host, if both were of a box.
     ///
     /// # Errors
     /// An error of the file system.
-    pub fn restore_owner(&self, path: &Path, uid: u32, gid: u32) -> io::Result<()> {
-        Ids::in_box(uid).zip(Ids::in_box(gid)).map_or(Ok(()), |owner| self.0.ids.chown(path, owner))
+    pub fn restore_owner(
+        &self,
+        program: &BoxProgram,
+        path: &Path,
+        uid: u32,
+        gid: u32,
+    ) -> io::Result<()> {
+        let owner = Ids::in_box(uid).zip(Ids::in_box(gid));
+        owner
+            .filter(|(uid, _)| can_act_as(program, *uid))
+            .map_or(Ok(()), |owner| self.0.ids.chown(path, owner))
     }
 
     /// Makes a box. Its program waits for [`RunningBox::start`].
@@ -225,13 +261,15 @@ impl Boxes {
         let BoxSpec { args, mut env, files, state, addresses, limits, stop_signal } = spec;
         env.entry("PATH".into()).or_insert_with(|| DEFAULT_PATH.into());
         env.entry("HOME".into()).or_insert_with(|| "/tmp".into());
+        env.entry("HOSTNAME".into()).or_insert_with(|| helper::HOSTNAME.into());
         BoxPlan {
             image: image.tree.clone(),
             isolation: self.0.config.isolation,
-            command: program.entry.iter().cloned().chain(args).collect(),
+            command: program.command(args),
             env,
             directory: program.directory.clone(),
             user: (program.uid, program.gid),
+            groups: program.groups.clone(),
             scratch_bytes: limits.disk_bytes,
             files,
             state,
@@ -252,6 +290,7 @@ impl Boxes {
         let image = image.clone();
         // The first process of the box waits for the program, and counts too.
         let limits = Resources { processes: limits.processes.saturating_add(1), ..limits };
+        let plan = BoxPlan { limits: groups.is_some().then_some(limits), ..plan };
         blocking(move || {
             RunningBox::create(
                 plan,
@@ -262,4 +301,30 @@ impl Boxes {
         })
         .await?
     }
+}
+
+/// Only root in a box can become another user.
+fn can_act_as(program: &BoxProgram, uid: u32) -> bool {
+    program.uid == 0 || program.uid == uid
+}
+
+/// Those of the image's directory, unless that would take the state away from the program.
+fn state_owner_and_mode(
+    program: &BoxProgram,
+    image: &UnpackedImage,
+    path: &str,
+) -> io::Result<((u32, u32), u32)> {
+    // The users that root becomes must reach the directories that it makes for them.
+    let default = ((program.uid, program.gid), if program.uid == 0 { 0o755 } else { 0o700 });
+    let found = match helper::open_within(fs::File::open(&image.tree)?, path.as_ref()) {
+        Err(Errno::NOENT | Errno::NOTDIR) => return Ok(default),
+        opened => fs::File::from(opened?).metadata()?,
+    };
+    // With one user, the whole image is the program's.
+    let owner = Ids::in_box(found.uid()).zip(Ids::in_box(found.gid())).unwrap_or(default.0);
+    Ok(if can_act_as(program, owner.0) {
+        (owner, (found.mode() & 0o1777) | 0o700)
+    } else {
+        default
+    })
 }

@@ -13,8 +13,8 @@ use std::{
     time::Duration,
 };
 
-const MOUNT: &str = "/sys/fs/cgroup";
-const V1_CONTROLLERS: [&str; 4] = ["memory", "cpu", "pids", "freezer"];
+pub(crate) const MOUNT: &str = "/sys/fs/cgroup";
+pub(crate) const V1_CONTROLLERS: [&str; 4] = ["memory", "cpu", "pids", "freezer"];
 const V2_CONTROLLERS: [&str; 3] = ["memory", "cpu", "pids"];
 /// The group into which a node moves.
 const NODE_GROUP: &str = "polity-node";

@@ -13,12 +13,14 @@ use rustix::{
     process::{Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, pidfd_open, waitid},
 };
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io,
     os::{
         fd::{AsFd, OwnedFd},
-        unix::{net::UnixStream, process::CommandExt},
+        unix::{fs::MetadataExt, net::UnixStream, process::CommandExt},
     },
+    path::PathBuf,
     process::Child,
     sync::Arc,
     time::Duration,
@@ -142,6 +144,19 @@ impl RunningBox {
         self.cgroup.as_ref().map_or(Ok(LimitsReached::default()), |cgroup| cgroup.reached_limits())
     }
 
+    /// The space of the deleted files that the box keeps open on the disk of its state.
+    ///
+    /// # Errors
+    /// An error of the file system.
+    pub async fn deleted_bytes(&self, state: PathBuf) -> io::Result<u64> {
+        let supervisor = self.supervisor.process.id();
+        blocking(move || {
+            let state = disk::if_present(fs::metadata(state))?;
+            Ok(state.map_or(0, |state| deleted_bytes(supervisor, state.dev())))
+        })
+        .await?
+    }
+
     /// Returns when all processes of the box stand still, or go on.
     ///
     /// # Errors
@@ -170,6 +185,25 @@ impl Drop for Supervisor {
             tracing::warn!(%error, "the end of a box is not known");
         }
     }
+}
+
+/// Looks at a process and all below it. One that ends meanwhile has neither files nor children.
+fn deleted_bytes(top: u32, device: u64) -> u64 {
+    let mut by_inode = BTreeMap::new();
+    let mut waiting = vec![top];
+    while let Some(pid) = waiting.pop() {
+        let list = |name: &str| {
+            fs::read_dir(format!("/proc/{pid}/{name}")).into_iter().flatten().flatten()
+        };
+        let files = list("fd").filter_map(|it| fs::metadata(it.path()).ok());
+        let deleted = files.filter(|it| it.nlink() == 0 && it.dev() == device);
+        by_inode.extend(deleted.map(|it| (it.ino(), it.blocks() * 512)));
+        for thread in list("task") {
+            let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+            waiting.extend(children.split_whitespace().filter_map(|it| it.parse::<u32>().ok()));
+        }
+    }
+    by_inode.values().sum()
 }
 
 /// Stops or continues all processes below one, for a box without a control group.

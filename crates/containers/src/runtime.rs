@@ -147,12 +147,12 @@ impl Boxes {
     ) -> io::Result<RunOutput> {
         let RunRequest { args, inputs, stdin, env, limits, .. } = request;
         let boxes = self.clone();
-        let user = program.clone();
+        let user = (program.uid, program.gid);
         let dir = blocking(move || {
             let dir = boxes.temporary_dir()?;
             write_inputs(&dir.path().join("in"), &inputs)?;
             fs::write(dir.path().join("stdin"), stdin.unwrap_or_default())?;
-            boxes.chown_tree(dir.path(), &user).map(|()| dir)
+            boxes.chown_tree(dir.path(), user).map(|()| dir)
         });
         let dir = dir.await??;
         let defaults = service

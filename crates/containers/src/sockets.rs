@@ -1,11 +1,11 @@
 //! The node's end of the channel to a supervisor, over which it gets sockets in the network of the box.
 
-use crate::helper::{Channel, SupervisorCommand};
+use crate::helper::{CALLER_V4, CALLER_V6, Channel, SupervisorCommand};
 use concurrency::{blocking, lock};
 use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use std::{
     io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4},
     os::fd::OwnedFd,
     sync::{Arc, Mutex},
     time::Duration,
@@ -47,16 +47,29 @@ impl Sockets {
         .await?
     }
 
-    /// Connects to a port of the box.
+    /// Connects a caller to a port of the box. The program sees an address that is not its own.
     ///
     /// # Errors
     /// If nothing listens there, the program accepts nothing for a minute, or the box has ended.
     pub async fn connect(&self, port: u16) -> io::Result<TcpStream> {
-        let stream = match self.connect_to((Ipv4Addr::LOCALHOST, port).into()).await {
+        self.connect_from(CALLER_V4, CALLER_V6, port).await
+    }
+
+    /// Connects from loopback, which programs trust. No bytes of a caller may go this way.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    pub async fn connect_locally(&self, port: u16) -> io::Result<TcpStream> {
+        self.connect_from(Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST, port).await
+    }
+
+    async fn connect_from(&self, v4: Ipv4Addr, v6: Ipv6Addr, port: u16) -> io::Result<TcpStream> {
+        let stream = match self.connect_to(v4.into(), (Ipv4Addr::LOCALHOST, port).into()).await {
             // A program that listens at `localhost` may have chosen IPv6.
-            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                self.connect_to((Ipv6Addr::LOCALHOST, port).into()).await.map_err(|_| error)?
-            }
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => self
+                .connect_to(v6.into(), (Ipv6Addr::LOCALHOST, port).into())
+                .await
+                .map_err(|_| error)?,
             connected => connected?,
         };
         stream.set_nodelay(true).map(|()| stream)
@@ -64,9 +77,10 @@ impl Sockets {
 
     /// The kernel ignores a handshake while the program's backlog is full, which is often only five. It
     /// would try again after pauses that double, so some of many callers would wait for minutes.
-    async fn connect_to(&self, address: SocketAddr) -> io::Result<TcpStream> {
+    async fn connect_to(&self, from: IpAddr, address: SocketAddr) -> io::Result<TcpStream> {
         for _ in 0..HANDSHAKES {
             let socket = self.socket(address.is_ipv6()).await?;
+            socket.bind((from, 0).into())?;
             if let Ok(connected) = timeout(HANDSHAKE, socket.connect(address)).await {
                 return connected;
             }

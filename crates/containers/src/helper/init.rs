@@ -1,16 +1,16 @@
 //! The first process of a box: seals it, starts the program, passes SIGTERM on, and collects orphans.
 
-use super::{BoxPlan, oci, root, seccomp};
+use super::{BoxPlan, kernel_files, oci, root, runsc_limits, seccomp};
 use crate::{IoContext, Isolation, exit_code};
 use caps::{CapSet, Capability};
 use nix::{
-    mount::{MntFlags, MsFlags, mount, umount2},
+    mount::{MntFlags, umount2},
     sched::{CloneFlags, unshare},
     sys::{
         prctl,
         signal::{SigSet, Signal, kill},
     },
-    unistd::{pivot_root, setsid},
+    unistd::{Gid, Uid, pivot_root, setgroups, setresgid, setresuid, setsid},
 };
 use rustix::process::{Pid, Resource, Rlimit, WaitOptions, setrlimit, wait};
 use std::{
@@ -21,18 +21,19 @@ use std::{
 };
 
 /// What root may do in a box, and only to its own files and processes. Images that start as root need
-/// these to become another user.
-pub(super) const CAPABILITIES: [Capability; 7] = [
+/// these to become another user, and to confine their workers.
+pub(super) const CAPABILITIES: [Capability; 10] = [
     Capability::CAP_CHOWN,
     Capability::CAP_DAC_OVERRIDE,
     Capability::CAP_FOWNER,
     Capability::CAP_FSETID,
     Capability::CAP_KILL,
+    Capability::CAP_NET_BIND_SERVICE,
     Capability::CAP_SETGID,
+    Capability::CAP_SETPCAP,
     Capability::CAP_SETUID,
+    Capability::CAP_SYS_CHROOT,
 ];
-pub(super) const PROC_FLAGS: MsFlags =
-    MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV).union(MsFlags::MS_NOEXEC);
 
 /// Returns the exit code of the program.
 pub(super) fn run() -> io::Result<u8> {
@@ -41,19 +42,19 @@ pub(super) fn run() -> io::Result<u8> {
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWCGROUP)?;
     setsid()?;
     setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
-    // No file can outgrow the disk of the box between two measurements. runsc cannot have this limit,
-    // because it keeps the memory of the box in a file that grows by whole gigabytes.
-    if plan.isolation != Isolation::Runsc {
-        let output_bytes = plan.task.as_ref().map_or(0, |task| task.output_bytes + 1);
-        let largest = Some(output_bytes.max(plan.scratch_bytes));
-        setrlimit(Resource::Fsize, Rlimit { current: largest, maximum: largest })?;
+    if plan.limits.is_some() && plan.isolation != Isolation::Runsc {
+        kernel_files::mount_control_group()?;
     }
     let mut command = match plan.isolation {
         Isolation::Builtin => seal(&plan)?,
         Isolation::Runc | Isolation::Runsc => oci::prepare(&plan)?,
     };
     let entry = protocol::printable(&plan.command[0], 200);
-    let program = command.spawn().map_err(|error| match error.kind() {
+    let spawned = match (plan.isolation, plan.limits) {
+        (Isolation::Runsc, Some(limits)) => runsc_limits::spawn(&mut command, limits),
+        _ => command.spawn(),
+    };
+    let program = spawned.map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
             io::Error::other(format!("the entry {entry} {}", why_not_found(&plan.command[0])))
         }
@@ -86,7 +87,7 @@ fn seal(plan: &BoxPlan) -> io::Result<Command> {
     if fs::symlink_metadata("proc")?.is_symlink() {
         return Err(io::Error::other("/proc is a link in the image"));
     }
-    mount(Some("proc"), "proc", Some("proc"), PROC_FLAGS, None::<&str>).context("no /proc")?;
+    kernel_files::mount_proc("proc")?;
     pivot_root(".", ".")
         .and_then(|()| umount2(".", MntFlags::MNT_DETACH))
         .context("no new root")?;
@@ -94,23 +95,29 @@ fn seal(plan: &BoxPlan) -> io::Result<Command> {
     let mut command = Command::new(&plan.command[0]);
     command.args(&plan.command[1..]).envs(&plan.env);
     let (uid, gid) = plan.user;
+    // This makes `Command` use execvp, which also runs a script without `#!`.
+    command.gid(gid);
     if plan.has_one_user {
         // The only user appears as the one that the program expects.
         unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS)?;
         fs::write("/proc/self/uid_map", format!("{uid} 0 1"))?;
         fs::write("/proc/self/gid_map", format!("{gid} 0 1"))?;
     } else {
-        command.uid(uid).gid(gid);
+        setgroups(&plan.groups.iter().copied().map(Gid::from_raw).collect::<Vec<_>>())?;
     }
     // A further namespace would give back all that is dropped here.
     fs::write("/proc/sys/user/max_user_namespaces", "0")?;
-    root::bind("/proc/sys", "/proc/sys")?;
-    root::restrict("/proc/sys", PROC_FLAGS | MsFlags::MS_RDONLY)?;
+    kernel_files::protect_proc()?;
     let known = caps::runtime::thread_all_supported();
     for capability in known.into_iter().filter(|it| !CAPABILITIES.contains(it)) {
         caps::drop(None, CapSet::Bounding, capability).map_err(io::Error::other)?;
     }
-    // The program must not read or trace this process, which keeps its rights and has the node's executable.
+    // This process changes its own user, because `Command::uid` would drop the supplementary groups.
+    let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
+    setresgid(gid, gid, gid).and_then(|()| setresuid(uid, uid, uid))?;
+    // That change has cleared the signal.
+    prctl::set_pdeathsig(Signal::SIGKILL)?;
+    // The program must not read or trace this process, which has the node's executable.
     prctl::set_dumpable(false)?;
     seccomp::install().map_err(io::Error::other)?;
     Ok(command)

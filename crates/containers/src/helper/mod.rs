@@ -6,15 +6,19 @@
 //! rights, starts the program, and waits for it.
 
 mod init;
+mod kernel_files;
 mod loopback;
 mod oci;
 mod root;
+mod runsc_limits;
 mod seccomp;
 mod supervisor;
 
-pub(crate) use root::OUTPUTS;
+pub(crate) use loopback::{CALLER_V4, CALLER_V6};
+pub(crate) use root::{OUTPUTS, open_within};
 
 use crate::Isolation;
+use protocol::service::Resources;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,
@@ -29,6 +33,7 @@ use std::{
 /// The names under which the executable is started.
 pub(crate) const SUPERVISOR: &str = "polity-box-supervisor";
 const INIT: &str = "polity-box-init";
+pub(crate) const HOSTNAME: &str = "box";
 /// The exit code of a box whose program did not start, as in a shell.
 const NOT_STARTED: u8 = 127;
 
@@ -44,6 +49,7 @@ pub(crate) struct BoxPlan {
     pub(crate) env: BTreeMap<String, String>,
     pub(crate) directory: String,
     pub(crate) user: (u32, u32),
+    pub(crate) groups: Vec<u32>,
     pub(crate) stop_signal: Option<String>,
     pub(crate) has_one_user: bool,
     pub(crate) scratch_bytes: u64,
@@ -51,6 +57,8 @@ pub(crate) struct BoxPlan {
     pub(crate) state: Vec<(String, PathBuf)>,
     pub(crate) addresses: Vec<Ipv4Addr>,
     pub(crate) task: Option<TaskFiles>,
+    /// Those of the control group, if the box has one.
+    pub(crate) limits: Option<Resources>,
     pub(crate) enter_group: Vec<PathBuf>,
     pub(crate) leave_group: Vec<PathBuf>,
     /// A file, and the text that thaws the control group.

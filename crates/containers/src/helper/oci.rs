@@ -1,9 +1,9 @@
 //! Lets runc or runsc start the program, from a bundle as the OCI runtime specification describes it. They
 //! run within the namespaces and the control group of the box.
 
-use super::{BoxPlan, init, root, seccomp};
-use crate::{IoContext, Isolation};
-use nix::{mount::mount, sys::signal::Signal};
+use super::{BoxPlan, init, kernel_files, root, runsc_limits, seccomp};
+use crate::Isolation;
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use std::{
     fs, io,
@@ -30,8 +30,7 @@ pub(super) fn program(isolation: Isolation) -> io::Result<Option<PathBuf>> {
 
 pub(super) fn prepare(plan: &BoxPlan) -> io::Result<Command> {
     // The runtime looks for its processes by the ids that it knows.
-    mount(Some("proc"), "/proc", Some("proc"), init::PROC_FLAGS, None::<&str>)
-        .context("no /proc")?;
+    kernel_files::mount_proc("/proc")?;
     fs::write(Path::new(root::STAGE).join("config.json"), serde_json::to_vec(&bundle(plan))?)?;
     let mut command = command(plan.isolation)?;
     if plan.isolation == Isolation::Runsc {
@@ -45,10 +44,10 @@ pub(super) fn prepare(plan: &BoxPlan) -> io::Result<Command> {
         {
             command.arg("--overlay2=none");
         }
+        command.args(["run", "--pid-file", runsc_limits::PID_FILE, "box"]);
     } else {
-        command.arg("--rootless=true");
+        command.args(["--rootless=true", "run", "box"]);
     }
-    command.args(["run", "box"]);
     Ok(command)
 }
 
@@ -71,38 +70,30 @@ fn bundle(plan: &BoxPlan) -> Value {
     let capabilities = init::CAPABILITIES.map(|it| it.to_string());
     let (uid, gid) = if plan.has_one_user { (0, 0) } else { plan.user };
     let held = if plan.user.0 == 0 { &capabilities[..] } else { &[] };
+    let groups = if plan.has_one_user { &[] } else { &plan.groups[..] };
+    let mut mounts = vec![json!({ "destination": "/proc", "type": "proc", "source": "proc" })];
+    if plan.isolation == Isolation::Runsc {
+        // gVisor has its own /dev, to which only root can write.
+        mounts.push(json!({ "destination": "/dev/shm", "type": "tmpfs", "source": "shm" }));
+    }
     json!({
+        "hostname": super::HOSTNAME,
         "ociVersion": "1.0.2",
         "root": { "path": root::ROOT },
         "process": {
             "args": plan.command,
             "env": plan.env.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>(),
             "cwd": plan.directory,
-            "user": { "uid": uid, "gid": gid },
+            "user": { "uid": uid, "gid": gid, "additionalGids": groups },
             "capabilities": { "bounding": capabilities, "effective": held, "permitted": held },
             "noNewPrivileges": true,
         },
-        "mounts": [
-            { "destination": "/proc", "type": "proc", "source": "proc" },
-        ],
+        "mounts": mounts,
         "linux": {
-            "namespaces": [{ "type": "mount" }, { "type": "pid" }],
-            "readonlyPaths": ["/proc/sys"],
-            "seccomp": { "defaultAction": "SCMP_ACT_ALLOW", "syscalls": denied_calls() },
+            "namespaces": [{ "type": "mount" }, { "type": "pid" }, { "type": "uts" }],
+            "maskedPaths": kernel_files::MASKED,
+            "readonlyPaths": kernel_files::READ_ONLY,
+            "seccomp": seccomp::profile(),
         },
     })
-}
-
-fn denied_calls() -> Vec<Value> {
-    let deny = |names: &[&str], args: &[Value]| json!({ "names": names, "args": args, "action": "SCMP_ACT_ERRNO", "errnoRet": libc::ENOSYS });
-    let first_is = |mask: u32, value: i32| json!({ "index": 0, "value": mask, "valueTwo": value, "op": "SCMP_CMP_MASKED_EQ" });
-    let names: Vec<_> =
-        seccomp::DENIED.iter().map(|(name, _)| name.trim_start_matches("SYS_")).collect();
-    let new_user = first_is(libc::CLONE_NEWUSER.cast_unsigned(), libc::CLONE_NEWUSER);
-    let mut rules = vec![deny(&names, &[]), deny(&["clone"], &[new_user]), deny(&["clone3"], &[])];
-    for family in (0..64).filter(|family| !seccomp::FAMILIES.contains(family)) {
-        // The kernel reads only the lower half of the argument.
-        rules.push(deny(&["socket", "socketpair"], &[first_is(u32::MAX, family)]));
-    }
-    rules
 }

@@ -13,7 +13,7 @@ use rustix::{
 use std::{
     fs::{self, File},
     io::{self, Write},
-    os::fd::{AsRawFd, OwnedFd},
+    os::fd::{AsFd, AsRawFd, OwnedFd},
     path::Path,
 };
 
@@ -22,8 +22,10 @@ pub(super) const STAGE: &str = "/dev/shm";
 pub(super) const ROOT: &str = "/dev/shm/root";
 pub(super) const PLAN: &str = "/dev/shm/plan.json";
 pub(crate) const OUTPUTS: &str = "/dev/shm/root/out";
+pub(super) const STDIN: &str = "/dev/shm/stdin";
 const SCRATCH: &str = "/dev/shm/scratch";
-const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
+/// A box has its own session, so `tty` never leads to the terminal of the node.
+const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 const DEVICE_LINKS: [(&str, &str); 5] = [
     ("ptmx", "pts/ptmx"),
     ("fd", "/proc/self/fd"),
@@ -34,21 +36,24 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
 const PLAIN: MsFlags = MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV);
 const PAGE_BYTES: u64 = 4_096;
 
-/// The directories of the machine that a box gets.
+/// The files of the machine that a box gets.
 pub(super) struct Sources {
     image: OwnedFd,
     state: Vec<OwnedFd>,
     inputs: Option<OwnedFd>,
+    stdin: OwnedFd,
 }
 
-struct Root(OwnedFd);
+pub(super) struct Root(OwnedFd);
 
 impl Sources {
     /// The user of the box could not reach them by their paths.
     pub(super) fn open(plan: &BoxPlan) -> io::Result<Self> {
         mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
             .context("no private mounts")?;
+        let stdin = plan.task.as_ref().map_or("/dev/null".as_ref(), |task| task.stdin.as_path());
         Ok(Self {
+            stdin: File::open(stdin)?.into(),
             image: open_dir(&plan.image)?,
             state: plan.state.iter().map(|(_, dir)| open_dir(dir)).collect::<io::Result<_>>()?,
             inputs: plan.task.as_ref().map(|task| open_dir(&task.inputs)).transpose()?,
@@ -59,6 +64,12 @@ impl Sources {
 pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
     rustix::process::umask(Mode::from_raw_mode(0o022));
     mount_memory(STAGE, None, 0o700)?;
+    File::create_new(STDIN)?;
+    bind(&path_of(&sources.stdin), STDIN)?;
+    if plan.task.is_some() {
+        // The program could otherwise fill the node's disk through /dev/stdin.
+        restrict(STDIN, PLAIN | MsFlags::MS_RDONLY)?;
+    }
     [ROOT, SCRATCH].into_iter().try_for_each(fs::create_dir)?;
     mount_memory(SCRATCH, Some(plan.scratch_bytes), 0o755)?;
     let [upper, work, shared] = ["upper", "work", "shm"].map(|name| format!("{SCRATCH}/{name}"));
@@ -67,13 +78,14 @@ pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
         format!("lowerdir={},upperdir={upper},workdir={work},userxattr", path_of(&sources.image));
     mount(Some("box"), ROOT, Some("overlay"), PLAIN, Some(&*layers))
         .context("no overlay file system")?;
-    let root = Root(open_dir(ROOT.as_ref())?);
+    let root = Root::open()?;
     root.directory("/proc")?;
     root.add_devices(&shared)?;
     [path_of(&root.directory("/tmp")?), shared]
         .iter()
         .try_for_each(|path| at::chmod(path, Mode::from_raw_mode(0o1777)))?;
     root.write_file("/etc/hosts", b"127.0.0.1 localhost box\n::1 localhost\n")?;
+    root.complete_etc()?;
     plan.files.iter().try_for_each(|(path, bytes)| root.write_file(path, bytes))?;
     for ((path, _), dir) in plan.state.iter().zip(&sources.state) {
         root.bind(&path_of(dir), path, MsFlags::empty())?;
@@ -98,23 +110,27 @@ pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
     fs::write(PLAN, serde_json::to_vec(plan)?)
 }
 
+/// Opens a directory as a program would whose root is `top`.
+pub(crate) fn open_within(top: impl AsFd, path: &Path) -> Result<OwnedFd, Errno> {
+    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let within = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
+    // The kernel gives up if anything is mounted or renamed on the machine while it follows `..`.
+    let mut attempts = (0..64).map(|_| at::openat2(&top, path, flags, Mode::empty(), within));
+    attempts.find(|opened| !matches!(opened, Err(Errno::AGAIN))).unwrap_or(Err(Errno::AGAIN))
+}
+
 impl Root {
-    fn open(&self, path: &Path) -> Result<OwnedFd, Errno> {
-        let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let within = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-        // The kernel gives up if anything is mounted or renamed on the machine while it follows `..`.
-        let mut attempts =
-            (0..64).map(|_| at::openat2(&self.0, path, flags, Mode::empty(), within));
-        attempts.find(|opened| !matches!(opened, Err(Errno::AGAIN))).unwrap_or(Err(Errno::AGAIN))
+    pub(super) fn open() -> io::Result<Self> {
+        open_dir(ROOT.as_ref()).map(Self)
     }
 
     /// Opens a directory of the box, and makes it if it is missing.
-    fn directory(&self, path: impl AsRef<Path>) -> io::Result<OwnedFd> {
+    pub(super) fn directory(&self, path: impl AsRef<Path>) -> io::Result<OwnedFd> {
         let path = path.as_ref();
-        let opened = match (self.open(path), path.parent().zip(path.file_name())) {
+        let opened = match (open_within(&self.0, path), path.parent().zip(path.file_name())) {
             (Err(Errno::NOENT), Some((parent, name))) => {
                 at::mkdirat(self.directory(parent)?, name, Mode::from_raw_mode(0o755))
-                    .and_then(|()| self.open(path))
+                    .and_then(|()| open_within(&self.0, path))
             }
             (opened, _) => opened,
         };
@@ -129,6 +145,24 @@ impl Root {
             .context(path)?;
         File::from(at::openat(&dir, name, flags, Mode::from_raw_mode(0o644)).context(path)?)
             .write_all(bytes)
+    }
+
+    /// Adds the files that images leave to their runtime.
+    fn complete_etc(&self) -> io::Result<()> {
+        let etc = self.directory("/etc")?;
+        let lacks = |name: &str| {
+            !at::statat(&etc, name, AtFlags::SYMLINK_NOFOLLOW).is_ok_and(|it| it.st_size > 0)
+        };
+        if lacks("hostname") {
+            self.write_file("/etc/hostname", format!("{}\n", super::HOSTNAME).as_bytes())?;
+        }
+        if lacks("resolv.conf") {
+            self.write_file("/etc/resolv.conf", b"")?;
+        }
+        match at::symlinkat("/proc/mounts", &etc, "mtab") {
+            Err(Errno::EXIST) => Ok(()),
+            linked => linked.context("/etc/mtab"),
+        }
     }
 
     fn bind(&self, source: &str, path: &str, flags: MsFlags) -> io::Result<()> {
@@ -149,7 +183,7 @@ impl Root {
             .into_iter()
             .try_for_each(|(name, target)| at::symlinkat(target, &dev, name))?;
         let terminals = self.directory("/dev/pts")?;
-        let options = "newinstance,ptmxmode=0666,mode=0620,max=32";
+        let options = "newinstance,ptmxmode=0666,mode=0620,max=256";
         mount(
             Some("box"),
             &*path_of(&terminals),
@@ -167,7 +201,7 @@ fn open_dir(path: &Path) -> io::Result<OwnedFd> {
         .context(path.display())
 }
 
-fn path_of(dir: &OwnedFd) -> String {
+pub(super) fn path_of(dir: &OwnedFd) -> String {
     format!("/proc/self/fd/{}", dir.as_raw_fd())
 }
 

@@ -27,7 +27,6 @@ struct HostFiles {
     enter_group: Vec<File>,
     leave_group: Vec<File>,
     thaw: Option<(File, String)>,
-    stdin: File,
 }
 
 struct Init {
@@ -87,9 +86,6 @@ impl HostFiles {
                 .as_ref()
                 .map(|(path, text)| open(path).map(|file| (file, text.clone())))
                 .transpose()?,
-            stdin: File::open(
-                plan.task.as_ref().map_or("/dev/null".as_ref(), |task| task.stdin.as_path()),
-            )?,
         })
     }
 }
@@ -107,7 +103,7 @@ fn build(plan: &BoxPlan) -> io::Result<()> {
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWPID;
     unshare(namespaces).context("no namespaces")?;
-    sethostname("box")?;
+    sethostname(super::HOSTNAME)?;
     loopback::set_up(&plan.addresses).context("no loopback")?;
     root::build(plan, sources)
 }
@@ -150,7 +146,7 @@ fn start(files: &mut HostFiles, init: &mut Option<Init>) -> io::Result<()> {
         files.iter_mut().try_for_each(|file| file.write_all(b"0")).context("no control group")
     };
     change_group(&mut files.enter_group)?;
-    let process = super::command(INIT).stdin(files.stdin.try_clone()?).spawn();
+    let process = super::command(INIT).stdin(File::open(root::STDIN)?).spawn();
     let process = process.context("every user must be able to execute the file of polity")?;
     *init =
         Some(Init { pidfd: pidfd_open(Pid::from_child(&process), PidfdFlags::empty())?, process });

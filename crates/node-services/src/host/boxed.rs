@@ -73,7 +73,7 @@ impl PreparedInstance {
             status.phase =
                 if status.phase == Phase::Failing { Phase::Failing } else { Phase::Starting };
         });
-        self.check_disk().await?;
+        self.check_disk(None).await?;
         let secrets = hosted.assignment().secrets.clone();
         let (program, image) =
             self.service.as_box().zip(self.image.as_ref()).context("it is no box")?;
@@ -122,10 +122,14 @@ impl PreparedInstance {
         })
     }
 
-    async fn check_disk(&self) -> anyhow::Result<()> {
+    async fn check_disk(&self, running: Option<&RunningBox>) -> anyhow::Result<()> {
         let dir = self.services.state_dir(&self.hosted);
         let most = self.limits.disk_bytes;
-        let used = blocking(move || containers::state_bytes(&dir)).await??;
+        let deleted = match running {
+            Some(running) => running.deleted_bytes(dir.clone()).await?,
+            None => 0,
+        };
+        let used = deleted + blocking(move || containers::state_bytes(&dir)).await??;
         ensure!(
             used <= most,
             "its state has {}, more than {}; raise --disk",
@@ -254,7 +258,7 @@ impl Run<'_> {
         loop {
             sleep(pause).await;
             let began = Instant::now();
-            self.prepared.check_disk().await?;
+            self.prepared.check_disk(Some(self.running)).await?;
             pause = LIMITS_POLL.max(20 * began.elapsed());
             let reached = self.running.reached_limits()?;
             if reached.memory && !noted.memory {

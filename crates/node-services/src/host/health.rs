@@ -83,7 +83,8 @@ impl Run<'_> {
     }
 
     async fn probe(&self, slot: &Slot) -> anyhow::Result<()> {
-        let Ok(stream) = self.running.sockets().connect(slot.port).await else {
+        // Not from the address of callers: sshd and MySQL block one that keeps hanging up.
+        let Ok(stream) = self.running.sockets().connect_locally(slot.port).await else {
             bail!("nothing listens on its port {}", slot.port)
         };
         let Some(path) = &slot.health else { return Ok(()) };

@@ -124,7 +124,7 @@ impl Services {
                 );
                 self.reserve_memory(hosted, limits.memory_bytes)?;
                 let image = self.boxes.unpack(program).await?;
-                self.restore_state(hosted, node, &component.service, limits)
+                self.restore_state(hosted, node, &component.service, &image, limits)
                     .await
                     .context("its state cannot be restored")?;
                 Some(image)

@@ -34,7 +34,7 @@ impl BoxApi {
         let port = uri.port_u16().unwrap_or(80);
         // Not every program heeds `no_proxy`, and asks here for what listens in its own box.
         let dialed = if ["localhost", "127.0.0.1"].contains(&host)
-            && let Ok(stream) = self.sockets.connect(port).await
+            && let Ok(stream) = self.sockets.connect_locally(port).await
         {
             Ok(as_stream(stream))
         } else {

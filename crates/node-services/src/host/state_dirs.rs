@@ -4,6 +4,7 @@ use super::{HomeId, hosted::Hosted};
 use crate::{Services, state_replication::series};
 use anyhow::{Context, anyhow, ensure};
 use concurrency::blocking;
+use containers::UnpackedImage;
 use disk::if_present;
 use identity::{Digest, canonical};
 use protocol::service::{InstanceId, Resources, SavedState, Service};
@@ -77,6 +78,7 @@ impl Services {
         hosted: &Hosted,
         node: &Node,
         service: &Service,
+        image: &UnpackedImage,
         limits: Resources,
     ) -> anyhow::Result<()> {
         let (dir, Some(program)) = (self.state_dir(hosted), service.as_box().cloned()) else {
@@ -95,8 +97,7 @@ impl Services {
                 snapshot.data_bytes() <= limits.disk_bytes.saturating_mul(2),
                 "it is far larger than the disk of the service; raise --disk"
             );
-            // Only root in a box can have made files of other users, or use them.
-            owners.extend((program.uid == 0).then(|| snapshot.owners()).into_iter().flatten());
+            owners = snapshot.owners();
             // The last host could have put anything into it.
             let options = RestoreOptions {
                 target: partial.join(""),
@@ -110,23 +111,15 @@ impl Services {
                 .first()
                 .map_or(Ok(()), |it| Err(anyhow!("{}: {}", it.path, it.reason)))?;
         }
-        let names = service.state.iter().map(|path| flat_name(path)).collect::<Vec<_>>();
+        let paths = service.state.clone();
         let boxes = self.boxes.clone();
+        let image = image.clone();
         let finish = move || {
-            for path in names.iter().map(|name| partial.join(name)) {
-                match if_present(fs::symlink_metadata(&path))? {
-                    None => DirBuilder::new().mode(0o700).create(&path)?,
-                    Some(found) if found.is_dir() => {}
-                    Some(_) => {
-                        return Err(io::Error::other(
-                            "a state directory is something else in the snapshot",
-                        ));
-                    }
-                }
-                boxes.chown_tree(&path, &program)?;
+            for path in &paths {
+                boxes.prepare_state(&program, &image, path, &partial.join(flat_name(path)))?;
             }
             for (path, uid, gid) in owners {
-                boxes.restore_owner(&partial.join(path), uid, gid)?;
+                boxes.restore_owner(&program, &partial.join(path), uid, gid)?;
             }
             fs::rename(&partial, &dir)?;
             fs::File::open(disk::parent_dir(&dir))?.sync_all()

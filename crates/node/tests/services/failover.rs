@@ -25,11 +25,16 @@ const ADD_POSTGRES: &str = r#"
     echo 'postgres:x:70:70::/tmp:/bin/sh' > base/etc/passwd"#;
 const DATABASE: &str = r#"
     user = 'postgres'
-    entry = ['sh', '-c', '[ -e /data/PG_VERSION ] || initdb -N -A trust /data; exec postgres -D /data -k /tmp -c shared_buffers=8MB']
+    entry = ['sh', '-c', '''
+        echo secret > /tmp/password
+        [ -e /data/PG_VERSION ] || initdb -N -A trust --pwfile /tmp/password /data
+        printf 'host all all %s\n' 'samehost trust' 'samenet trust' 'all md5' >> /data/pg_hba.conf
+        exec postgres -D /data -k /tmp -c shared_buffers=8MB''']
     [slot.postgres]
     port = 5432"#;
 /// Starts the database, and writes `sql`, which asks it.
 const APPLICATION: &str = r#"
+    export PGPASSWORD=secret
     api PUT /v1/children/db > /tmp/db
     echo "psql -h 127.0.0.1 -p $(grep -o '127.0.0.1:[0-9]*' /tmp/db | cut -d: -f2) -U postgres -qAtc \"\$1\"" > /tmp/sql
     grep -q '^HTTP/1.. 200' /tmp/db || exit 1
@@ -47,6 +52,8 @@ fn an_application_and_its_database_outlive_their_node() {
     fs::write(dir.join("shop/start"), APPLICATION).unwrap();
     let others = ["--owner", "owner 2", "--owner", "owner 3", "--snapshot-every", "2s"];
     network.polity(0, &[&["service", "run", "shop"], &others[..]].concat()).ok();
+    let guessed = inside(network.node(0), "shop", "PGPASSWORD=guess sh /tmp/sql 'select 1'");
+    assert!(guessed.contains("password authentication failed"), "{guessed}");
     inside(
         network.node(0),
         "shop",

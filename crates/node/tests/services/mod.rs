@@ -4,6 +4,7 @@ mod calls;
 mod children;
 mod failover;
 mod faults;
+mod images;
 mod packing;
 mod sealed;
 mod sweeps;

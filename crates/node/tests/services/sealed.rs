@@ -125,24 +125,24 @@ fn a_box_does_not_reach_the_files_and_processes_of_its_machine() {
     for way in ["", "/..", "/proc/1/root", "/proc/self/root/..", "/proc/1/cwd/../../.."] {
         assert!(!world.reaches(&format!("cat {way}{file}")), "{way}");
     }
+    assert!(!world.reaches(&format!("chroot /.. cat {file}")));
     assert!(!inside(&world.node, "a", "ls -l /proc/self/fd").contains("index.html"));
     for (way, answer) in [
         ("mount -t tmpfs none /tmp", "Function not implemented"),
         ("unshare -U true", "Function not implemented"),
-        ("chroot /bin /busybox true", "Operation not permitted"),
         ("mknod /tmp/disk b 8 0", "Operation not permitted"),
         ("cat /proc/1/exe", "Permission denied"),
         ("cat /proc/1/environ", "Permission denied"),
         ("echo 1 > /proc/sys/net/ipv4/ip_forward", "Read-only file system"),
         ("dmesg", "Function not implemented"),
-        ("ls /sys/fs", "No such file or directory"),
+        ("ls /sys/kernel", "No such file or directory"),
     ] {
         let printed = inside(&world.node, "a", way);
         assert!(printed.contains(answer), "{way}: {printed}");
     }
     assert_eq!(
         inside(&world.node, "a", "ps | grep -c 'polity [u]p'; ls /dev | xargs"),
-        "0\nfd full null ptmx pts random shm stderr stdin stdout urandom zero\n"
+        "0\nfd full null ptmx pts random shm stderr stdin stdout tty urandom zero\n"
     );
 }
 
