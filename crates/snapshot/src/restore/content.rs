@@ -171,17 +171,47 @@ impl<'a> Transfer<'a> {
         Ok(())
     }
 
-    pub(super) fn run(self, progress: &Progress, report: &mut Restored) -> Result<(), Failure> {
-        let free = machine::free_bytes(&self.target.options.target)?;
-        if free < self.bytes {
-            let needed = text::format_size(self.bytes);
-            let free = text::format_size(free);
-            return Err(Failure::new(
-                Exit::Internal,
-                format!("the files need {needed}, and the disk has {free} free"),
-            )
-            .next("free some space and try again, or choose files with --only"));
+    /// The most space in use if the chunks are written in their order. A file frees the one that it
+    /// replaces only when it is whole.
+    fn peak_bytes(&self) -> Result<u64, Failure> {
+        let replaced = |file: usize| self.target.replaced_bytes(self.files[file].item);
+        let mut missing: Vec<_> =
+            self.files.iter().map(|file| file.missing.load(Ordering::Relaxed)).collect();
+        let mut freed: u64 = (0..missing.len()).filter(|at| missing[*at] == 0).map(replaced).sum();
+        let (mut written, mut peak) = (0_u64, 0_u64);
+        for Write { piece, file, .. } in self.chunks.iter().flat_map(|(_, writes)| writes) {
+            written += u64::from(self.snapshot.locate(piece)?.length);
+            peak = peak.max(written.saturating_sub(freed));
+            missing[*file] -= 1;
+            if missing[*file] == 0 {
+                freed += replaced(*file);
+            }
         }
+        Ok(peak)
+    }
+
+    /// How many threads can write without filling the disk.
+    fn thread_count(&self) -> Result<usize, Failure> {
+        let free = machine::free_bytes(&self.target.options.target)?;
+        if self.bytes <= free {
+            // One thread more, because each waits for the node in between.
+            return Ok(worker_count() + 1);
+        }
+        let needed = self.peak_bytes()?;
+        if needed <= free {
+            return Ok(1);
+        }
+        let (needed, free) = (text::format_size(needed), text::format_size(free));
+        let mut message = format!("the files need {needed}, and the disk has {free} free");
+        if self.target.options.force {
+            message += "; an old file stays until its replacement is whole";
+        }
+        Err(Failure::new(Exit::Internal, message)
+            .next("free some space and try again, or choose files with --only"))
+    }
+
+    pub(super) fn run(self, progress: &Progress, report: &mut Restored) -> Result<(), Failure> {
+        let threads = self.thread_count()?;
         self.snapshot.prefetch(self.segments.iter().copied())?;
         for file in self.files.iter().filter(|file| file.missing.load(Ordering::Relaxed) == 0) {
             self.write(file, None)?;
@@ -194,8 +224,7 @@ impl<'a> Transfer<'a> {
                 next.fetch_max(self.chunks.len(), Ordering::Relaxed);
                 done
             };
-            // One thread more, because each waits for the node in between.
-            let workers: Vec<_> = (0..=worker_count()).map(|_| scope.spawn(work)).collect();
+            let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
             workers.into_iter().try_for_each(|it| {
                 it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             })

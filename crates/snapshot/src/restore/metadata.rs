@@ -10,8 +10,9 @@ use rustix::{
     io::Errno,
 };
 use std::{
-    fs::File,
+    fs::{File, Metadata},
     io,
+    os::unix::fs::MetadataExt,
     path::Path,
     sync::{
         Mutex,
@@ -183,6 +184,23 @@ impl MetadataWriter {
                 lock(&self.notes).push(Problem::new(&item.path, reason));
                 Ok(false)
             }
+        }
+    }
+
+    /// Notes the mode and the owner that an item keeps, if they differ from the saved ones.
+    pub(super) fn note_difference(&self, item: &Item, present: &Metadata) {
+        let saved = &item.meta;
+        let note = |what: &str, kept: String, saved: String| {
+            let reason = format!("it keeps its {what} {kept}; the snapshot has {saved}");
+            lock(&self.notes).push(Problem::new(&item.path, reason));
+        };
+        let mode = present.mode() & 0o7777;
+        if mode != saved.mode {
+            note("mode", format!("{mode:04o}"), format!("{:04o}", saved.mode));
+        }
+        let (uid, gid) = (present.uid(), present.gid());
+        if self.trusted && self.user == 0 && (uid, gid) != (saved.uid, saved.gid) {
+            note("owner", format!("{uid}:{gid}"), format!("{}:{}", saved.uid, saved.gid));
         }
     }
 

@@ -79,6 +79,8 @@ pub async fn restore(
         let mut restorer = Restorer { snapshot: &snapshot, target: &target, directories, report };
         restorer.restore(&items, &progress)?;
         machine::sync(&options.target)?;
+        let unused = only.unused().map(|it| Problem::new(it.as_bytes(), "--only matches no path"));
+        restorer.report.problems.extend(unused);
         restorer.report.problems.sort();
         restorer.report.notes = target.metadata.take_notes();
         Ok(restorer.report)
@@ -99,8 +101,7 @@ fn select<'a>(items: &'a [Item], only: &Patterns) -> Result<Vec<&'a Item>, Failu
         }
     }
     if chosen.is_empty() {
-        return Err(Failure::usage("no path in the snapshot matches --only")
-            .next("see its paths with: polity snapshot describe NAME --files"));
+        return Err(no_match(&only.unused().collect::<Vec<_>>().join(", ")));
     }
     for item in items.iter().rev() {
         if chosen.contains(&item.path[..]) {
@@ -108,6 +109,11 @@ fn select<'a>(items: &'a [Item], only: &Patterns) -> Result<Vec<&'a Item>, Failu
         }
     }
     Ok(items.iter().filter(|item| chosen.contains(&item.path[..])).collect())
+}
+
+fn no_match(patterns: &str) -> Failure {
+    Failure::usage(format!("no path in the snapshot matches --only {}", text::escape(patterns)))
+        .next("see its paths with: polity snapshot describe NAME --files")
 }
 
 struct Restorer<'a> {
@@ -175,7 +181,12 @@ impl<'a> Restorer<'a> {
         }
         if present == Present::Same {
             self.report.unchanged += u64::from(item.file().is_some());
-            self.checked(item, self.target.refresh(item))?;
+            let refreshed = if self.target.options.force {
+                self.target.set_metadata(item)
+            } else {
+                self.note_kept_rights(item)
+            };
+            self.checked(item, refreshed)?;
         }
         Ok(Some(present))
     }
@@ -198,15 +209,25 @@ impl<'a> Restorer<'a> {
     /// Gives directories their metadata, the deepest first.
     fn finish_directories(&mut self, items: &[&'a Item]) -> Result<(), Failure> {
         for item in items.iter().rev() {
-            let is_forced = self.target.options.force && !item.path.is_empty();
-            let set = match self.directories.get(&item.path[..]) {
-                Some(Directory::Existing) if !is_forced => continue,
-                Some(Directory::Unlocked(mode)) if !is_forced => self.target.set_mode(item, *mode),
+            let is_forced = self.target.options.force
+                && (!item.path.is_empty() || self.target.is_only_for(items));
+            let set = match self.directories.get(&item.path[..]).copied() {
+                Some(Directory::Existing) if !is_forced => self.note_kept_rights(item),
+                Some(Directory::Unlocked(mode)) if !is_forced => {
+                    self.target.set_mode(item, mode).and_then(|()| self.note_kept_rights(item))
+                }
                 Some(_) => self.target.set_metadata(item),
                 None => continue,
             };
             self.checked(item, set)?;
         }
+        Ok(())
+    }
+
+    /// Says so if an item that was there already has another mode or owner than the saved one.
+    fn note_kept_rights(&self, item: &Item) -> io::Result<()> {
+        let present = self.target.path(item).symlink_metadata()?;
+        self.target.metadata.note_difference(item, &present);
         Ok(())
     }
 
@@ -235,7 +256,11 @@ pub async fn write_only_file(
     mut write: impl FnMut(&[u8]) -> Result<(), Failure> + Send + 'static,
 ) -> Result<(), Failure> {
     try_blocking(move || {
-        let items = select(&snapshot.items, &Patterns::new(&only)?)?;
+        let only = Patterns::new(&only)?;
+        let items = select(&snapshot.items, &only)?;
+        if let Some(unused) = only.unused().next() {
+            return Err(no_match(unused));
+        }
         let files: Vec<_> = items.iter().filter_map(|item| item.file()).collect();
         let [content] = files[..] else {
             let message = format!(

@@ -3,7 +3,7 @@
 use super::{RestoreOptions, content, metadata::MetadataWriter};
 use crate::{
     Snapshot,
-    format::{Item, ItemKind},
+    format::{Item, ItemKind, names},
 };
 use client::Failure;
 use identity::Digest;
@@ -180,9 +180,24 @@ impl<'a> Target<'a> {
         self.metadata.set_by_path(item, &self.path(item))
     }
 
-    /// Gives its metadata to an item that was there already, if the user has asked for that.
-    pub(super) fn refresh(&self, item: &Item) -> io::Result<()> {
-        if self.options.force { self.set_metadata(item) } else { Ok(()) }
+    /// Whether the target has nothing but these items of a trusted snapshot, and so can take the saved
+    /// owner and mode. A home directory or `/tmp` must keep its own.
+    pub(super) fn is_only_for(&self, items: &[&Item]) -> bool {
+        let is_restored = |entry: fs::DirEntry| {
+            let name = entry.file_name();
+            name == "lost+found"
+                || items.binary_search_by(|it| names(&it.path).cmp(names(name.as_bytes()))).is_ok()
+        };
+        let path = &self.options.target;
+        self.options.trusted
+            && fs::metadata(path).is_ok_and(|it| it.mode() & Mode::SVTX.bits() == 0)
+            && fs::read_dir(path).is_ok_and(|mut all| all.all(|it| it.is_ok_and(is_restored)))
+    }
+
+    /// The space that becomes free when an item replaces what is at its path.
+    pub(super) fn replaced_bytes(&self, item: &Item) -> u64 {
+        let present = fs::symlink_metadata(self.path(item)).ok();
+        present.filter(|it| it.is_file() && it.nlink() == 1).map_or(0, |it| it.blocks() * 512)
     }
 
     pub(super) fn set_mode(&self, item: &Item, mode: u32) -> io::Result<()> {
