@@ -12,8 +12,8 @@ use crate::{
 use anyhow::{Context as _, bail};
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
-/// Debian packages of `unshare`, `nsenter`, `mount`, `ip`, `nft`, `miniupnpd` and `xz`.
-const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils";
+/// Debian packages of `unshare`, `nsenter`, `mount`, `ip`, `nft`, `miniupnpd`, `xz` and `git`.
+const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils git";
 /// Debian packages with a server that tests start by themselves. Each has a service of its name.
 const SERVERS: [&str; 2] = ["mosquitto", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl";
@@ -35,6 +35,7 @@ pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
             ("nft", "--version"),
             ("miniupnpd", "--version"),
             ("xz", "--version"),
+            ("git", "--version"),
         ];
         tools.into_iter().find(|(tool, arg)| !succeeds(Command::new(tool).arg(arg)))
     };

@@ -48,7 +48,11 @@ async fn take(
     clock: &dyn Clock,
 ) -> String {
     let name = &schedule.plan.name;
-    match schedule.run(node, data, clock.now()).await.map(|run| run.problem) {
+    let run = schedule.run(node, data, clock.now()).await;
+    for note in schedule.changes().iter().chain(run.iter().flat_map(|run| &run.notes)) {
+        tracing::warn!(name, note, "a scheduled snapshot has a note");
+    }
+    match run.map(|run| run.problem) {
         Ok(None) => tracing::info!(name, "took a scheduled snapshot"),
         Ok(Some(problem)) => tracing::warn!(name, problem, "a scheduled snapshot has a problem"),
         Err(error) => {

@@ -12,6 +12,7 @@ use api::{
         list::{GetBlock, GetName, SearchNames},
     },
 };
+use chrono::{DateTime, FixedOffset};
 use client::{Failure, names};
 use objects::Cid;
 use protocol::{Durability, catalog::EntryType};
@@ -36,6 +37,12 @@ pub struct Summary {
     pub survives: Option<u64>,
     /// Files that could not be read.
     pub left_out: u64,
+    /// The id of the [`crate::Machine`] that took it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub taken_by: Option<String>,
+    /// Equal for that machine's snapshots of the same paths.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_id: Option<String>,
 }
 
 impl Summary {
@@ -56,6 +63,11 @@ impl Summary {
     pub(crate) fn to_metadata(&self) -> Result<Metadata, Failure> {
         serde_json::to_value(self).and_then(serde_json::from_value).map_err(Failure::internal)
     }
+}
+
+/// The version of an entry, if it is a time.
+pub(crate) fn time_of(entry: &EntryInfo) -> Option<DateTime<FixedOffset>> {
+    DateTime::parse_from_rfc3339(entry.version.as_ref()?).ok()
 }
 
 /// The snapshot that a text such as `data`, `data@-1` or `data@2027-01-31` means.

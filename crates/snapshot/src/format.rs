@@ -78,6 +78,9 @@ pub(crate) struct Item {
     pub(crate) path: Vec<u8>,
     pub(crate) kind: ItemKind,
     pub(crate) meta: Meta,
+    /// Only tells the next snapshot to expect a disk here. A reader can ignore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_mount_point: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -214,6 +217,7 @@ mod tests {
             path: path.as_bytes().into(),
             kind: kind.clone(),
             meta: Meta::default(),
+            is_mount_point: false,
         };
         decode_index(&encode_index(&items.iter().map(item).collect::<Vec<_>>())?)
     }
@@ -251,8 +255,12 @@ mod tests {
         };
         let xattrs = vec![(ByteBuf::from("user.a"), ByteBuf::from("b"))];
         let meta = Meta { mode: 0o644, uid: 1, gid: 2, modified: (-1, 9), xattrs };
-        let bytes =
-            encode_index(&[Item { path: b"a".into(), kind: ItemKind::File(content), meta }]);
+        let bytes = encode_index(&[Item {
+            path: b"a".into(),
+            kind: ItemKind::File(content),
+            meta,
+            is_mount_point: false,
+        }]);
         assert_eq!(
             Digest::plain(&bytes.unwrap()).to_string(),
             "a2nrjsucvn6ofqowsz6tgorcaklgqcbwiy4gq7ukkgct3y6fcq4a"

@@ -13,11 +13,14 @@ mod create;
 mod diff;
 mod encryption;
 mod entry;
+mod exclude;
 mod format;
+mod machine;
 mod patterns;
 mod restore;
 pub mod retention;
 pub mod schedule;
+mod selection;
 mod snapshot;
 mod verify;
 
@@ -26,7 +29,9 @@ pub use diff::{Change, Difference, diff};
 pub use encryption::{Encryption, SecretFile, Unlock};
 pub use entry::{Summary, find, history, objects_only_in, protected_root, uploaded_chunks};
 pub use format::Segment;
+pub use machine::{Machine, machine_label, taken_by};
 pub use restore::{RestoreOptions, Restored, restore, write_only_file};
+pub use selection::{Selection, machine_labels, select, split_by_machine};
 pub use snapshot::{Snapshot, segments};
 pub use verify::{VerifyReport, verify};
 

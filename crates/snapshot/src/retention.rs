@@ -1,14 +1,14 @@
 //! Which snapshots of a name stay.
 
-use crate::{Node, history};
+use crate::{Node, Summary, entry::time_of, taken_by};
 use api::{
     EntryInfo,
     request::{call, list::RemoveName},
 };
-use chrono::{DateTime, Datelike, Local, NaiveDate};
+use chrono::{Datelike, Local, NaiveDate};
 use client::Failure;
 use serde::{Deserialize, Serialize};
-use std::{fmt, str::FromStr};
+use std::{collections::BTreeMap, fmt, str::FromStr};
 
 /// The tag of snapshots that no policy deletes.
 pub const KEEP_TAG: &str = "keep";
@@ -82,27 +82,31 @@ impl Policy {
     }
 }
 
-/// Deletes the snapshots of a name that a policy does not keep, and returns them. With `tag` only
-/// those count that have it. Entries whose version is no time stay.
+/// Splits snapshots into those that can replace each other: the same paths of the same machine.
+pub fn group_by_source(entries: Vec<EntryInfo>) -> Vec<Vec<EntryInfo>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for entry in entries {
+        groups.entry((taken_by(&entry), Summary::of(&entry).source_id)).or_default().push(entry);
+    }
+    groups.into_values().collect()
+}
+
+/// Deletes the snapshots of a group that a policy does not keep, and returns them. The group has the
+/// oldest first. Entries whose version is no time stay.
 ///
 /// # Errors
 /// If the node refuses.
 pub async fn prune(
     node: &Node,
-    one: &EntryInfo,
+    group: Vec<EntryInfo>,
     policy: Policy,
-    tag: Option<&str>,
     dry_run: bool,
 ) -> Result<Vec<EntryInfo>, Failure> {
-    let dated = |entry: EntryInfo| {
-        let time = DateTime::parse_from_rfc3339(entry.version.as_ref()?).ok()?;
-        Some((time.with_timezone(&Local).date_naive(), entry))
-    };
-    let counts = |entry: &EntryInfo| {
-        !entry.tags.contains(KEEP_TAG) && tag.is_none_or(|tag| entry.tags.contains(tag))
-    };
+    let dated =
+        |entry: EntryInfo| Some((time_of(&entry)?.with_timezone(&Local).date_naive(), entry));
+    let counts = |entry: &EntryInfo| !entry.tags.contains(KEEP_TAG);
     let (days, entries): (Vec<_>, Vec<_>) =
-        history(node, one).await?.into_iter().rev().filter(counts).filter_map(dated).unzip();
+        group.into_iter().rev().filter(counts).filter_map(dated).unzip();
     let gone = entries.into_iter().zip(policy.keeps(&days)).filter(|(_, keeps)| !keeps);
     let gone: Vec<_> = gone.map(|(entry, _)| entry).rev().collect();
     for entry in gone.iter().filter(|_| !dry_run) {

@@ -4,11 +4,16 @@
 //! commands as the node's user, which no token allows.
 
 use crate::{
-    Node, Plan, Summary, create,
+    Node, Plan, Source, Summary, create,
+    create::may_have_pipe,
+    entry::time_of,
+    history,
     retention::{self, Policy},
+    taken_by,
 };
+use api::EntryInfo;
 use chrono::{DateTime, Days, Local, NaiveTime, TimeDelta, TimeZone};
-use client::{DataDir, Failure, whole_file};
+use client::{DataDir, Failure, text, whole_file};
 use disk::{Disk, RealDisk, if_present};
 use identity::Digest;
 use protocol::Time;
@@ -27,9 +32,16 @@ const RETRY_MS: u64 = 3_600_000;
 const OVERDUE_MS: u64 = 6 * 3_600_000;
 /// A schedule gives its snapshots this tag, and deletes no others.
 const TAG: &str = "scheduled";
+/// Notes about files that are kept with a run.
+const MAX_NOTES: usize = 100;
+/// The format of new schedules. Those of format 0 were written for plain globs and a shell without
+/// `pipefail`.
+pub const FORMAT: u32 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule {
+    #[serde(default)]
+    pub format: u32,
     pub plan: Plan,
     /// The hour and the minute, in the time zone of the node's machine.
     pub at: (u32, u32),
@@ -49,6 +61,9 @@ pub struct Run {
     /// The snapshot, unless the run failed.
     pub snapshot: Option<String>,
     pub problem: Option<String>,
+    /// Warnings that do not make the run fail, such as a file that changed while it was read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 impl Schedule {
@@ -69,6 +84,25 @@ impl Schedule {
         let overdue =
             overdue.then(|| "overdue: the node does not run, or has not finished it yet".into());
         overdue.or_else(|| self.last_run.as_ref()?.problem.clone())
+    }
+
+    /// What this schedule does differently from the version of Polity that saved it.
+    pub fn changes(&self) -> Vec<String> {
+        if self.format >= FORMAT {
+            return Vec::new();
+        }
+        let differs = |text: &&String| {
+            text.starts_with('!')
+                || ["[^", "[:", "\\", "?"].iter().any(|part| text.contains(part))
+                || (text.contains('[') && !text.is_ascii())
+        };
+        let patterns = self.plan.exclude.iter().filter(differs).map(|text| {
+            format!("--exclude {text} now works as in .gitignore, and may match other files")
+        });
+        let has_pipe = self.plan.before.as_deref().is_some_and(may_have_pipe)
+            || matches!(&self.plan.source, Source::Command(line) if may_have_pipe(line));
+        let pipe = has_pipe.then(|| "a pipeline now fails if any of its programs does".to_string());
+        patterns.chain(pipe).map(|change| change + "; schedule again to confirm").collect()
     }
 
     fn first_after(&self, time: Time, zone: &impl TimeZone) -> Time {
@@ -93,12 +127,17 @@ impl Schedule {
     /// # Errors
     /// If the result cannot be noted.
     pub async fn run(&self, node: &Node, data: &DataDir, started: Time) -> Result<Run, Failure> {
-        let mut run = Run { started, snapshot: None, problem: None };
+        let mut run = Run { started, snapshot: None, problem: None, notes: Vec::new() };
         let done = async {
             let mut plan = self.plan.clone();
             plan.tags.push(TAG.into());
             let created = create(node, data, &plan, Arc::new(|_, _| {})).await?;
             run.snapshot = Some(created.entry.reference.clone());
+            let kept = created.notes.iter().take(MAX_NOTES);
+            run.notes.extend(kept.map(|note| format!("{}: {}", note.path, note.reason)));
+            if let Some(more @ 1..) = created.notes.len().checked_sub(MAX_NOTES) {
+                run.notes.push(format!("and {more} more"));
+            }
             // Snapshots that lack files or copies must not push out those that have them.
             if let Some(first) = created.left_out.first() {
                 let count = created.left_out.len();
@@ -109,7 +148,7 @@ impl Schedule {
             if let Some(shortfall) = Summary::of(&created.entry).shortfall() {
                 return Err(Failure::usage(shortfall));
             }
-            retention::prune(node, &created.entry, self.keep, Some(TAG), false).await?;
+            run.notes.extend(self.prune(node, &created.entry).await?);
             created.after_failure.map_or(Ok(()), Err)
         };
         let done = done.await;
@@ -119,6 +158,36 @@ impl Schedule {
         });
         write(&file_of(data, &self.plan.name).with_extension("run"), &run)?;
         Ok(run)
+    }
+
+    /// Prunes the scheduled snapshots that this machine took of the paths of `new`. Returns a note if
+    /// it may have taken others.
+    async fn prune(&self, node: &Node, new: &EntryInfo) -> Result<Option<String>, Failure> {
+        let (machine, source_id) = (taken_by(new), Summary::of(new).source_id);
+        // An entry that was written with a grant may name only the owner of its machine.
+        let holder = new.holder.map(|key| key.to_string());
+        let mut all = history(node, new).await?;
+        all.retain(|entry| {
+            let id = taken_by(entry);
+            entry.tags.contains(TAG) && (id == machine || Some(id) == holder)
+        });
+        let since = (self.since.0 / 1_000) as i64;
+        let (own, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|entry| {
+            let has_same_paths = match Summary::of(entry).source_id {
+                // A name has one schedule at a time.
+                None => time_of(entry).is_some_and(|time| time.timestamp() >= since),
+                id => id == source_id,
+            };
+            has_same_paths && taken_by(entry) == machine
+        });
+        retention::prune(node, own, self.keep, false).await?;
+        Ok((!others.is_empty()).then(|| {
+            format!(
+                "pruning skips {} of other or unknown paths; see: polity snapshot prune {} --any-path --dry-run",
+                text::plural(others.len(), "earlier snapshot"),
+                text::shell_quote(&self.plan.name)
+            )
+        }))
     }
 
     /// Stores the schedule, in the place of any other one for its name.
@@ -204,7 +273,15 @@ mod tests {
     fn at_two(since: Time) -> Schedule {
         let plan = Plan::default();
         let keep = Policy::default();
-        Schedule { plan, at: (2, 0), keep, since, begins_now: false, last_run: None }
+        Schedule {
+            format: FORMAT,
+            plan,
+            at: (2, 0),
+            keep,
+            since,
+            begins_now: false,
+            last_run: None,
+        }
     }
 
     #[test]
@@ -220,9 +297,19 @@ mod tests {
         let mut schedule = at_two(Time(24 * HOUR));
         let now = Time(240 * HOUR);
         assert!(schedule.next_run(now) < now);
-        schedule.last_run = Some(Run { started: now, snapshot: None, problem: Some("no".into()) });
+        schedule.last_run = Some(Run {
+            started: now,
+            snapshot: None,
+            problem: Some("no".into()),
+            notes: Vec::new(),
+        });
         assert_eq!(schedule.next_run(now), now.after_ms(HOUR));
-        schedule.last_run = Some(Run { started: now, snapshot: Some("a".into()), problem: None });
+        schedule.last_run = Some(Run {
+            started: now,
+            snapshot: Some("a".into()),
+            problem: None,
+            notes: Vec::new(),
+        });
         assert!((1..=25 * HOUR).contains(&schedule.next_run(now).since_ms(now)));
     }
 }

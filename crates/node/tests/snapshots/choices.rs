@@ -1,6 +1,7 @@
 //! Which paths a snapshot has, and what keeps a user from losing the good ones.
 
 use super::{one_node, shell};
+use std::collections::BTreeSet;
 
 #[test]
 fn named_paths_are_saved_whatever_is_excluded_around_them() {
@@ -59,4 +60,76 @@ fn nothing_hides_or_pushes_out_a_good_snapshot() {
     network.polity(0, &["snapshot", "prune", "t", "--keep", "1"]).ok();
     let left = network.polity(0, &["snapshot", "list", "--json"]).ok().json();
     assert_eq!((left.as_array().unwrap().len(), &left[0]["tags"][0]), (2, &"keep".into()));
+}
+
+#[test]
+fn exclude_leaves_out_what_git_ignores() {
+    let mut network = one_node();
+    let dir = network.path("");
+    shell(
+        &dir,
+        "git init -q --bare repo; for d in t t/src t/src/deep t/build t/src/build; do mkdir $d; \
+         (cd $d; touch a.log keep.log b1 c1 .env 'x y' '!x' '#x' '{b,c}1' 'a*' é1 m.py); done; \
+         touch t/src/deep/build",
+    );
+    let all = shell(&dir, "cd t; find . -type f -printf '%P\\0' | tee ../all");
+    let cases: [&[&str]; 14] = [
+        &["*.log", "!keep.log"],
+        &["!keep.log", "*.log"],
+        &["[^b]1"],
+        &["[!c]1", "/*.log"],
+        &["?1", "build/"],
+        &["build", "!build/keep.log"],
+        &["build/*", "!build/keep.log"],
+        &["*", "!*/", "!*.py"],
+        &["/*", "!/src", "src/deep"],
+        &["src/**", "!src/b1"],
+        &["**/build/b1", "src/**/c1", "*/m.py", "k**g"],
+        &["{b,c}1", "x y", ".*"],
+        &[r"\!x", r"\#x", r"a\*"],
+        &["[a-b][[:digit:]]", "[#{]*"],
+    ];
+    for (at, patterns) in cases.into_iter().enumerate() {
+        std::fs::write(dir.join("patterns"), patterns.join("\n")).unwrap();
+        let ignored = shell(
+            &dir,
+            "cd t; git --git-dir=../repo --work-tree=. -c core.excludesFile=../patterns \
+             check-ignore -z --stdin < ../all",
+        );
+        let ignored: BTreeSet<_> = ignored.split('\0').collect();
+        let expected: BTreeSet<_> = all.split('\0').filter(|it| !ignored.contains(it)).collect();
+        let name = format!("t{at}");
+        let mut create = vec!["snapshot", "create", &name, "t"];
+        create.extend(patterns.iter().flat_map(|pattern| ["--exclude", *pattern]));
+        let noted = network.polity(0, &create).ok().err.contains("outside of excluded");
+        assert_eq!(noted, patterns[0] == "build", "{patterns:?}");
+        let saved = network.polity(0, &["snapshot", "describe", &name, "--files"]).ok().out;
+        let saved: BTreeSet<_> = saved.lines().filter(|it| !it.ends_with('/')).collect();
+        assert_eq!(saved, expected, "{patterns:?}");
+    }
+}
+
+#[test]
+fn a_restore_names_unused_patterns_and_the_modes_that_it_keeps() {
+    let mut network = one_node();
+    let dir = network.path("");
+    shell(
+        &dir,
+        "mkdir -m 750 t; mkdir -m 755 back home; touch t/old home/other; \
+         [ $(id -u) != 0 ] || chown 1234:5678 t",
+    );
+    network.polity(0, &["snapshot", "create", "t", "t"]).ok();
+    let mut restore =
+        |more: &[&str]| network.polity(0, &[&["snapshot", "restore", "t", "-o"], more].concat());
+    for more in [&["back"][..], &["home", "--force"]] {
+        let kept = restore(more).ok();
+        assert!(kept.err.contains(".: it keeps its mode 0755; the snapshot has 0750"), "{kept:?}");
+    }
+    restore(&["back", "--force"]).ok();
+    assert_eq!(shell(&dir, "stat -c %a:%u:%g back"), shell(&dir, "stat -c %a:%u:%g t"));
+    for target in ["some", "-"] {
+        let typo = restore(&[target, "--only", "old", "--only", "typo.txt"]);
+        assert!(typo.code != Some(0) && typo.err.contains("typo.txt"), "{typo:?}");
+    }
+    assert!(dir.join("some/old").exists());
 }

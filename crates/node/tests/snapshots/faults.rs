@@ -190,3 +190,20 @@ fn a_file_that_changes_is_named_and_the_keys_of_the_node_stay_out() {
             .contains("owner.key")
     );
 }
+
+#[test]
+fn a_pipeline_fails_with_any_of_its_programs() {
+    let mut network = one_node();
+    let mut create =
+        |more: &[&str]| network.polity(0, &[&["snapshot", "create", "db"], more].concat());
+    create(&["--stdout-of", "echo whole | cat"]).ok();
+    for (more, reason) in [
+        (&["--stdout-of", "(echo partial; exit 3) | cat"][..], "exit status: 3"),
+        (&["--stdout-of", "echo stale", "--before", "false | cat"], "--before failed"),
+        (&["--stdout-of", "yes | head -1"], "stopped reading"),
+    ] {
+        let failed = create(more);
+        assert!(failed.code != Some(0) && failed.err.contains(reason), "{failed:?}");
+    }
+    assert_eq!(network.polity(0, &["snapshot", "restore", "db", "-o", "-"]).ok().out, "whole\n");
+}

@@ -1,8 +1,10 @@
 //! Snapshots on real nodes, with real trees and a real database.
 
 mod choices;
+mod disks;
 mod faults;
 mod losses;
+mod machines;
 mod round_trip;
 
 use crate::{

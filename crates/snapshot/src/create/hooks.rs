@@ -1,4 +1,4 @@
-//! The commands that make a program pause while its files are read.
+//! Runs the shell commands of a snapshot: those that pause a program, and the one that prints a dump.
 
 use super::Plan;
 use client::{Exit, Failure, text};
@@ -9,6 +9,13 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+/// Shells that may have `pipefail`; the `sh` of Debian 12 lacks it. The options make bash treat braces
+/// and `echo` as that `sh` does.
+const PIPEFAIL_SHELLS: [(&str, &[&str]); 2] =
+    [("sh", &["-o", "pipefail"]), ("bash", &["--norc", "+B", "-O", "xpg_echo", "-o", "pipefail"])];
+/// The exit code of a shell whose program was ended by SIGPIPE.
+const BROKEN_PIPE: i32 = 141;
+
 /// The time between the two commands. The second one runs whatever happens meanwhile, also if the first
 /// one fails halfway or the user interrupts.
 pub(super) struct Pause {
@@ -18,10 +25,11 @@ pub(super) struct Pause {
 
 impl Pause {
     pub(super) async fn begin(plan: &Plan) -> Result<Self, Failure> {
-        let mut pause =
-            Self { before: None, after: plan.after.as_ref().map(|line| hook(plan, line)) };
+        // Without pipefail, so that nothing keeps the second command from resuming the program.
+        let after = plan.after.as_ref().map(|line| hook(shell(plan, "sh", &[], line)));
+        let mut pause = Self { before: None, after };
         if let Some(line) = &plan.before {
-            let child = hook(plan, line).spawn().map_err(|error| failure("--before", &error))?;
+            let child = spawn("--before", &mut hook(strict_shell(plan, line)?))?;
             let child = pause.before.insert(Arc::new(child.into())).clone();
             try_blocking(move || wait_for_before(&child)).await.map_err(Failure::internal)??;
         }
@@ -35,7 +43,8 @@ impl Pause {
     fn run_after(&mut self) -> Result<(), Failure> {
         // After an interruption the first command may still run.
         let before = self.before.take().map_or(Ok(()), |child| wait_for_before(&child));
-        self.after.take().map_or(Ok(()), |mut after| check("--after", after.status())).and(before)
+        let run = |mut after: Command| check("--after", spawn("--after", &mut after)?.wait());
+        self.after.take().map_or(Ok(()), run).and(before)
     }
 }
 
@@ -50,9 +59,29 @@ impl Drop for Pause {
     }
 }
 
-pub(super) fn shell(plan: &Plan, line: &str) -> Command {
-    let mut command = Command::new("sh");
-    command.arg("-c").arg(line).stdin(Stdio::null());
+pub(crate) fn may_have_pipe(line: &str) -> bool {
+    line.split("||").any(|part| part.contains('|'))
+}
+
+/// A shell in which a pipeline fails if any of its programs does.
+pub(super) fn strict_shell(plan: &Plan, line: &str) -> Result<Command, Failure> {
+    if !may_have_pipe(line) {
+        return Ok(shell(plan, "sh", &[], line));
+    }
+    let works = |(program, options): &(&str, &[&str])| {
+        let probe = Command::new(program).args(*options).args(["-c", ":"]).output();
+        probe.is_ok_and(|it| it.status.success())
+    };
+    let (program, options) = PIPEFAIL_SHELLS.into_iter().find(works).ok_or_else(|| {
+        Failure::usage("the shell of this machine cannot tell whether a pipeline has failed")
+            .next("install bash, or move the command into a script that checks each program")
+    })?;
+    Ok(shell(plan, program, options, line))
+}
+
+fn shell(plan: &Plan, program: &str, options: &[&str], line: &str) -> Command {
+    let mut command = Command::new(program);
+    command.args(options).arg("-c").arg(line).stdin(Stdio::null());
     if let Some(directory) = &plan.directory {
         command.current_dir(directory);
     }
@@ -60,18 +89,34 @@ pub(super) fn shell(plan: &Plan, line: &str) -> Command {
 }
 
 /// Stdout is for the data of the command line, so a hook prints to stderr.
-fn hook(plan: &Plan, line: &str) -> Command {
-    let mut command = shell(plan, line);
+fn hook(mut command: Command) -> Command {
     command.stdout(io::stderr());
     command
 }
 
-pub(super) fn check(option: &str, status: io::Result<ExitStatus>) -> Result<(), Failure> {
-    let status = status.map_err(|error| failure(option, &error))?;
-    if status.success() { Ok(()) } else { Err(failure(option, &status)) }
+pub(super) fn spawn(option: &str, command: &mut Command) -> Result<Child, Failure> {
+    command.spawn().map_err(|error| {
+        // The dot also finds a directory that this user may not enter.
+        match command.get_current_dir().filter(|dir| !dir.join(".").is_dir()) {
+            Some(dir) => failure(option, &format!("it runs in {}: {error}", dir.display()))
+                .next("bring that directory back, or schedule again from another one"),
+            None => failure(option, &error),
+        }
+    })
 }
 
-pub(super) fn failure(option: &str, reason: &impl ToString) -> Failure {
+pub(super) fn check(option: &str, status: io::Result<ExitStatus>) -> Result<(), Failure> {
+    let status = status.map_err(|error| failure(option, &error))?;
+    match status.code() {
+        Some(0) => Ok(()),
+        Some(BROKEN_PIPE) => Err(failure(option, &status).next(
+            "a program in a pipeline stopped reading; if that is intended, write (CMD || true) | head",
+        )),
+        _ => Err(failure(option, &status)),
+    }
+}
+
+fn failure(option: &str, reason: &impl ToString) -> Failure {
     let message = format!("the command of {option} failed ({})", text::escape(&reason.to_string()));
     Failure::new(Exit::Stopped, message)
 }

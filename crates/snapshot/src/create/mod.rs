@@ -1,20 +1,23 @@
 //! Takes a snapshot: reads what has changed, stores it, spreads it, and gives it its name last.
 
 mod cutter;
+mod disks;
 mod file;
 mod hooks;
 mod packer;
 mod parent;
+mod predecessor;
 mod reader;
 mod walk;
 
 use crate::{
-    Encryption, Node, Problem, Progress, Summary,
+    Encryption, Machine, Node, Problem, Progress, Summary,
     blocks::{BlockReader, read_root},
     codec::ChunkCodec,
-    entry::protected_objects,
+    entry::{protected_objects, time_of},
+    exclude::Exclude,
     format::{self, Root},
-    patterns::Patterns,
+    machine_label,
 };
 use api::{
     Code, EntryInfo, MaintenanceReport, MaintenanceTask,
@@ -29,11 +32,14 @@ use client::{
     machine,
 };
 use concurrency::try_blocking;
+use disks::Guard;
 use hooks::Pause;
+pub(crate) use hooks::may_have_pipe;
 use identity::Digest;
 use objects::Cid;
 use packer::Packer;
 use parent::Parent;
+use predecessor::Predecessor;
 use protocol::{
     Durability, Time,
     catalog::{CLOCK_DRIFT_MS, EntryType, Name, Version},
@@ -56,6 +62,9 @@ pub struct Plan {
     pub read_all: bool,
     /// Uses nothing of earlier snapshots, not even their key.
     pub fresh: bool,
+    /// Goes on although a path has lost all its files, or a disk is not mounted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_missing: bool,
     /// Commands for the shell, before the first file is read and after the last.
     pub before: Option<String>,
     pub after: Option<String>,
@@ -96,6 +105,7 @@ struct Series {
     /// The key of the codec, wrapped for those who may read the snapshot.
     wrapped_key: Option<bytes::Bytes>,
     parent: Parent,
+    guard: Guard,
 }
 
 /// What reading and storing have made.
@@ -121,7 +131,7 @@ impl Plan {
             ..Default::default()
         };
         entry.check_tags().map_err(|error| Failure::usage(error.to_string()))?;
-        Patterns::new(&self.exclude)?;
+        Exclude::check(&self.exclude)?;
         // The command `before` may make the paths.
         if let (Source::Paths(paths), None) = (&self.source, &self.before) {
             walk::resolve(paths)?;
@@ -142,19 +152,28 @@ pub async fn create(
     let last = last_entry(node, &plan.name).await?;
     let earliest = earliest_version(last.as_ref())?;
     let series = format::series_of(&call(&**node, CheckName { name: plan.name.clone() }).await?);
-    let (series, mut notes) = prepare(node, data, plan, series, last.as_ref()).await?;
+    let this = Machine::of(data)?;
+    let source_id = this.source_id(&plan.source)?;
+    let predecessor = Predecessor::find(node, plan, &this, &source_id, last.as_ref()).await?;
+    let (series, mut notes) = prepare(node, data, plan, series, &predecessor).await?;
+    notes.extend(last.filter(|it| !this.took(it)).map(|other| {
+        let label = machine_label(&other);
+        let reason = format!("node {label} took the last snapshot of this name; each node restores and prunes its own");
+        Problem::new(plan.name.as_bytes(), reason)
+    }));
+    let last = predecessor.entry;
     let started = machine::now();
     let pause = Pause::begin(plan).await?;
     let sent = store(node, plan, data, series, progress).await;
     let after_failure = pause.end().await.err();
     let (Stored { cid, root, scan }, sent) = sent?;
     let files = || scan.items.iter().filter_map(format::Item::file);
-    let files_before = last.as_ref().filter(|_| !plan.fresh).map_or(0, |it| Summary::of(it).files);
-    if files_before > 0 && files().next().is_none() {
-        return Err(Failure::usage(format!(
+    // This needs no index of the last snapshot, which may be lost or have another key.
+    let files_before = last.as_ref().map_or(0, |it| Summary::of(it).files);
+    if files_before > 0 && !plan.allow_missing && files().next().is_none() {
+        return Err(disks::missing(format!(
             "there is no file to save, and the last snapshot has {files_before}"
-        ))
-        .next("is the disk mounted? To save the empty directory, add --fresh"));
+        )));
     }
     let objects: Vec<_> = protected_objects(cid, root.segments).collect();
     let summary = Summary {
@@ -166,6 +185,8 @@ pub async fn create(
         durability: plan.durability.map(|it| it.to_string()),
         survives: protect(node, &objects, plan.durability).await?,
         left_out: scan.left_out.len() as u64,
+        taken_by: Some(this.id().into()),
+        source_id: Some(source_id),
     };
     let entry = give_name(node, plan, cid, &summary, started.max(earliest)).await?;
     // If the last snapshot was deleted meanwhile, its segments were released. This one may need them.
@@ -206,7 +227,7 @@ pub async fn create_unnamed(
     // If the last snapshot is lost, all files are read again.
     let parent = read_parent.await.ok().flatten().unwrap_or_default();
     let plan = Plan { source: Source::Paths(vec![dir]), ..Plan::default() };
-    let series = Series { id: series, codec, wrapped_key: None, parent };
+    let series = Series { id: series, codec, wrapped_key: None, parent, guard: Guard::Off };
     let (Stored { cid, scan, .. }, _) =
         store(node, &plan, data, series, Arc::new(|_, _| {})).await?;
     scan.left_out
@@ -234,9 +255,9 @@ async fn store(
     let plan = plan.clone();
     let data = data.clone();
     let produce = move |take: &Take<'_>| {
-        let Series { id, codec, wrapped_key, parent } = series;
+        let Series { id, codec, wrapped_key, parent, guard } = series;
         let packer = Packer::new(&codec, id, &parent, take);
-        let scan = reader::read(&plan, &data, &parent, &packer, &progress)?;
+        let scan = reader::read(&plan, &data, &parent, guard, &packer, &progress)?;
         let (cid, root) =
             packer.finish(&scan.items, &format::encode_index(&scan.items)?, wrapped_key)?;
         Ok(Stored { cid, root, scan })
@@ -259,7 +280,7 @@ async fn last_entry(node: &Node, name: &str) -> Result<Option<EntryInfo>, Failur
 
 /// A new snapshot must be the latest, also if the last one came from a clock that is slightly ahead.
 fn earliest_version(last: Option<&EntryInfo>) -> Result<Time, Failure> {
-    let time = last.and_then(|it| chrono::DateTime::parse_from_rfc3339(it.version.as_ref()?).ok());
+    let time = last.and_then(time_of);
     let earliest = Time(time.map_or(0, |time| time.timestamp_millis().max(0) as u64 + 1_000));
     match last.filter(|_| earliest > machine::now().after_ms(CLOCK_DRIFT_MS)) {
         None => Ok(earliest),
@@ -277,9 +298,9 @@ async fn prepare(
     data: &DataDir,
     plan: &Plan,
     series: Digest,
-    last: Option<&EntryInfo>,
+    predecessor: &Predecessor,
 ) -> Result<(Series, Vec<Problem>), Failure> {
-    let last = last.filter(|_| !plan.fresh);
+    let (last, guard) = (predecessor.entry.as_ref(), predecessor.guard);
     let unusable =
         |failure: Failure| Problem::new(b"", format!("all files are read, because {failure}"));
     let (mut notes, mut root) = (Vec::new(), None);
@@ -292,7 +313,7 @@ async fn prepare(
             Err(failure) => notes.push(unusable(failure)),
         }
     }
-    if plan.encryption == Encryption::None && last.is_some_and(|it| Summary::of(it).encrypted) {
+    if plan.encryption == Encryption::None && predecessor.is_encrypted {
         return Err(Failure::usage("the last snapshot of this name is encrypted")
             .next("add --recipient or --passphrase-file; or --fresh, to go on without a key"));
     }
@@ -312,7 +333,7 @@ async fn prepare(
             None
         });
         let parent = parent.unwrap_or_default();
-        Ok((Series { id: series, codec, wrapped_key: wrapped, parent }, notes))
+        Ok((Series { id: series, codec, wrapped_key: wrapped, parent, guard }, notes))
     })
     .await
     .map_err(Failure::internal)?

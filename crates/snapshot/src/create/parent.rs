@@ -56,6 +56,10 @@ impl Parent {
         Ok(Self { items, segments: segments.into_iter().map(|(cid, _)| cid).collect(), pieces })
     }
 
+    pub(super) fn items(&self) -> &[Item] {
+        &self.items
+    }
+
     pub(super) fn segment_of(&self, piece: &Digest) -> Option<Cid> {
         self.pieces.get(piece).map(|segment| self.segments[*segment as usize])
     }

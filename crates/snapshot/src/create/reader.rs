@@ -4,6 +4,7 @@
 use super::{
     Plan, Source,
     cutter::{Cutter, FILE_PIECES, SMALL_FILE_BYTES},
+    disks::{self, Anchor, Guard},
     file::{OpenFile, PENDING, ReadFile, read_small},
     hooks,
     packer::{BUNDLE_BYTES, BUNDLE_PIECES, Packer},
@@ -38,14 +39,15 @@ pub(super) struct Scan {
     pub(super) unchanged: u64,
     pub(super) left_out: Vec<Problem>,
     pub(super) notes: Vec<Problem>,
+    pub(super) anchors: Vec<Anchor>,
+    /// Paths that were listed, and gone when their turn came.
+    pub(super) vanished: Vec<Vec<u8>>,
 }
 
 impl Scan {
-    pub(super) fn note_unreadable(&mut self, top: &Path, path: &[u8], error: &io::Error) {
-        // If its directory is gone too, a disk may have been unmounted or a tree renamed.
-        let has_directory = || top.join(OsStr::from_bytes(path)).parent().is_some_and(Path::is_dir);
-        if error.kind() == io::ErrorKind::NotFound && has_directory() {
-            self.notes.push(Problem::new(path, "it was deleted meanwhile"));
+    pub(super) fn note_unreadable(&mut self, path: &[u8], error: &io::Error) {
+        if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) {
+            self.vanished.push(path.into());
         } else {
             self.left_out.push(Problem::io(path, error));
         }
@@ -76,6 +78,7 @@ pub(super) fn read(
     plan: &Plan,
     data: &DataDir,
     parent: &Parent,
+    guard: Guard,
     packer: &Packer<'_>,
     progress: &Progress,
 ) -> Result<Scan, Failure> {
@@ -89,6 +92,7 @@ pub(super) fn read(
         return Ok(scan);
     };
     let (top, mut scan) = walk::list(plan, paths, data)?;
+    guard.check(&top, &mut scan, parent.items())?;
     let mut wanted = Vec::new();
     let mut first_names = HashMap::new();
     let mut further_names = Vec::new();
@@ -109,6 +113,7 @@ pub(super) fn read(
         feeder.read_files(wanted.iter().map(|(at, size)| (*at, path_of(*at), *size)))
     })?;
     apply(&mut scan, &top, results, &further_names);
+    disks::report_vanished(&top, &mut scan);
     Ok(scan)
 }
 
@@ -206,7 +211,7 @@ fn apply(scan: &mut Scan, top: &Path, mut results: Results, further_names: &[(us
             }
             Err(error) => {
                 let path = item.path.clone();
-                scan.note_unreadable(top, &path, &error);
+                scan.note_unreadable(&path, &error);
                 unread.insert(at);
             }
         }
@@ -220,8 +225,10 @@ fn apply(scan: &mut Scan, top: &Path, mut results: Results, further_names: &[(us
         let Item { kind, meta, .. } = scan.items[first].clone();
         (scan.items[at].kind, scan.items[at].meta) = (kind, meta);
         if unread.contains(&first) {
-            scan.left_out
-                .push(Problem::new(&scan.items[at].path, "another name of it could not be read"));
+            let path = scan.items[at].path.clone();
+            let error = top.join(OsStr::from_bytes(&path)).symlink_metadata().err();
+            let other = || io::Error::other("another name of it could not be read");
+            scan.note_unreadable(&path, &error.unwrap_or_else(other));
             unread.insert(at);
         }
     }
@@ -292,9 +299,8 @@ fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
     let mut content = FileContent::default();
     let read = match &plan.source {
         Source::Command(line) => {
-            let failed = |error| hooks::failure("--stdout-of", &error);
-            let mut child =
-                hooks::shell(plan, line).stdout(Stdio::piped()).spawn().map_err(failed)?;
+            let mut command = hooks::strict_shell(plan, line)?;
+            let mut child = hooks::spawn("--stdout-of", command.stdout(Stdio::piped()))?;
             let read =
                 feeder.cut(0, child.stdout.take().expect("it is piped"), &mut content.extents);
             let status = hooks::check("--stdout-of", child.wait());
@@ -320,5 +326,10 @@ fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
         xattrs: Vec::new(),
     };
     let name = plan.name.rsplit('/').next().unwrap_or_default();
-    Ok(Item { path: name.as_bytes().into(), kind: ItemKind::File(content), meta })
+    Ok(Item {
+        path: name.as_bytes().into(),
+        kind: ItemKind::File(content),
+        meta,
+        is_mount_point: false,
+    })
 }

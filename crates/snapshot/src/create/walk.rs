@@ -1,15 +1,20 @@
 //! Lists the items below some paths, with their metadata and without their content.
 
-use super::{Plan, reader::Scan};
+use super::{
+    Plan,
+    disks::{self, Anchor},
+    reader::Scan,
+};
 use crate::{
     Problem,
+    exclude::Exclude,
     format::{FileContent, FileTime, Item, ItemKind, Meta},
-    patterns::Patterns,
 };
 use client::{DataDir, Failure};
 use rustix::io::Errno;
 use serde_bytes::ByteBuf;
 use std::{
+    collections::HashSet,
     fs::{self, Metadata},
     io,
     os::unix::{
@@ -38,7 +43,8 @@ struct Walk<'a> {
     top: &'a Path,
     /// The paths that the user has named, sorted. Nothing keeps them out.
     named: &'a [PathBuf],
-    exclude: Patterns,
+    exclude: Exclude,
+    mount_points: HashSet<PathBuf>,
     one_file_system: bool,
     /// The device and inode of the node's data directory.
     own_data: Option<(u64, u64)>,
@@ -57,7 +63,8 @@ pub(super) fn list(
     let mut walk = Walk {
         top: &top,
         named: &paths,
-        exclude: Patterns::below(&plan.exclude, &top, working_dir)?,
+        exclude: Exclude::new(&plan.exclude, &top, working_dir)?,
+        mount_points: disks::mount_points()?,
         one_file_system: plan.one_file_system,
         own_data: fs::metadata(data.root()).ok().map(|it| (it.dev(), it.ino())),
         buffer: vec![0; XATTR_BYTES],
@@ -69,9 +76,7 @@ pub(super) fn list(
         waiting.extend(walk.visit(visit)?.into_iter().rev());
     }
     let Walk { exclude, mut scan, .. } = walk;
-    scan.notes.extend(
-        exclude.unused().map(|text| Problem::new(text.as_bytes(), "--exclude matches no path")),
-    );
+    scan.notes.extend(exclude.notes());
     Ok((top, scan))
 }
 
@@ -97,13 +102,17 @@ impl Walk<'_> {
         let named_below = &self.named[first..first + count];
         let is_named = named_below.first() == Some(&path);
         let is_directory = metadata.as_ref().is_ok_and(Metadata::is_dir);
-        let is_wanted = is_named
-            || (device.is_some() && !self.exclude.matches(self.relative(&path), is_directory));
+        let relative = self.relative(&path);
+        let is_wanted =
+            is_named || (device.is_some() && !self.exclude.matches(relative, is_directory));
         let listed = metadata.and_then(|metadata| {
             let is_wanted = is_wanted && self.may_save(&path, &metadata, is_named)?;
             // The directory that has all named paths is not itself part of the snapshot.
             if is_wanted || (!named_below.is_empty() && path != self.top) {
                 self.add(&path, &metadata)?;
+            }
+            if is_named || (is_wanted && is_directory && self.mount_points.contains(&path)) {
+                self.scan.anchors.push(Anchor::new(relative, is_named, &metadata));
             }
             let device = if is_named { Some(metadata.dev()) } else { device };
             let enters = is_wanted
@@ -115,9 +124,7 @@ impl Walk<'_> {
             Ok(Some(children)) => return Ok(children),
             Ok(None) => {}
             Err(error) if !named_below.is_empty() => return Err(Failure::file(&path, &error)),
-            Err(error) if is_wanted => {
-                self.scan.note_unreadable(self.top, self.relative(&path), &error)
-            }
+            Err(error) if is_wanted => self.scan.note_unreadable(relative, &error),
             Err(_) => {}
         }
         let depth = path.components().count();
@@ -177,6 +184,7 @@ impl Walk<'_> {
             path: relative.into(),
             kind,
             meta: Meta { xattrs, ..meta_of(metadata) },
+            is_mount_point: false,
         });
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::{
     super::{Context, name::metadata_fields},
     node,
-    options::{KeyOptions, open},
+    options::{KeyOptions, NodeOption, open},
 };
 use crate::out;
 use api::EntryInfo;
@@ -22,12 +22,14 @@ pub(in crate::commands) struct Args {
     #[arg(long)]
     files: bool,
     #[command(flatten)]
+    from: NodeOption,
+    #[command(flatten)]
     key: KeyOptions,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = node(context)?;
-    let entry = snapshot::find(&node, &args.name).await?;
+    let entry = args.from.find(&node, &args.name, context).await?;
     if args.files {
         let paths: Vec<_> = open(&node, &entry, &args.key.read()?).await?.paths().collect();
         let whole = paths
@@ -64,7 +66,7 @@ fn summary_text(entry: &EntryInfo, root: Cid, segments: &[(Cid, Segment)]) -> St
     let added = text::format_size(added);
     let mut fields = vec![
         ("snapshot", entry.reference.clone()),
-        ("taken", format!("{created}, named by node …{}", entry.writer.short())),
+        ("taken", format!("{created} by node {}", snapshot::machine_label(entry))),
         (
             "content",
             format!(
@@ -80,6 +82,7 @@ fn summary_text(entry: &EntryInfo, root: Cid, segments: &[(Cid, Segment)]) -> St
         ("durability", durability.unwrap_or_else(|| "none: only the node that took it".into())),
         ("encrypted", if encrypted { "yes" } else { "no" }.into()),
         ("tags", entry.tags.iter().map(String::as_str).collect::<Vec<_>>().join(", ")),
+        ("named by", format!("node …{}", entry.writer.short())),
         ("root", root.to_string()),
     ];
     fields.retain(|(_, value)| !value.is_empty());

@@ -3,7 +3,7 @@
 use super::{
     super::Context,
     node,
-    options::{KeyOptions, open},
+    options::{KeyOptions, NodeOption, open},
 };
 use client::{exit::Exit, failure::Failure, text};
 use serde_json::json;
@@ -27,22 +27,24 @@ pub(in crate::commands) struct Args {
     #[arg(value_name = "B")]
     second: Option<String>,
     #[command(flatten)]
+    from: NodeOption,
+    #[command(flatten)]
     key: KeyOptions,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = node(context)?;
-    let first = snapshot::find(&node, &args.first).await?;
+    let first = args.from.find(&node, &args.first, context).await?;
     let (old, new) = match &args.second {
-        Some(second) => (first, snapshot::find(&node, second).await?),
+        Some(second) => (first, args.from.find(&node, second, context).await?),
         None => {
-            let earlier = snapshot::history(&node, &first)
-                .await?
-                .into_iter()
-                .take_while(|it| it.version != first.version);
+            let mut earlier = snapshot::history(&node, &first).await?;
+            earlier.truncate(earlier.iter().take_while(|it| it.version != first.version).count());
+            let machine = snapshot::taken_by(&first);
+            let own = earlier.iter().rfind(|it| snapshot::taken_by(it) == machine);
             let none =
                 || Failure::usage(format!("{} is the first snapshot of its name", first.reference));
-            (earlier.last().ok_or_else(none)?, first)
+            (own.or(earlier.last()).ok_or_else(none)?.clone(), first)
         }
     };
     let unlock = args.key.read()?;

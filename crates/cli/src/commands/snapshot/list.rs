@@ -23,7 +23,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             .print_message("There is no snapshot. Take one with: polity snapshot create NAME PATH");
     }
     let rows: Vec<_> = entries.iter().map(row).collect();
-    let table = || out::list(&["SNAPSHOT", "FILES", "SIZE", "ADDED", ""], &rows);
+    let table = || out::list(&["SNAPSHOT", "FILES", "SIZE", "ADDED", "NODE", ""], &rows);
     context.out.data(&entries, || if rows.is_empty() { String::new() } else { table() })?;
     Ok(Exit::Success)
 }
@@ -41,5 +41,12 @@ fn row(entry: &EntryInfo) -> Vec<String> {
     let if_known = |text| if entry.cid.is_some() { text } else { String::new() };
     let files = if_known(text::format_number(files));
     let added = if_known(text::format_size(added));
-    vec![entry.reference.clone(), files, text::format_size(size), added, remarks.join(", ")]
+    vec![
+        entry.reference.clone(),
+        files,
+        text::format_size(size),
+        added,
+        snapshot::machine_label(entry),
+        remarks.join(", "),
+    ]
 }

@@ -1,9 +1,10 @@
 //! The options that several commands of `polity snapshot` share.
 
+use super::super::Context;
 use api::EntryInfo;
 use client::failure::Failure;
 use protocol::Durability;
-use snapshot::{Encryption, Node, Plan, SecretFile, Snapshot, Source, Unlock};
+use snapshot::{Encryption, Machine, Node, Plan, SecretFile, Selection, Snapshot, Source, Unlock};
 use std::path::PathBuf;
 
 /// What to save, and how.
@@ -15,12 +16,16 @@ pub(super) struct PlanOptions {
     /// Save what this shell command prints. If it fails, there is no snapshot
     #[arg(long, value_name = "CMD", group = "source")]
     stdout_of: Option<String>,
-    /// Leave out what matches: '*.tmp' at any depth, 'build/cache' from the top, 'tmp/' only directories
+    /// Leave out what matches, as in .gitignore: '*.tmp' at any depth, 'build/cache' from the top,
+    /// 'tmp/' only directories, '!keep.tmp' an exception
     #[arg(long, value_name = "GLOB")]
     exclude: Vec<String>,
     /// Do not enter other file systems
     #[arg(short = 'x', long)]
     one_file_system: bool,
+    /// Go on although a path has lost all its files, or a disk is no longer mounted
+    #[arg(long)]
+    allow_missing: bool,
     /// Read also the files that look unchanged, and check the stored data that is used again
     #[arg(long)]
     read_all: bool,
@@ -59,7 +64,15 @@ impl PlanOptions {
             None => Encryption::Recipients(self.recipient),
         };
         let Self {
-            exclude, one_file_system, read_all, before, after, durability, tag: tags, ..
+            exclude,
+            one_file_system,
+            allow_missing,
+            read_all,
+            before,
+            after,
+            durability,
+            tag: tags,
+            ..
         } = self;
         Plan {
             name,
@@ -67,6 +80,7 @@ impl PlanOptions {
             exclude,
             one_file_system,
             read_all,
+            allow_missing,
             before,
             after,
             encryption,
@@ -74,6 +88,32 @@ impl PlanOptions {
             tags,
             ..Plan::default()
         }
+    }
+}
+
+/// Whose snapshots are meant, if several machines use one name.
+#[derive(Debug, clap::Args)]
+pub(super) struct NodeOption {
+    /// Use the snapshots of this node, as 'snapshot list' shows it, instead of this machine's
+    #[arg(long, value_name = "NODE|any")]
+    pub(super) node: Option<String>,
+}
+
+impl NodeOption {
+    /// Finds a snapshot, and says whose it is if that is not obvious.
+    pub(super) async fn find(
+        &self,
+        node: &Node,
+        name: &str,
+        context: &Context<'_>,
+    ) -> Result<EntryInfo, Failure> {
+        let machine = Machine::of(&context.data()?)?;
+        let Selection { entry, note } =
+            snapshot::select(node, &machine, name, self.node.as_deref()).await?;
+        if let Some(note) = note {
+            context.out.print_message(format!("Note: {note}."));
+        }
+        Ok(entry)
     }
 }
 

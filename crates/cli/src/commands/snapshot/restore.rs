@@ -3,7 +3,7 @@
 use super::{
     super::Context,
     node,
-    options::{KeyOptions, open},
+    options::{KeyOptions, NodeOption, open},
     print_problems, progress_bar,
 };
 use crate::{connect, content::bar::rate};
@@ -30,7 +30,8 @@ const AFTER: &str = "\
 The command checks every byte. It skips files that are there already, so you can
 repeat it after an interruption, and replaces files that differ only with
 --force. It deletes nothing else. What it cannot restore it lists, with exit
-code 123. Only root can restore owners.
+code 123. Only root can restore owners. If several machines use the name, it
+means the snapshots of this one.
 
 Examples:
   polity snapshot restore thesis                  to the directory thesis
@@ -58,13 +59,15 @@ pub(in crate::commands) struct Args {
     #[arg(long)]
     trust: bool,
     #[command(flatten)]
+    from: NodeOption,
+    #[command(flatten)]
     key: KeyOptions,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = node(context)?;
     let out = context.out;
-    let entry = snapshot::find(&node, &args.name).await?;
+    let entry = args.from.find(&node, &args.name, context).await?;
     if args.output.as_deref() == Some(Path::new("-")) && out.json {
         return Err(Failure::usage("-o - and --json both write to stdout"));
     }
@@ -114,7 +117,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         rate(restored.bytes, time),
         there.unwrap_or_default()
     ));
-    let whole = json!({ "snapshot": entry.reference, "path": target.to_string_lossy(), "restored": restored });
+    let whole = json!({ "snapshot": entry.reference, "path": target.to_string_lossy(), "restored": restored,
+        "taken_by": snapshot::taken_by(&entry) });
     out.data(&whole, || text::path(&target))?;
     Ok(if restored.problems.is_empty() && restored.in_the_way.is_empty() {
         Exit::Success

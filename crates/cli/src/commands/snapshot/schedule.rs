@@ -14,9 +14,9 @@ use std::path::PathBuf;
 
 const AFTER: &str = "\
 Your node takes the snapshot as its own user, and then prunes the scheduled
-ones of that name. It makes up for a time at which it did not run, and repeats a
-failed snapshot every hour. Without arguments the command lists the schedules,
-and how their last runs ended.
+ones that it took of these paths. It makes up for a time at which it did not
+run, and repeats a failed snapshot every hour. Without arguments the command
+lists the schedules, and how their last runs ended.
 
 Examples:
   polity snapshot schedule thesis ~/thesis --at 02:00 --now
@@ -86,6 +86,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             .next("let cron run: polity snapshot create"));
     }
     let schedule = Schedule {
+        format: schedule::FORMAT,
         plan,
         at,
         keep: args.keep,
@@ -129,7 +130,7 @@ fn schedule_json(schedule: &Schedule) -> Value {
     json!({
         "name": schedule.plan.name, "at": at_text(schedule), "keep": schedule.keep.to_string(),
         "next": schedule.next_run(machine::now()), "last_run": schedule.last_run,
-        "problem": schedule.problem(machine::now()),
+        "problem": schedule.problem(machine::now()), "changes": schedule.changes(),
     })
 }
 
@@ -155,5 +156,8 @@ fn schedule_text(schedule: &Schedule) -> String {
         ("last", last.unwrap_or_else(|| "none yet".into())),
     ];
     fields.extend(schedule.problem(machine::now()).map(|problem| ("problem", problem)));
+    fields.extend(schedule.changes().into_iter().map(|change| ("changed", change)));
+    let notes = run.into_iter().flat_map(|run| &run.notes);
+    fields.extend(notes.map(|note| ("note", text::escape(note).into_owned())));
     out::fields(&fields)
 }

@@ -3,7 +3,7 @@
 use super::{
     super::Context,
     node,
-    options::{KeyOptions, open},
+    options::{KeyOptions, NodeOption, open},
     print_problems, progress_bar,
 };
 use client::{exit::Exit, failure::Failure, text};
@@ -14,13 +14,15 @@ pub(in crate::commands) struct Args {
     #[arg(value_name = "SNAPSHOT")]
     name: String,
     #[command(flatten)]
+    from: NodeOption,
+    #[command(flatten)]
     key: KeyOptions,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = node(context)?;
     let (bar, progress) = progress_bar(context.out);
-    let entry = snapshot::find(&node, &args.name).await?;
+    let entry = args.from.find(&node, &args.name, context).await?;
     let verified = snapshot::verify(open(&node, &entry, &args.key.read()?).await?, progress).await;
     bar.close();
     let verified = verified?;
