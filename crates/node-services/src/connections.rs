@@ -4,9 +4,10 @@ use crate::{Services, info::no_slot};
 use api::{ApiError, Code};
 use identity::PublicKey;
 use protocol::{
-    port::Stream,
+    port::{Stream, StreamError},
     service::{
         InstanceId, Phase,
+        cgi::Caller,
         message::{HostRequest, Origin},
     },
 };
@@ -20,6 +21,15 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 impl Services {
     /// An empty `slot` is `http`, or the first.
     pub async fn connect(&self, name: &str, slot: &str) -> Result<Stream, ApiError> {
+        self.connect_caller(name, slot, None).await
+    }
+
+    pub(crate) async fn connect_caller(
+        &self,
+        name: &str,
+        slot: &str,
+        caller: Option<Caller>,
+    ) -> Result<Stream, ApiError> {
         let deadline = Instant::now() + CONNECT_WAIT;
         let mut changes = self.home().watch_services();
         loop {
@@ -27,8 +37,7 @@ impl Services {
             let turn = self.connections.fetch_add(1, Ordering::Relaxed);
             let mut problem = None;
             if let Some((node, instance)) = running.get(turn % running.len().max(1)).copied() {
-                let request =
-                    HostRequest::Connect { instance, slot: slot.into(), from: Origin::Owner };
+                let opening = self.open_slot(node, instance, slot, caller);
                 // The home may notice a dead host before the network does.
                 let moved = async {
                     while changes.changed().await.is_ok()
@@ -37,7 +46,7 @@ impl Services {
                     }
                 };
                 tokio::select! {
-                    opened = timeout_at(deadline, self.open(node, request)) => match opened {
+                    opened = timeout_at(deadline, opening) => match opened {
                         Ok(Ok(stream)) => return Ok(stream),
                         failed => problem = failed.ok().and_then(Result::err),
                     },
@@ -47,6 +56,25 @@ impl Services {
             self.check_worth_waiting(name, slot, Instant::now() < deadline, problem).await?;
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    async fn open_slot(
+        &self,
+        node: PublicKey,
+        instance: InstanceId,
+        slot: &str,
+        caller: Option<Caller>,
+    ) -> anyhow::Result<Stream> {
+        if let Some(caller) = caller {
+            let request = HostRequest::ConnectPublished { instance, slot: slot.into(), caller };
+            match self.open(node, request).await {
+                Err(error)
+                    if matches!(error.downcast_ref(), Some(StreamError::Unsupported(..))) => {}
+                opened => return opened,
+            }
+        }
+        self.open(node, HostRequest::Connect { instance, slot: slot.into(), from: Origin::Owner })
+            .await
     }
 
     /// By this machine's copy of the record, so that calls go on while the cluster has no leader.

@@ -92,6 +92,7 @@ impl Capability for Services {
         tasks.spawn("the orders of services", services().renew_service_orders());
         tasks.spawn("the requests about services", services().serve(wire::CONTROL)?);
         tasks.spawn("the connections to services", services().serve(wire::CONNECTION)?);
+        tasks.spawn("the connections to published services", services().serve(wire::PUBLISHED)?);
         tasks.spawn("the end of forgotten services", services().forget_silent_homes());
         tasks.spawn("the end of revoked services", services().end_revoked_instances());
         tasks.spawn("the instances of services", services().run_instances(api.clone()));

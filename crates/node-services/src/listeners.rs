@@ -6,7 +6,7 @@ use crate::{
 };
 use api::ApiError;
 use node_core::{certificates, errors::refused};
-use protocol::service::{Listener, ServiceRecord};
+use protocol::service::{Listener, ServiceRecord, cgi::Caller};
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
@@ -114,13 +114,18 @@ impl Services {
             let name = name.clone();
             let slot = listener.slot.clone();
             async move {
-                let caller = match tls {
+                let caller = Caller {
+                    address: stream.peer_addr()?.ip(),
+                    server_port: stream.local_addr()?.port(),
+                    tls: tls.is_some(),
+                };
+                let stream = match tls {
                     Some(tls) => as_stream(
                         tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??,
                     ),
                     None => as_stream(stream),
                 };
-                carry(caller, services.connect(&name, &slot).await?).await
+                carry(stream, services.connect_caller(&name, &slot, Some(caller)).await?).await
             }
         };
         accept_all(socket, serve).await;

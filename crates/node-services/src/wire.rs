@@ -29,6 +29,9 @@ use tokio_util::compat::{FuturesAsyncReadCompatExt, TokioAsyncReadCompatExt};
 /// Connections have a protocol of their own, so that they keep no poll from renewing a lease.
 pub(crate) const CONTROL: Protocol = Protocol("/polity/service/1");
 pub(crate) const CONNECTION: Protocol = Protocol("/polity/service-connection/1");
+/// For [`HostRequest::ConnectPublished`]. An older host declines this protocol, which shows that it needs
+/// a plain `Connect`.
+pub(crate) const PUBLISHED: Protocol = Protocol("/polity/service-published/1");
 /// Callers decide how many streams a node opens, so no number of them is an offence. The network has a
 /// limit for each peer.
 const STREAM_LIMITS: StreamLimits =
@@ -126,6 +129,9 @@ impl Services {
         let (protocol, held) = match request {
             HostRequest::Poll(_) => (CONTROL, None),
             HostRequest::Connect { .. } => (CONNECTION, Some(permit(CONNECTIONS_PER_PEER).await?)),
+            HostRequest::ConnectPublished { .. } => {
+                (PUBLISHED, Some(permit(CONNECTIONS_PER_PEER).await?))
+            }
             HostRequest::Log { .. } | HostRequest::Keep(_) => {
                 (CONTROL, Some(permit(REQUESTS_PER_PEER).await?))
             }

@@ -67,7 +67,7 @@ pub async fn send(
     let headers = head
         .headers
         .iter()
-        .map(|(name, value)| (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into()));
+        .map(|(name, value)| (name.to_string(), cgi::header_text(value.as_bytes())));
     Ok(cgi::Response {
         status: head.status.as_u16(),
         headers: headers.collect(),

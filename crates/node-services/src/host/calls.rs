@@ -76,17 +76,18 @@ impl PreparedInstance {
         hosted.update(|status| (status.phase, status.starts) = (Phase::Running, 1));
         loop {
             tokio::select! {
-                            () = hosted.until_ending() => break,
-                            Some(stream) = connections.recv(), if open.len() < CONNECTIONS => {
-            let prepared = self.clone();
-            let calls = calls.clone();
-                                let handle = move |request| prepared.clone().answer(request, calls.clone()).boxed();
-                                open.spawn(async move { http::serve(as_stream(stream), &handle).await });
-                            }
-                            Some(ended) = open.join_next() => if let Some(Err(error)) = propagate_panic(ended) {
-                                tracing::debug!(%error, "a connection of a service ended early");
-                            },
-                        }
+                () = hosted.until_ending() => break,
+                Some((stream, caller)) = connections.recv(), if open.len() < CONNECTIONS => {
+                    let prepared = self.clone();
+                    let calls = calls.clone();
+                    let handle =
+                        move |request| prepared.clone().answer(request, caller, calls.clone()).boxed();
+                    open.spawn(async move { http::serve(as_stream(stream), &handle).await });
+                }
+                Some(ended) = open.join_next() => if let Some(Err(error)) = propagate_panic(ended) {
+                    tracing::debug!(%error, "a connection of a service ended early");
+                },
+            }
         }
         hosted.set_endpoint(None);
         if timeout(GRACE, calls.runs.acquire_many(CALLS_AT_ONCE as u32)).await.is_err() {
@@ -97,6 +98,7 @@ impl PreparedInstance {
     async fn answer(
         self: Arc<Self>,
         request: Request<Incoming>,
+        caller: Option<cgi::Caller>,
         calls: Arc<Permits>,
     ) -> Response<Body> {
         let (head, body) = request.into_parts();
@@ -107,15 +109,17 @@ impl PreparedInstance {
             Err(_) => return http::error(StatusCode::REQUEST_TIMEOUT, "the request took too long"),
         };
         let _turn = calls.runs.acquire().await;
-        let headers = head.headers.iter().map(|(name, value)| {
-            (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into())
-        });
+        let headers = head
+            .headers
+            .iter()
+            .map(|(name, value)| (name.to_string(), cgi::header_text(value.as_bytes())));
         let target = head.uri.path_and_query().map_or("/", |it| it.as_str());
-        let variables = cgi::variables(
+        let mut variables = cgi::variables(
             (head.method.as_str(), target),
             &headers.collect::<Vec<_>>(),
             body.len(),
         );
+        variables.extend(caller.into_iter().flat_map(cgi::Caller::variables));
         self.run_once(variables, body).await.unwrap_or_else(|error| {
             // The caller may be a stranger, so only the owner learns the reason.
             self.hosted.note(None, format!("a call failed: {error:#}"));
@@ -185,10 +189,11 @@ impl PreparedInstance {
         if !output.end.is_success() {
             bail!("it ended with {}", output.end);
         }
-        let cgi::Response { status, headers, body } = cgi::Response::of(output.stdout);
-        let response = headers
-            .into_iter()
-            .fold(Response::builder().status(status), |it, (name, value)| it.header(name, value));
+        let cgi::Response { status, headers, body } = cgi::Response::raw(output.stdout);
+        let response =
+            headers.into_iter().fold(Response::builder().status(status), |it, (name, value)| {
+                it.header(name, &value[..])
+            });
         Ok(response.body(Body::Left(body.into()))?)
     }
 }

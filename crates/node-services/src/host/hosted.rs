@@ -11,6 +11,7 @@ use protocol::{
     port::Stream,
     service::{
         Access, CALL_SLOT, InstanceId, Phase, Slot, Status, Transport,
+        cgi::Caller,
         message::{Assignment, Origin},
     },
 };
@@ -52,7 +53,7 @@ pub(super) struct Hosted {
 #[derive(Clone)]
 pub(super) enum Endpoint {
     Slots(Sockets, Arc<BTreeMap<String, Slot>>),
-    Calls(mpsc::Sender<DuplexStream>),
+    Calls(mpsc::Sender<(DuplexStream, Option<Caller>)>),
 }
 
 impl Hosted {
@@ -216,6 +217,7 @@ impl Hosted {
         owner: PublicKey,
         slot: &str,
         from: Origin,
+        caller: Option<Caller>,
     ) -> anyhow::Result<Stream> {
         let is_relative = self
             .assignment()
@@ -255,7 +257,7 @@ impl Hosted {
                     "the instance has no such slot for this caller"
                 );
                 let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
-                if connections.send(theirs).await.is_err() {
+                if connections.send((theirs, caller)).await.is_err() {
                     bail!("the instance has ended");
                 }
                 Ok(as_stream(ours))

@@ -27,7 +27,8 @@ use protocol::{
     service::{
         InstanceId,
         message::{
-            Assignment, Assignments, HostCapacity, HostReply, HostRequest, Poll, Report, ReportAck,
+            Assignment, Assignments, HostCapacity, HostReply, HostRequest, Origin, Poll, Report,
+            ReportAck,
         },
     },
 };
@@ -133,7 +134,13 @@ impl Services {
             }
             HostRequest::Connect { instance, slot, from } => {
                 let stream =
-                    self.host.instance(&instance)?.connect(peer, owner, &slot, from).await?;
+                    self.host.instance(&instance)?.connect(peer, owner, &slot, from, None).await?;
+                Ok((HostReply::Connected, Some(stream)))
+            }
+            HostRequest::ConnectPublished { instance, slot, caller } => {
+                let hosted = self.host.instance(&instance)?;
+                let stream =
+                    hosted.connect(peer, owner, &slot, Origin::Owner, Some(caller)).await?;
                 Ok((HostReply::Connected, Some(stream)))
             }
             HostRequest::Log { instance, from } => {

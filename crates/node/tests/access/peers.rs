@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 25] = [
+const STREAMS: [(&str, Audience); 26] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -50,6 +50,7 @@ const STREAMS: [(&str, Audience); 25] = [
     ("/polity/compilation/1", Members),
     ("/polity/service/1", Members),
     ("/polity/service-connection/1", Members),
+    ("/polity/service-published/1", Members),
     ("/polity/bft-votes/1", Validators),
     ("/polity/bft-certificates/1", Validators),
     ("/polity/bft-resolver/1", Validators),

@@ -2,6 +2,8 @@
 //! stdin, and the answer on stdout.
 
 use bytes::Bytes;
+use core::net::IpAddr;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The most bytes of the headers that a program prints.
@@ -10,16 +12,46 @@ const HEAD_BYTES: usize = 64 << 10;
 /// concern only the connection.
 const HIDDEN_HEADERS: [&str; 5] =
     ["proxy", "content-length", "content-type", "connection", "transfer-encoding"];
+/// The dummy address of RFC 7600. It is not loopback, which programs trust.
+const UNKNOWN_ADDRESS: &str = "192.0.0.8";
 
+/// The values of its headers are text, or the bytes that the program has printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Response {
+pub struct Response<Value = String> {
     pub status: u16,
-    pub headers: Vec<(String, String)>,
+    pub headers: Vec<(String, Value)>,
     pub body: Bytes,
 }
 
+/// A connection to a published address, as the listening node sees it. Nothing here comes from a header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Caller {
+    pub address: IpAddr,
+    pub server_port: u16,
+    pub tls: bool,
+}
+
+impl Caller {
+    /// These replace the defaults of [`variables`].
+    pub fn variables(self) -> BTreeMap<String, String> {
+        let mut all = BTreeMap::from([
+            ("REMOTE_ADDR".into(), self.address.to_canonical().to_string()),
+            ("SERVER_PORT".into(), self.server_port.to_string()),
+        ]);
+        all.extend(self.tls.then(|| ("HTTPS".into(), "on".into())));
+        all
+    }
+}
+
+/// Reads the value of a header as UTF-8, or else as Latin-1.
+pub fn header_text(value: &[u8]) -> String {
+    str::from_utf8(value)
+        .map_or_else(|_| value.iter().copied().map(char::from).collect(), String::from)
+}
+
 /// The variables for a request. `target` is its path with the query, and the names of its headers are
-/// in lower case.
+/// in lower case. They depend on nothing else, so a verified call is the same task wherever it is made.
 pub fn variables(
     (method, target): (&str, &str),
     headers: &[(String, String)],
@@ -36,7 +68,7 @@ pub fn variables(
         ("SERVER_PROTOCOL", "HTTP/1.1"),
         ("SERVER_NAME", host.unwrap_or("localhost")),
         ("SERVER_PORT", "80"),
-        ("REMOTE_ADDR", "127.0.0.1"),
+        ("REMOTE_ADDR", UNKNOWN_ADDRESS),
         ("SCRIPT_NAME", ""),
         ("REQUEST_METHOD", method),
         ("REQUEST_URI", target),
@@ -75,8 +107,17 @@ fn unescaped(path: &str) -> String {
 }
 
 impl Response {
-    /// Reads what a program has printed. Without the headers of CGI, all of it is the body.
+    /// Like [`Response::raw`], with the headers as text.
     pub fn of(stdout: Bytes) -> Self {
+        let Response { status, headers, body } = Response::raw(stdout);
+        let headers = headers.into_iter().map(|(name, value)| (name, header_text(&value)));
+        Self { status, headers: headers.collect(), body }
+    }
+}
+
+impl Response<Bytes> {
+    /// Reads what a program has printed. Without the headers of CGI, all of it is the body.
+    pub fn raw(stdout: Bytes) -> Self {
         Self::with_headers(&stdout).unwrap_or_else(|| {
             let media = if str::from_utf8(&stdout).is_ok() {
                 "text/plain; charset=utf-8"
@@ -91,25 +132,33 @@ impl Response {
         let (mut headers, mut at) = (Vec::new(), 0);
         for line in stdout[..stdout.len().min(HEAD_BYTES)].split_inclusive(|byte| *byte == b'\n') {
             at += line.len();
-            let line = str::from_utf8(line.strip_suffix(b"\n")?).ok()?.trim_end_matches('\r');
+            let mut line = line.strip_suffix(b"\n")?;
+            while let Some(shorter) = line.strip_suffix(b"\r") {
+                line = shorter;
+            }
             if line.is_empty() {
                 return Self::from_parts(headers, stdout.slice(at..));
             }
-            let (name, value) = line.split_once(':')?;
-            let is_name = !name.is_empty()
-                && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
-            headers.push(is_name.then(|| (name.to_ascii_lowercase(), value.trim().to_string()))?);
+            let colon = line.iter().position(|byte| *byte == b':')?;
+            let name = str::from_utf8(&line[..colon]).ok().filter(|name| is_token(name))?;
+            headers.push((
+                name.to_ascii_lowercase(),
+                stdout.slice_ref(line[colon + 1..].trim_ascii()),
+            ));
         }
         None
     }
 
-    fn from_parts(mut headers: Vec<(String, String)>, body: Bytes) -> Option<Self> {
+    fn from_parts(mut headers: Vec<(String, Bytes)>, body: Bytes) -> Option<Self> {
         let header =
             |wanted: &str| headers.iter().find(|(name, _)| name == wanted).map(|(_, it)| it);
         let status = match (header("status"), header("location"), header("content-type")) {
-            (Some(status), ..) => {
-                status.split(' ').next()?.parse().ok().filter(|it| (200..600).contains(it))?
-            }
+            (Some(status), ..) => header_text(status)
+                .split(' ')
+                .next()?
+                .parse()
+                .ok()
+                .filter(|it| (200..600).contains(it))?,
             (None, Some(_), _) => 302,
             (None, None, media) => media.map(|_| 200)?,
         };
@@ -118,6 +167,12 @@ impl Response {
         });
         Some(Self { status, headers, body })
     }
+}
+
+/// RFC 9110, section 5.6.2.
+fn is_token(name: &str) -> bool {
+    !name.is_empty()
+        && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&it))
 }
 
 #[cfg(test)]
@@ -137,6 +192,14 @@ mod tests {
         {
             assert_eq!(read(plain), (200, 1, plain.into()));
         }
+    }
+
+    #[test]
+    fn headers_keep_their_bytes() {
+        let printed = Bytes::from_static(b"Status: 404 Introuv\xe9\r\nX.Name: caf\xe9\r\n\r\n");
+        let raw = Response::raw(printed.clone());
+        assert_eq!((raw.status, &raw.headers[0].1[..]), (404, &b"caf\xe9"[..]));
+        assert_eq!(Response::of(printed).headers[0].1, "café");
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! next request repeats it: that renews the lease of the instances from the time of the stamp on. So a
 //! host's lease always ends before the leader thinks that it does, however long messages take.
 
-use super::{HostEpoch, InstanceId, InstancePath, SavedState, Settings, Status};
+use super::{HostEpoch, InstanceId, InstancePath, SavedState, Settings, Status, cgi::Caller};
 use crate::{Job, Time};
 use bytes::Bytes;
 use identity::{Digest, Signed};
@@ -24,6 +24,12 @@ pub enum HostRequest {
         instance: InstanceId,
         slot: String,
         from: Origin,
+    },
+    /// Like `Connect` from the owner, for a caller at a published address.
+    ConnectPublished {
+        instance: InstanceId,
+        slot: String,
+        caller: Caller,
     },
     /// Asks for what an instance has printed, from this byte on.
     Log {
