@@ -48,8 +48,7 @@ async fn boxes_are_a_runtime() {
     let program = |script: &str| {
         let entry = ["/busybox", "sh", "-c", script, "sh"].map(String::from).into();
         let arch = env::consts::ARCH.into();
-        let program =
-            BoxProgram { image: image.cid, arch, entry, directory: "/".into(), uid: 7, gid: 7 };
+        let program = BoxProgram { uid: 7, gid: 7, ..BoxProgram::new(image.cid, arch, entry) };
         Bytes::from(canonical::encode(&Service::of(Program::Box(program))))
     };
     let programs = Programs {

@@ -177,7 +177,7 @@ impl Services {
             };
             let report =
                 answer.context("it takes too long").flatten().and_then(|answer| match answer {
-                    (HostReply::Report(report), _) => Ok(Arc::new(report)),
+                    (HostReply::Report(report), _) => Ok(Arc::new(explain_old_host(report))),
                     _ => Err(anyhow!("it broke the protocol")),
                 });
             if let Err(error) = &report {
@@ -192,6 +192,16 @@ impl Services {
             sleep(ROUND / 25).await;
         }
     }
+}
+
+/// The home has read each service that it assigns, so a host that meets an unknown field is too old.
+fn explain_old_host(mut report: Report) -> Report {
+    for (_, status) in &mut report.instances {
+        if status.reason.contains(" is no service: ") && status.reason.contains("unknown field") {
+            status.reason = "its polity is too old for this service; update that node".into();
+        }
+    }
+    report
 }
 
 fn all_records(work: &work::Work) -> (u64, Records) {

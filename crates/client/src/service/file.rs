@@ -17,7 +17,7 @@ pub(super) struct ServiceFile {
     pub(super) description: String,
     /// A program in WebAssembly or a script, in the place of a box.
     pub(super) run: Option<PathBuf>,
-    pub(super) args: Vec<String>,
+    pub(super) args: Option<Vec<String>>,
     pub(super) requirements: Option<PathBuf>,
     pub(super) image: Option<PathBuf>,
     pub(super) files: Option<Vec<PathBuf>>,

@@ -1,7 +1,12 @@
 //! Reads what other tools make: image layouts of OCI, the archives of `docker save`, root file systems as
 //! tar files or directories, and Dockerfiles.
 
-use super::{tar_layer, tree::Tree};
+use super::{
+    ignored::Selection,
+    platform::{self, Platform},
+    tar_layer,
+    tree::Tree,
+};
 use crate::{exit::Exit, failure::Failure, text, whole_file};
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -26,8 +31,16 @@ const DOCKER_MANIFEST: &str = "manifest.json";
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ImageConfig {
-    pub(super) architecture: Option<String>,
+    #[serde(flatten)]
+    pub(super) platform: Platform,
     pub(super) config: Option<RunConfig>,
+    rootfs: Option<RootFs>,
+}
+
+#[derive(Deserialize)]
+struct RootFs {
+    /// The digests of the uncompressed layers.
+    diff_ids: Option<Vec<String>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -54,7 +67,7 @@ struct Manifest {
 #[derive(Deserialize)]
 struct Descriptor {
     digest: String,
-    platform: Option<ImageConfig>,
+    platform: Option<Platform>,
 }
 
 #[derive(Deserialize)]
@@ -62,15 +75,6 @@ struct Descriptor {
 struct DockerManifest {
     config: String,
     layers: Vec<String>,
-}
-
-/// The name of a processor in Rust, from that in Go.
-pub(super) fn processor(name: &str) -> &str {
-    match name {
-        "amd64" => "x86_64",
-        "arm64" => "aarch64",
-        other => other,
-    }
 }
 
 pub(super) fn is_dockerfile(path: &Path) -> bool {
@@ -82,13 +86,17 @@ pub(super) fn is_layout(dir: &Path) -> bool {
     dir.join(LAYOUT_MARK).is_file()
 }
 
-/// Adds an image of any of these kinds to a tree.
-pub(super) fn add_image(tree: &mut Tree<'_>, path: &Path) -> Result<ImageConfig, Failure> {
+/// Adds an image of any of these kinds to a tree. `arch` chooses among several.
+pub(super) fn add_image(
+    tree: &mut Tree<'_>,
+    path: &Path,
+    arch: Option<&str>,
+) -> Result<ImageConfig, Failure> {
     if is_layout(path) {
-        return add_layout(tree, path);
+        return add_layout(tree, path, path, arch);
     }
     if path.is_dir() {
-        return tree.add_path(path, "", &|_| false).map(|()| ImageConfig::default());
+        return tree.add_path(path, "", &|_| Selection::Include).map(|()| ImageConfig::default());
     }
     let failed = |error| Failure::file(path, &error);
     if !is_dockerfile(path)
@@ -101,20 +109,57 @@ pub(super) fn add_image(tree: &mut Tree<'_>, path: &Path) -> Result<ImageConfig,
     let temporary = crate::private_dir::create("polity-image-").map_err(failed)?;
     let dir = temporary.path().join("image");
     match is_dockerfile(path) {
-        true => build(path, &dir)?,
+        true => build(path, &dir, arch)?,
         false => {
             tar_layer::open(path).and_then(|mut archive| archive.unpack(&dir)).map_err(failed)?
         }
     }
-    if !dir.join(DOCKER_MANIFEST).is_file() {
-        return add_layout(tree, &dir);
+    match dir.join(DOCKER_MANIFEST).is_file() {
+        true => add_docker_archive(tree, &dir, path, arch),
+        false => add_layout(tree, &dir, path, arch),
     }
-    let all: Vec<DockerManifest> = read_json(&within(&dir, DOCKER_MANIFEST)?)?;
-    let [DockerManifest { config, layers }] = &all[..] else {
-        return Err(not_one_image(path, all.len()));
+}
+
+/// `dir` has the files of the archive `source`.
+fn add_docker_archive(
+    tree: &mut Tree<'_>,
+    dir: &Path,
+    source: &Path,
+    arch: Option<&str>,
+) -> Result<ImageConfig, Failure> {
+    let mut all = Vec::new();
+    for manifest in read_json::<Vec<DockerManifest>>(&within(dir, DOCKER_MANIFEST)?)? {
+        let config: ImageConfig = read_json(&within(dir, &manifest.config)?)?;
+        all.push((config.platform.clone(), (manifest, config)));
+    }
+    // With several platforms, Docker lists only one here, and all of them in the layout beside it.
+    if is_layout(dir) && arch.is_some_and(|arch| !all.iter().any(|(it, _)| it.fits(arch))) {
+        return add_layout(tree, dir, source, arch);
+    }
+    let (manifest, config) = platform::choose(all, arch, source)?;
+    let check = |name: &str, digest: &str| {
+        let content = tar_layer::open(&within(dir, name)?).map(tar::Archive::into_inner);
+        let reason = match content.and_then(sha256) {
+            Ok(found) if found == digest => return Ok(()),
+            Ok(_) => "its SHA-256 is wrong".into(),
+            Err(error) => error.to_string(),
+        };
+        Err(damaged(source, &format!("{name}: {reason}")))
     };
-    layers.iter().try_for_each(|layer| tar_layer::apply(tree, &within(&dir, layer)?))?;
-    read_json(&within(&dir, config)?)
+    if let Some(hex) = manifest.config.split(['/', ':', '.']).rfind(|part| part.len() == 64) {
+        check(&manifest.config, &format!("sha256:{hex}"))?;
+    }
+    if let Some(RootFs { diff_ids: Some(digests) }) = &config.rootfs {
+        if digests.len() != manifest.layers.len() {
+            return Err(damaged(
+                source,
+                "its manifest and its configuration list different layers",
+            ));
+        }
+        manifest.layers.iter().zip(digests).try_for_each(|(layer, digest)| check(layer, digest))?;
+    }
+    manifest.layers.iter().try_for_each(|layer| tar_layer::apply(tree, &within(dir, layer)?))?;
+    Ok(config)
 }
 
 fn is_image_archive(path: &Path) -> io::Result<bool> {
@@ -136,54 +181,64 @@ fn is_image_archive(path: &Path) -> io::Result<bool> {
     if count == 0 { Err(io::Error::other("it has no files")) } else { Ok(false) }
 }
 
-fn add_layout(tree: &mut Tree<'_>, dir: &Path) -> Result<ImageConfig, Failure> {
+fn add_layout(
+    tree: &mut Tree<'_>,
+    dir: &Path,
+    source: &Path,
+    arch: Option<&str>,
+) -> Result<ImageConfig, Failure> {
     let mut manifest: Manifest = read_json(&within(dir, "index.json")?)?;
     for _ in 0..INDEXES {
         let Some(mut all) = manifest.manifests.take() else { break };
-        let arch_of = |it: &Descriptor| {
-            it.platform
-                .as_ref()
-                .and_then(|it| Some(processor(it.architecture.as_ref()?).to_string()))
-        };
-        // An index also lists attestations, for the processor "unknown".
-        all.retain(|it| arch_of(it).as_deref() != Some("unknown"));
-        if all.len() > 1 {
-            all.retain(|it| arch_of(it).is_none_or(|arch| arch == std::env::consts::ARCH));
-        }
+        // One image can be listed under several tags.
+        all.sort_by(|one, other| one.digest.cmp(&other.digest));
         all.dedup_by(|one, other| one.digest == other.digest);
-        let [only] = &all[..] else { return Err(not_one_image(dir, all.len())) };
-        manifest = read_json(&blob(dir, only)?)?;
+        let all = all
+            .into_iter()
+            .map(|it| Ok((platform_of(dir, &it)?, it)))
+            .collect::<Result<_, Failure>>()?;
+        let chosen: Descriptor = platform::choose(all, arch, source)?;
+        manifest = read_json(&blob(dir, &chosen)?)?;
     }
     manifest
         .layers
         .iter()
         .flatten()
         .try_for_each(|layer| tar_layer::apply(tree, &blob(dir, layer)?))?;
-    read_json(&blob(dir, &manifest.config.ok_or_else(|| not_one_image(dir, 0))?)?)
+    read_json(&blob(
+        dir,
+        &manifest.config.ok_or_else(|| damaged(source, "it has no configuration"))?,
+    )?)
 }
 
-fn not_one_image(path: &Path, count: usize) -> Failure {
-    Failure::usage(format!(
-        "{} has {} for this processor",
-        text::path(path),
-        text::plural(count, "image")
-    ))
-    .next("save exactly one")
+/// An index need not repeat the platform that the configuration of an image has.
+fn platform_of(dir: &Path, image: &Descriptor) -> Result<Platform, Failure> {
+    if let Some(platform) = &image.platform {
+        return Ok(platform.clone());
+    }
+    let Manifest { config, .. } = read_json(&blob(dir, image)?)?;
+    config.map_or(Ok(Platform::default()), |config| read_json(&blob(dir, &config)?))
+}
+
+fn damaged(source: &Path, reason: &str) -> Failure {
+    Failure::usage(format!("{} is damaged: {}", text::path(source), text::escape(reason)))
+        .next("save the image again")
+}
+
+fn sha256(mut content: impl Read) -> io::Result<String> {
+    let mut hasher = Sha256::new();
+    let mut buffer = vec![0; 256 << 10];
+    while let count @ 1.. = content.read(&mut buffer)? {
+        hasher.update(&buffer[..count]);
+    }
+    Ok(format!("sha256:{}", HEXLOWER.encode(&hasher.finalize())))
 }
 
 /// A file of a layout, checked against its digest.
 fn blob(dir: &Path, Descriptor { digest, .. }: &Descriptor) -> Result<PathBuf, Failure> {
     let path = within(dir, &format!("blobs/{}", digest.replacen(':', "/", 1)))?;
-    let hash = || {
-        let mut file = File::open(&path)?;
-        let mut hasher = Sha256::new();
-        let mut buffer = vec![0; 256 << 10];
-        while let count @ 1.. = file.read(&mut buffer)? {
-            hasher.update(&buffer[..count]);
-        }
-        Ok(format!("sha256:{}", HEXLOWER.encode(&hasher.finalize())))
-    };
-    if hash().map_err(|error| Failure::file(&path, &error))? != *digest {
+    if File::open(&path).and_then(sha256).map_err(|error| Failure::file(&path, &error))? != *digest
+    {
         return Err(Failure::usage(format!(
             "{} does not have the SHA-256 that names it",
             text::path(&path)
@@ -211,12 +266,16 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
 }
 
 /// Has buildah build a Dockerfile into a layout.
-fn build(dockerfile: &Path, layout: &Path) -> Result<(), Failure> {
+fn build(dockerfile: &Path, layout: &Path, arch: Option<&str>) -> Result<(), Failure> {
     let tag: OsString = ["oci:".as_ref(), layout.as_os_str()].into_iter().collect();
     let mut command = Command::new("buildah");
+    // With `--platform`, buildah may ask a registry even for a base image that it has.
+    let foreign_arch = arch.filter(|arch| *arch != std::env::consts::ARCH);
+    // In the OCI format, buildah ignores SHELL and ONBUILD.
     command
-        .args(["build", "--timestamp=0", "--tag"])
+        .args(["build", "--format=docker", "--timestamp=0", "--tag"])
         .arg(tag)
+        .args(foreign_arch.map(|arch| format!("--platform=linux/{}", platform::oci_name(arch))))
         .arg("--file")
         .arg(dockerfile)
         .arg(".")

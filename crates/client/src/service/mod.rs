@@ -6,11 +6,14 @@ mod file;
 mod ignored;
 mod image_sources;
 mod pack;
+mod platform;
+mod rerun;
 mod tar_layer;
 mod tree;
 
 pub use call::{HttpCall, call_verified, send};
 pub use pack::{Packed, Packer};
+pub use rerun::{runs_the_same, with_run_args};
 
 use crate::{
     content::{list::unreadable, send::send_missing},

@@ -2,8 +2,9 @@
 
 use super::{
     file::{FILE_NAME, ServiceFile, SlotSection},
-    ignored::Ignored,
+    ignored::{Ignored, Selection},
     image_sources::{self, ImageConfig, RunConfig},
+    platform,
     tree::Tree,
 };
 use crate::{
@@ -17,7 +18,8 @@ use api::NodeApi;
 use identity::canonical;
 use objects::{Block, Cid, Codec};
 use protocol::service::{
-    BoxProgram, CALL_SLOT, Child, Program, Resources, Service, Slot, Transport, WasmProgram,
+    BoxProgram, CALL_SLOT, Child, Program, Resources, Service, Slot, Transport, USER_IDS,
+    WasmProgram,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -147,7 +149,7 @@ impl<N: NodeApi> Packer<'_, N> {
         }
         let draft = CodeDraft {
             run: Some(StageProgram::File(dir.join(program))),
-            args: file.args.clone(),
+            args: file.args.clone().unwrap_or_default(),
             files: file.files.iter().flatten().map(|path| dir.join(path)).collect(),
             requirements: file.requirements.as_ref().map(|path| dir.join(path)),
             ..CodeDraft::default()
@@ -232,53 +234,52 @@ fn pack_box(
     file: &ServiceFile,
     mut skipped: Vec<PathBuf>,
 ) -> Result<(Service, Vec<String>), Failure> {
-    if !file.args.is_empty() || file.requirements.is_some() {
+    if file.requirements.is_some() {
         return Err(Failure::usage(
-            "args and requirements go with run; a box has its arguments in entry",
+            "requirements go with run; a box has its packages in its image",
         ));
     }
-    let real = |path: &PathBuf| {
-        dir.join(path).canonicalize().map_err(|error| Failure::file(&dir.join(path), &error))
-    };
-    let image = file.image.as_ref().map(real).transpose().map_err(|failure| {
-        failure
-            .next("no image is downloaded; save one first, as with: docker save -o image.tar NAME")
-    })?;
-    let ImageConfig { architecture, config } = image
-        .as_deref()
-        .map_or(Ok(ImageConfig::default()), |it| image_sources::add_image(&mut tree, it))?;
+    let image = file.image.as_ref().map(|path| real_path(&dir.join(path))).transpose().map_err(
+        |failure| {
+            failure.next(
+                "no image is downloaded; save one first, as with: docker save -o image.tar NAME",
+            )
+        },
+    )?;
+    let wanted_arch = file.arch.as_deref().map(platform::processor);
+    let ImageConfig { platform, config, .. } =
+        image.as_deref().map_or(Ok(ImageConfig::default()), |it| {
+            image_sources::add_image(&mut tree, it, wanted_arch)
+        })?;
     let RunConfig { entrypoint, cmd, env, working_dir, user, stop_signal, exposed_ports, volumes } =
         config.unwrap_or_default();
     let top = if image.is_some() { APP_DIR } else { "" };
     let is_built = image.as_deref().is_some_and(image_sources::is_dockerfile);
     skipped.extend(image);
-    let ignored = Ignored::read(dir)?;
-    let is_skipped = |path: &Path| skipped.iter().any(|it| it == path) || ignored.has(path);
-    match &file.files {
-        // A Dockerfile copies what it needs.
-        None if is_built => {}
-        None => tree.add_path(dir, top, &is_skipped)?,
-        Some(paths) => paths.iter().try_for_each(|path| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            tree.add_path(&real(path)?, &format!("{top}/{name}"), &is_skipped)
-        })?,
-    }
+    let mut notes = add_files(&mut tree, dir, file, top, is_built, &skipped)?;
     let has_files = file.files.as_ref().map_or(!is_built, |paths| !paths.is_empty());
     // An entry of the description belongs to its own files.
     let of_image = working_dir.filter(|it| !(it.is_empty() || has_files && file.entry.is_some()));
     let directory = file.directory.clone().or(of_image).or(has_files.then(|| top.into()));
     let directory = format!("/{}", directory.unwrap_or_default().trim_matches('/'));
-    let entry =
-        file.entry.clone().unwrap_or_else(|| entrypoint.into_iter().chain(cmd).flatten().collect());
+    // As under Docker, another entry also drops the image's default arguments.
+    let (fixed, cmd) =
+        if file.entry.is_some() { (file.entry.clone(), None) } else { (entrypoint, cmd) };
+    let defaults = file.args.clone().or(cmd).unwrap_or_default();
+    let default_args = u32::try_from(defaults.len()).unwrap_or(u32::MAX);
+    // `ENTRYPOINT [""]` clears that of the base image.
+    let entry = [fixed.filter(|it| *it != [""]).unwrap_or_default(), defaults].concat();
     check_entry(&tree, &directory, &entry)?;
-    let (uid, gid) = file
-        .user
-        .clone()
-        .or(user)
-        .filter(|it| !it.is_empty() && it != "root")
-        .map_or(Ok((0, 0)), |user| tree.user(&user))?;
-    let named = file.arch.as_deref().or(architecture.as_deref()).map(image_sources::processor);
-    let arch = named.or(tree.processor()).unwrap_or(std::env::consts::ARCH).into();
+    let user = file.user.clone().or(user).unwrap_or_default();
+    let (uid, gid) = if matches!(&*user, "" | "root") { (0, 0) } else { tree.user(&user)? };
+    let (groups, too_high): (Vec<u32>, Vec<u32>) =
+        tree.groups(&user).into_iter().filter(|id| *id != gid).partition(|id| *id < USER_IDS);
+    notes.extend(
+        too_high.iter().map(|id| {
+            format!("The group {id} is left out: a box has only groups below {USER_IDS}.")
+        }),
+    );
+    let arch = platform.arch_of_box(wanted_arch, &tree)?;
     let mut variables: BTreeMap<_, _> =
         tree.home(uid).map(|home| ("HOME".into(), Some(home))).into_iter().collect();
     let variable =
@@ -293,15 +294,57 @@ fn pack_box(
             tree.note("are hidden by a state, which begins empty", &format!("{path}/*"));
         }
     }
-    let (image, mut notes) = tree.finish()?;
+    let (image, changes) = tree.finish()?;
+    notes.extend(changes);
+    let program = BoxProgram {
+        default_args,
+        directory,
+        uid,
+        gid,
+        groups,
+        ..BoxProgram::new(image, arch, entry)
+    };
     let service = Service {
         variables,
         slots: exposed_slots(exposed_ports.unwrap_or_default().keys(), &mut notes),
         state,
         stop_signal: file.stop_signal.clone().or(stop_signal).map(|it| signal_name(&it)),
-        ..Service::of(Program::Box(BoxProgram { image, arch, entry, directory, uid, gid }))
+        ..Service::of(Program::Box(program))
     };
     Ok((service, notes))
+}
+
+fn real_path(path: &Path) -> Result<PathBuf, Failure> {
+    path.canonicalize().map_err(|error| Failure::file(path, &error))
+}
+
+/// Adds the service's own files below `top`, and returns notes for the user.
+fn add_files(
+    tree: &mut Tree<'_>,
+    dir: &Path,
+    file: &ServiceFile,
+    top: &str,
+    is_built: bool,
+    skipped: &[PathBuf],
+) -> Result<Vec<String>, Failure> {
+    let ignored = Ignored::read(dir)?;
+    let select = |path: &Path| {
+        if skipped.iter().any(|it| it == path) { Selection::Skip } else { ignored.select(path) }
+    };
+    // The image may have a link there.
+    let target = tree.resolve(top, true)?;
+    let top =
+        if tree.is_directory(&target) { format!("/{}", target.join("/")) } else { top.into() };
+    match &file.files {
+        // A Dockerfile copies what it needs.
+        None if is_built => {}
+        None => tree.add_path(dir, &top, &select)?,
+        Some(paths) => paths.iter().try_for_each(|path| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            tree.add_path(&real_path(&dir.join(path))?, &format!("{top}/{name}"), &select)
+        })?,
+    }
+    Ok(ignored.buildah_warning().filter(|_| is_built).into_iter().collect())
 }
 
 /// Images also write `INT` and `2` for `SIGINT`.

@@ -1,5 +1,6 @@
 //! The root file system of a box while it is packed. Nothing in it depends on who packs it, or when.
 
+use super::ignored::Selection;
 use crate::{
     content::blocks::{Take, split_stream},
     failure::Failure,
@@ -64,6 +65,19 @@ fn processor_of(start: &[u8]) -> Option<&'static str> {
         [0, 22] => Some("s390x"),
         _ => None,
     }
+}
+
+/// Whether a name is like `.env` or `.env.production`, and not that of a template.
+fn is_env_file(name: &str) -> bool {
+    let is_template =
+        name.split('.').any(|part| ["example", "sample", "template", "dist"].contains(&part));
+    ([".env", ".envrc"].contains(&name) || name.starts_with(".env.")) && !is_template
+}
+
+fn as_text(name: &Path, source: &Path) -> Result<String, Failure> {
+    name.to_str()
+        .map(String::from)
+        .ok_or_else(|| Failure::usage(format!("{}: a name is not UTF-8", text::path(source))))
 }
 
 impl<'a> Tree<'a> {
@@ -148,6 +162,14 @@ impl<'a> Tree<'a> {
         self.processors.iter().max_by_key(|(_, count)| **count).map(|(name, _)| *name)
     }
 
+    pub(super) fn has_programs_for(&self, processor: &str) -> bool {
+        self.processors.contains_key(processor)
+    }
+
+    pub(super) fn is_directory(&self, names: &Names) -> bool {
+        self.get(names).is_some_and(|item| item.content == ItemContent::Directory)
+    }
+
     /// Adds an item in the place of what is there, and the directories above it.
     pub(super) fn insert(&mut self, path: &str, mut item: ImageItem) -> Result<(), Failure> {
         let names = self.resolve(path, false)?;
@@ -210,23 +232,19 @@ impl<'a> Tree<'a> {
     }
 
     /// Adds a file or a directory of this machine. Only whether a file is executable counts of its mode.
+    /// A directory that the image has keeps its owner and mode.
     pub(super) fn add_path(
         &mut self,
         source: &Path,
         path: &str,
-        is_skipped: &dyn Fn(&Path) -> bool,
+        select: &dyn Fn(&Path) -> Selection,
     ) -> Result<(), Failure> {
         let failed = |error| Failure::file(source, &error);
-        let as_text = |name: &Path| {
-            name.to_str().map(String::from).ok_or_else(|| {
-                Failure::usage(format!("{}: a name is not UTF-8", text::path(source)))
-            })
-        };
         let metadata = fs::symlink_metadata(source).map_err(failed)?;
         let content = match metadata.file_type() {
             it if it.is_dir() => ItemContent::Directory,
             it if it.is_symlink() => {
-                ItemContent::Link(as_text(&fs::read_link(source).map_err(failed)?)?)
+                ItemContent::Link(as_text(&fs::read_link(source).map_err(failed)?, source)?)
             }
             it if it.is_file() => self.store(path, File::open(source).map_err(failed)?)?,
             _ => {
@@ -234,37 +252,68 @@ impl<'a> Tree<'a> {
                 return Ok(());
             }
         };
-        self.insert(path, plain_item(content, metadata.mode() & 0o100 != 0))?;
-        for entry in metadata
-            .is_dir()
-            .then(|| fs::read_dir(source))
-            .transpose()
-            .map_err(failed)?
-            .into_iter()
-            .flatten()
-        {
+        if !(metadata.is_dir() && self.is_directory(&self.resolve(path, false)?)) {
+            self.insert(path, plain_item(content, metadata.mode() & 0o100 != 0))?;
+        }
+        if metadata.is_dir() { self.add_entries(source, path, select) } else { Ok(()) }
+    }
+
+    fn add_entries(
+        &mut self,
+        source: &Path,
+        path: &str,
+        select: &dyn Fn(&Path) -> Selection,
+    ) -> Result<(), Failure> {
+        let failed = |error| Failure::file(source, &error);
+        for entry in fs::read_dir(source).map_err(failed)? {
             let entry = entry.map_err(failed)?;
-            let name = as_text(entry.file_name().as_ref())?;
+            let is_included = match select(&entry.path()) {
+                Selection::Include => true,
+                Selection::Search if entry.file_type().map_err(failed)?.is_dir() => false,
+                Selection::Search | Selection::Skip => continue,
+            };
+            let name = as_text(entry.file_name().as_ref(), source)?;
             let below = format!("{path}/{name}");
             match &*name {
-                _ if is_skipped(&entry.path()) => {}
                 // Neither is part of a program, and both differ from machine to machine.
                 ".git" | "__pycache__" => {}
                 ".env" => self.note("are left out, because they often have secrets", &below),
-                _ => self.add_path(&entry.path(), &below, is_skipped)?,
+                _ if is_included => self.add_path(&entry.path(), &below, select)?,
+                _ => self.add_entries(&entry.path(), &below, select)?,
             }
         }
         Ok(())
     }
 
-    /// The fields of the line for a name or a number, in the list of users or that of groups.
-    fn account(&self, file: &str, wanted: &str) -> Option<Vec<&str>> {
-        let ItemContent::File(cid, _) = &self.get(&self.resolve(file, true).ok()?)?.content else {
-            return None;
+    /// The fields of each line in the list of users or that of groups.
+    fn account_lines(&self, file: &str) -> Vec<Vec<&str>> {
+        let item = self.resolve(file, true).ok().and_then(|names| self.get(&names));
+        let Some(ImageItem { content: ItemContent::File(cid, _), .. }) = item else {
+            return Vec::new();
         };
-        let mut lines =
-            self.accounts.get(cid)?.lines().map(|line| line.split(':').collect::<Vec<_>>());
-        lines.find(|fields| fields.len() > 2 && (fields[0] == wanted || fields[2] == wanted))
+        let lines = self.accounts.get(cid).into_iter().flat_map(|content| content.lines());
+        lines
+            .map(|line| line.split(':').collect::<Vec<_>>())
+            .filter(|fields| fields.len() > 2 && !fields[0].starts_with('#'))
+            .collect()
+    }
+
+    /// The line for a name or a number.
+    fn account(&self, file: &str, wanted: &str) -> Option<Vec<&str>> {
+        self.account_lines(file)
+            .into_iter()
+            .find(|fields| fields[0] == wanted || fields[2] == wanted)
+    }
+
+    /// The groups that list `USER` as a member. `USER:GROUP` has none, as the OCI image configuration says.
+    pub(super) fn groups(&self, user: &str) -> BTreeSet<u32> {
+        let Some(account) = self.account("/etc/passwd", user) else { return BTreeSet::new() };
+        let has_user = |members: &&str| members.split(',').any(|name| name.trim() == account[0]);
+        self.account_lines("/etc/group")
+            .iter()
+            .filter(|fields| fields.get(3).is_some_and(has_user))
+            .filter_map(|fields| fields[2].parse().ok())
+            .collect()
     }
 
     /// The home directory of a user, if the image has it.
@@ -300,7 +349,7 @@ impl<'a> Tree<'a> {
     }
 
     /// Stores the image. Returns its CID, and a sentence about each kind of change.
-    pub(super) fn finish(self) -> Result<(Cid, Vec<String>), Failure> {
+    pub(super) fn finish(mut self) -> Result<(Cid, Vec<String>), Failure> {
         let item = |(names, (item, _)): (&Names, &(ImageItem, usize))| {
             // Python compiles a source again if its time is not the one in its cache.
             let has_cache = || {
@@ -313,6 +362,16 @@ impl<'a> Tree<'a> {
         };
         let items: Vec<_> = self.items.iter().map(item).collect();
         check_items(&items).map_err(|error| Failure::usage(error.to_string()))?;
+        for ImageItem { path, content, .. } in &items {
+            if matches!(content, ItemContent::File(_, 1..))
+                && path.rsplit('/').next().is_some_and(is_env_file)
+            {
+                self.note(
+                    "are packed unencrypted; if they have secrets, list them in .dockerignore and use --secret",
+                    &format!("/{path}"),
+                );
+            }
+        }
         let put = |bytes: Vec<u8>| {
             let block = Block::of(Codec::DagCbor, bytes);
             let cid = block.cid;

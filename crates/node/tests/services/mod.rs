@@ -1,9 +1,11 @@
 //! Services on real nodes, in real boxes. Their images have BusyBox, and PostgreSQL of this machine.
 
 mod calls;
+mod cgi;
 mod children;
 mod failover;
 mod faults;
+mod image_config;
 mod images;
 mod packing;
 mod sealed;
@@ -31,6 +33,18 @@ fn nodes(count: u8) -> TestNetwork {
 #[track_caller]
 fn shell(dir: &Path, line: &str) -> String {
     CommandPrefix::default().shell(&format!("set -e; cd '{}'; {line}", dir.display()))
+}
+
+/// Like [`shell`], with a private store for buildah.
+#[track_caller]
+fn with_buildah(dir: &Path, line: &str) -> String {
+    let storage = format!(
+        "[storage]\ndriver = 'vfs'\ngraphroot = '{0}/graph'\nrunroot = '{0}/run'\n",
+        dir.display()
+    );
+    fs::write(dir.join("storage.conf"), storage).unwrap();
+    let settings = "CONTAINERS_STORAGE_CONF=$PWD/storage.conf BUILDAH_ISOLATION=chroot";
+    shell(dir, &format!("export {settings}; {line}"))
 }
 
 /// Writes the root file system `base`, unless it is there.

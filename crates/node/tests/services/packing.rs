@@ -1,6 +1,6 @@
 //! What can be packed, and that the same input gives the same service.
 
-use super::{SLOT, nodes, shell, write_base, write_box};
+use super::{SLOT, nodes, shell, with_buildah, write_base, write_box};
 use crate::test_network::POLITY;
 use serde_json::Value;
 use std::fs;
@@ -71,21 +71,16 @@ fn a_dockerfile_and_the_archives_of_its_image_give_one_service() {
     let dir = network.path("");
     let node = &*network.node(0);
     write_base(&dir);
-    let storage = format!(
-        "[storage]\ndriver = 'vfs'\ngraphroot = '{0}/graph'\nrunroot = '{0}/run'\n",
-        dir.display()
-    );
-    fs::write(dir.join("storage.conf"), storage).unwrap();
     fs::write(dir.join("Containerfile"), "FROM scratch\nCOPY base /\n").unwrap();
     fs::create_dir(dir.join("app")).unwrap();
-    let steps = "RUN rm /bin/api && echo built > /www/index.html\nENV A=b\nEXPOSE 8080 443\nSTOPSIGNAL 3\nCMD [\"httpd\", \"-f\", \"-p\", \"8080\", \"-h\", \"/www\"]";
+    let steps = "SHELL [\"env\", \"WORD=built\", \"sh\", \"-c\"]\nRUN rm /bin/api && echo $WORD > /www/index.html\nENV A=b\nEXPOSE 8080 443\nSTOPSIGNAL 3\nCMD [\"httpd\", \"-f\", \"-p\", \"8080\", \"-h\", \"/www\"]";
     fs::write(dir.join("app/Dockerfile"), format!("FROM localhost/base\n{steps}\n")).unwrap();
-    let packed = shell(
+    let packed = with_buildah(
         &dir,
         &format!(
-            "export CONTAINERS_STORAGE_CONF=$PWD/storage.conf BUILDAH_ISOLATION=chroot; exec 3>&1 >/dev/null; buildah build -t oci:layout .; \
+            "exec 3>&1 >/dev/null; buildah build -t oci:layout .; \
              buildah tag $(buildah pull -q oci:layout) base; \
-             buildah build --timestamp 0 -t app app; buildah push app docker-archive:docker.tar; buildah push app oci-archive:oci.tar; \
+             buildah build --format docker --timestamp 0 -t app app; buildah push app docker-archive:docker.tar; buildah push app oci-archive:oci.tar; \
              for path in app docker.tar oci.tar; do {POLITY} service pack $path --data owner-1 >&3; done"
         ),
     );
@@ -97,6 +92,80 @@ fn a_dockerfile_and_the_archives_of_its_image_give_one_service() {
         super::inside(node, "app", "echo $A; ls /bin/api"),
         "b\nls: /bin/api: No such file or directory\n"
     );
+
+    // One text is in a layer, and one in the configuration.
+    for text in ["built\n", "A=b\""] {
+        let mut archive = fs::read(dir.join("docker.tar")).unwrap();
+        let at = archive.windows(text.len()).position(|it| it == text.as_bytes()).unwrap();
+        archive[at] ^= 1;
+        fs::write(dir.join("flipped.tar"), archive).unwrap();
+        let refused = node.polity(&["service", "pack", "flipped.tar"]);
+        assert!(refused.err.contains("flipped.tar is damaged"), "{refused:?}");
+    }
+}
+
+#[test]
+fn dockerignore_keeps_the_files_that_buildah_keeps() {
+    let mut network = nodes(1);
+    let dir = network.path("");
+    let node = &*network.node(0);
+    let patterns = [
+        "*.key",
+        "**/*.key",
+        "src/**",
+        "src**",
+        "?",
+        "[!a]*",
+        "[^a]*",
+        "[éè]",
+        r"[\]1]",
+        "{a,b}",
+        r"\!x",
+        "*/*",
+        "src/../a.py",
+        "./src/",
+        "**/deep",
+        "src\n!src/deep",
+        "*\n!src/*.py",
+        "*.key\n!b.key\nb*",
+        "src/a.py\n!src",
+    ];
+    // Each case has a directory of its own, so that one build is enough.
+    let mut lines = String::from(".dockerignore\n.\n/\n");
+    for (case, pattern) in patterns.iter().enumerate() {
+        let files = "a.py b.key 1 é '{a,b}' '!x' src/a.py src/b.key src/deep/c.py";
+        shell(&dir, &format!("mkdir -p app/{case}/src/deep; cd app/{case}; touch {files}"));
+        for line in pattern.lines() {
+            let (mark, rest) = line.split_at(usize::from(line.starts_with('!')));
+            lines += &format!("{mark}{case}/{rest}\n");
+        }
+    }
+    fs::write(dir.join("app/.dockerignore"), lines).unwrap();
+    fs::write(dir.join("Containerfile"), "FROM scratch\nCOPY . /\n").unwrap();
+    let copied = with_buildah(
+        &dir,
+        "buildah build -f $PWD/Containerfile -o type=local,dest=copy app >&2; cd copy; find . | LC_ALL=C sort",
+    );
+    write_box(&dir, "app", &["entry = ['sh', '-c', 'find . | sort']"]);
+    node.polity(&["service", "run", "app"]).ok();
+    assert_eq!(node.polity(&["service", "call", "app"]).ok().out, copied);
+
+    // Docker keeps these files. buildah 1.28 loses them, so a build gets a warning.
+    shell(
+        &dir,
+        "cd app/0; mv ../service.toml .; ln -s ../base ../base; echo A=1 | tee .env.production .env.example",
+    );
+    fs::write(dir.join("app/0/.dockerignore"), "*\n!**/c.py\n!.env.*").unwrap();
+    let notes = node.polity(&["service", "run", "app/0", "--name", "app"]).ok().err;
+    assert!(notes.contains("/app/.env.production are packed unencrypted"), "{notes}");
+    assert_eq!(
+        node.polity(&["service", "call", "app"]).ok().out,
+        ".\n./.env.example\n./.env.production\n./src\n./src/deep\n./src/deep/c.py\n"
+    );
+    fs::write(dir.join("app/0/Dockerfile"), "FROM scratch\nCOPY . /\nCMD [\"a\"]\n").unwrap();
+    let notes =
+        with_buildah(&dir, &format!("{POLITY} service pack app/0/Dockerfile --data owner-1 2>&1"));
+    assert!(notes.contains("buildah may not apply !**/c.py"), "{notes}");
 }
 
 #[test]

@@ -78,10 +78,19 @@ pub struct BoxProgram {
     pub arch: String,
     /// The program and its arguments.
     pub entry: Vec<String>,
+    /// How many words at the end of `entry` are defaults that given arguments replace: an image's `Cmd`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub default_args: u32,
+    /// The arguments of `polity service run`. They stay apart from `entry`, so that an update can keep them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub run_args: Vec<String>,
     /// Its working directory.
     pub directory: String,
     pub uid: u32,
     pub gid: u32,
+    /// The supplementary groups, without `gid`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub groups: Vec<u32>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -308,9 +317,36 @@ impl Service {
 }
 
 impl BoxProgram {
+    /// A program of root that starts in `/`.
+    pub fn new(image: Cid, arch: String, entry: Vec<String>) -> Self {
+        Self {
+            image,
+            arch,
+            entry,
+            default_args: 0,
+            run_args: Vec::new(),
+            directory: "/".into(),
+            uid: 0,
+            gid: 0,
+            groups: Vec::new(),
+        }
+    }
+
+    /// The command line. Given arguments replace the default ones, and follow the rest of the entry.
+    pub fn command(&self, args: Vec<String>) -> Vec<String> {
+        let args = if args.is_empty() { self.run_args.clone() } else { args };
+        let replaced = if args.is_empty() { 0 } else { self.default_args as usize };
+        let kept = self.entry.len().saturating_sub(replaced);
+        self.entry[..kept].iter().cloned().chain(args).collect()
+    }
+
     fn check(&self) -> Result<(), Error> {
-        require(self.entry.first().is_some_and(|it| !it.is_empty()), || "it has no entry".into())?;
-        require(self.entry.iter().all(|word| !word.contains('\0')), || {
+        let has_program = self.command(Vec::new()).first().is_some_and(|it| !it.is_empty());
+        require(has_program, || "it has no entry".into())?;
+        require(self.default_args as usize <= self.entry.len(), || {
+            "it has more default arguments than its entry has words".into()
+        })?;
+        require(self.entry.iter().chain(&self.run_args).all(|word| !word.contains('\0')), || {
             "its entry has a zero byte".into()
         })?;
         require(self.directory == "/" || is_plain_path(&self.directory), || {
@@ -319,7 +355,7 @@ impl BoxProgram {
         let is_word = self.arch.len() <= 32
             && self.arch.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_');
         require(is_word && !self.arch.is_empty(), || "its processor has no plain name".into())?;
-        require(self.uid.max(self.gid) < USER_IDS, || {
+        require([self.uid, self.gid].iter().chain(&self.groups).all(|id| *id < USER_IDS), || {
             format!("its user or group is not below {USER_IDS}")
         })
     }

@@ -8,14 +8,8 @@ use protocol::service::{
 };
 
 pub(super) fn service() -> Service {
-    let program = BoxProgram {
-        image: Cid::of_value(&image_page()),
-        arch: "x86_64".into(),
-        entry: vec!["/bin/run".into()],
-        directory: "/".into(),
-        uid: 0,
-        gid: 0,
-    };
+    let program =
+        BoxProgram::new(Cid::of_value(&image_page()), "x86_64".into(), vec!["/bin/run".into()]);
     let variables = [("MODE".into(), Some("fast".into()))].into();
     Service { variables, ..Service::of(Program::Box(program)) }
 }

@@ -118,7 +118,11 @@ fn spec_fields(cid: Cid, service: &Service, limits: Resources) -> Vec<(&'static 
     let program = match &service.program {
         Program::Wasm(program) => format!("WebAssembly {}", text::shell_args(&program.arguments)),
         Program::Box(program) => {
-            format!("a box for {}: {}", program.arch, text::shell_args(&program.entry))
+            format!(
+                "a box for {}: {}",
+                program.arch,
+                text::shell_args(&program.command(Vec::new()))
+            )
         }
     };
     let slots =

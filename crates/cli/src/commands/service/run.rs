@@ -7,10 +7,14 @@ use super::{
 };
 use crate::device_names::DeviceNames;
 use api::{
-    NodeApi, ServiceChange, ServiceOrder,
-    request::{call, list::RunService},
+    Code, NodeApi, ServiceChange, ServiceOrder,
+    request::{
+        call,
+        list::{GetService, RunService},
+    },
 };
-use client::{data::DirOrigin, exit::Exit, failure::Failure, job::argument, text};
+use client::{data::DirOrigin, exit::Exit, failure::Failure, job::argument, service, text};
+use objects::Cid;
 use protocol::{
     Durability, NodeRequirements,
     service::{NetworkRule, Resources, Settings, check_name},
@@ -29,6 +33,7 @@ Examples:
   polity service run hello.py
   polity service run bafy… --name shop --memory 512M --label zone=north
   polity service run ./api --instances 2 --secret DB=pg
+  polity service run redis.tar --arg --appendonly --arg yes
   polity service run ./bot --allow-network api.example.org:443";
 
 #[derive(Debug, clap::Args)]
@@ -40,6 +45,9 @@ pub(in crate::commands) struct Args {
     /// What you call it. Default: the name of the path
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
+    /// An argument for a box, instead of its default ones; repeat the option for more
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    arg: Vec<String>,
     /// How many copies run, at different owners if possible. Each has a state of its own
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     instances: Option<u16>,
@@ -88,7 +96,7 @@ pub(in crate::commands) struct Args {
 #[command(after_help = "\
 A service without state keeps answering meanwhile. One with state stops first.
 If the new program does not become healthy, the old one goes on, with the state
-from before the update.
+from before the update. The options of 'run' stay, also --arg.
 
 Examples:
   polity service update shop ./shop")]
@@ -125,10 +133,25 @@ fn default_name(source: &str) -> Result<String, Failure> {
     let is_description = real.ends_with("service.toml") || real.ends_with("Dockerfile");
     let path = real.parent().filter(|_| is_description).unwrap_or(&real);
     let name = path.file_name().and_then(|name| name.to_str()?.split(['.', '@']).next());
-    let name =
-        name.filter(|name| check_name(name).is_ok() && source.parse::<objects::Cid>().is_err());
+    let name = name.filter(|name| check_name(name).is_ok() && source.parse::<Cid>().is_err());
     name.map(String::from)
         .ok_or_else(|| Failure::usage("the service needs a name").next("add: --name NAME"))
+}
+
+/// An unchanged path gives the running program, so that the service is not restarted for nothing.
+async fn program_to_run(
+    source: &str,
+    args: Vec<String>,
+    running: Option<Cid>,
+    node: &Node,
+    context: &Context<'_>,
+) -> Result<Cid, Failure> {
+    let packed = find_or_pack(source, node, context).await?;
+    let program = service::with_run_args(node.clone(), packed, args).await?;
+    let Some(running) = running.filter(|_| Path::new(source).exists()) else { return Ok(program) };
+    // A running program that cannot be read is replaced.
+    let is_same = matches!(service::runs_the_same(&**node, running, program).await, Ok(true));
+    Ok(if is_same { running } else { program })
 }
 
 pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -160,7 +183,11 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
             .collect::<Result<_, _>>()?,
         ..NodeRequirements::default()
     };
-    let program = find_or_pack(&args.source, node, context).await?;
+    let running = match call(&**node, GetService { service: name.clone() }).await {
+        Err(error) if error.code == Code::NotFound => None,
+        found => Some(found?.program),
+    };
+    let program = program_to_run(&args.source, args.arg, running, node, context).await?;
     let order = Box::new(ServiceOrder { program, instances: args.instances, settings, needs });
     let ordered = call(&**node, RunService { service: name, order }).await?;
     let exit = control::follow(ordered, args.detach, node, context.out).await?;
@@ -175,8 +202,10 @@ pub(super) async fn update(
     node: &Node,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    super::get(node, &args.name).await?;
-    let program = find_or_pack(&args.source, node, context).await?;
+    let running = super::get(node, &args.name).await?.program;
+    let old = service::read(&**node, running).await?;
+    let run_args = old.as_box().map(|it| it.run_args.clone()).unwrap_or_default();
+    let program = program_to_run(&args.source, run_args, Some(running), node, context).await?;
     control::follow(
         change(node, &args.name, ServiceChange::Update { program }).await?,
         args.detach,

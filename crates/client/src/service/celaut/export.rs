@@ -35,7 +35,11 @@ pub async fn export(
     }
     let has_more = !service.children.is_empty() || !service.state.is_empty();
     let program = service.as_box().filter(|it| {
-        !has_more && it.uid == 0 && it.entry.len() == 1 && it.entry[0].starts_with('/')
+        !has_more
+            && it.uid == 0
+            && it.run_args.is_empty()
+            && it.entry.len() == 1
+            && it.entry[0].starts_with('/')
     });
     let program = program.ok_or_else(|| {
         Failure::usage("a package of CEL-AUT is a box of root without children and lasting directories, whose entry is one absolute path")

@@ -9,7 +9,7 @@ pub use export::export;
 
 use super::{
     Packed,
-    image_sources::processor,
+    platform::processor,
     tree::{Tree, plain_item},
 };
 use crate::{
@@ -131,14 +131,7 @@ fn convert(
     let entry = container
         .init
         .map(|init| format!("/{}", init.entry_path.join("/").trim_start_matches('/')));
-    let program = BoxProgram {
-        image,
-        arch: processor(arch).into(),
-        entry: entry.into_iter().collect(),
-        directory: "/".into(),
-        uid: 0,
-        gid: 0,
-    };
+    let program = BoxProgram::new(image, processor(arch).into(), entry.into_iter().collect());
     let mut service = Service { description: foreign.prose, ..Service::of(Program::Box(program)) };
     service.variables =
         container.variables.into_iter().map(|it| (it.key, Some(String::new()))).collect();
