@@ -1,6 +1,7 @@
 //! Why a source or a sink cannot work.
 
 use concurrency::Interrupted;
+use std::time::Duration;
 
 /// The message is a sentence for the owner of the flow. It never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -11,6 +12,15 @@ pub enum Error {
     /// It cannot work until somebody changes something, which the message names.
     #[error("{0}")]
     Failed(String),
+    /// The server takes no request now, whatever its content. A sink stays usable.
+    #[error("{message}")]
+    Deferred { message: String, retry_after: Option<Duration> },
+    /// The receiver refuses the size of a write, or one of its lines. The sink stays usable.
+    #[error("{0}")]
+    Rejected(String),
+    /// The server has not finished in time. It may with fewer lines.
+    #[error("{0}")]
+    TooSlow(String),
 }
 
 impl From<Interrupted> for Error {

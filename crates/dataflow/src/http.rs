@@ -3,7 +3,7 @@
 use crate::{Error, tls};
 use concurrency::try_blocking;
 use reqwest::{Client, RequestBuilder, Response, StatusCode, redirect::Policy};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use url::{Host, Url};
 
 const CONNECT_TIME: Duration = Duration::from_secs(10);
@@ -63,13 +63,42 @@ pub(crate) async fn body_of(mut response: Response, most_bytes: usize) -> Result
     Ok(body)
 }
 
-/// Whether the same request may succeed later.
-pub(crate) fn is_passing(status: StatusCode) -> bool {
-    status.is_server_error() || matches!(status.as_u16(), 408 | 429)
+/// The pause that `Retry-After` asks for, in seconds or as a date (RFC 9110, 10.2.3).
+pub(crate) fn retry_after(response: &Response) -> Option<Duration> {
+    let header = |name: &str| response.headers().get(name)?.to_str().ok();
+    if let Ok(seconds) = header("Retry-After")?.parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let date = |name: &str| httpdate::parse_http_date(header(name)?).ok();
+    // The server's clock may differ from this machine's.
+    date("Retry-After")?.duration_since(date("Date").unwrap_or_else(SystemTime::now)).ok()
+}
+
+/// The error for a status after which the same request may succeed later.
+pub(crate) fn temporary_error(
+    status: StatusCode,
+    retry_after: Option<Duration>,
+    text: &str,
+) -> Option<Error> {
+    let message = text.to_string();
+    Some(match (status.as_u16(), retry_after) {
+        (429 | 503, _) | (403 | 408 | 409 | 413 | 500..600, Some(_)) => {
+            Error::Deferred { message, retry_after }
+        }
+        // 524 is Cloudflare's gateway timeout.
+        (408 | 504 | 524, _) => Error::TooSlow(message),
+        (500..600, _) => Error::Unavailable(message),
+        _ => return None,
+    })
 }
 
 /// The message has no URL, because its query can have a signature.
 fn failed(error: reqwest::Error) -> Error {
     let host = error.url().map_or("the server", |url| url.authority()).to_string();
-    Error::of_connection(&format!("The request to {host} has failed"), &error.without_url())
+    let (is_unsent, is_timeout) = (error.is_connect(), error.is_timeout());
+    match Error::of_connection(&format!("The request to {host} has failed"), &error.without_url()) {
+        Error::Unavailable(message) if is_unsent => Error::Deferred { message, retry_after: None },
+        Error::Unavailable(message) if is_timeout => Error::TooSlow(message),
+        error => error,
+    }
 }

@@ -1,7 +1,8 @@
 //! Moves lines into, through and out of flows: sources, sinks, and the split of a batch by key.
 //!
-//! The node opens a [`Source`] or a [`Sink`] for an address of a flow, and drops it after any error.
-//! It opens it again later, maybe on another machine. So a connector never retries by itself.
+//! The node opens a [`Source`] or a [`Sink`] for an address of a flow, and drops it after an error.
+//! It opens it again later, maybe on another machine. So a connector never retries by itself; for
+//! sinks, the [`Pacer`] decides what is tried next.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -27,7 +28,7 @@ pub use dead_line::DeadLine;
 pub use decode::{Decoded, decode_message};
 pub use error::Error;
 pub use shards::{Shards, count_lines};
-pub use sink::{Delivery, Sink, check_sink, open_sink};
+pub use sink::{Attempt, Delivery, Pacer, Setback, Sink, check_sink, open_sink};
 pub use source::{Chunk, Source, check_source, open_source};
 pub use undo::split_undo;
 

@@ -35,6 +35,8 @@ const LEAST_BYTES_PER_SECOND: usize = 64 << 10;
 const READ_BYTES: usize = 256 << 10;
 /// MQTT allows 65,535 bytes, and a sink adds `/undo`.
 const TOPIC_BYTES: usize = 65_000;
+/// The reason code with which Mosquitto acknowledges a message over its `message_size_limit`.
+const PACKET_TOO_LARGE: u8 = 149;
 
 /// `mqtt://USER@HOST:PORT/TOPIC`.
 pub(crate) struct Address {
@@ -236,6 +238,10 @@ impl Connection {
                 ))),
                 Ok(packet) => Ok(Some(packet)),
                 Err(mqttbytes::Error::InsufficientBytes(_)) => Ok(None),
+                // MQTT does not list this code for PUBACK, so the library drops the packet.
+                Err(mqttbytes::Error::InvalidConnectReturnCode(PACKET_TOO_LARGE)) => {
+                    Err(too_large())
+                }
                 Err(error) => {
                     Err(Error::of_connection("The broker has ended or broken off", &error))
                 }
@@ -316,6 +322,14 @@ fn encode(packets: &[Packet], most_bytes: Option<u32>) -> Result<BytesMut, Error
 
 fn broken(error: io::Error) -> Error {
     Error::of_connection("The connection to the broker has failed", &error)
+}
+
+pub(crate) fn too_large() -> Error {
+    Error::Rejected(
+        "The message is too large for the broker. Raise its limit (Mosquitto: message_size_limit \
+         and max_packet_size)."
+            .into(),
+    )
 }
 
 fn closed() -> Error {

@@ -2,20 +2,31 @@
 
 use crate::{Error, Part, error::excerpt, http};
 use bytes::Bytes;
+use md5::{Digest, Md5};
 use protocol::flow::S3Address;
 use reqwest::{Client, RequestBuilder, Response, StatusCode};
 use rusty_s3::{Credentials, S3Action, UrlStyle, actions::ListObjectsV2};
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 /// How long the signature of a request is valid.
 const SIGNATURE_TIME: Duration = Duration::from_secs(900);
 /// A page has 1,000 names of at most 1 KiB, each byte of which can be escaped.
 const LIST_BYTES: usize = 4 << 20;
+/// The only start of a listing that the library accepts.
+const LIST_ROOT: &str = r#"<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">"#;
+const TRUNCATED: &str = "<IsTruncated>true</IsTruncated>";
+/// In the endpoint of a store that wants the bucket in the host name.
+const BUCKET_IN_HOST: &str = "://{bucket}.";
 
 pub(crate) struct Bucket {
     client: Client,
     bucket: rusty_s3::Bucket,
     credentials: Option<Credentials>,
+    /// Whether the store has ignored `start-after`, as those do that lack `ListObjectsV2`.
+    lists_by_marker: AtomicBool,
     pub(crate) prefix: String,
 }
 
@@ -42,7 +53,8 @@ impl Bucket {
         let (bucket, prefix) = parse(address)?;
         let keys = address.access_key.as_ref().zip(part.secret.as_ref());
         let credentials = keys.map(|(access, secret)| Credentials::new(access, secret.as_str()));
-        Ok(Self { client: http::client_for(bucket.base_url()).await?, bucket, credentials, prefix })
+        let client = http::client_for(bucket.base_url()).await?;
+        Ok(Self { client, bucket, credentials, lists_by_marker: false.into(), prefix })
     }
 
     /// The next names that begin with the prefix.
@@ -53,26 +65,29 @@ impl Bucket {
             if !self.prefix.is_empty() {
                 list.with_prefix(self.prefix.as_str());
             }
-            match token {
+            let by_marker = self.lists_by_marker.load(Ordering::Relaxed);
+            match token.take() {
                 Some(token) => list.with_continuation_token(token),
                 None if after.is_empty() => {}
+                None if by_marker => {
+                    list.query_mut().remove("list-type");
+                    list.query_mut().insert("marker", after);
+                }
                 None => list.with_start_after(after),
             }
             let response = send(self.client.get(list.sign(SIGNATURE_TIME)), 0).await?;
             let text = http::body_of(response, LIST_BYTES).await?;
-            let page = ListObjectsV2::parse_response(&String::from_utf8_lossy(&text));
-            let page = page.map_err(|error| {
-                let error = excerpt(&error.to_string());
-                Error::Failed(format!(
-                    "The server sends no list of S3: {error}. Check the endpoint."
-                ))
-            })?;
-            token = page.next_continuation_token;
-            // A page can be empty and have a successor, where many objects were deleted.
-            if token.is_none() || !page.contents.is_empty() {
-                let keys = page.contents.into_iter().map(|object| object.key).collect();
-                return Ok(Page { keys, is_last: token.is_none() });
+            let (mut page, next_token) = parse_listing(&String::from_utf8_lossy(&text))?;
+            if !by_marker && page.keys.first().is_some_and(|key| key.as_str() <= after) {
+                self.lists_by_marker.store(true, Ordering::Relaxed);
+                continue;
             }
+            page.keys.retain(|key| key != after);
+            if page.is_last || !page.keys.is_empty() {
+                return Ok(page);
+            }
+            // A page can be empty and have a successor, where many objects were deleted.
+            token = Some(next_token.ok_or_else(|| no_listing("it breaks off without a name"))?);
         }
     }
 
@@ -111,16 +126,45 @@ impl Bucket {
     }
 
     pub(crate) async fn put(&self, key: &str, text: Bytes) -> Result<(), Error> {
-        let url = self.bucket.put_object(self.credentials.as_ref(), key).sign(SIGNATURE_TIME);
-        let request = self.client.put(url).header("Content-Type", "text/plain; charset=utf-8");
+        // Buckets with Object Lock demand a checksum.
+        let checksum = data_encoding::BASE64.encode(&Md5::digest(&text));
+        let mut put = self.bucket.put_object(self.credentials.as_ref(), key);
+        put.headers_mut().insert("content-md5", checksum.clone());
+        let request = (self.client.put(put.sign(SIGNATURE_TIME)))
+            .header("Content-Type", "text/plain; charset=utf-8")
+            .header("Content-MD5", checksum);
         let bytes = text.len();
         send(request.body(text), bytes).await.map(drop)
     }
 
     pub(crate) async fn delete(&self, key: &str) -> Result<(), Error> {
         let url = self.bucket.delete_object(self.credentials.as_ref(), key).sign(SIGNATURE_TIME);
-        send(self.client.delete(url), 0).await.map(drop)
+        let response = http::send(self.client.delete(url), 0).await?;
+        // Google Cloud Storage reports an object that is gone already.
+        if response.status().is_success() || response.status() == StatusCode::NOT_FOUND {
+            return Ok(());
+        }
+        Err(refusal(response).await)
     }
+}
+
+/// Returns the page and its continuation token. Stores use other XML namespaces than AWS or none,
+/// and some truncate a listing without a token; the library refuses both.
+fn parse_listing(text: &str) -> Result<(Page, Option<String>), Error> {
+    let root = text.split_once("<ListBucketResult").and_then(|(_, rest)| rest.split_once('>'));
+    let (_, content) = root.ok_or_else(|| no_listing("it has no ListBucketResult"))?;
+    let listing =
+        ListObjectsV2::parse_response(&format!("{LIST_ROOT}{}", content.replace(TRUNCATED, "")))
+            .map_err(|error| no_listing(&excerpt(&error.to_string())))?;
+    let token = listing.next_continuation_token;
+    let keys = listing.contents.into_iter().map(|object| object.key).collect();
+    Ok((Page { keys, is_last: token.is_none() && !content.contains(TRUNCATED) }, token))
+}
+
+fn no_listing(reason: &str) -> Error {
+    Error::Failed(format!(
+        "The server's answer is not an S3 listing: {reason}. Check the endpoint."
+    ))
 }
 
 /// Whether a URL can name the object. It cannot have `.` or `..` between slashes.
@@ -145,8 +189,10 @@ fn parse(address: &S3Address) -> Result<(rusty_s3::Bucket, String), Error> {
     if address.region.is_empty() {
         return Err(wrong("The region is empty. Most stores other than AWS take us-east-1."));
     }
-    let (endpoint, region) = (http::parse_url(&address.endpoint)?, address.region.clone());
-    let bucket = rusty_s3::Bucket::new(endpoint, UrlStyle::Path, name.to_string(), region);
+    let is_in_host = address.endpoint.contains(BUCKET_IN_HOST);
+    let style = if is_in_host { UrlStyle::VirtualHost } else { UrlStyle::Path };
+    let endpoint = http::parse_url(&address.endpoint.replace(BUCKET_IN_HOST, "://"))?;
+    let bucket = rusty_s3::Bucket::new(endpoint, style, name.to_string(), address.region.clone());
     Ok((bucket.map_err(|error| wrong(&format!("The endpoint is wrong: {error}.")))?, prefix.into()))
 }
 
@@ -157,7 +203,7 @@ async fn send(request: RequestBuilder, bytes: usize) -> Result<Response, Error> 
 
 /// The message has only the code of the answer, because the rest can repeat the signature.
 async fn refusal(response: Response) -> Error {
-    let status = response.status();
+    let (status, retry_after) = (response.status(), http::retry_after(&response));
     let body = match http::body_of(response, http::REFUSAL_BYTES).await {
         Ok(body) => String::from_utf8_lossy(&body).into_owned(),
         Err(error) => return error,
@@ -165,9 +211,14 @@ async fn refusal(response: Response) -> Error {
     let code = body.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next());
     let code = excerpt(code.unwrap_or("no code"));
     let text = format!("The S3 server answers {status} ({code}).");
+    if let Some(error) = http::temporary_error(status, retry_after, &text) {
+        return error;
+    }
     let advice = match status.as_u16() {
-        _ if http::is_passing(status) || code == "RequestTimeout" => {
-            return Error::Unavailable(text);
+        _ if code == "RequestTimeout" => return Error::TooSlow(text),
+        _ if code == "BadDigest" || code == "OperationAborted" => return Error::Unavailable(text),
+        status if status == 413 || code == "EntityTooLarge" => {
+            return Error::Rejected(format!("{text} Raise its limit for the size of an object."));
         }
         401 | 403 => {
             "Check the access key, its rights and this machine's clock, and set the secret key with \
@@ -177,4 +228,21 @@ async fn refusal(response: Response) -> Error {
         _ => "Check the endpoint and the region of the bucket.",
     };
     Error::Failed(format!("{text} {advice}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{S3Address, parse};
+
+    #[test]
+    fn the_endpoint_says_whether_the_bucket_is_in_the_host_name() {
+        for (endpoint, base) in [
+            ("https://logs.example.org", "https://logs.example.org/logs/"),
+            ("https://{bucket}.example.org", "https://logs.example.org/"),
+        ] {
+            let (url, endpoint, region) = ("s3://logs/a".into(), endpoint.into(), "auto".into());
+            let address = S3Address { url, endpoint, region, access_key: None, secret_key: None };
+            assert_eq!(parse(&address).unwrap().0.base_url().as_str(), base);
+        }
+    }
 }

@@ -49,8 +49,12 @@ impl From<ApiError> for Fault {
 impl From<dataflow::Error> for Fault {
     fn from(error: dataflow::Error) -> Self {
         match error {
-            dataflow::Error::Unavailable(message) => Self::retrying(message),
-            dataflow::Error::Failed(message) => Self::failed(message),
+            dataflow::Error::Unavailable(message)
+            | dataflow::Error::Deferred { message, .. }
+            | dataflow::Error::TooSlow(message) => Self::retrying(message),
+            dataflow::Error::Failed(message) | dataflow::Error::Rejected(message) => {
+                Self::failed(message)
+            }
         }
     }
 }

@@ -130,7 +130,7 @@ impl FlowHandle {
             Role::Source(name) => self.keep_trying(name, || self.run_source(name)).await,
             Role::Stage(name) => self.keep_trying(name, || self.run_stage(name)).await,
             Role::Confirmation(name) => self.keep_trying(name, || self.confirm_stage(name)).await,
-            Role::Sink(name) => self.keep_trying(name, || self.run_sink(name)).await,
+            Role::Sink(name) => self.run_sink(name).await,
             Role::ApiSink(name) => self.keep_trying(name, || self.close_api_sink(name)).await,
             Role::Orders => {
                 self.keep_trying(ORDERS_PART, || self.renew_orders(node.as_ref())).await

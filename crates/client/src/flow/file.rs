@@ -16,7 +16,7 @@ use protocol::{
     },
     limits::{TASK_MEMORY_BYTES, TASK_OUTPUT_BYTES, TASK_WALL_MS},
 };
-use std::{env, path::Path, str::FromStr};
+use std::{collections::BTreeSet, env, path::Path, str::FromStr};
 
 /// The largest flow file.
 const FILE_BYTES: u64 = 4 << 20;
@@ -36,7 +36,7 @@ const STAGE_KEYS: &[&str] = &[
 #[rustfmt::skip]
 const SINK_KEYS: &[&str] = &[
     "in", "to", "command", "table", "password", "token", "endpoint", "region", "access_key",
-    "secret_key", "wait", "depth",
+    "secret_key", "wait", "depth", "max_write", "skip",
 ];
 
 /// What a flow file says.
@@ -119,7 +119,9 @@ impl FlowFile {
         })?;
         let depth = section.get("depth", whole_number)?.unwrap_or_default();
         let wait = Wait { agreed: agreed.unwrap_or_default(), depth };
-        self.draft.spec.sinks.insert(name, SinkSpec { input, to, wait });
+        let max_write_bytes = section.get("max_write", size)?;
+        let skip = section.get("skip", line_numbers)?.unwrap_or_default();
+        self.draft.spec.sinks.insert(name, SinkSpec { input, to, wait, max_write_bytes, skip });
         section.finish()
     }
 
@@ -265,6 +267,11 @@ fn retention(section: &mut Section<'_>) -> Result<Retention, Failure> {
 
 fn size(field: &Field<'_>) -> Result<u64, Failure> {
     field.parse(text::parse_size)
+}
+
+fn line_numbers(field: &Field<'_>) -> Result<BTreeSet<u64>, Failure> {
+    let numbers: Result<_, _> = field.scalars()?.iter().map(|text| text.parse::<u64>()).collect();
+    numbers.map_err(|_| field.failure("write the numbers of lines, such as [3, 17]"))
 }
 
 fn whole_number<T: FromStr>(field: &Field<'_>) -> Result<T, Failure> {

@@ -1,6 +1,6 @@
-//! The sink that sends each batch as the body of a POST.
+//! The sink that sends each write as the body of a POST.
 
-use super::{Delivery, Keys, Sink, utc};
+use super::{Delivery, Keys, Sink, joined, utc};
 use crate::{Error, Part, error::excerpt, http};
 use bytes::Bytes;
 use protocol::port::Answer;
@@ -44,7 +44,7 @@ impl HttpSink {
         let bytes = body.len();
         let response =
             http::send(request.header("Content-Length", bytes).body(body), bytes).await?;
-        let status = response.status();
+        let (status, retry_after) = (response.status(), http::retry_after(&response));
         // A token that is cut off would not be found and hidden.
         let most_bytes = http::REFUSAL_BYTES + self.token.as_ref().map_or(0, |token| token.len());
         // The status decides. A body that is read lets the connection serve the next request.
@@ -57,8 +57,20 @@ impl HttpSink {
             body = body.replace(token.as_str(), "[token]");
         }
         let text = format!("{} answers {status}: {:?}.", self.url.authority(), excerpt(&body));
+        if let Some(error) = http::temporary_error(status, retry_after, &text) {
+            return Err(error);
+        }
         let advice = match status.as_u16() {
-            _ if http::is_passing(status) => return Err(Error::Unavailable(text)),
+            413 => {
+                return Err(Error::Rejected(format!(
+                    "{text} Raise the server's limit for the size of a body."
+                )));
+            }
+            400 | 422 => {
+                return Err(Error::Rejected(format!(
+                    "{text} Check the URL, and that the server takes such lines of text by POST."
+                )));
+            }
             _ if status.is_redirection() => "The sink follows no redirect. Write the final URL.",
             401 | 403 => "Set the right token with `polity secret set`.",
             _ => "Check the URL, and that the server takes lines of text by POST.",
@@ -74,15 +86,14 @@ impl Sink for HttpSink {
         correction: u64,
     ) -> Answer<'a, Result<(), Error>> {
         Box::pin(async move {
-            for batch in batches {
-                let key = self.keys.of_lines(correction, batch.after + 1, batch.last_line());
-                let request = (self.request(key, correction))
-                    .header("Polity-First-Line", batch.after + 1)
-                    .header("Polity-Time", utc(batch.time))
-                    .header("Polity-Unverified", u16::from(batch.unverified));
-                self.post(request, batch.text.clone()).await?;
-            }
-            Ok(())
+            let Some((first, last)) = batches.first().zip(batches.last()) else { return Ok(()) };
+            let key = self.keys.of_lines(correction, first.after + 1, last.last_line());
+            let unverified = batches.iter().any(|batch| batch.unverified);
+            let request = (self.request(key, correction))
+                .header("Polity-First-Line", first.after + 1)
+                .header("Polity-Time", utc(first.time))
+                .header("Polity-Unverified", u16::from(unverified));
+            self.post(request, joined(batches)).await
         })
     }
 

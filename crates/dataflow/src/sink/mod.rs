@@ -3,9 +3,12 @@
 mod files;
 mod http;
 mod mqtt;
+mod pacer;
 mod postgres;
 mod program;
 mod s3;
+
+pub use pacer::{Attempt, Pacer, Setback};
 
 use crate::{Error, Part, count_lines, mqtt::Address, program::Program, s3::Bucket};
 use bytes::Bytes;
@@ -15,10 +18,14 @@ use http::HttpSink;
 use mqtt::MqttSink;
 use postgres::PostgresSink;
 use program::ProgramSink;
-use protocol::{Time, flow::SinkAddress, port::Answer};
+use protocol::{
+    Time,
+    flow::{Offset, SinkAddress},
+    port::Answer,
+};
 use s3::S3Sink;
 
-/// The lines of one batch, or the rest of them.
+/// The lines of one batch, or some of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
     /// Lines of the stream before these.
@@ -34,6 +41,11 @@ pub struct Delivery {
 impl Delivery {
     fn last_line(&self) -> u64 {
         self.after + count_lines(&self.text)
+    }
+
+    /// The offset after each newline.
+    fn line_ends(&self) -> impl Iterator<Item = usize> {
+        memchr::memchr_iter(b'\n', &self.text).map(|at| at + 1)
     }
 
     /// The lines without their newlines.
@@ -53,6 +65,15 @@ pub trait Sink: Send {
         None
     }
 
+    /// Sets [`Self::lines_held`] before the first write to a new address. `lines` went to earlier
+    /// addresses; with 0 the sink is new, and an earlier sink of its name does not count.
+    ///
+    /// A new sink that must keep the lines of an earlier one returns the time of the last of them.
+    /// The node then checks that they are lines of its stream.
+    fn start_after(&mut self, _lines: u64) -> Answer<'_, Result<Option<Time>, Error>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// Writes batches that follow each other, and returns when they are durable. After a failure the
     /// node may deliver them again, in other groups. A former leader of the cluster may still write
     /// at the same time, also with an earlier correction.
@@ -61,6 +82,16 @@ pub trait Sink: Send {
         batches: &'a [Delivery],
         correction: u64,
     ) -> Answer<'a, Result<(), Error>>;
+
+    /// For a sink whose write can succeed in part: the line up to which the latest one did.
+    fn last_acknowledged(&self) -> u64 {
+        0
+    }
+
+    /// Counts the next line as done without writing it.
+    fn skip(&mut self, _line: u64, _correction: u64) -> Answer<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
 
     /// Takes back all lines after the first `kept_lines`, which may be more than the sink has. After a
     /// failure the node may repeat the call.
@@ -132,6 +163,26 @@ impl Keys {
 
     fn of_undo(&self, correction: u64) -> String {
         format!("{}/{correction}/undo", self.0)
+    }
+}
+
+/// Removes the first lines, and returns their size.
+fn remove_lines(batches: &mut Vec<Delivery>, count: u64) -> Offset {
+    let mut removed = Offset::default();
+    batches.retain_mut(|batch| {
+        let (lines, end) =
+            (1..=count - removed.lines).zip(batch.line_ends()).last().unwrap_or_default();
+        removed = removed.plus(Offset { lines, bytes: end as u64 });
+        (batch.after, batch.text) = (batch.after + lines, batch.text.slice(end..));
+        !batch.text.is_empty()
+    });
+    removed
+}
+
+fn joined(batches: &[Delivery]) -> Bytes {
+    match batches {
+        [batch] => batch.text.clone(),
+        _ => batches.iter().map(|batch| &batch.text[..]).collect::<Vec<_>>().concat().into(),
     }
 }
 

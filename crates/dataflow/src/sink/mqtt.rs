@@ -3,7 +3,7 @@
 use super::{Delivery, Keys, Sink};
 use crate::{
     Error, Part,
-    mqtt::{ANSWER_TIME, Address, Connection, silent},
+    mqtt::{ANSWER_TIME, Address, Connection, silent, too_large},
 };
 use bytes::Bytes;
 use protocol::port::Answer;
@@ -14,7 +14,7 @@ use rumqttc::v5::mqttbytes::{
         PublishProperties,
     },
 };
-use std::collections::HashSet;
+use std::collections::VecDeque;
 
 /// Messages that wait for their acknowledgements, unless the broker allows fewer.
 const IN_FLIGHT: u16 = 1_000;
@@ -25,6 +25,16 @@ pub(super) struct MqttSink {
     keys: Keys,
     most_in_flight: usize,
     last_id: u16,
+    /// The longest payload that the broker has taken since its last refusal.
+    proven_bytes: Option<usize>,
+    last_acknowledged: u64,
+}
+
+/// A message that was sent, and does not count as acknowledged yet.
+struct InFlight {
+    id: u16,
+    payload_bytes: usize,
+    answer: Option<Result<(), Error>>,
 }
 
 impl MqttSink {
@@ -46,6 +56,8 @@ impl MqttSink {
             keys: Keys::of(part),
             most_in_flight,
             last_id: 0,
+            proven_bytes: None,
+            last_acknowledged: 0,
         })
     }
 
@@ -54,26 +66,80 @@ impl MqttSink {
         &mut self,
         messages: &mut (dyn Iterator<Item = Publish> + Send),
     ) -> Result<(), Error> {
-        let mut in_flight = HashSet::new();
+        let (mut in_flight, mut refusal) = (VecDeque::new(), None);
         loop {
-            let mut packets = Vec::new();
-            for message in (&mut *messages).take(self.most_in_flight - in_flight.len()) {
-                while !in_flight.insert(self.next_id()) {}
-                packets.push(Packet::Publish(Publish { pkid: self.last_id, ..message }));
+            if refusal.is_none() {
+                self.send_more(messages, &mut in_flight).await?;
             }
-            if in_flight.is_empty() {
-                return Ok(());
+            // After a refusal, too, all answers are read, so that the connection stays usable.
+            let Some(oldest) = in_flight.front() else { return refusal.map_or(Ok(()), Err) };
+            let received = match oldest.answer {
+                None => self.receive_answers(&mut in_flight).await,
+                Some(_) => Ok(()),
+            };
+            while let Some(InFlight { payload_bytes, answer: Some(answer), .. }) = in_flight.front()
+            {
+                match answer {
+                    _ if refusal.is_some() => {}
+                    Ok(()) => {
+                        self.last_acknowledged += 1;
+                        self.proven_bytes = self.proven_bytes.max(Some(*payload_bytes));
+                    }
+                    Err(error) => (refusal, self.proven_bytes) = (Some(error.clone()), None),
+                }
+                in_flight.pop_front();
             }
-            if !packets.is_empty() {
-                self.connection.send(&packets).await?;
+            received?;
+        }
+    }
+
+    /// Sends nothing after a message that the broker may refuse for its size, because the later
+    /// lines would overtake it, and be repeated with it.
+    async fn send_more(
+        &mut self,
+        messages: &mut (dyn Iterator<Item = Publish> + Send),
+        in_flight: &mut VecDeque<InFlight>,
+    ) -> Result<(), Error> {
+        let (mut packets, proven_bytes) = (Vec::new(), self.proven_bytes);
+        let is_safe = |last: &InFlight| {
+            Some(last.payload_bytes) <= proven_bytes && !matches!(last.answer, Some(Err(_)))
+        };
+        while in_flight.len() < self.most_in_flight
+            && in_flight.back().is_none_or(is_safe)
+            && let Some(message) = messages.next()
+        {
+            let (id, payload_bytes) = (self.next_id(), message.payload.len());
+            let packet = Packet::Publish(Publish { pkid: id, ..message });
+            let fits =
+                self.connection.most_packet_bytes.is_none_or(|max| packet.size() <= max as usize);
+            packets.extend(fits.then_some(packet));
+            let answer = (!fits).then(|| Err(too_large()));
+            in_flight.push_back(InFlight { id, payload_bytes, answer });
+        }
+        if !packets.is_empty() {
+            self.connection.send(&packets).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for an answer, and takes all others that have arrived.
+    async fn receive_answers(&mut self, in_flight: &mut VecDeque<InFlight>) -> Result<(), Error> {
+        let first = tokio::time::timeout(ANSWER_TIME, self.connection.receive());
+        let mut received = first.await.map_err(silent)?.map(Some);
+        loop {
+            let mut unanswered = in_flight.iter_mut().filter(|message| message.answer.is_none());
+            let (message, answer) = match received {
+                Ok(Some(Packet::PubAck(ack))) => {
+                    (unanswered.find(|message| message.id == ack.pkid), check_reason(ack.reason))
+                }
+                // This answer has lost its identifier. MQTT prescribes answers in order.
+                Err(error @ Error::Rejected(_)) => (unanswered.next(), Err(error)),
+                other => return other.map(drop),
+            };
+            if let Some(message) = message {
+                message.answer = Some(answer);
             }
-            let first = tokio::time::timeout(ANSWER_TIME, self.connection.receive());
-            let mut packet = Some(first.await.map_err(silent)??);
-            while let Some(Packet::PubAck(answer)) = packet {
-                check_reason(answer.reason)?;
-                in_flight.remove(&answer.pkid);
-                packet = self.connection.receive_now()?;
-            }
+            received = self.connection.receive_now();
         }
     }
 
@@ -89,6 +155,7 @@ impl Sink for MqttSink {
         batches: &'a [Delivery],
         correction: u64,
     ) -> Answer<'a, Result<(), Error>> {
+        self.last_acknowledged = batches.first().map_or(0, |first| first.after);
         let (topic, keys) = (self.topic.clone(), self.keys.clone());
         let mut messages = batches
             .iter()
@@ -98,6 +165,10 @@ impl Sink for MqttSink {
                 message(&topic, batch.text.slice_ref(line), key, batch.unverified)
             });
         Box::pin(async move { self.publish(&mut messages).await })
+    }
+
+    fn last_acknowledged(&self) -> u64 {
+        self.last_acknowledged
     }
 
     fn take_back(&mut self, kept_lines: u64, correction: u64) -> Answer<'_, Result<(), Error>> {
@@ -136,6 +207,8 @@ fn check_reason(reason: PubAckReason) -> Result<(), Error> {
         PubAckReason::NotAuthorized | PubAckReason::TopicNameInvalid => Err(Error::Failed(
             format!("{} Allow the user to write to the topic and to TOPIC/undo.", text()),
         )),
+        PubAckReason::PayloadFormatInvalid => Err(Error::Rejected(text())),
+        PubAckReason::QuotaExceeded => Err(Error::Deferred { message: text(), retry_after: None }),
         _ => Err(Error::Unavailable(text())),
     }
 }

@@ -7,7 +7,7 @@ use super::{Delivery, Sink, check_correction, not_held, utc};
 use crate::{Error, Part, error::excerpt, postgres_client};
 use bytes::Bytes;
 use futures::SinkExt;
-use protocol::port::Answer;
+use protocol::{Time, port::Answer};
 use std::{io::Write, pin::pin, time::Duration};
 use tokio::task::JoinSet;
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow, error::SqlState};
@@ -15,6 +15,7 @@ use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow, error::SqlState
 const POSITIONS: &str = "polity_sinks";
 const COLUMNS: &str = "flow text NOT NULL, flow_id text NOT NULL, sink text NOT NULL, line bigint \
                        NOT NULL, time timestamptz NOT NULL, data text NOT NULL";
+const COLUMN_NAMES: &str = "flow, flow_id, sink, line, time, data";
 /// PostgreSQL shortens longer names without an error.
 const NAME_BYTES: usize = 63;
 /// How long the server may take for one statement or one piece of a `COPY`.
@@ -42,6 +43,8 @@ pub(super) struct PostgresSink {
     own_rows: String,
     /// The first three columns in the text format of `COPY`.
     row_start: Vec<u8>,
+    /// The same columns in SQL, if the table refuses `COPY`.
+    insert_start: Option<String>,
     lines_held: u64,
 }
 
@@ -74,12 +77,25 @@ impl PostgresSink {
             positions,
             own_rows,
             row_start,
+            insert_start: None,
             lines_held: 0,
         };
         sink.create_tables(part).await?;
         sink.lines_held = sink.begin().await?.lines;
-        // A `COPY` without rows checks the columns and the right to insert.
-        sink.copy(&[]).await?;
+        let refuses_copy = format!(
+            "SELECT 1 FROM pg_class WHERE oid = to_regclass({}) \
+             AND (relkind = 'v' OR row_security_active(oid))",
+            literal(&sink.table)
+        );
+        sink.insert_start = sink.run(&refuses_copy).await?.map(|_| names_in_sql(part));
+        // A statement without rows checks the columns and the right to insert.
+        if sink.insert_start.is_some() {
+            let (table, nulls) = (&sink.table, ["NULL"; 6].join(", "));
+            sink.run(&format!("INSERT INTO {table} ({COLUMN_NAMES}) SELECT {nulls} WHERE false"))
+                .await?;
+        } else {
+            sink.copy(&[]).await?;
+        }
         sink.run("COMMIT").await?;
         Ok(sink)
     }
@@ -101,7 +117,7 @@ impl PostgresSink {
                 .await?;
             }
         }
-        let values = [&part.flow, &part.flow_id, &part.name].map(|text| literal(text)).join(", ");
+        let values = names_in_sql(part);
         let (positions, own_rows) = (&self.positions, &self.own_rows);
         let insert = format!(
             "INSERT INTO {positions} (flow, flow_id, sink, lines, correction) SELECT {values}, 0, 0 \
@@ -144,12 +160,62 @@ impl PostgresSink {
         let update = format!(
             "UPDATE {positions} SET lines = {lines}, correction = {correction} WHERE {own_rows}; COMMIT"
         );
-        self.run(&update).await.map(drop)
+        // Deferred constraints and triggers see the rows only now.
+        answer_to_rows(self.client.batch_execute(&update)).await
+    }
+
+    /// Adds rows in the open transaction, and commits it.
+    async fn store(&self, batches: &[Delivery], position: Position) -> Result<(), Error> {
+        match &self.insert_start {
+            Some(start) => self.insert(start, batches).await?,
+            None => self.copy(batches).await?,
+        }
+        self.commit(position).await
+    }
+
+    /// Literals take the type of their column, such as `jsonb`, as the texts of a `COPY` do.
+    async fn insert(&self, start: &str, batches: &[Delivery]) -> Result<(), Error> {
+        let last_line = batches.last().map(Delivery::last_line);
+        let mut rows = String::new();
+        for batch in batches {
+            let time = utc(batch.time);
+            for (number, line) in (batch.after + 1..).zip(batch.lines()) {
+                let data = literal(&String::from_utf8_lossy(line));
+                rows += &format!(",({start}, {number}, '{time}', {data})");
+                if rows.len() >= PIECE_BYTES || Some(number) == last_line {
+                    let insert = format!(
+                        "INSERT INTO {} ({COLUMN_NAMES}) VALUES {}",
+                        self.table,
+                        &rows[1..]
+                    );
+                    answer_to_rows(self.client.batch_execute(&insert)).await?;
+                    rows.clear();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The number of rows that an earlier sink of this name has left, and the time of the last one.
+    async fn earlier_rows(&self) -> Result<Option<(u64, Time)>, Error> {
+        let (table, own_rows) = (&self.table, &self.own_rows);
+        let last = format!(
+            "SELECT line, (extract(epoch FROM time::timestamptz) * 1000)::bigint, \
+             (SELECT count(*) FROM {table} WHERE {own_rows}) \
+             FROM {table} WHERE {own_rows} ORDER BY line DESC LIMIT 1"
+        );
+        let Some(row) = self.run(&last).await? else { return Ok(None) };
+        match [0_usize, 1, 2].map(|column| row.get(column)?.parse::<u64>().ok()) {
+            [Some(line), Some(ms), Some(count)] if line == count => Ok(Some((line, Time(ms)))),
+            _ => Err(Error::Failed(format!(
+                "{table} has some of the rows of an earlier sink of this name. Give the sink another \
+                 name or table, or delete these rows."
+            ))),
+        }
     }
 
     async fn copy(&self, batches: &[Delivery]) -> Result<(), Error> {
-        let copy =
-            format!("COPY {} (flow, flow_id, sink, line, time, data) FROM STDIN", self.table);
+        let copy = format!("COPY {} ({COLUMN_NAMES}) FROM STDIN", self.table);
         let mut rows = pin!(answer(self.client.copy_in::<_, Bytes>(&copy)).await?);
         let mut piece = Vec::new();
         for batch in batches {
@@ -160,12 +226,12 @@ impl PostgresSink {
                 escape(line, &mut piece);
                 piece.push(b'\n');
                 if piece.len() >= PIECE_BYTES {
-                    answer(rows.send(std::mem::take(&mut piece).into())).await?;
+                    answer_to_rows(rows.send(std::mem::take(&mut piece).into())).await?;
                 }
             }
         }
-        answer(rows.send(piece.into())).await?;
-        answer(rows.finish()).await.map(drop)
+        answer_to_rows(rows.send(piece.into())).await?;
+        answer_to_rows(rows.finish()).await.map(drop)
     }
 
     /// Runs statements, and returns the last row of their results.
@@ -179,6 +245,22 @@ impl Sink for PostgresSink {
         Some(self.lines_held)
     }
 
+    fn start_after(&mut self, lines: u64) -> Answer<'_, Result<Option<Time>, Error>> {
+        Box::pin(async move {
+            let (mut position, mut last_time) = (self.begin().await?, None);
+            if lines == 0 {
+                let (held, time) = self.earlier_rows().await?.unzip();
+                (position, last_time) =
+                    (Position { lines: held.unwrap_or(0), correction: 0 }, time);
+            } else if position.lines == 0 {
+                // Any other position stays: the new address may be that of a replica that is behind.
+                position.lines = lines;
+            }
+            self.lines_held = position.lines;
+            self.commit(position).await.map(|()| last_time)
+        })
+    }
+
     fn write<'a>(
         &'a mut self,
         batches: &'a [Delivery],
@@ -188,8 +270,21 @@ impl Sink for PostgresSink {
             let stored = self.begin().await?;
             check_correction(correction, stored.correction)?;
             let batches = not_held(batches, stored.lines)?;
-            self.copy(&batches).await?;
             let lines = batches.last().map_or(stored.lines, Delivery::last_line);
+            let result = self.store(&batches, Position { lines, correction }).await;
+            if matches!(result, Err(Error::Rejected(_))) {
+                self.run("ROLLBACK").await?;
+            }
+            result
+        })
+    }
+
+    fn skip(&mut self, line: u64, correction: u64) -> Answer<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let stored = self.begin().await?;
+            check_correction(correction, stored.correction)?;
+            // The next write reports a database that lacks earlier lines.
+            let lines = if stored.lines + 1 == line { line } else { stored.lines };
             self.commit(Position { lines, correction }).await
         })
     }
@@ -204,10 +299,48 @@ impl Sink for PostgresSink {
             }
             let (table, own_rows, lines) =
                 (&self.table, &self.own_rows, kept_lines.min(stored.lines));
-            self.run(&format!("DELETE FROM {table} WHERE {own_rows} AND line > {lines}")).await?;
+            let rows = format!("FROM {table} WHERE {own_rows} AND line > {lines}");
+            self.run(&format!("DELETE {rows}")).await?;
+            // Row-level security keeps rows without an error.
+            if self.insert_start.is_some()
+                && self.run(&format!("SELECT 1 {rows} LIMIT 1")).await?.is_some()
+            {
+                return Err(Error::Failed(format!(
+                    "{table} keeps rows that a correction takes back. Add a policy that lets the \
+                     user delete them."
+                )));
+            }
             self.commit(Position { lines, correction }).await
         })
     }
+}
+
+/// The answer to a call whose duration and success depend on the lines.
+async fn answer_to_rows<T>(
+    call: impl Future<Output = Result<T, tokio_postgres::Error>>,
+) -> Result<T, Error> {
+    let late =
+        |_| Error::TooSlow(format!("PostgreSQL has not stored the rows in {ANSWER_TIME:?}."));
+    tokio::time::timeout(ANSWER_TIME, call).await.map_err(late)?.map_err(|error| {
+        let Some(refusal) = error.as_db_error() else { return explain(&error) };
+        let text = format!("PostgreSQL says: {}.", excerpt(refusal.message()));
+        // Bad data, a constraint, a view's check, a size limit, or an exception of a trigger.
+        let is_of_row =
+            matches!(refusal.code().code().get(..2), Some("22" | "23" | "44" | "54" | "P0"));
+        // A policy's refusal has the code of a missing privilege.
+        if is_of_row || refusal.routine() == Some("ExecWithCheckOptions") {
+            Error::Rejected(format!("{text} Change the table so that it takes the line."))
+        } else if *refusal.code() == SqlState::QUERY_CANCELED {
+            Error::TooSlow(text)
+        } else {
+            explain(&error)
+        }
+    })
+}
+
+/// The values of the columns `flow`, `flow_id` and `sink`.
+fn names_in_sql(part: &Part) -> String {
+    [&part.flow, &part.flow_id, &part.name].map(|text| literal(text)).join(", ")
 }
 
 fn last_row(messages: Vec<SimpleQueryMessage>) -> Option<SimpleQueryRow> {

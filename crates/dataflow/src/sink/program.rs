@@ -36,7 +36,7 @@ impl ProgramSink {
             }
         };
         tokio::time::timeout(RUN_TIME, run).await.map_err(|_| {
-            Error::Unavailable(format!("{:?} has not ended in {RUN_TIME:?}.", self.program.name()))
+            Error::TooSlow(format!("{:?} has not ended in {RUN_TIME:?}.", self.program.name()))
         })?
     }
 }

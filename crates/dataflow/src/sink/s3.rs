@@ -1,10 +1,11 @@
-//! The sink that stores each batch as an object.
+//! The sink that stores waiting batches as an object, which is named by its first line.
 //!
-//! An object is named by its first line. Writes group batches differently each time, but a batch stays
-//! the same, so a repetition replaces an object by an equal one.
+//! A repetition may group lines differently, while a reader has seen the earlier object. So a sink
+//! that was just opened keeps the objects that already have its lines.
 
-use super::{Delivery, Sink};
-use crate::{Error, Part, s3::Bucket};
+use super::{Delivery, Sink, joined, remove_lines};
+use crate::{Error, Part, count_lines, s3::Bucket};
+use bytes::Bytes;
 use protocol::port::Answer;
 
 /// Digits of the number of a line, so that the order of names is the order of lines.
@@ -15,6 +16,23 @@ pub(super) struct S3Sink {
     bucket: Bucket,
     /// It keeps flows apart that share a prefix.
     ending: String,
+    last_line: u64,
+    next: Next,
+}
+
+/// What the sink knows about the lines after its last one.
+enum Next {
+    /// An earlier attempt may have stored them.
+    Unknown,
+    /// An object has this text in their place.
+    Stored(Bytes),
+    /// They have no object, but an earlier request may still arrive. The next object gets only one
+    /// batch, so that such a request cannot replace it by fewer lines.
+    Missing,
+    /// No earlier attempt has come this far.
+    Untouched,
+    /// The key may not read. Each object gets one batch, so that a repetition is equal.
+    Unreadable,
 }
 
 impl S3Sink {
@@ -22,7 +40,8 @@ impl S3Sink {
         if !bucket.prefix.is_empty() && !bucket.prefix.ends_with('/') {
             bucket.prefix.push('/');
         }
-        Self { bucket, ending: format!("-{}-{}.txt", part.flow_id, part.name) }
+        let ending = format!("-{}-{}.txt", part.flow_id, part.name);
+        Self { bucket, ending, last_line: 0, next: Next::Unknown }
     }
 
     fn key_of(&self, first_line: u64) -> String {
@@ -53,8 +72,41 @@ impl S3Sink {
         }
     }
 
-    /// Keeps the first `lines` of an object.
-    async fn shorten(&self, key: &str, lines: u64) -> Result<(), Error> {
+    /// Takes one step towards storing the batches that follow the last line. Returns the lines done.
+    async fn store_some(&mut self, batches: &[Delivery]) -> Result<u64, Error> {
+        let key = self.key_of(self.last_line + 1);
+        let (text, next) = match &self.next {
+            Next::Unknown => {
+                self.next = match self.read(&key).await {
+                    Ok(text) if text.ends_with(b"\n") => Next::Stored(text.into()),
+                    Ok(_) => Next::Missing,
+                    // The write that follows reports any cause other than the right to read.
+                    Err(Error::Failed(_)) => Next::Unreadable,
+                    Err(error) => return Err(error),
+                };
+                return Ok(0);
+            }
+            Next::Stored(stored) => {
+                let text = &batches[0].text;
+                let common = text.len().min(stored.len());
+                if text[..common] == stored[..common] {
+                    let rest = stored.slice(common..);
+                    self.next = if rest.is_empty() { Next::Unknown } else { Next::Stored(rest) };
+                    return Ok(count_lines(&text[..common]));
+                }
+                (text.clone(), Next::Unknown)
+            }
+            Next::Missing => (batches[0].text.clone(), Next::Untouched),
+            Next::Untouched => (joined(batches), Next::Untouched),
+            Next::Unreadable => (batches[0].text.clone(), Next::Unreadable),
+        };
+        self.bucket.put(&key, text.clone()).await?;
+        self.next = next;
+        Ok(count_lines(&text))
+    }
+
+    /// Empty if there is no such object.
+    async fn read(&self, key: &str) -> Result<Vec<u8>, Error> {
         let mut text = Vec::new();
         while let Some(piece) = self.bucket.read(key, text.len() as u64, READ_BYTES).await? {
             text.extend(piece.bytes);
@@ -62,6 +114,12 @@ impl S3Sink {
                 break;
             }
         }
+        Ok(text)
+    }
+
+    /// Keeps the first `lines` of an object.
+    async fn shorten(&self, key: &str, lines: u64) -> Result<(), Error> {
+        let mut text = self.read(key).await?;
         match memchr::memchr_iter(b'\n', &text).nth(lines as usize - 1) {
             Some(end) if end + 1 < text.len() => {
                 text.truncate(end + 1);
@@ -79,15 +137,27 @@ impl Sink for S3Sink {
         _correction: u64,
     ) -> Answer<'a, Result<(), Error>> {
         Box::pin(async move {
-            // One after the other, so that a reader who follows the names misses none.
-            for batch in batches {
-                self.bucket.put(&self.key_of(batch.after + 1), batch.text.clone()).await?;
+            let Some(first) = batches.first() else { return Ok(()) };
+            if first.after != self.last_line {
+                (self.last_line, self.next) = (first.after, Next::Unknown);
+            }
+            let mut rest = batches.to_vec();
+            // One object after the other, so that a reader who follows the names misses none.
+            while !rest.is_empty() {
+                let lines = self.store_some(&rest).await?;
+                self.last_line += lines;
+                remove_lines(&mut rest, lines);
             }
             Ok(())
         })
     }
 
+    fn last_acknowledged(&self) -> u64 {
+        self.last_line
+    }
+
     fn take_back(&mut self, kept_lines: u64, _correction: u64) -> Answer<'_, Result<(), Error>> {
+        self.next = Next::Unknown;
         Box::pin(async move {
             // A list goes only forward, so the search for the object with the last kept line begins
             // further back each time.

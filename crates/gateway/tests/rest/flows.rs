@@ -20,7 +20,7 @@ use protocol::{
     Height, TaskIndex, Time, Verification,
     flow::{
         FlowSpec, SinkAddress, SinkSpec, SourceAddress, SourceSpec, StageCode, StageInput,
-        StageSpec, StateFile, Wait,
+        StageSpec, StateFile,
     },
 };
 
@@ -38,7 +38,7 @@ pub(crate) fn spec() -> FlowSpec {
     FlowSpec {
         sources: [("a".into(), SourceSpec::of(SourceAddress::Api {}))].into(),
         stages: [("b".into(), stage)].into(),
-        sinks: [("c".into(), SinkSpec { input: "b".into(), to, wait: Wait::default() })].into(),
+        sinks: [("c".into(), SinkSpec::of("b".into(), to))].into(),
         ..FlowSpec::default()
     }
 }

@@ -1,9 +1,9 @@
 //! Checks that a flow can run: its names, its graph and its limits.
 
 use super::{
-    DEAD, DEPTH, END_VARIABLE, FlowSpec, LATE, NAME_CHARS, PARTS, RULES_FILE, Retention, SHARDS,
-    STAGE_INPUTS, STATE_BYTES, STATE_FILE, SinkAddress, SinkSpec, SourceAddress, SourceSpec,
-    StageCode, StageSpec, producer_of, side_name,
+    DEAD, DEPTH, END_VARIABLE, FlowSpec, LATE, MAX_SKIPPED_LINES, MAX_WRITE_BYTES, NAME_CHARS,
+    PARTS, RULES_FILE, Retention, SHARDS, STAGE_INPUTS, STATE_BYTES, STATE_FILE, SinkAddress,
+    SinkSpec, SourceAddress, SourceSpec, StageCode, StageSpec, producer_of, side_name,
 };
 use identity::canonical;
 use std::collections::{BTreeMap, BTreeSet};
@@ -150,6 +150,20 @@ impl SinkSpec {
             SinkAddress::Program { command, directory } => check_command(command, directory)?,
             _ => {}
         }
+        if let Some(bytes) = self.max_write_bytes {
+            require(self.to != SinkAddress::Api {}, || {
+                "a client fetches its lines, so 'max_write' has no effect; remove it".into()
+            })?;
+            require((1..=MAX_WRITE_BYTES).contains(&bytes), || {
+                format!("'max_write' must be between 1 byte and {} MiB", MAX_WRITE_BYTES >> 20)
+            })?;
+        }
+        require(self.skip.is_empty() || self.to.can_skip(), || {
+            "this kind of sink cannot skip lines; remove 'skip'".into()
+        })?;
+        require(self.skip.len() <= MAX_SKIPPED_LINES && !self.skip.contains(&0), || {
+            format!("'skip' takes up to {MAX_SKIPPED_LINES} line numbers, which count from 1")
+        })?;
         require(self.wait.depth <= DEPTH, || format!("'depth' may be {DEPTH} at most"))
     }
 }
@@ -246,7 +260,7 @@ fn has_password(url: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::flow::{StageInput, Wait};
+    use crate::flow::StageInput;
     use objects::{Cid, Codec};
 
     /// A flow with the source `in` and these stages, each with its inputs.
@@ -296,7 +310,7 @@ mod tests {
     fn a_password_in_a_url_is_refused_and_not_repeated() {
         let with_url = |url: &str| {
             let to = SinkAddress::Postgres { url: url.into(), table: "t".into(), password: None };
-            let sink = SinkSpec { input: "in".into(), to, wait: Wait::default() };
+            let sink = SinkSpec::of("in".into(), to);
             FlowSpec { sinks: [("db".into(), sink)].into(), ..flow(&[]) }
         };
         for url in ["postgres://ann:hunter2@db/x", "postgres://db/x?user=ann&password=hunter2"] {

@@ -39,7 +39,7 @@ pub enum SinkAddress {
         url: String,
         password: Option<String>,
     },
-    /// Each batch is the body of a POST.
+    /// Waiting lines are the body of a POST.
     Http {
         url: String,
         token: Option<String>,
@@ -114,6 +114,11 @@ impl SinkAddress {
     /// Whether only the machine that started the flow can write to it.
     pub fn is_local(&self) -> bool {
         matches!(self, Self::Files { .. } | Self::Program { .. })
+    }
+
+    /// Whether it has a receiver that may refuse single lines.
+    pub fn can_skip(&self) -> bool {
+        !matches!(self, Self::Api {} | Self::Files { .. })
     }
 
     /// Whether it holds each line once after any failure. Other sinks can get a line again.

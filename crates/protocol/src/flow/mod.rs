@@ -23,6 +23,10 @@ pub const PARTS: usize = 256;
 pub const STAGE_INPUTS: usize = 16;
 /// Shards of one stage.
 pub const SHARDS: u16 = 64;
+/// The size of one write of a sink, unless it is a single line.
+pub const MAX_WRITE_BYTES: u64 = 8 << 20;
+/// Lines that a sink can be told to skip.
+const MAX_SKIPPED_LINES: usize = 10_000;
 /// Lines of a source for which a sink can wait.
 pub const DEPTH: u32 = 1_000;
 /// Bytes of the text with which a source remembers how far it has read.

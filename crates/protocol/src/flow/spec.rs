@@ -4,7 +4,7 @@ use super::{Format, SinkAddress, SourceAddress};
 use crate::{Limits, NodeRequirements, Verification};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The parts of a flow by their names. Each source and each stage writes a stream of its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,6 +121,12 @@ pub struct SinkSpec {
     pub to: SinkAddress,
     #[serde(default)]
     pub wait: Wait,
+    /// The maximum size of one write. A longer line goes alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_write_bytes: Option<u64>,
+    /// The numbers of lines that the sink leaves out if its receiver does not take them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub skip: BTreeSet<u64>,
 }
 
 /// Which lines a reader does not want yet, because they may be taken back.
@@ -172,6 +178,13 @@ impl SourceSpec {
     /// A source with every default.
     pub fn of(from: SourceAddress) -> Self {
         Self { from, format: Format::default(), undo: None, retention: Retention::default() }
+    }
+}
+
+impl SinkSpec {
+    /// A sink with every default.
+    pub fn of(input: String, to: SinkAddress) -> Self {
+        Self { input, to, wait: Wait::default(), max_write_bytes: None, skip: BTreeSet::new() }
     }
 }
 

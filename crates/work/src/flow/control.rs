@@ -63,6 +63,8 @@ impl Flow {
                     sink.offered_lines.max(self.offered_lines(&old.input, old.wait));
                 sink.closed = false;
             }
+            let is_new = self.spec.sinks.get(name).is_none_or(|old| old.to != new.to);
+            sink.has_new_address = (sink.has_new_address || is_new) && new.to.is_exactly_once();
             (name.clone(), sink)
         };
         self.sinks = spec.sinks.iter().map(sink).collect();

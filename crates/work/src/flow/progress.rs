@@ -104,6 +104,8 @@ impl Flow {
         let input = input.filter(|input| offset <= input.end).ok_or(FlowRefusal::Outdated)?;
         let has_all = input.ended && offset == input.end;
         let sink = self.sink_in_correction(name, correction)?;
+        // New lines may still come from a write to the previous address.
+        sink.has_new_address &= offset != sink.cursor;
         sink.cursor = sink.cursor.max(offset);
         sink.closed |= closed && has_all;
         self.problems.remove(name);

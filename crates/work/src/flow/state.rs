@@ -68,6 +68,10 @@ pub struct Sink {
     pub(super) offered_lines: u64,
     /// Whether it has all lines of a stream that has ended.
     pub closed: bool,
+    /// Whether it was added or moved, and has not yet set the position that is stored at its address.
+    /// A delivery without new lines says that it has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_new_address: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

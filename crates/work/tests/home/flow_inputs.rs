@@ -6,7 +6,7 @@ use protocol::{
     JobId, Limits, NodeRequirements, TaskIndex, Time, Verification,
     flow::{
         FlowSpec, Offset, OrderTerms, SinkAddress, SinkSpec, SourceAddress, SourceSpec, Span,
-        StageCode, StageInput, StageSpec, StageStep, StateFile, StepTask, Wait,
+        StageCode, StageInput, StageSpec, StageStep, StateFile, StepTask,
     },
 };
 use work::flow::{
@@ -20,7 +20,7 @@ fn spec(code: &StageCode) -> Box<FlowSpec> {
     Box::new(FlowSpec {
         sources: [("in".into(), SourceSpec::of(from))].into(),
         stages: [("a".into(), StageSpec::of(code.clone(), vec![input]))].into(),
-        sinks: [("out".into(), SinkSpec { input: "a".into(), to, wait: Wait::default() })].into(),
+        sinks: [("out".into(), SinkSpec::of("a".into(), to))].into(),
         ..FlowSpec::default()
     })
 }

@@ -53,7 +53,7 @@ fn spec() -> FlowSpec {
     };
     let sink = |name: &str, wait| {
         let to = SinkAddress::Files { path: format!("/{name}") };
-        (name.to_string(), SinkSpec { input: "b".into(), to, wait })
+        (name.to_string(), SinkSpec { wait, ..SinkSpec::of("b".into(), to) })
     };
     let source = SourceSpec { undo: Some("UNDO ".into()), ..SourceSpec::of(SourceAddress::Api {}) };
     let deep = Wait { agreed: true, depth: 3 };

@@ -185,7 +185,7 @@ fn draft(args: Args) -> Result<FlowDraft, Failure> {
     let source = SourceSpec { format, retention, ..SourceSpec::of(SourceAddress::Api {}) };
     let sink = |name: &str, input, agreed| {
         let wait = Wait { agreed, ..Wait::default() };
-        (name.to_string(), SinkSpec { input, to: SinkAddress::Api {}, wait })
+        (name.to_string(), SinkSpec { wait, ..SinkSpec::of(input, SinkAddress::Api {}) })
     };
     let sides = SIDE_SINKS.map(|(name, part, ending)| sink(name, side_name(part, ending), true));
     let spec = FlowSpec {
