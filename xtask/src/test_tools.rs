@@ -15,7 +15,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 /// Debian packages of `unshare`, `nsenter`, `mount`, `ip`, `nft`, `miniupnpd`, `xz` and `git`.
 const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils git";
 /// Debian packages with a server that tests start by themselves. Each has a service of its name.
-const SERVERS: [&str; 2] = ["mosquitto", "postgresql"];
+const SERVERS: [&str; 3] = ["mosquitto", "nginx", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl";
 /// What the tests of services put into boxes, and what builds and runs these.
 const FOR_BOXES: [&str; 4] = ["busybox-static", "buildah", "runc", "runsc"];

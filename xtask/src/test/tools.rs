@@ -12,7 +12,7 @@ pub(super) type Environment = Vec<(&'static str, PathBuf)>;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tool {
     Namespaces,
-    /// Mosquitto, PostgreSQL, and what builds and runs boxes.
+    /// Mosquitto, nginx, PostgreSQL, and what builds and runs boxes.
     Servers,
     S3Server,
     /// The example programs, and the compilers that the pages in `docs/guests` use.

@@ -15,11 +15,12 @@ async fn open(server: &HttpServer, path: &str, token: &str) -> Result<Box<dyn Si
 }
 
 #[tokio::test]
-async fn each_batch_and_each_correction_is_a_request_with_a_key() {
+async fn each_write_and_each_correction_is_a_request_with_a_key() {
     let server = HttpServer::start(None);
     let mut sink = open(&server, "in?a=b", "hunter2").await.unwrap();
     let early = Delivery { unverified: true, ..batch(2, "c\n") };
-    sink.write(&[batch(0, "a\nb\n"), early], 0).await.unwrap();
+    sink.write(&[batch(0, "a\n"), batch(1, "b\n")], 0).await.unwrap();
+    sink.write(&[early], 0).await.unwrap();
     sink.take_back(2, 1).await.unwrap();
     let requests: Vec<_> = server.requests.try_iter().collect();
     assert_eq!(requests.len(), 3);

@@ -7,6 +7,7 @@ mod file_sink;
 mod file_source;
 mod http;
 mod mqtt;
+mod pacer;
 mod postgres;
 mod program;
 mod s3;

@@ -48,7 +48,7 @@ async fn objects_are_read_in_the_order_of_their_names_and_from_any_position() {
 }
 
 #[tokio::test]
-async fn repeated_batches_replace_their_objects_and_corrections_cut_them() {
+async fn repeated_batches_keep_their_objects_and_corrections_cut_them() {
     let server = S3::start();
     let (objects, part) =
         (server.address("private/a b+ä"), part_with_secret(Path::new("/"), "right"));
@@ -77,6 +77,29 @@ async fn repeated_batches_replace_their_objects_and_corrections_cut_them() {
     for (path, advice) in [("missing/a", "Create the bucket"), ("private/none", "has no object")] {
         assert_has(&failure(feed(server.address(path), false, Format::Lines).next().await), advice);
     }
+}
+
+#[tokio::test]
+async fn joined_objects_outlast_a_repetition_also_in_stores_that_differ_from_aws() {
+    let (server, part) = (S3::start(), part_with_secret(Path::new("/"), "right"));
+    let open = async |path: &str| {
+        open_sink(&SinkAddress::S3 { address: server.address(path) }, &part).await.unwrap()
+    };
+    let read = async |path: &str| {
+        feed(server.address(path), false, Format::Lines).read_to_end(true).await.0
+    };
+    let batches: Vec<_> = (0..12).map(|after| batch(after, &numbers(after..after + 1))).collect();
+    for bucket in ["private", "google", "old"] {
+        // The node fails each time before it records the write.
+        for count in [5, 3, 9, 12] {
+            open(bucket).await.write(&batches[..count], 0).await.unwrap();
+        }
+        assert_eq!(read(&format!("{bucket}/{:020}", 2)).await, numbers(1..5));
+        assert_eq!(read(bucket).await, numbers(0..12));
+        open(bucket).await.take_back(3, 1).await.unwrap();
+        assert_eq!(read(bucket).await, numbers(0..3));
+    }
+    open("locked").await.write(&batches, 0).await.unwrap();
 }
 
 #[test]

@@ -36,20 +36,22 @@ pub(crate) fn numbers(range: Range<u64>) -> String {
     range.map(|number| format!("{number}\n")).collect()
 }
 
-/// The message of an error that must be [`Error::Failed`].
+/// The message of an error that must last until somebody changes something.
 #[track_caller]
 pub(crate) fn failure<T>(result: Result<T, Error>) -> String {
     match result.err() {
-        Some(Error::Failed(message)) => message,
+        Some(Error::Failed(message) | Error::Rejected(message)) => message,
         other => panic!("expected a lasting failure, got {other:?}"),
     }
 }
 
-/// The message of an error that must be [`Error::Unavailable`].
+/// The message of an error that must be temporary.
 #[track_caller]
 pub(crate) fn outage<T>(result: Result<T, Error>) -> String {
     match result.err() {
-        Some(Error::Unavailable(message)) => message,
+        Some(
+            Error::Unavailable(message) | Error::Deferred { message, .. } | Error::TooSlow(message),
+        ) => message,
         other => panic!("expected a passing failure, got {other:?}"),
     }
 }

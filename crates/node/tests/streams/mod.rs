@@ -9,5 +9,7 @@ mod flow_client;
 mod lifetime;
 #[path = "../../../dataflow/tests/connectors/servers/mosquitto.rs"]
 pub(crate) mod mosquitto;
+mod nginx;
 #[path = "../../../dataflow/tests/connectors/servers/postgres.rs"]
 pub(crate) mod postgres;
+mod sinks;

@@ -27,6 +27,7 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     figures.extend(nexmark::run(env, steps)?);
     figures.push(latency(env, "source to sink, agreed by 2 of 3", false, 250.0)?);
     figures.push(latency(env, "source to sink, early answer", true, 50.0)?);
+    figures.push(http_sink(env)?);
     figures.push(more_keys(env)?);
     Ok(figures)
 }
@@ -108,6 +109,34 @@ fn latency(env: &BenchEnv, title: &str, is_early: bool, goal_ms: f64) -> anyhow:
     let sample = Sample::new(serde_json::from_str(&output).context("the output of latency.py")?)?;
     let figure = Figure::new(title).with_times(&sample).goal("p95", Goal::AtMost(goal_ms));
     Ok(figure.note(format!("{LINES_PER_S} lines a second for {seconds} s")))
+}
+
+/// A backlog that grows makes the last lines wait longer than the first ones.
+fn http_sink(env: &BenchEnv) -> anyhow::Result<Figure> {
+    const ANSWER_MS: u64 = 100;
+    let node = warm_node(env, &env.new_dir("home")?)?;
+    let (flow, seconds) =
+        (env.unused_path("flow").with_extension("toml"), env.full_or_quick(30, 3));
+    let mut measure = Command::new("python3");
+    measure.args(["-c", include_str!("http_sink.py")]).arg(&flow);
+    measure.args([LINES_PER_S, seconds, ANSWER_MS].map(|number| number.to_string()));
+    measure.arg(&env.polity).args(["stream", "run", "--detach"]).arg(&flow);
+    let output = process::run(&env.scratch, measure.env("POLITY_DATA", node.data()), LIMIT)?.stdout;
+    let times: Vec<f64> = serde_json::from_str(&output).context("the output of http_sink.py")?;
+    let third = times.len() / 3;
+    let first = Sample::new(times[..third].to_vec())?.median();
+    let last = Sample::new(times[2 * third..].to_vec())?.median();
+    // At best a line waits for the rest of the previous request, and then for its own.
+    let bound = Figure::new("bound for one request at a time")
+        .with("p50", 1.5 * ANSWER_MS as f64, Unit::Ms)
+        .with("p95", 1.95 * ANSWER_MS as f64, Unit::Ms);
+    Ok(Figure::new(format!("file to an HTTP receiver that takes {ANSWER_MS} ms"))
+        .with_times(&Sample::new(times)?)
+        .with("growth", last - first, Unit::Ms)
+        .goal("growth", Goal::AtMost(ANSWER_MS as f64))
+        .compared_with(&bound)
+        .note(format!("{LINES_PER_S} lines a second for {seconds} s"))
+        .note("growth of the median delay from the first third to the last"))
 }
 
 /// The same number of lines with some keys, and with ten times as many.

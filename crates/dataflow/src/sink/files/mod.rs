@@ -44,6 +44,13 @@ impl Sink for FileSink {
         Some(self.lines_held)
     }
 
+    fn start_after(&mut self, lines: u64) -> Answer<'_, Result<Option<Time>, Error>> {
+        Box::pin(async move {
+            self.lines_held = self.writer.call(move |writer| writer.start_after(lines)).await?;
+            Ok(None)
+        })
+    }
+
     fn write<'a>(
         &'a mut self,
         batches: &'a [Delivery],

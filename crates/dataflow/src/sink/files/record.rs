@@ -13,6 +13,9 @@ const NAMES: [&str; 2] = ["record-0", "record-1"];
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Record {
     pub(super) lines: u64,
+    /// The first of these lines went to an earlier address that was not a file.
+    #[serde(default)]
+    pub(super) lines_elsewhere: u64,
     pub(super) correction: u64,
     /// The latest segments, which end with the last line.
     pub(super) segments: Vec<Segment>,

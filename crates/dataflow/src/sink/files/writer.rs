@@ -49,6 +49,15 @@ impl Writer {
         self.record.lines
     }
 
+    /// Returns the lines that the sink has then. One that comes from another path keeps its record.
+    pub(super) fn start_after(&mut self, lines: u64) -> Result<u64, Error> {
+        if lines == 0 || self.record.lines < lines {
+            self.record = Record { lines, lines_elsewhere: lines, ..Record::default() };
+            self.save(&[])?;
+        }
+        Ok(self.record.lines)
+    }
+
     pub(super) fn write(&mut self, batches: &[Delivery], correction: u64) -> Result<(), Error> {
         check_correction(correction, self.record.correction)?;
         self.record.correction = correction;
@@ -71,7 +80,7 @@ impl Writer {
         let mut record = Record { correction, ..self.record.clone() };
         // How long each file is after the cuts so far.
         let mut lengths = HashMap::new();
-        while record.lines > kept_lines {
+        while record.lines > kept_lines.max(record.lines_elsewhere) {
             let Some(segment) = record.segments.pop() else {
                 return Err(Error::Failed(format!(
                     "The sink must take back lines from before its last {SEGMENTS} files, and does \
@@ -84,6 +93,8 @@ impl Writer {
             record.segments.extend(Some(rest).filter(|rest| rest.lines > 0));
             record.cutting.extend(cut);
         }
+        record.lines = record.lines.min(kept_lines);
+        record.lines_elsewhere = record.lines_elsewhere.min(kept_lines);
         self.record = record;
         self.save(&[])?;
         self.finish_cuts()

@@ -20,7 +20,7 @@ pub(crate) struct Request {
 }
 
 /// Answers with the status that a path such as `/status/404` names, or else with 200. The body of the
-/// answer repeats the header `Authorization`.
+/// answer repeats the header `Authorization`. `?after=` sets `Retry-After`, with `+` for a space.
 pub(crate) struct HttpServer {
     pub(crate) port: u16,
     pub(crate) requests: Receiver<Request>,
@@ -60,9 +60,14 @@ fn serve(stream: impl Read + Write, requests: &Sender<Request>) -> io::Result<()
     let mut body = String::new();
     (&mut stream).take(headers["content-length"].parse().unwrap()).read_to_string(&mut body)?;
     let status = target.strip_prefix("POST /status/").unwrap_or("200");
+    let (status, after) = status.split_once("?after=").unwrap_or((status, ""));
+    let retry = match after.replace('+', " ").as_str() {
+        "" => String::new(),
+        after => format!("Date: Sat, 31 Jan 2026 23:00:00 GMT\r\nRetry-After: {after}\r\n"),
+    };
     let echo = headers.get("authorization").cloned().unwrap_or_default();
     let answer = format!(
-        "HTTP/1.1 {status} X\r\nConnection: close\r\nLocation: /in\r\nContent-Length: {}\r\n\r\n{echo}",
+        "HTTP/1.1 {status} X\r\n{retry}Connection: close\r\nLocation: /in\r\nContent-Length: {}\r\n\r\n{echo}",
         echo.len()
     );
     requests.send(Request { target, headers, body }).map_err(io::Error::other)?;
