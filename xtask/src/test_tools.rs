@@ -18,7 +18,7 @@ const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz
 const SERVERS: [&str; 3] = ["mosquitto", "nginx", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl";
 /// What the tests of services put into boxes, and what builds and runs these.
-const FOR_BOXES: [&str; 4] = ["busybox-static", "buildah", "runc", "runsc"];
+const FOR_BOXES: [&str; 5] = ["busybox-static", "buildah", "runc", "runsc", "uidmap"];
 /// Debian asks this program before an installation starts a service.
 const SERVICE_POLICY: &str = "/usr/sbin/policy-rc.d";
 /// It forbids only what this program installs, so it does no harm if it is left behind.
@@ -128,6 +128,7 @@ fn has_box_tool(package: &str) -> bool {
         Some(name) => {
             has_program(name) && !succeeds(Command::new("ldd").arg(format!("/bin/{name}")))
         }
+        None if package == "uidmap" => has_program("newuidmap"),
         None => has_program(package),
     }
 }

@@ -29,6 +29,7 @@ use tokio::{
     sync::{OnceCell, Semaphore},
 };
 
+const SUBORDINATE_IMAGES: &str = "subordinate-images";
 const ABSENT_ENTRY: &str = "/absent-entry";
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -84,7 +85,13 @@ impl Boxes {
         let ids = Ids::of_this_process()?;
         let dir = std::path::absolute(dir)?;
         state::remove_tree(&dir.join("tasks"))?;
-        let images = Arc::new(Images::new(dir.join("images"), config.image_bytes, ids, blobs));
+        let mut images = dir.join("images");
+        // Images of one user do not serve boxes with several, nor the other way round.
+        if ids == Ids::Range && !rustix::process::geteuid().is_root() {
+            state::remove_tree(&images)?;
+            images = dir.join(SUBORDINATE_IMAGES);
+        }
+        let images = Arc::new(Images::new(images, config.image_bytes, ids, blobs));
         let support = OnceCell::new();
         let prepared = Mutex::default();
         let task_slots = Semaphore::new(threads);
@@ -219,6 +226,29 @@ impl Boxes {
             }
         }
         self.chown_tree(dir, owner)
+    }
+
+    /// Fits a state that is on the disk to the users that boxes have now.
+    ///
+    /// # Errors
+    /// If it has users that this node lacks, or an error of the file system.
+    pub fn adopt_state(&self, program: &BoxProgram, dir: &Path) -> io::Result<()> {
+        let is_own = fs::symlink_metadata(dir)?.uid() == rustix::process::geteuid().as_raw();
+        let owner = (program.uid, program.gid);
+        match self.0.ids {
+            Ids::Range if is_own => {
+                // The top comes last, so that a restart repeats unfinished work.
+                fs::read_dir(dir)?.try_for_each(|entry| self.chown_tree(&entry?.path(), owner))?;
+                self.0.ids.chown(dir, owner)
+            }
+            Ids::Single if !is_own && self.0.dir.join(SUBORDINATE_IMAGES).exists() => {
+                Err(io::Error::other(
+                    "it belongs to subordinate ids; set subordinate_ids = true under [boxes] in \
+                     config.toml again",
+                ))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Gives a restored file to the user and the group that it had on its last host, if both were of a box.

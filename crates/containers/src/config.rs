@@ -9,6 +9,8 @@ pub struct Config {
     pub isolation: Isolation,
     /// Runs boxes even if their memory, processor time and processes cannot be limited. Default: false.
     pub without_limits: bool,
+    /// Without root, gives boxes the subordinate ids of the node's user. Default: false.
+    pub subordinate_ids: bool,
     /// Disk space for unpacked images, in bytes. Default: 21474836480.
     pub image_bytes: u64,
 }
@@ -26,6 +28,11 @@ pub enum Isolation {
 
 impl Default for Config {
     fn default() -> Self {
-        Self { isolation: Isolation::default(), without_limits: false, image_bytes: 20 << 30 }
+        Self {
+            isolation: Isolation::default(),
+            without_limits: false,
+            subordinate_ids: false,
+            image_bytes: 20 << 30,
+        }
     }
 }

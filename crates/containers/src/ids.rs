@@ -1,15 +1,17 @@
 //! Which users of the machine stand for the users of a box.
 
+use caps::{CapSet, Capability};
 use protocol::service::USER_IDS;
 use rustix::process::{getegid, geteuid};
 use std::{fs, io, os::unix::fs::lchown, path::Path};
 
 /// Above the ranges that systemd and `useradd` hand out.
-const FIRST_ID: u32 = 0x7000_0000;
+pub(crate) const FIRST_ID: u32 = 0x7000_0000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ids {
-    /// Each user of a box is another one that has no rights on the machine. This needs root.
+    /// Each user of a box is another one that has no rights on the machine. This needs root, or
+    /// [`crate::enter_subordinate_ids`].
     Range,
     /// The box has one user, which is that of the node.
     Single,
@@ -24,7 +26,11 @@ impl Ids {
             matches!(numbers[..], [first, _, count] if first <= FIRST_ID.into() && first + count >= (FIRST_ID + USER_IDS).into())
         };
         let map = disk::if_present(fs::read_to_string("/proc/self/uid_map"))?.unwrap_or_default();
-        Ok(if geteuid().is_root() && map.lines().any(has_range) {
+        let has_subordinate_ids =
+            map.lines().any(|line| line.trim_start().starts_with(&format!("{FIRST_ID} ")))
+                && caps::has_cap(None, CapSet::Effective, Capability::CAP_SETUID)
+                    .map_err(io::Error::other)?;
+        Ok(if (geteuid().is_root() || has_subordinate_ids) && map.lines().any(has_range) {
             Self::Range
         } else {
             Self::Single

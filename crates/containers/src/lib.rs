@@ -19,6 +19,7 @@ mod running_box;
 mod runtime;
 mod sockets;
 mod state;
+mod subordinate_ids;
 
 pub use boxes::{BoxSpec, Boxes, Fetch};
 pub use cgroup::LimitsReached;
@@ -28,6 +29,7 @@ pub use images::UnpackedImage;
 pub use running_box::{BoxEnd, RunningBox};
 pub use sockets::Sockets;
 pub use state::{flush_changed_since, remove_tree, state_bytes};
+pub use subordinate_ids::enter_subordinate_ids;
 
 use std::io;
 

@@ -64,10 +64,12 @@ fn open(path: &Path, flags: i32) -> io::Result<File> {
     File::options().read(true).custom_flags(libc::O_NOFOLLOW | flags).open(path)
 }
 
-/// Root in a box reads its files whatever their modes are, but a node without root does not.
+/// Root in a box reads its files whatever their modes are, but a node without root does not read
+/// those that are its own.
 fn make_readable(path: &Path, metadata: &Metadata) -> io::Result<()> {
     let needed = if metadata.is_dir() { 0o500 } else { 0o400 };
-    if metadata.mode() & needed == needed || rustix::process::geteuid().is_root() {
+    let user = rustix::process::geteuid();
+    if metadata.mode() & needed == needed || user.is_root() || metadata.uid() != user.as_raw() {
         return Ok(());
     }
     // Through a descriptor, because the box may have put a link in its place.

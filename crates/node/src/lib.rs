@@ -44,5 +44,5 @@ pub use memory::limit_arenas;
 pub use node_core::engine_settings::{engine_fingerprint, inspect};
 pub use simulation::simulate;
 pub use start::Node;
-pub use startup::{check, is_permanent, plan};
+pub use startup::{check, is_permanent, plan, prepare_process};
 pub use web::serve_view;

@@ -141,6 +141,17 @@ pub fn check(options: &NodeOptions) -> anyhow::Result<()> {
         .check(&genesis(options)?, options.data.root())
 }
 
+/// Applies the settings that concern the whole process. Call it before any thread starts.
+///
+/// # Errors
+/// A setting is wrong, or the machine does not allow it.
+pub fn prepare_process(data: &DataDir) -> anyhow::Result<()> {
+    if Config::load(data.root())?.boxes.subordinate_ids {
+        containers::enter_subordinate_ids().context("cannot use subordinate_ids of config.toml")?;
+    }
+    Ok(())
+}
+
 /// What a node in this directory would do. The directory may be missing.
 ///
 /// # Errors

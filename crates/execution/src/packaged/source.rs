@@ -17,6 +17,8 @@ const OTHERS_WRITE: u32 = 0o002;
 const STRANGERS_ENTER: u32 = 0o011;
 /// Only its owner can rename a file in such a directory.
 const STICKY: u32 = 0o1000;
+/// In a user namespace, all users and groups from outside of it have this id.
+const OVERFLOW_ID: u32 = 65_534;
 
 /// A place for compiled programs.
 pub(super) enum Source {
@@ -98,7 +100,9 @@ impl Writers {
     /// Those who can replace a program in its directory.
     fn of(program: &Metadata, directory: &Metadata) -> Self {
         let group = (directory.mode() & GROUP_WRITES != 0).then(|| directory.gid());
-        Self { owners: vec![0, program.uid(), directory.uid()], group }
+        let is_known = |id: &u32| *id != OVERFLOW_ID;
+        let owners = [0, program.uid(), directory.uid()].into_iter().filter(is_known).collect();
+        Self { owners, group: group.filter(is_known) }
     }
 
     /// Checks that nobody else can change a file or directory.

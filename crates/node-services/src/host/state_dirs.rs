@@ -85,7 +85,10 @@ impl Services {
             return Ok(());
         };
         if service.state.is_empty() || dir.exists() {
-            return Ok(());
+            let (boxes, mounts) = (self.boxes.clone(), self.state_mounts(hosted, service));
+            let adopt =
+                move || mounts.iter().try_for_each(|(_, dir)| boxes.adopt_state(&program, dir));
+            return Ok(blocking(adopt).await??);
         }
         let partial = dir.with_file_name(PARTIAL);
         DirBuilder::new().recursive(true).mode(0o700).create(&partial)?;

@@ -53,6 +53,8 @@ impl Launch for NodeLauncher {
             }
         };
         node::limit_arenas();
+        node::prepare_process(&options.node.data)
+            .map_err(|error| PermanentFailure(format!("{error:#}")))?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let ended = runtime.block_on(run(options, ready));
         // A thread may still wait for stdin, which cannot be interrupted. All other tasks have

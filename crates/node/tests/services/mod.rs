@@ -10,6 +10,7 @@ mod images;
 mod packing;
 mod sealed;
 mod sweeps;
+mod without_root;
 
 use crate::{
     storage::TestNetwork,
