@@ -53,20 +53,13 @@ def main() -> None:
         while sent < LINES:
             time.sleep(PERIOD_SECONDS)
             due = min(LINES, int((time.monotonic() - start) * RATE))
-            file.writelines(
-                f'{{"sensor":{n % 100},"line":{n}}}\n' for n in range(sent, due)
-            )
+            file.writelines(f'{{"sensor":{n % 100},"line":{n}}}\n' for n in range(sent, due))
             file.flush()
             sent = due
-    if (
-        not HAS_ALL.wait(120)
-        or b"".join(body for _, body in ARRIVALS) != log.read_bytes()
-    ):
+    if not HAS_ALL.wait(120) or b"".join(body for _, body in ARRIVALS) != log.read_bytes():
         sys.exit("the receiver did not get each line once")
     times = [at - start for at, body in ARRIVALS for _ in body.splitlines()]
-    print(
-        json.dumps([round((times[n] - n / RATE) * 1e3, 2) for n in range(RATE, LINES)])
-    )
+    print(json.dumps([round((times[n] - n / RATE) * 1e3, 2) for n in range(RATE, LINES)]))
 
 
 main()

@@ -76,9 +76,7 @@ def store(environ: WSGIEnvironment, respond: StartResponse) -> Iterable[bytes]:
             environ[name] = environ[name].replace("list-type=", "unknown=")
     listing = re.sub(AWS_NAMESPACE, b"", Response.from_app(MOTO, environ).get_data())
     respond("200 OK", [])
-    return [
-        listing.replace(b"<ListBucketResult", b"<ListBucketResult" + NAMESPACES[path])
-    ]
+    return [listing.replace(b"<ListBucketResult", b"<ListBucketResult" + NAMESPACES[path])]
 
 
 def application(environ: WSGIEnvironment, respond: StartResponse) -> Iterable[bytes]:
