@@ -50,6 +50,9 @@ pub(super) struct MqttSource {
     /// An error that follows the previous chunk.
     failure: Option<Error>,
     session_is_lost: bool,
+    /// Whether the cluster has no position yet. Only a position shows that there was a session, so
+    /// the first chunk does not wait for a message.
+    is_new: bool,
     /// Messages that the cluster had accepted when the source was opened.
     accepted_before: HashSet<MessageId>,
     /// Messages with the ping whose answer confirms their acknowledgement, if that is sent.
@@ -97,6 +100,7 @@ impl MqttSource {
             early,
             failure: None,
             session_is_lost: position.is_some() && !answer.session_present,
+            is_new: position.is_none(),
             accepted_before: known.iter().copied().collect(),
             unconfirmed: known.iter().map(|id| (*id, None)).collect(),
             unacknowledged: Vec::new(),
@@ -175,7 +179,8 @@ impl Source for MqttSource {
                 output.reject(b"", reason);
             }
             let had_header = self.header.is_some();
-            while output.is_empty() && had_header == self.header.is_some() {
+            let is_new = std::mem::take(&mut self.is_new);
+            while !is_new && output.is_empty() && had_header == self.header.is_some() {
                 self.failure.take().map_or(Ok(()), Err)?;
                 // These were duplicates, or had no lines.
                 self.acknowledge().await?;
