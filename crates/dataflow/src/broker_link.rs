@@ -1,7 +1,7 @@
 //! Messages to and from an MQTT broker, at most once each, for callers that repeat what is lost.
 
 use crate::{
-    Error,
+    Error, TlsFiles,
     mqtt::{ANSWER_TIME, Address, Connection, silent},
 };
 use bytes::Bytes;
@@ -45,6 +45,12 @@ impl BrokerAddress {
             return Err(Error::Failed(text));
         }
         Ok(Self(address))
+    }
+
+    /// # Errors
+    /// If the address has no TLS, a path is relative, or a key lacks its certificate.
+    pub fn with_files(self, files: TlsFiles) -> Result<Self, Error> {
+        self.0.with_files(files).map(Self)
     }
 }
 

@@ -45,14 +45,10 @@ impl Error {
             cause = error.source();
         }
         let text = format!("{what}: {}.", excerpt(&text));
-        // The libraries wrap this error of rustls in types that hide it.
-        if text.contains("invalid peer certificate") {
-            return Self::Failed(format!(
-                "{text} Use the name that the certificate has, and make the node's machine trust its \
-                 issuer, for example with SSL_CERT_FILE."
-            ));
+        match crate::tls::advice(&text) {
+            Some(advice) => Self::Failed(format!("{text} {advice}")),
+            None => Self::Unavailable(text),
         }
-        Self::Unavailable(text)
     }
 }
 

@@ -15,6 +15,7 @@ mod http;
 mod local;
 mod mqtt;
 mod postgres_client;
+mod postgres_url;
 mod program;
 mod s3;
 mod shards;
@@ -30,6 +31,7 @@ pub use error::Error;
 pub use shards::{Shards, count_lines};
 pub use sink::{Attempt, Delivery, Pacer, Setback, Sink, check_sink, open_sink};
 pub use source::{Chunk, Source, check_source, open_source};
+pub use tls::TlsFiles;
 pub use undo::split_undo;
 
 use std::path::PathBuf;

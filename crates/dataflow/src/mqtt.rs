@@ -3,7 +3,7 @@
 //! It uses only the packets of `rumqttc`. The library's event loop sends pings only while it reads,
 //! and a source must keep its connection while it does not read.
 
-use crate::{Error, Part, tls};
+use crate::{Error, Part, TlsFiles, tls};
 use bytes::BytesMut;
 use rumqttc::v5::mqttbytes::{
     self,
@@ -38,9 +38,11 @@ const TOPIC_BYTES: usize = 65_000;
 /// The reason code with which Mosquitto acknowledges a message over its `message_size_limit`.
 const PACKET_TOO_LARGE: u8 = 149;
 
-/// `mqtt://USER@HOST:PORT/TOPIC`.
+/// `mqtt://USER@HOST:PORT/TOPIC`. Files for TLS follow the port as `;cafile=PATH`, percent-encoded,
+/// because a query would be part of the topic.
 pub(crate) struct Address {
     is_tls: bool,
+    files: TlsFiles,
     user: String,
     host: String,
     port: u16,
@@ -59,6 +61,7 @@ impl Address {
         }
         // The topic is not parsed as a path, because `#` and `?` belong to it.
         let (server, topic) = rest.split_once('/').unwrap_or((rest, ""));
+        let (server, files) = split_files(server)?;
         let server = Url::parse(&format!("mqtt://{server}"))
             .map_err(|error| wrong(&format!("The URL is wrong: {error}.")))?;
         let host = match server.host().ok_or_else(|| wrong("The URL has no host."))? {
@@ -81,8 +84,44 @@ impl Address {
         let user = url::form_urlencoded::parse(user.as_bytes()).map(|(user, _)| user).collect();
         let is_tls = scheme == "mqtts";
         let port = server.port().unwrap_or(if is_tls { 8883 } else { 1883 });
-        Ok(Self { is_tls, user, host, port, topic: topic.into() })
+        Self { is_tls, files, user, host, port, topic: topic.into() }.checked()
     }
+
+    /// Each of `files` replaces the one that the URL names.
+    pub(crate) fn with_files(mut self, files: TlsFiles) -> Result<Self, Error> {
+        self.files.ca = files.ca.or(self.files.ca);
+        self.files.certificate = files.certificate.or(self.files.certificate);
+        self.files.key = files.key.or(self.files.key);
+        self.checked()
+    }
+
+    fn checked(self) -> Result<Self, Error> {
+        if !self.is_tls && self.files != TlsFiles::default() {
+            return Err(Error::Failed("Certificates need TLS. Write mqtts:// in the URL.".into()));
+        }
+        self.files.check().map(|()| self)
+    }
+}
+
+/// Splits `USER@HOST:PORT` from the files that follow it.
+fn split_files(server: &str) -> Result<(&str, TlsFiles), Error> {
+    let host_at = server.rfind('@').unwrap_or(0);
+    let end = server[host_at..].find(';').map_or(server.len(), |at| host_at + at);
+    let (mut files, options) = (TlsFiles::default(), server[end..].replace(';', "&"));
+    for (key, path) in url::form_urlencoded::parse(options.as_bytes()) {
+        let file = match &*key {
+            "cafile" => &mut files.ca,
+            "certfile" => &mut files.certificate,
+            "keyfile" => &mut files.key,
+            _ => {
+                return Err(Error::Failed(
+                    "Only cafile, certfile and keyfile can follow the port.".into(),
+                ));
+            }
+        };
+        *file = Some(path.into_owned().into());
+    }
+    Ok((&server[..end], files))
 }
 
 trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -276,7 +315,8 @@ async fn connect(address: &Address) -> Result<(std::net::TcpStream, Box<dyn Tran
     }
     let name = ServerName::try_from(host.clone())
         .map_err(|_| Error::Failed(format!("{host:?} cannot be the name in a certificate.")))?;
-    let connector = tokio_rustls::TlsConnector::from(Arc::new(tls::verifying().await?));
+    let config = tls::Settings::verifying(address.files.clone()).load().await?;
+    let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
     Ok((socket, Box::new(connector.connect(name, stream).await.map_err(failed)?)))
 }
 

@@ -1,17 +1,16 @@
 //! Connects to PostgreSQL with the options of a URL.
 
-use crate::{Error, Part, error::excerpt, tls};
+use crate::{Error, Part, error::excerpt, postgres_url::PostgresUrl, tls};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio_postgres::{Client, Config};
+use tokio_postgres::{Client, config::SslMode, error::SqlState};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-const LOGIN_TIME: Duration = Duration::from_secs(30);
-/// How long a connection may be without a sign of life from the other machine.
-const SILENCE: Duration = Duration::from_secs(10);
+/// How long the login may take, besides the time to reach each host.
+const LOGIN_TIME: Duration = Duration::from_secs(20);
 
 pub(crate) fn check_url(url: &str) -> Result<(), Error> {
-    parse_url(url).map(drop)
+    PostgresUrl::parse(url).map(drop)
 }
 
 /// Returns the client, and the task that carries its connection. The server shows `session_name` as
@@ -21,16 +20,30 @@ pub(crate) async fn connect(
     session_name: &str,
     part: &Part,
 ) -> Result<(Client, JoinSet<()>), Error> {
-    let (mut config, verifies) = parse_url(url)?;
+    let PostgresUrl { mut config, tls: settings, sends_server_name } = PostgresUrl::parse(url)?;
     if let Some(password) = &part.secret {
         config.password(password.as_bytes());
     }
     config.application_name(session_name);
-    config.connect_timeout(SILENCE).tcp_user_timeout(SILENCE);
-    config.keepalives_idle(SILENCE / 2).keepalives_interval(SILENCE / 10);
-    let tls = if verifies { tls::verifying().await? } else { tls::encrypting() };
-    let late = |_| Error::Unavailable(format!("PostgreSQL has not answered in {LOGIN_TIME:?}."));
-    let login = tokio::time::timeout(LOGIN_TIME, config.connect(MakeRustlsConnect::new(tls)));
+    let mode = config.get_ssl_mode();
+    let mut tls = if mode == SslMode::Disable { tls::unused() } else { settings.load().await? };
+    tls.enable_sni = sends_server_name;
+    // The server requires it with `sslnegotiation=direct`.
+    tls.alpn_protocols = vec![b"postgresql".to_vec()];
+    let tls = MakeRustlsConnect::new(tls);
+    let each_host = config.get_connect_timeout().copied().unwrap_or_default();
+    let time = each_host.saturating_mul(config.get_hosts().len() as u32).saturating_add(LOGIN_TIME);
+    let late = |_| Error::Unavailable(format!("PostgreSQL has not answered in {time:?}."));
+    let login = tokio::time::timeout(time, async {
+        match config.connect(tls.clone()).await {
+            // pg_hba.conf may admit this client only without TLS.
+            Err(first) if mode == SslMode::Prefer && is_not_admitted(&first) => {
+                let plain = config.ssl_mode(SslMode::Disable).connect(tls).await;
+                plain.map_err(|second| if is_not_admitted(&second) { first } else { second })
+            }
+            result => result,
+        }
+    });
     let (client, connection) = login.await.map_err(late)?.map_err(|error| explain(&error))?;
     let mut task = JoinSet::new();
     task.spawn(async move {
@@ -40,6 +53,10 @@ pub(crate) async fn connect(
         }
     });
     Ok((client, task))
+}
+
+fn is_not_admitted(error: &tokio_postgres::Error) -> bool {
+    error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
 }
 
 fn explain(error: &tokio_postgres::Error) -> Error {
@@ -58,6 +75,9 @@ fn explain(error: &tokio_postgres::Error) -> Error {
     let text = format!("PostgreSQL says: {}.", excerpt(refusal.message()));
     // The first two characters are the class of the error (appendix A of PostgreSQL's manual).
     let advice = match refusal.code().code().get(..2).unwrap_or_default() {
+        "28" if is_not_admitted(error) => {
+            "Check that pg_hba.conf admits the user, `sslmode` and `sslcert` of the URL."
+        }
         "28" => password,
         "3D" => "Create it, or correct the address of the sink.",
         "22" | "42" => {
@@ -66,29 +86,4 @@ fn explain(error: &tokio_postgres::Error) -> Error {
         _ => return Error::Unavailable(text),
     };
     Error::Failed(format!("{text} {advice}"))
-}
-
-/// Returns the settings, and whether the certificate of the server must be valid.
-fn parse_url(url: &str) -> Result<(Config, bool), Error> {
-    let wrong = |what: &str| {
-        Error::Failed(format!("{what} Write postgres://USER@HOST:PORT/DATABASE for PostgreSQL."))
-    };
-    if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
-        return Err(wrong("The URL has another scheme."));
-    }
-    // The library leaves the certificate to its caller, and knows only three of the modes.
-    let known = url
-        .replace("sslmode=verify-full", "sslmode=require")
-        .replace("sslmode=verify-ca", "sslmode=require");
-    let verifies = known != url;
-    let config = known.replace("sslmode=allow", "sslmode=prefer").parse::<Config>();
-    let config =
-        config.map_err(|error| wrong(&Error::of_connection("Wrong URL", &error).to_string()))?;
-    if config.get_password().is_some() {
-        return Err(wrong("The URL has a password, which belongs into a secret."));
-    }
-    if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
-        return Err(wrong("The URL has neither a host nor `?host=DIRECTORY` for a Unix socket."));
-    }
-    Ok((config, verifies))
 }

@@ -37,9 +37,10 @@ pub(super) fn source(
     let address = match scheme(&url) {
         None if is_stdin || url == HTTP => SourceAddress::Api {},
         None => files(&from, follow(section)?, dir)?,
-        Some("mqtt" | "mqtts") => {
-            SourceAddress::Mqtt { url, password: secret(section, "password")? }
-        }
+        Some("mqtt" | "mqtts") => SourceAddress::Mqtt {
+            url: with_tls_files(section, &url, dir)?,
+            password: secret(section, "password")?,
+        },
         Some("s3") => SourceAddress::S3 { address: s3(section, url)?, follow: follow(section)? },
         Some(_) => {
             return Err(from.failure("a source cannot read from this kind of address").next(
@@ -72,7 +73,10 @@ pub(super) fn sink(
         }
         None => SinkAddress::Files { path: sink_path(&to, dir)? },
         Some("http" | "https") => SinkAddress::Http { url, token: secret(section, "token")? },
-        Some("mqtt" | "mqtts") => SinkAddress::Mqtt { url, password: secret(section, "password")? },
+        Some("mqtt" | "mqtts") => SinkAddress::Mqtt {
+            url: with_tls_files(section, &url, dir)?,
+            password: secret(section, "password")?,
+        },
         Some("postgres" | "postgresql") => SinkAddress::Postgres {
             url,
             table: section.get("table", Field::text)?.unwrap_or_else(|| name.into()),
@@ -176,6 +180,22 @@ fn sink_path(to: &Field<'_>, dir: &Path) -> Result<String, Failure> {
 fn path_text(field: &Field<'_>, path: &Path) -> Result<String, Failure> {
     let not_text = || field.failure(format!("{} is not UTF-8; rename it", text::path(path)));
     path.to_str().map(String::from).ok_or_else(not_text)
+}
+
+/// The URL of a broker with the part's files for TLS, which stand between the port and the topic.
+fn with_tls_files(section: &mut Section<'_>, url: &str, dir: &Path) -> Result<String, Failure> {
+    let topic_at = url.match_indices('/').nth(2).map_or(url.len(), |(at, _)| at);
+    let mut server = url[..topic_at].to_string();
+    for key in ["cafile", "certfile", "keyfile"] {
+        let path = section.get(key, |field| path_text(field, &absolute(&field.text()?, dir)))?;
+        let Some(path) = path else { continue };
+        server += &format!(";{key}=");
+        server.extend(path.bytes().map(|byte| {
+            let is_plain = byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+            if is_plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
+        }));
+    }
+    Ok(server + &url[topic_at..])
 }
 
 fn s3(section: &mut Section<'_>, url: String) -> Result<S3Address, Failure> {

@@ -17,7 +17,7 @@ async fn subscribed(broker: &Mosquitto, topic: &str, format: Format) -> Feed {
     let from = SourceAddress::Mqtt { url: broker.url(topic), password: None };
     let mut feed = Feed::new(from, format, broker.path());
     feed.part.name = "in".into();
-    feed.open().await.unwrap();
+    assert_eq!(text_of(&feed.next().await.unwrap()), "");
     feed
 }
 
@@ -62,6 +62,17 @@ async fn a_lost_session_leaves_a_dead_line() {
     assert_has(&feed.next().await.unwrap().content.dead[0].reason, "lost the session");
     broker.publish("t", "3;4\n");
     feed.expect("{\"a\":3,\"b\":4}\n").await;
+}
+
+#[tokio::test]
+async fn a_session_that_is_lost_before_its_first_message_leaves_a_dead_line() {
+    let mut broker = Mosquitto::start();
+    let mut feed = subscribed(&broker, "t", Format::Lines).await;
+    feed.close();
+    broker.publish("t", "lost\n");
+    broker.kill();
+    broker.restart();
+    assert_has(&feed.next().await.unwrap().content.dead[0].reason, "lost the session");
 }
 
 #[tokio::test]
@@ -150,6 +161,8 @@ fn a_wrong_url_is_refused() {
         ("mqtt:///t", "no host"),
         ("mqtt://a:b/t", "port"),
         ("mqtt://a:b@c/t", "has a password"),
+        ("mqtt://a;cafile=%2Fca/t", "Write mqtts://"),
+        ("mqtts://a;insecure/t", "Only cafile"),
         ("mqtt://a/#/t", "one level"),
     ] {
         assert_has(&failure(check_source(&source(url))), wanted);

@@ -64,6 +64,7 @@ async fn a_certificate_counts_only_if_the_machine_trusts_it() {
 
     let urls = [
         postgres.url() + "?sslmode=verify-full",
+        postgres.url() + "?sslrootcert=system",
         broker.url("t").replace("mqtt", "mqtts"),
         format!("https://127.0.0.1:{}/in", receiver.port),
     ];
