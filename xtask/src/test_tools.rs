@@ -19,6 +19,14 @@ const SERVERS: [&str; 3] = ["mosquitto", "nginx", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl";
 /// What the tests of services put into boxes, and what builds and runs these.
 const FOR_BOXES: [&str; 5] = ["busybox-static", "buildah", "runc", "runsc", "uidmap"];
+/// Debian packages for the tests of the edge client and the systemd units, each with one of its paths.
+const FOR_DEVICES: [(&str, &str); 5] = [
+    ("python3-cbor2", "/usr/lib/python3/dist-packages/cbor2"),
+    ("python3-cryptography", "/usr/lib/python3/dist-packages/cryptography"),
+    ("python3-paho-mqtt", "/usr/lib/python3/dist-packages/paho"),
+    ("python3-seccomp", "/usr/share/doc/python3-seccomp"),
+    ("systemd", "/usr/bin/systemd-analyze"),
+];
 /// Debian asks this program before an installation starts a service.
 const SERVICE_POLICY: &str = "/usr/sbin/policy-rc.d";
 /// It forbids only what this program installs, so it does no harm if it is left behind.
@@ -68,6 +76,8 @@ pub(crate) fn find_or_install_servers(steps: &mut Steps) -> anyhow::Result<()> {
         let has_clients = ["mosquitto_pub", "openssl", "curl"].into_iter().all(has_program);
         let servers = SERVERS.into_iter().filter(|server| !has_server(server));
         let for_boxes = FOR_BOXES.into_iter().filter(|it| !has_box_tool(it));
+        let for_devices = FOR_DEVICES.into_iter().filter(|(_, path)| !Path::new(path).exists());
+        let servers = servers.chain(for_devices.map(|(package, _)| package));
         servers.chain(for_boxes).chain((!has_clients).then_some(CLIENTS)).collect::<Vec<_>>()
     };
     let packages = missing();

@@ -28,5 +28,6 @@ mod snapshots;
 mod standing_orders;
 mod storage;
 mod streams;
+mod systemd_unit;
 mod test_network;
 mod validators;

@@ -71,16 +71,28 @@ pub(super) fn spawn(
     let rules = rules(confinement)?;
     let start = move || match ruleset(rules).and_then(RulesetCreated::restrict_self) {
         Ok(status) if status.ruleset != RulesetStatus::NotEnforced => Ok(command.spawn()),
-        Ok(_) => Err(confinement.unavailable()),
+        Ok(_) => Err(refusal(confinement)),
         Err(error) => {
             tracing::warn!(%error, "Landlock failed");
-            Err(confinement.unavailable())
+            Err(refusal(confinement))
         }
     };
     thread::scope(|scope| match thread::Builder::new().spawn_scoped(scope, start) {
         Ok(thread) => thread.join().unwrap_or_else(|panic| panic::resume_unwind(panic)),
         Err(error) => Ok(Err(error)),
     })
+}
+
+/// The library reports a forbidden system call as if the kernel had no Landlock.
+fn refusal(confinement: &Confinement) -> Error {
+    let status = fs::read_to_string("/proc/thread-self/status");
+    if !status.is_ok_and(|status| status.lines().any(|line| line == "Seccomp:\t2")) {
+        return confinement.unavailable();
+    }
+    Error::Refused(
+"this node cannot confine programs, and runs under a system call filter; ask the device's \
+         operator to allow the landlock_* calls (systemd: SystemCallFilter=), and to check that Landlock \
+         is on".into())
 }
 
 fn ruleset(rules: Vec<Rule>) -> Result<RulesetCreated, RulesetError> {
