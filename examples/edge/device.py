@@ -6,18 +6,20 @@ import fcntl
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import time
 from base64 import b32decode, b32encode
 from collections import Counter
+from collections.abc import Collection
 from contextlib import suppress
 from hashlib import sha256
 from http.client import HTTPException
 from pathlib import Path
-from signal import SIGKILL
+from signal import SIGINT, SIGKILL, SIGTERM
 from threading import Event
-from typing import Any, cast
+from typing import Any, NoReturn, cast
 from urllib.parse import unquote, urlsplit
 from urllib.request import urlopen
 
@@ -25,13 +27,18 @@ import cbor2
 import paho.mqtt.client as mqtt
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
-from paho.mqtt.enums import CallbackAPIVersion
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
 TAIL_BYTES, BLOCK_BYTES, JOURNAL_ENTRIES, FETCH_TRIES = 60 << 10, 4 << 20, 256, 4
 PAYLOAD, SIGNATURE = slice(46, -76), slice(-64, None)  # Their places in a signed message.
-PR_SET_PDEATHSIG = 1
+PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
+MARK = "POLITY_EDGE_WORK"  # The variable by which a later client recognises a script's processes.
 Map = dict[str, Any]
+
+
+def _public_key(secret: Ed25519PrivateKey) -> bytes:
+    return secret.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
 
 
 def _key_text(key: bytes) -> str:
@@ -91,28 +98,99 @@ def _fetch(script: Map, work: Path) -> None:
                 file.write(block)
 
 
+def _processes(file: str, text: str) -> set[int]:
+    """The processes that have `text` in this file of /proc."""
+    found = set()
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # It has ended, or belongs to another user.
+            if os.fsencode(text) in (process / file).read_bytes():
+                found.add(int(process.name))
+    return found
+
+
+def _children() -> set[int]:
+    return _processes("status", f"\nPPid:\t{os.getpid()}\n")
+
+
+def _kill(pid: int) -> bool:
+    try:
+        os.kill(pid, SIGKILL)
+    except (ProcessLookupError, PermissionError):  # A script may have used sudo.
+        return False
+    return True
+
+
+def _kill_descendants(spared: Collection[int] = ()) -> None:
+    """As a subreaper, this process inherits the children of each child that it kills."""
+    while killed := [pid for pid in _children() if pid not in spared and _kill(pid)]:
+        for pid in killed:
+            os.waitpid(pid, 0)
+
+
+def _stop(number: int, _frame: object = None, spared: Collection[int] = ()) -> NoReturn:
+    _kill_descendants(spared)
+    signal.signal(number, signal.SIG_DFL)
+    signal.raise_signal(number)
+    os._exit(128 + number)  # The first process of a container survives its own signal.
+
+
+def _fork_under_guard(work: Path) -> None:
+    """Returns in a child. When either process ends, the other kills all that scripts started.
+
+    Both hold the lock of the directory, so the next client begins only after that.
+    """
+    prctl, guard, inherited = ctypes.CDLL(None).prctl, os.getpid(), _children()
+    # These are left if both processes were killed at once.
+    while [pid for pid in _processes("environ", f"{MARK}={work}\0") - {guard} if _kill(pid)]:
+        time.sleep(0.02)
+    prctl(PR_SET_CHILD_SUBREAPER, 1)
+    if child := os.fork():
+        for number in (SIGINT, SIGTERM):
+            signal.signal(number, lambda number, _: _stop(number, spared=inherited))
+        code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        _kill_descendants(inherited)
+        sys.exit(code if code >= 0 else 128 - code)
+    os.setsid()  # A signal to the guard's process group must not kill both.
+    signal.signal(SIGTERM, _stop)
+    prctl(PR_SET_CHILD_SUBREAPER, 1)
+    prctl(PR_SET_PDEATHSIG, SIGTERM)
+    if os.getppid() != guard:
+        _stop(SIGTERM)
+
+
+def _poll(process: subprocess.Popen[bytes]) -> int | None:
+    """Also reaps the orphans of the script that have ended."""
+    flags = os.WEXITED | os.WNOHANG | os.WNOWAIT
+    while (ended := os.waitid(os.P_ALL, 0, flags)) and ended.si_pid != process.pid:
+        os.waitpid(ended.si_pid, 0)
+    return process.poll()
+
+
 def _run(script: Map, work: Path, device: str) -> tuple[Any, str, bytes, bytes]:
     """Returns how the script ended, its last line, and the ends of stdout and stderr."""
     prctl, deadline = ctypes.CDLL(None).prctl, time.monotonic() + script["wall_ms"] / 1000
     out, err, end = work / "stdout", work / "stderr", cast(Any, None)
     env = {"PATH": os.environ.get("PATH", os.defpath), **script["env"], "POLITY_DEVICE": device}
+    env[MARK] = str(work)
     with (work / "stdin").open() as stdin, out.open("w") as stdout, err.open("w") as stderr:
         process = subprocess.Popen(
             [sys.executable, "-u", f"./{script['name']}", *script["args"]],
             stdin=stdin, stdout=stdout, stderr=stderr, cwd=work / "in", start_new_session=True,
             env=env, preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, SIGKILL),
         )  # fmt: skip
-    while not end:
-        time.sleep(0.02)
-        if (code := process.poll()) is not None:
-            end = {"ended": {"exit": code if code >= 0 else 128 - code}}
-        elif time.monotonic() > deadline:
-            end = "timed_out"
-        if out.stat().st_size + err.stat().st_size > script["output_bytes"]:
-            end = {"ended": "output_limit"}
-    with suppress(ProcessLookupError):
-        os.killpg(process.pid, SIGKILL)
-    process.wait()
+    try:
+        while not end:
+            time.sleep(0.02)
+            if (code := _poll(process)) is not None:
+                end = {"ended": {"exit": code if code >= 0 else 128 - code}}
+            elif time.monotonic() > deadline:
+                end = "timed_out"
+            if out.stat().st_size + err.stat().st_size > script["output_bytes"]:
+                end = {"ended": "output_limit"}
+    finally:
+        _kill(-process.pid)
+        process.wait()
+        _kill_descendants()
     errors = _tail(err, min(TAIL_BYTES, script["output_bytes"]))
     output = _tail(out, min(TAIL_BYTES, script["output_bytes"] - len(errors)))
     text = (output or errors) if code == 0 else (errors or output)
@@ -121,7 +199,7 @@ def _run(script: Map, work: Path, device: str) -> tuple[Any, str, bytes, bytes]:
 
 class _Device:
     def __init__(self, args: argparse.Namespace, secret: Ed25519PrivateKey) -> None:
-        self.args, self.secret, self.me = args, secret, secret.public_key().public_bytes_raw()
+        self.args, self.secret, self.me = args, secret, _public_key(secret)
         self.network, self.session = b32decode(args.network + "====", True), os.urandom(32)
         self.topics = f"{args.broker.path.strip('/') or 'polity'}/{_key_text(args.node)}"
         self.outbox = f"{self.topics}/from/{_key_text(self.me)}"
@@ -201,7 +279,8 @@ class _Device:
         return self._report(command["job"], *result)
 
     def _on_connect(self, client: mqtt.Client, _data: Any, _flags: Any, *answer: Any) -> None:
-        print(f"the broker answers: {answer[0]}", flush=True)
+        text = mqtt.connack_string(answer[0]) if isinstance(answer[0], int) else answer[0]
+        print(f"the broker answers: {text}", flush=True)
         client.subscribe(f"{self.topics}/to/{_key_text(self.me)}")
         client.publish(self.outbox, self._presence(True))
 
@@ -224,15 +303,21 @@ class _Device:
     def serve(self) -> None:
         """Answers the instructions of the node for ever."""
         url, password_file = self.args.broker, self.args.password_file
-        client = mqtt.Client(CallbackAPIVersion.VERSION2, _key_text(self.me)[-23:])
+        options: Map = {"client_id": _key_text(self.me)[-23:]}
+        if versions := getattr(mqtt, "CallbackAPIVersion", None):  # New in paho-mqtt 2.
+            options["callback_api_version"] = versions.VERSION2
+        client = mqtt.Client(**options)
         password = password_file.read_text().rstrip("\r\n") if password_file else None
         client.username_pw_set(url.username and unquote(url.username), password)
         if url.scheme == "mqtts":
-            client.tls_set()
+            try:
+                client.tls_set(self.args.cafile, self.args.certfile, self.args.keyfile)
+            except OSError as error:
+                sys.exit(f"check the files of --cafile, --certfile and --keyfile: {error}")
         client.will_set(self.outbox, self._presence(False))
         client.on_connect, client.on_message = self._on_connect, self._on_message
         client.on_connect_fail = lambda *_: print(
-            "cannot reach the broker; trying again", flush=True
+            f"cannot reach the broker; trying again: {sys.exc_info()[1]}", flush=True
         )
         client.reconnect_delay_set(1, 8)
         client.connect_async(
@@ -252,22 +337,29 @@ def _main() -> None:
     option("--dir", type=Path, default=Path.home() / ".polity-edge", help="for key and journal")
     option("--broker", type=urlsplit, help="mqtt://USER@HOST:PORT/TOPIC, or mqtts://")
     option("--password-file", type=Path, help="a file with the user's password")
+    option("--cafile", help="the certificates to trust in place of the system's roots")
+    option("--certfile", help="this device's certificate, if the broker asks for one")
+    option("--keyfile", help="the key of that certificate")
     option("--node", type=_key, help="the key of the node that relays")
     option("--network", default="", help="the id of the network, 52 characters")
     option("--submitter", type=_key, action="append", help="obey only these keys")
     args = parser.parse_args()
+    args.dir = args.dir.resolve()
     args.dir.mkdir(0o700, parents=True, exist_ok=True)
     if not (args.dir / "key").exists():
         _save(args.dir / "key", os.urandom(32))
     secret, url = Ed25519PrivateKey.from_private_bytes((args.dir / "key").read_bytes()), args.broker
-    print(_key_text(secret.public_key().public_bytes_raw()), flush=True)
+    print(_key_text(_public_key(secret)), flush=True)
     if args.action == "key":
         return
     if not (args.node and url and url.hostname and re.fullmatch("[a-z2-7]{52}", args.network)):
         parser.error("run needs --broker mqtt://HOST, --node KEY and --network with the whole id")
     if url.scheme not in ("mqtt", "mqtts") or url.password:
         parser.error("--broker starts with mqtt:// or mqtts://; a password needs --password-file")
+    if url.scheme == "mqtt" and (args.cafile or args.certfile or args.keyfile):
+        parser.error("certificates need --broker mqtts://HOST")
     fcntl.flock(os.open(args.dir, os.O_RDONLY), fcntl.LOCK_EX)  # A second client waits here.
+    _fork_under_guard(args.dir / "work")
     _Device(args, secret).serve()
 
 

@@ -23,6 +23,7 @@ use std::{
 use tempfile::TempDir;
 
 const CLIENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/edge/device.py");
+const NEWEST: &str = "newest";
 const COMPLETED: DeviceEnd = DeviceEnd::Ended(End::Exit(0));
 /// Counts its runs in the file that its argument names, and ends when the test allows it.
 const GATED: &str = "import os, sys, time
@@ -30,6 +31,14 @@ open(sys.argv[1], 'a').write('run\\n')
 while not os.path.exists(sys.argv[1] + '.open'):
     time.sleep(0.02)
 print('through')
+";
+
+/// Starts a child and a daemon. Writes the ids of its parent, of itself and of these two.
+const FORKING: &str = "import os, subprocess, sys
+child = subprocess.Popen(['sleep', '300'])
+daemon = int(subprocess.check_output('setsid sleep 300 >/dev/null & echo $!', shell=True))
+open(sys.argv[1], 'a').write(f'{os.getppid()} {os.getpid()} {child.pid} {daemon}\\n')
+child.wait()
 ";
 
 /// One node with its broker.
@@ -54,8 +63,13 @@ impl Drop for Device {
     }
 }
 
+/// A device named [`NEWEST`] has the libraries from PyPI. All others have those of Debian.
 fn client(action: &str, dir: &Path) -> Command {
-    let python = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("python-tools/bin/python");
+    let python = if dir.ends_with(NEWEST) {
+        Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("python-tools/bin/python")
+    } else {
+        "/usr/bin/python3".into()
+    };
     assert!(python.exists(), "the tools for Python are missing; type: cargo xtask test");
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]).arg(python).args([CLIENT, action, "--dir"]).arg(dir);
@@ -64,16 +78,16 @@ fn client(action: &str, dir: &Path) -> Command {
 
 impl Site {
     fn start() -> Self {
-        Self::start_with(Mosquitto::start(), "", |_| {})
+        Self::start_with(Mosquitto::start(), "mqtt://127.0.0.1", |_| {})
     }
 
-    fn start_with(broker: Mosquitto, user: &str, prepare: impl FnOnce(&Path)) -> Self {
+    fn start_with(broker: Mosquitto, host_url: &str, prepare: impl FnOnce(&Path)) -> Self {
         let dir = TempDir::new().unwrap();
         let params = protocol::Params { rules: fleet::FLEET_RULES, ..test_network::fast_blocks() };
         let data = test_network::found(dir.path(), 1, 1, params).remove(0);
         prepare(&data);
         let (genesis, port) = (dir.path().join("genesis.polity"), broker.port());
-        let url = format!("mqtt://{user}127.0.0.1:{port}");
+        let url = format!("{host_url}:{port}");
         let args = ["--genesis", genesis.to_str().unwrap(), "--mqtt", &url];
         let mut node = Node::up(&data, &args, None);
         node.ready(1);
@@ -203,7 +217,7 @@ fn command(job: &mut Job) -> &mut fleet::Command {
 #[test]
 fn devices_run_a_script_with_its_files_and_the_node_keeps_their_output() {
     let site = Site::start();
-    let devices = ["one", "two"].map(|name| site.start_device(name, &[]));
+    let devices = ["debian", NEWEST].map(|name| site.start_device(name, &[]));
     let keys = devices.each_ref().map(|device| device.key.to_string());
     let mode = fs::metadata(devices[0].dir.join("key")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
@@ -271,7 +285,7 @@ fn a_device_keeps_the_limits_and_refuses_what_it_may_not_run() {
 #[test]
 fn an_instruction_that_the_broker_would_refuse_holds_up_no_other_command() {
     let broker = Mosquitto::start_with("allow_anonymous true\nmax_packet_size 20000");
-    let site = Site::start_with(broker, "", |_| {});
+    let site = Site::start_with(broker, "mqtt://127.0.0.1", |_| {});
     let device = site.add_device("device", &[]);
     std::fs::write(site.dir.path().join("small.py"), "print('ran')").unwrap();
     let run = ["run", "small.py", "--all-nodes", "--node", &device.key.to_string(), "--arg"];
@@ -350,7 +364,7 @@ fn node_and_device_log_in_and_the_node_serves_only_the_blocks_of_open_commands()
     assert!(Command::new("mosquitto_passwd").arg("-U").arg(&users).status().unwrap().success());
     let broker = Mosquitto::start_with(&format!("password_file {}", users.display()));
     let port = test_network::free_port();
-    let site = Site::start_with(broker, "lab@", |data| {
+    let site = Site::start_with(broker, "mqtt://lab@127.0.0.1", |data| {
         let http =
             format!("http_listen = '127.0.0.1:{port}'\nhttp_url = 'http://localhost:{port}/'");
         fs::write(data.join("config.toml"), format!("[fleet.mqtt]\nsecret = 'broker'\n{http}"))
@@ -384,4 +398,101 @@ fn node_and_device_log_in_and_the_node_serves_only_the_blocks_of_open_commands()
     site.open_gate();
     assert_eq!(site.record(job).end, COMPLETED);
     until("the script to be withdrawn", || (!is_served(&directory, GATED)).then_some(()));
+}
+
+#[test]
+fn no_process_of_a_script_outlives_its_time_limit_or_the_client() {
+    let site = Site::start();
+    let mut device = site.add_device("device", &[]);
+    let start = |device: &Device, wall_ms| {
+        let before = site.runs();
+        let job = site.order(device, FORKING, |job| job.limits.wall_ms = wall_ms);
+        site.await_runs(before + 1);
+        let runs = fs::read_to_string(site.runs_file()).unwrap();
+        let mut pids = runs.lines().last().unwrap().split(' ').map(String::from);
+        (job, pids.next().unwrap(), pids.collect::<Vec<_>>())
+    };
+    let have_ended = |pids: &[String]| {
+        let runs = |pid| fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|it| !it.is_empty());
+        !pids.iter().any(runs)
+    };
+    let kill = |args: &str| {
+        let line = format!("kill {args}");
+        assert!(Command::new("sh").args(["-c", &line]).status().unwrap().success());
+    };
+    let (job, _, pids) = start(&device, 3_000);
+    assert_eq!(site.record(job).end, DeviceEnd::TimedOut);
+    assert!(have_ended(&pids));
+
+    for (signal, hits_guard) in [("TERM", true), ("KILL", true), ("KILL", false)] {
+        let (job, worker, pids) = start(&device, 300_000);
+        let target = if hits_guard { device.child.id().to_string() } else { worker };
+        kill(&format!("-{signal} {target}"));
+        device.child.wait().unwrap();
+        until("the script's processes to end", || have_ended(&pids).then_some(()));
+        device = site.start_device("device", &[]);
+        assert_eq!(site.record(job).end, DeviceEnd::Unknown);
+    }
+
+    let (job, worker, pids) = start(&device, 300_000);
+    kill(&format!("-STOP {}", device.child.id()));
+    kill(&format!("-KILL {worker}"));
+    drop(device);
+    assert!(!have_ended(&pids), "both processes are killed, so neither cleans up");
+    let _device = site.start_device("device", &[]);
+    assert_eq!(site.record(job).end, DeviceEnd::Unknown);
+    assert!(have_ended(&pids));
+}
+
+#[test]
+fn client_and_command_outlive_a_restart_of_the_broker() {
+    let mut site = Site::start();
+    let device = site.add_device("device", &[]);
+    site.await_presence(&device, true);
+    fs::write(site.dir.path().join("gated.py"), GATED).unwrap();
+    let key = device.key.to_string();
+    let mut run = site.node.command(&["run", "gated.py", "--all-nodes", "--node", &key, "--arg"]);
+    run.arg(site.runs_file()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let run = run.spawn().unwrap();
+    site.await_runs(1);
+    site.broker.stop();
+    until("the client to miss the broker twice", || {
+        let log = fs::read_to_string(device.dir.with_extension("log")).unwrap();
+        (log.matches("Connection refused").count() >= 2).then_some(())
+    });
+    site.open_gate();
+    site.broker.restart();
+    let output = test_network::CommandOutput::from(run.wait_with_output().unwrap()).ok();
+    assert!(output.out.contains("through") && !output.err.contains("vanished"), "{output:?}");
+    assert_eq!(site.runs(), 1);
+}
+
+#[test]
+fn node_device_and_flow_use_a_broker_with_its_own_authority_and_client_certificates() {
+    let files = TempDir::with_prefix("a; b").unwrap();
+    let script = include_str!("../../dataflow/tests/connectors/servers/certificates.sh");
+    let made = Command::new("sh").args(["-c", script]).current_dir(&files).output().unwrap();
+    assert!(made.status.success(), "{made:?}");
+    let dir = files.path().display();
+    let broker = Mosquitto::start_with(&format!(
+        "allow_anonymous true\nrequire_certificate true\ncafile {dir}/ca.crt\n\
+         certfile {dir}/plain.crt\nkeyfile {dir}/plain.key"
+    ));
+    let url = format!("mqtts://localhost:{}", broker.port());
+    let names = [("cafile", "ca.crt"), ("certfile", "client.crt"), ("keyfile", "client.key")];
+    let site = Site::start_with(broker, "mqtts://localhost", |data| {
+        let keys = names.map(|(key, name)| format!("{key} = '{dir}/{name}'\n")).concat();
+        fs::write(data.join("config.toml"), format!("[fleet.mqtt]\n{keys}")).unwrap();
+    });
+    let [ca, certificate, key] = names.map(|(key, name)| format!("--{key}={dir}/{name}"));
+    let device = site.add_device("device", &["--broker", &url, &ca, &certificate, &key]);
+    assert_eq!(site.record(site.order(&device, "print('ran')", |_| {})).line, "ran");
+
+    let keys = names.map(|(key, name)| format!("{key} = '{name}'\n")).concat();
+    let flow =
+        format!("[source.in]\nfrom = '{url}/t'\n{keys}[sink.out]\nin = 'in'\nto = 'out.txt'");
+    let path = format!("{dir}/flow.toml");
+    fs::write(&path, flow).unwrap();
+    site.node.polity(&["stream", "run", &path, "--detach"]).ok();
+    site.broker.await_subscription("t");
 }

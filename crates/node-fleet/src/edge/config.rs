@@ -1,9 +1,9 @@
 //! The section `[fleet.mqtt]` of the settings.
 
 use anyhow::{Context, ensure};
-use dataflow::BrokerAddress;
+use dataflow::{BrokerAddress, TlsFiles};
 use serde::{Deserialize, Serialize};
-use std::net::SocketAddr;
+use std::{net::SocketAddr, path::PathBuf};
 
 const URL_BYTES: usize = 512;
 
@@ -14,6 +14,11 @@ pub struct Config {
     pub url: String,
     /// The name of the secret with the user's password.
     pub(crate) secret: Option<String>,
+    /// The certificates to trust. Default: the system's roots.
+    pub(crate) cafile: Option<PathBuf>,
+    /// The node's certificate, for a broker that asks for one.
+    pub(crate) certfile: Option<PathBuf>,
+    pub(crate) keyfile: Option<PathBuf>,
     /// Default: any port at the address by which the node reaches the broker.
     pub(crate) http_listen: Option<SocketAddr>,
     /// How devices reach `http_listen`. Default: that address.
@@ -58,7 +63,14 @@ impl Config {
             "[fleet.mqtt] in config.toml names no broker; add url = \"mqtt://HOST\", or start with \
              --mqtt mqtt://HOST"
         );
-        BrokerAddress::parse(&self.url).context("the MQTT broker of --mqtt or [fleet.mqtt]")
+        let files = TlsFiles {
+            ca: self.cafile.clone(),
+            certificate: self.certfile.clone(),
+            key: self.keyfile.clone(),
+        };
+        BrokerAddress::parse(&self.url)
+            .and_then(|broker| broker.with_files(files))
+            .context("the MQTT broker of --mqtt or [fleet.mqtt]")
     }
 }
 
@@ -81,6 +93,9 @@ mod tests {
             ("url = 'broker:1883'".into(), "another scheme"),
             ("url = 'mqtt://broker/a/#'".into(), "The topic has"),
             ("url = 'mqtt://node:hunter2@broker'".into(), "belongs into a secret"),
+            ("url = 'mqtt://broker'\ncafile = '/ca.crt'".into(), "Write mqtts://"),
+            (format!("{broker}cafile = 'ca.crt'"), "relative path"),
+            (format!("{broker}keyfile = '/node.key'"), "without a certificate"),
             (format!("{broker}secret = '../key'"), "secret in config.toml"),
             (format!("{broker}http_listen = '0.0.0.0:4880'"), "add http_url"),
             (format!("{broker}http_url = 'http://gateway'"), "needs a fixed port"),

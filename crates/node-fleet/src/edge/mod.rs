@@ -3,6 +3,7 @@
 //! Nothing here is durable. The ledger and the devices' journals have all that a restart needs.
 
 mod config;
+mod online;
 mod programs;
 mod relay;
 
@@ -16,6 +17,7 @@ use dataflow::{BrokerAddress, BrokerLink, BrokerMessage};
 use gateway::BlockServer;
 use identity::{Digest, PublicKey, Signed, canonical};
 use ledger::Ledger;
+use online::OnlineDevices;
 use programs::Programs;
 use protocol::{
     Job, JobId,
@@ -58,6 +60,7 @@ pub(crate) async fn run(fleet: Fleet, config: Config, data: DataDir) -> anyhow::
         broker: config.broker()?,
         relay: Relay::new(fleet.home().key.public(), fleet.home().chain.network()),
         programs: Programs::new(fleet.clone()),
+        online: OnlineDevices::default(),
         unrecorded: HashMap::new(),
         server: None,
         failure: None,
@@ -94,6 +97,7 @@ struct EdgeService {
     /// With the address that it was asked to listen on.
     server: Option<(SocketAddr, BlockServer)>,
     relay: Relay,
+    online: OnlineDevices,
     programs: Programs,
     /// For each open command, this node's devices without a record at a version of its rollout.
     unrecorded: HashMap<JobId, (u64, Vec<PublicKey>)>,
@@ -113,6 +117,7 @@ impl EdgeService {
             // Statements that have become final are not sent again.
             self.read_ledger();
             self.share_state();
+            self.online.wait_for_broker();
             let failure = format!("{error:#}");
             if self.failure.as_ref() != Some(&failure) {
                 tracing::warn!(error = failure, "edge devices are out of reach; trying again");
@@ -259,7 +264,7 @@ impl EdgeService {
     }
 
     fn share_state(&mut self) {
-        if let Some(online) = self.relay.changed_presence() {
+        if let Some(online) = self.online.update(self.relay.changed_presence(), Instant::now()) {
             *lock(&self.fleet.edges_online) = online;
         }
         if let Some(txs) = self.relay.changed_txs() {

@@ -96,7 +96,7 @@ impl Relay {
         }
     }
 
-    /// Nobody is online without a broker.
+    /// Nobody is connected without a broker.
     pub(super) fn disconnect(&mut self) {
         for device in self.devices.values_mut() {
             (device.session, device.repeat) = (None, None);
@@ -155,7 +155,7 @@ impl Relay {
         }
     }
 
-    /// The devices that are online, if they may have changed since the last call.
+    /// The devices that are connected, if they may have changed since the last call.
     pub(super) fn changed_presence(&mut self) -> Option<BTreeSet<PublicKey>> {
         let online = self.devices.iter().filter(|(_, device)| device.session.is_some());
         std::mem::take(&mut self.has_presence_changed).then(|| online.map(|it| *it.0).collect())
