@@ -48,6 +48,11 @@ impl Clock {
         self.latest != BEGINNING
     }
 
+    /// The time near which the next line is expected.
+    pub(crate) fn recent(&self) -> i64 {
+        self.waiting.back().map_or(self.latest, |line| line.time)
+    }
+
     /// Counts the votes of a new line on those that wait.
     pub(crate) fn vote(&mut self, time: i64) {
         for line in &mut self.waiting {

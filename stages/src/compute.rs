@@ -7,6 +7,7 @@ use crate::{
     json,
     number::Number,
     options::Options,
+    spread::Spread,
     state::{Decoder, Encoder},
     value::Value,
 };
@@ -16,6 +17,7 @@ enum Function {
     Count,
     Sum,
     Mean,
+    Std,
     Min,
     Max,
     MinLine,
@@ -24,10 +26,11 @@ enum Function {
     Last,
 }
 
-const FUNCTIONS: [(&str, Function); 9] = [
+const FUNCTIONS: [(&str, Function); 10] = [
     ("count", Function::Count),
     ("sum", Function::Sum),
     ("mean", Function::Mean),
+    ("std", Function::Std),
     ("min", Function::Min),
     ("max", Function::Max),
     ("min_line", Function::MinLine),
@@ -41,6 +44,8 @@ struct Computation {
     label: String,
     function: Function,
     field: Option<Field>,
+    /// Whether any computation needs the field as a number, so that `NA` in it is missing.
+    is_numeric: bool,
 }
 
 pub(crate) struct Computations {
@@ -62,6 +67,7 @@ enum Partial {
     Empty,
     Total { count: u64, sum: Number },
     Chosen(Box<Choice>),
+    Spread(Spread),
 }
 
 #[derive(Clone)]
@@ -96,7 +102,8 @@ impl Computation {
             (None, Some(_)) => format!("{word}_{}", argument.replace('.', "_")),
         };
         let form = if field.is_some() { format!("{word}({argument})") } else { word.into() };
-        Ok((Self { label: json::label(&name), name, function, field }, form))
+        let is_numeric = !matches!(function, Function::Count | Function::First | Function::Last);
+        Ok((Self { label: json::label(&name), name, function, field, is_numeric }, form))
     }
 
     /// Whether a later arrival replaces the chosen value. Among equal numbers the earliest stays.
@@ -131,7 +138,9 @@ impl Computations {
             Computation::parse(text, inputs)
                 .map_err(|reason| format!("the option compute is {text:?}: {reason}"))
         });
-        let (list, forms): (Vec<_>, Vec<_>) = parsed.collect::<Result<_, _>>()?;
+        let (mut list, forms): (Vec<Computation>, Vec<_>) = parsed.collect::<Result<_, _>>()?;
+        let numeric: Vec<_> = list.iter().filter(|it| it.is_numeric).map(|it| it.field).collect();
+        list.iter_mut().for_each(|it| it.is_numeric = numeric.contains(&it.field));
         options.pin("compute", format_args!("[{}]", forms.join(", ")));
         Ok(Self { list, operands: Vec::new() })
     }
@@ -144,11 +153,14 @@ impl Computations {
     pub(crate) fn read(&mut self, inputs: &Inputs, line: &Line) -> Result<(), Reason> {
         const ZERO: Number = Number::Integer(0);
         self.operands.clear();
-        for Computation { function, field, .. } in &self.list {
+        for Computation { function, field, is_numeric, .. } in &self.list {
             self.operands.push(match (function, *field) {
                 (_, None) => Some(ZERO),
                 (Function::Count | Function::First | Function::Last, Some(field)) => {
-                    (!line.record.get(field).is_blank()).then_some(ZERO)
+                    let value = line.record.get(field);
+                    let is_missing =
+                        value.is_blank() || (*is_numeric && matches!(value.number(), Ok(None)));
+                    (!is_missing).then_some(ZERO)
                 }
                 (_, Some(field)) => line.record.get(field).number().map_err(|reason| {
                     format!("the field {}: {reason}", inputs.fields.name(field))
@@ -174,6 +186,8 @@ impl Computations {
                 (Function::Count | Function::Sum | Function::Mean, _) => {
                     *partial = Partial::Total { count: 1, sum: number };
                 }
+                (_, Partial::Spread(spread)) => spread.merge(Spread::of(number.float())),
+                (Function::Std, _) => *partial = Partial::Spread(Spread::of(number.float())),
                 (_, Partial::Chosen(chosen)) if !computation.prefers(number, time, chosen) => {}
                 _ => {
                     let json = computation.chosen_json(line, number);
@@ -191,6 +205,7 @@ impl Computations {
                 (Partial::Total { count, sum }, Partial::Total { count: more, sum: added }) => {
                     (*count, *sum) = (*count + more, sum.plus(*added));
                 }
+                (Partial::Spread(spread), Partial::Spread(other)) => spread.merge(*other),
                 (Partial::Chosen(chosen), Partial::Chosen(other))
                     if !computation.prefers(other.number, other.time, chosen) => {}
                 _ => *partial = other.clone(),
@@ -212,6 +227,10 @@ impl Computations {
                     Number::Float(sum.float() / *count as f64).write(out);
                 }
                 (_, Partial::Total { sum, .. }) => sum.write(out),
+                (_, Partial::Spread(spread)) => match spread.deviation() {
+                    Some(deviation) => Number::Float(deviation).write(out),
+                    None => out.push_str("null"),
+                },
                 (_, Partial::Chosen(chosen)) => out.push_str(&chosen.json),
             }
             out.push(',');
@@ -220,9 +239,12 @@ impl Computations {
 
     pub(crate) fn load_group(&self, state: &mut Decoder) -> Option<Group> {
         let mut group = self.empty_group(state.unsigned()?);
-        for partial in &mut group.partials {
+        for (computation, partial) in self.list.iter().zip(&mut group.partials) {
             *partial = match state.unsigned()? {
                 0 => Partial::Empty,
+                count if computation.function == Function::Std => {
+                    Partial::Spread(Spread::load(count, state)?)
+                }
                 1 => Partial::Chosen(Box::new(Choice {
                     number: Number::load(state)?,
                     time: state.signed()?,
@@ -241,6 +263,7 @@ impl Group {
         for partial in &self.partials {
             match partial {
                 Partial::Empty => state.unsigned(0),
+                Partial::Spread(spread) => spread.save(state),
                 Partial::Chosen(chosen) => {
                     state.unsigned(1);
                     chosen.number.save(state);

@@ -12,7 +12,7 @@ use crate::{
     time::{self, Unit},
 };
 
-pub(crate) const OPTIONS: &[&str] = &["time", "unit", "delay", "jump", "confirm"];
+pub(crate) const OPTIONS: &[&str] = &["time", "unit", "zone", "delay", "jump", "confirm"];
 
 /// Less than the error of a wrong time zone.
 const LEAST_USUAL_JUMP_MS: i64 = 15 * 60_000;
@@ -60,7 +60,7 @@ struct EventTime<O> {
     key_fields: KeyFields,
     key: Key,
     time_fields: Vec<Field>,
-    unit: Unit,
+    unit: Option<Unit>,
     jump_ms: i64,
     clocks: Vec<Clock>,
 }
@@ -78,7 +78,7 @@ pub(crate) fn build<O: Operator + 'static>(
         return Err(options.missing("time", "the one field that has the time of a line"));
     }
     options.pin("in", format_args!("[{}]", inputs.names.join(", ")));
-    let unit = options.one("unit", "s, ms, us or ns", Unit::parse)?.unwrap_or(Unit::SECONDS);
+    let unit = options.one("unit", "s, ms, us or ns", Unit::parse)?;
     let delay_ms = options.duration_ms("delay")?.unwrap_or(0);
     let usual_jump_ms = LEAST_USUAL_JUMP_MS.max(2 * span_ms) + delay_ms;
     let jump_ms = options.positive_duration_ms("jump")?.unwrap_or(usual_jump_ms);
@@ -128,7 +128,7 @@ impl<O: Operator> EventTime<O> {
         Err(format!(
             "its time {} is more than {} ahead of the lines around it; correct the sender's clock, \
              or raise the option jump",
-            time::text(time),
+            time::text(time, inputs.zone.as_deref()),
             time::duration_text(self.jump_ms)
         ))
     }
@@ -142,8 +142,26 @@ impl<O: Operator> Stage for EventTime<O> {
         if value.is_blank() {
             return Err(format!("the line has no field {name}"));
         }
-        let time = time::of_value(value, self.unit);
+        let time = time::of_value(value, self.unit.unwrap_or(Unit::SECONDS), |local| {
+            let zone = inputs.zone.as_ref();
+            zone.map_or(local, |zone| zone.time_of(local, self.clocks[input].recent()))
+        });
         let time = time.map_err(|reason| format!("the field {name}: {reason}"))?;
+        if self.unit.is_none()
+            && !time::is_plausible(time)
+            && inputs.warning.get().is_none()
+            && value.number().is_ok()
+        {
+            inputs.warning.get_or_init(|| {
+                format!(
+                    "the number {} in the field {name} is read as seconds since 1970, which gives \
+                     {}\nwrite dates like 2024-05-17; if the numbers are seconds, set the option \
+                     unit to s",
+                    value.shown(),
+                    time::text(time, None)
+                )
+            });
+        }
         self.clocks[input].vote(time);
         if !self.clocks[input].has_started() {
             // The line that confirms the first one can be late already.

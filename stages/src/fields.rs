@@ -2,14 +2,17 @@
 //! `crates/dataflow/src/shards.rs`, which chooses the shard of a line.
 
 use crate::{Reason, json, value::Value};
+use std::cell::Cell;
 
 /// The index of a field in [`Fields`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Field(usize);
 
 #[derive(Default)]
 pub(crate) struct Fields {
     names: Vec<String>,
+    /// Whether a line of this step has had each field, even as `null`.
+    seen: Vec<Cell<bool>>,
     /// The fields that are members of an object.
     members: Vec<Field>,
     /// Each field with dots in its name, and the outermost member of its path.
@@ -28,13 +31,12 @@ pub(crate) struct Record<'a> {
 }
 
 impl Fields {
-    /// A name that is a number means a column, counted from 1.
+    /// A name that is a number means a column, counted from 1, unless the line has such a member.
     pub(crate) fn add(&mut self, name: &str) -> Result<Field, Reason> {
         if let Some(index) = self.names.iter().position(|other| other == name) {
             return Ok(Field(index));
         }
-        let field = Field(self.names.len());
-        self.names.push(name.into());
+        let field = self.push(name);
         match name.parse::<usize>() {
             Ok(0) => return Err("there is no column 0; the first column is 1".into()),
             Ok(number) => self.columns.push((field, number - 1)),
@@ -52,10 +54,28 @@ impl Fields {
     fn add_member(&mut self, name: &str) -> Field {
         let known = self.members.iter().find(|field| self.name(**field) == name).copied();
         known.unwrap_or_else(|| {
-            self.members.push(Field(self.names.len()));
-            self.names.push(name.into());
-            Field(self.names.len() - 1)
+            let field = self.push(name);
+            self.members.push(field);
+            field
         })
+    }
+
+    fn push(&mut self, name: &str) -> Field {
+        self.names.push(name.into());
+        self.seen.push(Cell::new(false));
+        Field(self.names.len() - 1)
+    }
+
+    /// The fields that no line has had. A path stands for its outermost member, too.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = &str> {
+        let is_outermost = |index| self.paths.iter().any(|(_, member)| member.0 == index);
+        let unseen =
+            (0..self.names.len()).filter(move |at| !self.seen[*at].get() && !is_outermost(*at));
+        unseen.map(|index| self.names[index].as_str())
+    }
+
+    fn found<'a>(&self, field: Field, value: Option<Value<'a>>) -> Value<'a> {
+        value.inspect(|_| self.seen[field.0].set(true)).unwrap_or(Value::Null)
     }
 
     /// From now on a line that is no JSON object is dead.
@@ -77,12 +97,13 @@ impl Fields {
         let mut values: Vec<_> = self.names.iter().map(|_| Value::Null).collect();
         // A stage can have one input with columns and another one with objects.
         let may_be_object = self.columns.is_empty() || text.trim_ascii_start().starts_with('{');
-        let is_object = self.needs_object || (!self.members.is_empty() && may_be_object);
+        let mut is_object = self.needs_object || (!self.members.is_empty() && may_be_object);
         if is_object {
             let scanned = json::members(text, |name, value| {
                 let Some(name) = json::unquote(name) else { return };
                 if let Some(field) = self.members.iter().find(|field| self.name(**field) == name) {
                     values[field.0] = Value::of_json(value);
+                    self.seen[field.0].set(true);
                 }
             });
             scanned.ok_or("the line is no JSON object")?;
@@ -91,12 +112,15 @@ impl Fields {
                 {
                     let found =
                         self.name(*field).split('.').skip(1).try_fold(*object, json::member);
-                    values[field.0] = found.map_or(Value::Null, Value::of_json);
+                    values[field.0] = self.found(*field, found.map(Value::of_json));
                 }
             }
         }
         for (field, index) in &self.columns {
-            values[field.0] = column(text, *index);
+            let member = if may_be_object { json::member(text, self.name(*field)) } else { None };
+            is_object |= member.is_some();
+            let value = member.map(Value::of_json).or_else(|| column(text, *index));
+            values[field.0] = self.found(*field, value);
         }
         Ok(Record { text, is_object, values })
     }
@@ -117,15 +141,15 @@ impl<'a> Record<'a> {
 }
 
 /// Commas between quotation marks do not count.
-fn column(line: &str, index: usize) -> Value<'_> {
+fn column(line: &str, index: usize) -> Option<Value<'_>> {
     let mut is_quoted = false;
     let is_separator = |character| {
         is_quoted ^= character == '"';
         character == ',' && !is_quoted
     };
-    let Some(cell) = line.split(is_separator).nth(index) else { return Value::Null };
-    match cell.strip_prefix('"').and_then(|cell| cell.strip_suffix('"')) {
+    let cell = line.split(is_separator).nth(index)?;
+    Some(match cell.strip_prefix('"').and_then(|cell| cell.strip_suffix('"')) {
         Some(quoted) => Value::Text(quoted.replace("\"\"", "\"").into()),
         None => Value::Text(cell.into()),
-    }
+    })
 }

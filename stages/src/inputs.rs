@@ -6,7 +6,9 @@ use crate::{
     fields::{Field, Fields, Record},
     options::Options,
     output::Output,
+    zone::Zone,
 };
+use std::{cell::OnceCell, rc::Rc};
 
 /// The options of every stage.
 pub(crate) const OPTIONS: &[&str] = &["where", "key", "in"];
@@ -16,6 +18,9 @@ pub(crate) struct Inputs {
     pub(crate) names: Vec<String>,
     pub(crate) fields: Fields,
     conditions: Vec<Expression>,
+    pub(crate) zone: Option<Rc<Zone>>,
+    /// The first warning about the lines of this step.
+    pub(crate) warning: OnceCell<String>,
 }
 
 pub(crate) struct Line<'a> {
@@ -26,7 +31,7 @@ pub(crate) struct Line<'a> {
 }
 
 impl Inputs {
-    pub(crate) fn new(options: &Options) -> Result<Self, Reason> {
+    pub(crate) fn new(options: &Options, zone_rules: Option<&[u8]>) -> Result<Self, Reason> {
         let mut names: Vec<String> = Vec::new();
         for name in options.all("in") {
             if names.iter().any(|other| other == name) {
@@ -43,7 +48,8 @@ impl Inputs {
                 .map_err(|reason| format!("the option where is {text:?}: {reason}"))
         });
         let conditions = conditions.collect::<Result<_, _>>()?;
-        Ok(Self { names, fields, conditions })
+        let zone = options.has("zone").then(|| Zone::parse(zone_rules)).transpose()?.map(Rc::new);
+        Ok(Self { names, fields, conditions, zone, warning: OnceCell::new() })
     }
 
     /// For each input the fields that an option names: as `FIELD` for all inputs, or `STREAM:FIELD`.

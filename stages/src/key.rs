@@ -19,6 +19,22 @@ pub(crate) struct Key {
     pub(crate) text: String,
     /// Which of the values were strings.
     pub(crate) quoted: u64,
+    /// Which of the values have been written like `7` in this step, and which like `7.0`.
+    integers: u64,
+    decimals: u64,
+}
+
+impl Key {
+    /// Notes the form of a value. The lines of another input may come in other steps.
+    fn may_mix_forms(&mut self, index: usize, text: &str, has_other_inputs: bool) -> bool {
+        let (bit, is_integer) = (1 << index, |text: &str| text.parse::<i64>().is_ok());
+        match text.as_bytes() {
+            [.., b'.', b'0'] if is_integer(&text[..text.len() - 2]) => self.decimals |= bit,
+            _ if self.integers & bit == 0 && is_integer(text) => self.integers |= bit,
+            _ => return false,
+        }
+        self.decimals & bit != 0 && (has_other_inputs || self.integers & bit != 0)
+    }
 }
 
 #[derive(Clone)]
@@ -56,6 +72,11 @@ impl KeyFields {
             }
             let text = value.borrowed().text()?;
             let text = text.ok_or_else(|| format!("the line has no field {name}"))?;
+            if key.may_mix_forms(index, &text, self.by_input.len() > 1) {
+                inputs.warning.get_or_init(|| format!("the field {name} has whole numbers with a decimal point, but 7.0 and 7 are \
+                         different keys\nif they mean the same, put a select stage before this one, \
+                         with fields = [\"*\", \"{name} = round(`{name}`)\"]"));
+            }
             if index > 0 {
                 key.text.push('\0');
             }

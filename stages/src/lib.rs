@@ -19,10 +19,12 @@ mod options;
 mod output;
 mod rules;
 mod select;
+mod spread;
 mod state;
 mod time;
 mod value;
 mod window;
+mod zone;
 
 use inputs::{Inputs, Line};
 use options::Options;
@@ -45,6 +47,8 @@ type Reason = String;
 pub struct Step<'a> {
     pub state: Option<&'a [u8]>,
     pub rules: Option<&'a [u8]>,
+    /// The rules of the time zone that the option `zone` names.
+    pub zone: Option<&'a [u8]>,
     /// Whether all inputs end with this step.
     pub is_last: bool,
 }
@@ -56,6 +60,10 @@ pub struct Files {
     pub late: String,
     pub dead: String,
     pub watermark_ms: Option<i64>,
+    /// The fields that the options name and no line of this step has, one on each line.
+    pub missing_fields: String,
+    /// A likely mistake, and on a second line what to do.
+    pub warning: String,
 }
 
 #[derive(Debug)]
@@ -120,7 +128,9 @@ pub fn run(
     output.write_all(out.lines.as_bytes())?;
     output.flush()?;
     let state = state::encode(&settings, |state| stage.save(state));
-    Ok(Files { state, late: out.late, dead: out.dead, watermark_ms })
+    let missing_fields = inputs.fields.missing().flat_map(|name| [name, "\n"]).collect();
+    let warning = inputs.warning.into_inner().unwrap_or_default();
+    Ok(Files { state, late: out.late, dead: out.dead, watermark_ms, missing_fields, warning })
 }
 
 /// Builds the stage with its state. Also returns the settings on which the state depends.
@@ -143,8 +153,12 @@ fn start(arguments: &[String], step: Step) -> Result<(Box<dyn Stage>, Inputs, St
     }
     let known = [&known.concat(), inputs::OPTIONS].concat();
     let mut options = Options::parse(name, arguments, &known)?;
-    let mut inputs = Inputs::new(&options)?;
+    let mut inputs = Inputs::new(&options, step.zone)?;
     let mut stage = build(&mut options, &mut inputs, step)?;
+    // It comes last and only if given, so that states without a zone keep their settings.
+    if let Some(zone) = options.one("zone", "a time zone", Some)? {
+        options.pin("zone", zone);
+    }
     if let Some(bytes) = step.state {
         state::decode(bytes, options.settings(), |state| stage.load(state))?;
     }

@@ -20,9 +20,10 @@ fn main() -> ExitCode {
 
 fn run() -> Result<(), Error> {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    let (state, rules) = (read("/in/state")?, read("/in/rules")?);
+    let (state, rules, zone) = (read("/in/state")?, read("/in/rules")?, read("/in/zone")?);
     let is_last = env::var_os("POLITY_STREAM_END").is_some_and(|value| value == "1");
-    let step = Step { state: state.as_deref(), rules: rules.as_deref(), is_last };
+    let step =
+        Step { state: state.as_deref(), rules: rules.as_deref(), zone: zone.as_deref(), is_last };
     let input = BufReader::with_capacity(READ_BYTES, io::stdin().lock());
     let files = stages::run(&arguments, step, input, io::stdout().lock())?;
     let watermark = files.watermark_ms.map(|ms| ms.to_string()).unwrap_or_default();
@@ -31,6 +32,8 @@ fn run() -> Result<(), Error> {
         ("/out/late", files.late.as_bytes()),
         ("/out/dead", files.dead.as_bytes()),
         ("/out/watermark", watermark.as_bytes()),
+        ("/out/missing-fields", files.missing_fields.as_bytes()),
+        ("/out/warning", files.warning.as_bytes()),
     ] {
         if !content.is_empty() {
             fs::write(path, content).map_err(|error| with_path(path, &error))?;

@@ -29,7 +29,8 @@ pub(crate) fn decode(
     let damaged = || format!("the state is damaged; {ADVICE}");
     let stored = state.text().ok_or_else(damaged)?;
     if stored != settings {
-        let difference = stored.lines().zip(settings.lines()).find(|(old, new)| old != new);
+        let [old, new] = [stored, settings].map(|text| text.lines().chain(["the default"]));
+        let difference = old.zip(new).find(|(old, new)| old != new);
         let (old, new) = difference.unwrap_or((stored, settings));
         return Err(format!(
             "the state was made with {old} and would give wrong results with {new}; go back to \

@@ -1,17 +1,18 @@
 //! Reads and writes times and durations. Both are milliseconds; times count from 1970 in UTC.
 
-use crate::{Reason, number::Number, value::Value};
+use crate::{Reason, number::Number, value::Value, zone::Zone};
 use std::ops::Range;
 
 pub(crate) const DURATION: &str =
     "a duration of at most 100 years, such as 500ms, 10s, 1h30m or 7d";
 
-const DAY_MS: i64 = 86_400_000;
+pub(crate) const HOUR_MS: i64 = 3_600_000;
+pub(crate) const DAY_MS: i64 = 86_400_000;
 const LONGEST_MS: i64 = 36_525 * DAY_MS;
 /// The years 1 to 9999. No sum of such a time and some durations overflows.
 const TIMES_MS: Range<i64> = -719_162 * DAY_MS..2_932_897 * DAY_MS;
 const UNITS: [(&str, i64); 5] =
-    [("d", DAY_MS), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
+    [("d", DAY_MS), ("h", HOUR_MS), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 /// The unit of times that are numbers.
 #[derive(Clone, Copy)]
@@ -41,9 +42,20 @@ impl Unit {
     }
 }
 
-pub(crate) fn of_value(value: &Value, unit: Unit) -> Result<i64, Reason> {
+/// Years, days of spreadsheets and dates such as 20240517 give times around 1970 when they are read
+/// as seconds, and 202405170930 gives one after the year 5000.
+pub(crate) fn is_plausible(time: i64) -> bool {
+    (100_000_000_000..100_000_000_000_000).contains(&time.abs())
+}
+
+/// `of_local` gives the time for a date that has no offset from UTC.
+pub(crate) fn of_value(
+    value: &Value,
+    unit: Unit,
+    of_local: impl FnOnce(i64) -> i64,
+) -> Result<i64, Reason> {
     let number = match value.borrowed().decoded()? {
-        Value::Text(text) => match parse_date(text.trim_ascii()) {
+        Value::Text(text) => match parse_date(text.trim_ascii(), of_local) {
             Some(time) if TIMES_MS.contains(&time) => return Ok(time),
             _ => Number::parse(text.trim_ascii()),
         },
@@ -59,7 +71,7 @@ pub(crate) fn of_value(value: &Value, unit: Unit) -> Result<i64, Reason> {
 }
 
 /// RFC 3339. A space may replace the `T`, and the zone, the seconds or the time of day may be missing.
-fn parse_date(text: &str) -> Option<i64> {
+fn parse_date(text: &str, of_local: impl FnOnce(i64) -> i64) -> Option<i64> {
     let rest = &mut text.as_bytes();
     let year = digits(rest, 4, 9999)?;
     let month = skip(rest, b"-").and_then(|_| digits(rest, 2, 12))?;
@@ -69,7 +81,7 @@ fn parse_date(text: &str) -> Option<i64> {
         return None;
     }
     if rest.is_empty() {
-        return Some(days * DAY_MS);
+        return Some(of_local(days * DAY_MS));
     }
     let mut minutes = skip(rest, b"Tt ").and_then(|_| digits(rest, 2, 23))? * 60;
     minutes += skip(rest, b":").and_then(|_| digits(rest, 2, 59))?;
@@ -84,6 +96,9 @@ fn parse_date(text: &str) -> Option<i64> {
                 weight /= 10;
             }
         }
+    }
+    if rest.is_empty() {
+        return Some(of_local(days * DAY_MS + minutes * 60_000 + ms));
     }
     skip(rest, b" ");
     if let Some(sign @ (b'+' | b'-')) = skip(rest, b"+-Zz") {
@@ -117,24 +132,45 @@ fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
     year * 365 + leap_days + (153 * month + 2) / 5 + day - 719_469
 }
 
-/// RFC 3339 in UTC, with milliseconds only if there are any.
-pub(crate) fn text(time: i64) -> String {
-    let (days, ms) = (time.div_euclid(DAY_MS), time.rem_euclid(DAY_MS));
+/// The month of a time, counted from January 1970.
+pub(crate) fn month_of(time: i64) -> i64 {
+    let days = time.div_euclid(DAY_MS);
     // The estimate is the year or up to two years later.
     let mut year = 1971 + (days * 400).div_euclid(146_097);
     while days_since_1970(year, 1, 1) > days {
         year -= 1;
     }
-    let month = (2..=12).take_while(|month| days_since_1970(year, *month, 1) <= days).count() + 1;
-    let day = days - days_since_1970(year, month as i64, 0);
+    let month = (2..=12).take_while(|month| days_since_1970(year, *month, 1) <= days).count();
+    (year - 1970) * 12 + month as i64
+}
+
+pub(crate) fn month_start(month: i64) -> i64 {
+    days_since_1970(1970 + month.div_euclid(12), month.rem_euclid(12) + 1, 1) * DAY_MS
+}
+
+/// RFC 3339, with milliseconds only if there are any.
+pub(crate) fn text(time: i64, zone: Option<&Zone>) -> String {
+    // The format has no seconds in an offset, which zones had before they adopted standard time.
+    let Some(offset_ms) = zone.map(|zone| zone.offset_ms(time)).filter(|ms| ms % 60_000 == 0)
+    else {
+        return local_text(time, "Z");
+    };
+    let (sign, minutes) = (if offset_ms < 0 { '-' } else { '+' }, offset_ms.abs() / 60_000);
+    local_text(time + offset_ms, &format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60))
+}
+
+fn local_text(time: i64, offset: &str) -> String {
+    let (months, ms) = (month_of(time), time.rem_euclid(DAY_MS));
+    let (year, month) = (1970 + months.div_euclid(12), months.rem_euclid(12) + 1);
+    let day = (time - month_start(months)) / DAY_MS + 1;
     let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60);
     let fraction = if ms % 1_000 == 0 { String::new() } else { format!(".{:03}", ms % 1_000) };
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z")
+    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}{offset}")
 }
 
 /// The members `start` and `end` of a result, each with its comma.
-pub(crate) fn span_members(start: i64, end: i64) -> String {
-    format!("\"start\":\"{}\",\"end\":\"{}\",", text(start), text(end))
+pub(crate) fn span_members(start: i64, end: i64, zone: Option<&Zone>) -> String {
+    format!("\"start\":\"{}\",\"end\":\"{}\",", text(start, zone), text(end, zone))
 }
 
 pub(crate) fn parse_duration_ms(text: &str) -> Option<i64> {

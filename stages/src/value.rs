@@ -5,6 +5,8 @@ use std::borrow::Cow;
 
 /// How many bytes of a value a message shows.
 const SHOWN_BYTES: usize = 60;
+/// What R, NumPy, spreadsheets and databases write for a missing number, in any case.
+const MISSING: [&str; 7] = ["", "NA", "NaN", "-NaN", "N/A", "#N/A", "NULL"];
 
 #[derive(Clone, Debug)]
 pub(crate) enum Value<'a> {
@@ -42,12 +44,14 @@ impl<'a> Value<'a> {
         decoded.ok_or_else(|| format!("{} is no valid text or number", self.shown()))
     }
 
-    /// Text counts if it is a number, as in a table. `None` for `null` and for empty text.
+    /// Text counts if it is a number, as in a table. `None` for `null` and for [`MISSING`].
     pub(crate) fn number(&self) -> Result<Option<Number>, Reason> {
         let number = match self.borrowed().decoded()? {
             Value::Null => return Ok(None),
-            Value::Text(text) if text.trim_ascii().is_empty() => return Ok(None),
-            Value::Text(text) => Number::parse(text.trim_ascii()),
+            Value::Text(text) => match Number::parse(text.trim_ascii()) {
+                None if is_missing(text.trim_ascii()) => return Ok(None),
+                number => number,
+            },
             Value::Number(number) => Some(number),
             Value::Bool(_) | Value::Json(_) => None,
         };
@@ -99,4 +103,8 @@ impl<'a> Value<'a> {
         let end = json.floor_char_boundary(SHOWN_BYTES);
         if end == json.len() { json } else { format!("{}…", &json[..end]) }
     }
+}
+
+fn is_missing(text: &str) -> bool {
+    MISSING.iter().any(|word| word.eq_ignore_ascii_case(text))
 }

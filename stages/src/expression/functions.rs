@@ -110,10 +110,12 @@ impl Function {
             Self::EndsWith => of_texts(|text, part| text.ends_with(part)),
             Self::Seconds => match value(0)? {
                 value if value.is_blank() => Ok(Value::Null),
-                value => Ok(Value::Number(match time::of_value(&value, Unit::SECONDS)? {
-                    ms if ms % 1_000 == 0 => Number::Integer((ms / 1_000).into()),
-                    ms => Number::Float(ms as f64 / 1e3),
-                })),
+                value => {
+                    Ok(Value::Number(match time::of_value(&value, Unit::SECONDS, |utc| utc)? {
+                        ms if ms % 1_000 == 0 => Number::Integer((ms / 1_000).into()),
+                        ms => Number::Float(ms as f64 / 1e3),
+                    }))
+                }
             },
             Self::Stream => Ok(Value::Text(scope.line.stream.into())),
             Self::First | Self::Previous => scope.matched.map_or(Ok(Value::Null), |lines| {

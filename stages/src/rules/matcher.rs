@@ -203,7 +203,7 @@ impl Matcher {
         json::write_text(text, &self.rule.name);
         text.push(',');
         key_fields.write(text, &first.key, first.quoted);
-        text.push_str(&time::span_members(first.time, end));
+        text.push_str(&time::span_members(first.time, end, None));
         text.push_str(&format!("\"count\":{},\"lines\":[", found.count));
         for line in &found.lines {
             line.write(text);

@@ -1,5 +1,6 @@
 //! The stage `window`: values for each key over spans of event time.
 
+mod grid;
 mod panes;
 mod sessions;
 
@@ -11,20 +12,22 @@ use crate::{
     key::KeyFields,
     options::Options,
     output::Output,
+    time,
+    zone::Zone,
 };
-use panes::{Grid, Panes};
+use grid::Grid;
+use panes::Panes;
 use sessions::Sessions;
+use std::rc::Rc;
 
 pub(crate) const OPTIONS: &[&str] =
     &["size", "slide", "offset", "gap", "lateness", "compute", "by"];
-
-/// The sliding windows that one line may be in.
-const OVERLAP: i64 = 100_000;
 
 /// Computes and writes the results of windows.
 struct Results {
     key_fields: KeyFields,
     computations: Computations,
+    zone: Option<Rc<Zone>>,
 }
 
 pub(crate) fn build(
@@ -33,10 +36,11 @@ pub(crate) fn build(
     _: Step,
 ) -> Result<Box<dyn Stage>, Reason> {
     let computations = Computations::new(options, inputs)?;
+    let zone = inputs.zone.clone();
     let results = |key_fields: &KeyFields| {
         let names: Vec<_> = computations.names().chain(["start", "end", "update"]).collect();
         key_fields.check_names(&names)?;
-        Ok::<_, Reason>(Results { key_fields: key_fields.clone(), computations })
+        Ok::<_, Reason>(Results { key_fields: key_fields.clone(), computations, zone })
     };
     let lateness_ms = options.duration_ms("lateness")?.unwrap_or(0);
     options.pin_duration("lateness", lateness_ms);
@@ -47,24 +51,18 @@ pub(crate) fn build(
             Ok(Sessions::new(results(key_fields)?, gap_ms, lateness_ms))
         });
     }
-    let size_ms = options.positive_duration_ms("size")?.ok_or_else(|| {
-        options.missing("size", "the length of a window, such as 1m; or gap for sessions")
-    })?;
-    let slide_ms = options.positive_duration_ms("slide")?.unwrap_or(size_ms);
-    if slide_ms > size_ms || size_ms / slide_ms > OVERLAP {
-        return Err(format!("the option slide must be between size and 1/{OVERLAP} of it"));
-    }
-    let offset_ms = options.duration_ms("offset")?.unwrap_or(0);
-    for (name, ms) in [("size", size_ms), ("slide", slide_ms), ("offset", offset_ms)] {
-        options.pin_duration(name, ms);
-    }
-    event_time::build(options, inputs, size_ms, |key_fields| {
-        Ok(Panes::new(results(key_fields)?, Grid { size_ms, slide_ms, offset_ms }, lateness_ms))
+    let grid = Grid::new(options, inputs.zone.clone())?;
+    event_time::build(options, inputs, grid.approximate_size_ms(), |key_fields| {
+        Ok(Panes::new(results(key_fields)?, grid, lateness_ms))
     })
 }
 
 impl Results {
-    /// `span` comes from [`crate::time::span_members`].
+    fn span(&self, start: i64, end: i64) -> String {
+        time::span_members(start, end, self.zone.as_deref())
+    }
+
+    /// `span` comes from [`Self::span`].
     fn write(&self, out: &mut Output, key: &str, span: &str, group: &Group, is_update: bool) {
         out.lines.push('{');
         self.key_fields.write(&mut out.lines, key, group.quoted);

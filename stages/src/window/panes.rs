@@ -1,7 +1,7 @@
 //! Tumbling and sliding windows. A line goes into one pane, a span that no window begins or ends in.
 //! A window is the sum of its panes, so overlap costs nothing for each line and nothing in the state.
 
-use super::Results;
+use super::{Results, grid::Grid};
 use crate::{
     Reason,
     clock::{BEGINNING, Clock},
@@ -10,36 +10,10 @@ use crate::{
     inputs::Inputs,
     output::Output,
     state::{Decoder, Encoder},
-    time::span_members,
 };
 use std::{borrow::Cow, collections::BTreeMap};
 
-/// Windows begin at `offset_ms` plus each multiple of `slide_ms`.
-pub(super) struct Grid {
-    pub(super) size_ms: i64,
-    pub(super) slide_ms: i64,
-    pub(super) offset_ms: i64,
-}
-
-impl Grid {
-    fn last_start_until(&self, time: i64) -> i64 {
-        time - (time - self.offset_ms).rem_euclid(self.slide_ms)
-    }
-
-    fn first_end_after(&self, time: i64) -> i64 {
-        self.last_start_until(time - self.size_ms) + self.slide_ms + self.size_ms
-    }
-
-    /// The end of the last window that has this time.
-    fn last_end(&self, time: i64) -> i64 {
-        self.last_start_until(time) + self.size_ms
-    }
-
-    fn pane_start(&self, time: i64) -> i64 {
-        self.last_start_until(time).max(self.first_end_after(time) - self.slide_ms)
-    }
-}
-
+/// The starts and ends of windows and panes are positions of the grid.
 pub(super) struct Panes {
     results: Results,
     grid: Grid,
@@ -57,8 +31,12 @@ impl Panes {
         Self { results, grid, lateness_ms, watermark, next_end, panes: BTreeMap::new() }
     }
 
+    fn span(&self, start: i64, end: i64) -> String {
+        self.results.span(self.grid.time(start), self.grid.time(end))
+    }
+
     fn write_window(&self, end: i64, out: &mut Output) {
-        let start = end - self.grid.size_ms;
+        let start = end - self.grid.size;
         let mut groups: BTreeMap<&str, Cow<Group>> = BTreeMap::new();
         for (key, group) in self.panes.range(start..end).flat_map(|(_, pane)| pane) {
             groups
@@ -66,18 +44,18 @@ impl Panes {
                 .and_modify(|sum| self.results.computations.merge(sum.to_mut(), group))
                 .or_insert(Cow::Borrowed(group));
         }
-        let span = span_members(start, end);
+        let span = self.span(start, end);
         for (key, group) in groups {
             self.results.write(out, key, &span, &group, false);
         }
     }
 
     fn write_update(&self, end: i64, key: &str, out: &mut Output) {
-        let start = end - self.grid.size_ms;
+        let start = end - self.grid.size;
         let mut groups = self.panes.range(start..end).filter_map(|(_, pane)| pane.get(key));
         let mut sum = groups.next().expect("the window has the late line").clone();
         groups.for_each(|group| self.results.computations.merge(&mut sum, group));
-        self.results.write(out, key, &span_members(start, end), &sum, true);
+        self.results.write(out, key, &self.span(start, end), &sum, true);
     }
 }
 
@@ -88,22 +66,24 @@ impl Operator for Panes {
         let (time, key) = (event.time, event.key.text.as_str());
         let computations = &mut self.results.computations;
         computations.read(event.inputs, event.line)?;
-        let last_end = self.grid.last_end(time);
-        if last_end + self.lateness_ms <= event.watermark {
+        let position = self.grid.position(time);
+        let last_end = self.grid.last_end(position);
+        if last_end <= self.grid.position(event.watermark - self.lateness_ms) {
             out.late(event.line.record.text);
             return Ok(());
         }
-        let pane = self.panes.entry(self.grid.pane_start(time)).or_default();
+        let pane = self.panes.entry(self.grid.pane_start(position)).or_default();
         let group = match pane.get_mut(key) {
             Some(group) => group,
             None => pane.entry(key.into()).or_insert(computations.empty_group(event.key.quoted)),
         };
         computations.add(group, event.line, time);
         if time < self.watermark {
-            let mut end = self.grid.first_end_after(time.max(self.watermark - self.lateness_ms));
-            while end <= last_end.min(self.watermark) {
+            let horizon = self.grid.position(self.watermark - self.lateness_ms);
+            let mut end = self.grid.first_end_after(position.max(horizon));
+            while end <= last_end.min(self.grid.position(self.watermark)) {
                 self.write_update(end, key, out);
-                end += self.grid.slide_ms;
+                end += self.grid.slide;
             }
         }
         Ok(())
@@ -115,9 +95,11 @@ impl Operator for Panes {
             return;
         }
         self.watermark = watermark;
+        let horizon = self.grid.position(watermark - self.lateness_ms);
+        let watermark = self.grid.position(watermark);
         while self.next_end <= watermark {
             // Skips the windows without lines, however many they are.
-            let next_pane = self.panes.range(self.next_end - self.grid.size_ms..).next();
+            let next_pane = self.panes.range(self.next_end - self.grid.size..).next();
             let end =
                 next_pane.map(|(start, _)| self.grid.first_end_after(*start).max(self.next_end));
             let Some(end) = end.filter(|end| *end <= watermark) else {
@@ -125,10 +107,10 @@ impl Operator for Panes {
                 break;
             };
             self.write_window(end, out);
-            self.next_end = end + self.grid.slide_ms;
+            self.next_end = end + self.grid.slide;
         }
         while let Some(pane) = self.panes.first_entry()
-            && self.grid.last_end(*pane.key()) + self.lateness_ms <= watermark
+            && self.grid.last_end(*pane.key()) <= horizon
         {
             pane.remove();
         }
@@ -136,7 +118,7 @@ impl Operator for Panes {
 
     fn load(&mut self, state: &mut Decoder, clocks: &[Clock]) -> Option<()> {
         self.watermark = watermark_of(clocks);
-        self.next_end = self.grid.first_end_after(self.watermark);
+        self.next_end = self.grid.first_end_after(self.grid.position(self.watermark));
         let computations = &self.results.computations;
         let group =
             |state: &mut Decoder| Some((state.text()?.into(), computations.load_group(state)?));

@@ -9,7 +9,6 @@ use crate::{
     inputs::Inputs,
     output::Output,
     state::{Decoder, Encoder},
-    time::span_members,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -83,7 +82,8 @@ impl Operator for Sessions {
         session.start = session.start.min(time);
         computations.add(&mut session.group, event.line, time);
         if end <= self.watermark {
-            self.results.write(out, &key, &span_members(session.start, end), &session.group, true);
+            let span = self.results.span(session.start, end);
+            self.results.write(out, &key, &span, &session.group, true);
             session.is_written = true;
         } else {
             self.open.insert((end, key.clone()));
@@ -98,7 +98,7 @@ impl Operator for Sessions {
             && let Some((end, key)) = self.open.pop_first()
         {
             let session = self.sessions.get_mut(&(key.clone(), end)).expect("it is open");
-            let span = span_members(session.start, end);
+            let span = self.results.span(session.start, end);
             self.results.write(out, &key, &span, &session.group, session.is_written);
             session.is_written = true;
         }

@@ -3,6 +3,7 @@
 mod clocks;
 mod joins;
 mod lines;
+mod measurements;
 mod refusals;
 mod rules;
 mod windows;
@@ -40,6 +41,7 @@ impl Written {
 struct Stage {
     arguments: Vec<String>,
     rules: Option<String>,
+    zone: Option<&'static str>,
     state: Option<Vec<u8>>,
     written: Written,
 }
@@ -58,7 +60,12 @@ impl Stage {
 
     fn try_step(&mut self, input: &[u8], is_last: bool) -> Result<(), Error> {
         let rules = self.rules.as_deref().map(str::as_bytes);
-        let step = Step { state: self.state.as_deref(), rules, is_last };
+        let step = Step {
+            state: self.state.as_deref(),
+            rules,
+            zone: self.zone.map(str::as_bytes),
+            is_last,
+        };
         let mut output = Vec::new();
         // Most lines lie across two reads.
         let input = BufReader::with_capacity(61, input);
