@@ -14,6 +14,7 @@ mod chain;
 pub mod client;
 mod cluster;
 mod compilation;
+mod csv_table;
 pub mod defaults;
 mod disputes;
 mod error;
@@ -51,6 +52,7 @@ pub use chain::{FinalBlock, PlacedTx};
 pub use client::Client;
 pub use cluster::{BackupBytes, ClusterApi, ClusterChange, ClusterInfo, MemberInfo, Reservation};
 pub use compilation::CompilationInfo;
+pub use csv_table::{CsvError, CsvRows, CsvTable};
 pub use disputes::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, LostRight, SanctionInfo, evidence_id,
 };

@@ -2,7 +2,7 @@
 //!
 //! The parser is strict about quotes, so that a stray one costs its own line and not the rows after it.
 
-use crate::decode::{Output, Undecodable, defect_of, too_long};
+use crate::decode::{BOM, Output, Undecodable, defect_of, too_long};
 use memchr::{memchr, memchr2, memchr3};
 use protocol::flow::{LINE_BYTES, POSITION_BYTES};
 use std::{collections::HashSet, ops::Range};
@@ -120,7 +120,8 @@ impl Table {
     }
 }
 
-/// Returns the first row that is neither blank nor a title, if it is whole, and the bytes that it has not used.
+/// Returns the first row that is not blank, a comment or a title, if it is whole, and the bytes that it
+/// has not used.
 pub(crate) fn find_header<'a>(
     mut rest: &'a [u8],
     complete: bool,
@@ -128,6 +129,10 @@ pub(crate) fn find_header<'a>(
 ) -> Result<(Option<String>, &'a [u8]), Undecodable> {
     let too_wide = Undecodable("has a header row of more than 32 KiB. Shorten the names in it.");
     while !rest.is_empty() {
+        if is_comment(rest) {
+            let Some(after) = after_comments(rest, complete) else { break };
+            rest = after;
+        }
         let delimiter = delimiter_of(rest, complete);
         let row = match split_row(rest, delimiter, complete, usize::MAX, &mut Vec::new()) {
             Row::Whole(length) => &rest[..length],
@@ -164,10 +169,76 @@ pub(crate) fn find_header<'a>(
     Ok((None, rest))
 }
 
-/// The bytes after the header, if they begin with it.
+/// A spreadsheet puts a comment in quotes if it contains the delimiter.
+fn is_comment(bytes: &[u8]) -> bool {
+    bytes.starts_with(b"#") || bytes.starts_with(b"\"# ")
+}
+
+fn first_line(bytes: &[u8]) -> &[u8] {
+    &bytes[..memchr2(b'\n', b'\r', bytes).unwrap_or(bytes.len())]
+}
+
+/// The bytes from the start of each line on, up to the first line that is neither blank nor a comment.
+fn leading_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::successors(Some(bytes), |&rest| {
+        let line = first_line(rest);
+        let is_skipped = is_comment(line) || line.iter().all(|byte| b" \t;,".contains(byte));
+        (is_skipped && !rest.is_empty()).then(|| after_line_break(&rest[line.len()..]))
+    })
+}
+
+/// Skips the comments above a header. A header can begin with `#` too, which shows in the row below
+/// the comments. `None` until that row is whole.
+fn after_comments(bytes: &[u8], complete: bool) -> Option<&[u8]> {
+    let below = leading_lines(bytes).last()?;
+    if !complete && first_line(below).len() == below.len() {
+        return None;
+    }
+    let (mut row, mut names) = (Vec::new(), Vec::new());
+    let delimiter = delimiter_of(below, true);
+    split_row(below, delimiter, true, usize::MAX, &mut row);
+    let is_data = row.first().is_some_and(|cell| {
+        matches!(below[cell.range.clone()], [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..])
+    });
+    // Data needs a header, so above data the last comment of its width is one in any case.
+    let mut header = below;
+    for rest in leading_lines(bytes).filter(|rest| is_comment(rest)) {
+        let line = first_line(rest);
+        let delimiter = if below.is_empty() { delimiter_of(line, true) } else { delimiter };
+        split_row(line, delimiter, true, usize::MAX, &mut names);
+        if names.len() != row.len() && !below.is_empty() {
+            continue;
+        }
+        if names.len() > 1 && names.iter().all(|cell| is_name(&line[cell.range.clone()])) {
+            return Some(rest);
+        }
+        if is_data {
+            header = rest;
+        }
+    }
+    Some(header)
+}
+
+/// Whether a cell looks like the name of a column, and not like a value or a part of a sentence.
+fn is_name(cell: &[u8]) -> bool {
+    !matches!(cell, [] | [b' ' | b'0'..=b'9', ..]) && !cell.contains(&b':')
+}
+
+/// The bytes after the header, if they begin with it, or with comments and then with it.
 pub(crate) fn without_header<'a>(bytes: &'a [u8], header: &str) -> &'a [u8] {
-    let rest = bytes.strip_prefix(header.as_bytes());
-    rest.filter(|rest| matches!(rest, [] | [b'\r' | b'\n', ..])).unwrap_or(bytes)
+    let mut rests = leading_lines(bytes).filter_map(|rest| rest.strip_prefix(header.as_bytes()));
+    rests.find(|rest| matches!(rest, [] | [b'\r' | b'\n', ..])).unwrap_or(bytes)
+}
+
+/// The names in a header with commas. Only an empty file has none.
+pub(crate) fn header_names(header: &[u8]) -> Vec<String> {
+    if header.is_empty() {
+        return Vec::new();
+    }
+    let (header, mut cells) = (header.strip_prefix(BOM).unwrap_or(header), Vec::new());
+    split_row(header, b',', true, usize::MAX, &mut cells);
+    let name = |cell: Cell| String::from_utf8_lossy(&header[cell.range]).replace("\"\"", "\"");
+    cells.into_iter().map(name).collect()
 }
 
 fn after_line_break(bytes: &[u8]) -> &[u8] {

@@ -8,7 +8,7 @@ use memchr::{memchr, memchr2, memrchr};
 use protocol::flow::{Format, LINE_BYTES};
 use serde::{Deserialize, Serialize};
 
-const BOM: &[u8] = b"\xef\xbb\xbf";
+pub(crate) const BOM: &[u8] = b"\xef\xbb\xbf";
 /// What a dead line counts for in the size of a chunk, besides its texts.
 const DEAD_LINE_BYTES: usize = 32;
 

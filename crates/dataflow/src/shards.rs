@@ -50,7 +50,9 @@ impl Shards {
 fn key_of<'a>(line: &'a [u8], key: &str) -> Result<Cow<'a, str>, String> {
     let line = std::str::from_utf8(line).map_err(|_| "the line is not UTF-8")?;
     let line = line.trim_end_matches('\n');
-    if let Ok(number) = key.parse::<usize>() {
+    if let Ok(number) = key.parse::<usize>()
+        && !(line.trim_ascii_start().starts_with('{') && matches!(field(line, key), Ok(Some(_))))
+    {
         return column(line, number).ok_or_else(|| format!("the line has no column {number}"));
     }
     let no_object = |_| format!("the line is no JSON object, so it has no field {key}");
@@ -147,6 +149,7 @@ mod tests {
             (r#"{"a":1,"a":7}"#, "a"),
             (r#"{"a":{"b":7}}"#, "a.b"),
             (r#"{"a.b":7}"#, "a.b"),
+            (r#"{"id":1,"2023":7}"#, "2023"),
             (r#""x,y","7",z"#, "2"),
         ] {
             assert_eq!(key_of(line.as_bytes(), key).as_deref(), Ok("7"), "{line}");

@@ -23,6 +23,9 @@ const SILENT_SOURCE_MS: u64 = 3_000;
 /// Likewise a shard that is so far behind another one, in the time of the lines.
 const QUIET_SHARD_MS: i64 = 300_000;
 
+/// How long the lines of a running flow may lack a field, since the first ones may be of another kind.
+const MISSING_FIELD_MS: u64 = 10_000;
+
 pub(crate) const RENEWAL_ADVICE: &str = "start a machine of this cluster that has owner.key in its data \
     directory, with: polity up. The flow then renews the order by itself";
 pub(crate) const STATE_ADVICE: &str =
@@ -97,6 +100,24 @@ impl Notices<'_> {
         }
     }
 
+    fn remarks(&mut self, name: &str, stage: &Stage) {
+        if let Some(warning) = &stage.remarks.warning {
+            let mut lines = warning.lines().map(String::from);
+            let message = lines.next().unwrap_or_default();
+            self.add(NoticeLevel::Warning, Some(name), message, lines.next());
+        }
+        let fields: Vec<_> =
+            stage.remarks.missing_fields.iter().map(|field| format!("{field:?}")).collect();
+        let has_read = stage.cursors.iter().all(|cursor| cursor.lines > 0);
+        let is_due = self.flow.streams[name].ended
+            || self.now.since_ms(self.flow.started) >= MISSING_FIELD_MS;
+        if has_read && is_due && !fields.is_empty() {
+            let message = format!("no line has had the field {}", fields.join(" or "));
+            let next = "check the spelling; upper and lower case differ";
+            self.add(NoticeLevel::Warning, Some(name), message, Some(next.into()));
+        }
+    }
+
     fn stages(&mut self) {
         for (name, spec) in &self.flow.spec.stages {
             let stage = &self.flow.stages[name];
@@ -114,6 +135,7 @@ impl Notices<'_> {
                 let next = "keep what the program must remember in the file 'state'";
                 self.add(NoticeLevel::Warning, Some(name), message, Some(next.into()));
             }
+            self.remarks(name, stage);
             if has_quiet_shard(stage) && !self.flow.streams[name].ended {
                 let message =
                     "some shards have had no recent lines, so their windows stay open".into();

@@ -4,7 +4,7 @@ use crate::{Fault, FlowHandle, history::Seek};
 use api::ApiError;
 use client::text::{format_duration, format_size};
 use concurrency::lock;
-use dataflow::{Attempt, Delivery, Pacer, Setback, open_sink};
+use dataflow::{Attempt, Delivery, Pacer, Setback, open_csv_sink, open_sink};
 use protocol::flow::{Offset, SinkAddress, SinkSpec};
 use std::{sync::Mutex, time::Duration};
 use work::flow::{Flow, FlowUpdate, Problem, RunState, Sink};
@@ -86,7 +86,11 @@ impl FlowHandle {
         if self.sink_state(name, spec)?.closed {
             return Ok(());
         }
-        let mut sink = open_sink(&spec.to, &self.part(name, spec.to.secret())?).await?;
+        let part = self.part(name, spec.to.secret())?;
+        let mut sink = match &spec.csv_columns {
+            Some(columns) => open_csv_sink(&spec.to, columns, &part).await?,
+            None => open_sink(&spec.to, &part).await?,
+        };
         self.catch_up().await?;
         self.settle_at_new_address(name, spec, sink.as_mut()).await?;
         let mut lines = self.resume_after(name, spec, sink.lines_held()).await?;

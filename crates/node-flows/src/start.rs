@@ -5,7 +5,7 @@ use api::{ApiError, FlowInfo};
 use node_core::errors::{refused, unavailable};
 use protocol::{
     End, Limits,
-    flow::{FlowSpec, StageCode, StateFile, check_name},
+    flow::{CSV_AND_REMARKS_RULES, FlowSpec, StageCode, StateFile, check_name},
 };
 use work::flow::FlowUpdate;
 
@@ -38,6 +38,12 @@ impl Flows {
         Ok(())
     }
 
+    /// Whether the log may have these. A member with an older version would stop at such an entry.
+    pub(crate) fn members_read_csv_and_remarks(&self) -> bool {
+        self.home().chain.ledger().rules_of_next_block() >= CSV_AND_REMARKS_RULES
+            || self.home().cluster.status().members.len() == 1
+    }
+
     /// The description that a flow of this name has now.
     pub(crate) async fn spec_of(&self, name: &str) -> Result<Option<FlowSpec>, ApiError> {
         let spec = self.home().cluster.read(|work| work.flow(name).map(|flow| flow.spec.clone()));
@@ -47,6 +53,11 @@ impl Flows {
     /// Starts a flow that has passed [`Self::check`], or lets the same one go on.
     pub(crate) async fn start(&self, name: &str, spec: FlowSpec) -> Result<FlowInfo, ApiError> {
         self.home().wait_for_members().await?;
+        if spec.sinks.values().any(|sink| sink.csv_columns.is_some())
+            && !self.members_read_csv_and_remarks()
+        {
+            self.home().require_rules(CSV_AND_REMARKS_RULES).await?;
+        }
         if self.spec_of(name).await?.is_some() {
             let flow = self.find(name).await?;
             flow.tune(spec).await?;

@@ -126,7 +126,7 @@ pub fn check_sink(address: &SinkAddress) -> Result<(), Error> {
 pub async fn open_sink(address: &SinkAddress, part: &Part) -> Result<Box<dyn Sink>, Error> {
     check_sink(address)?;
     Ok(match address {
-        SinkAddress::Files { path } => Box::new(FileSink::open(path, part).await?),
+        SinkAddress::Files { path } => Box::new(FileSink::open(path, None, part).await?),
         SinkAddress::Postgres { url, table, .. } => {
             Box::new(PostgresSink::open(url, table, part).await?)
         }
@@ -142,6 +142,22 @@ pub async fn open_sink(address: &SinkAddress, part: &Part) -> Result<Box<dyn Sin
             return Err(Error::Failed("A client reads this sink through the API.".into()));
         }
     })
+}
+
+/// Opens a sink that writes CSV with these columns.
+///
+/// # Errors
+/// Why the sink cannot be written. Only files can be CSV.
+pub async fn open_csv_sink(
+    address: &SinkAddress,
+    columns: &[String],
+    part: &Part,
+) -> Result<Box<dyn Sink>, Error> {
+    let SinkAddress::Files { path } = address else {
+        return Err(Error::Failed("The node writes CSV only to files.".into()));
+    };
+    FileSink::check(path)?;
+    Ok(Box::new(FileSink::open(path, Some(columns.to_vec()), part).await?))
 }
 
 /// Makes the keys by which a receiver recognises what it gets again. Lines count from 1.

@@ -87,6 +87,40 @@ fn the_title_of_a_spreadsheet_is_not_its_header() {
 }
 
 #[test]
+fn comments_above_the_header_are_skipped_also_in_later_messages() {
+    for comments in [
+        "# Exported: today\n",
+        "# Dahlem, Berlin\r\n\r\n#,\"open\n",
+        "#height,51\n",
+        "\"# Dahlem, Berlin\",\n,\n",
+    ] {
+        let (table, mut header) = (format!("{comments}a,2023\n#1,2\n"), None);
+        for _ in 0..2 {
+            let decoded = decode_message(table.as_bytes(), Format::Csv, &mut header);
+            assert!(
+                decoded.lines == b"{\"a\":\"#1\",\"2023\":2}\n" && decoded.dead.is_empty(),
+                "{table}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_header_may_begin_with_a_number_sign() {
+    for (table, expected) in [
+        ("#,name\n1,x\n", "#,name"),
+        ("## made by hand\n#CHROM\tPOS\nchr1\t5\n", "#CHROM\tPOS"),
+        ("# one, two\n# x, y\n-1,2\n", "# x, y"),
+        ("# v\n1\n", "# v"),
+        ("#colour,n\n#fff,1\n", "#colour,n"),
+    ] {
+        let mut header = None;
+        decode_message(table.as_bytes(), Format::Csv, &mut header);
+        assert_eq!(header.as_deref(), Some(expected));
+    }
+}
+
+#[test]
 fn columns_without_a_name_of_their_own_get_one() {
     assert_eq!(decode(",a,a\n1,2,3", Format::Csv).0, "{\"column_1\":1,\"a\":2,\"a_3\":3}\n");
 }

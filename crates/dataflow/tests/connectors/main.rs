@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod certificates;
+mod csv_sink;
 mod decode;
 mod file_sink;
 mod file_source;

@@ -226,6 +226,7 @@ impl StageRunner<'_> {
             watermarks,
             fuel,
             ignored_file,
+            remarks,
         } = output;
         let (inputs, is_last) = (input.spans.clone(), input.is_last);
         let step = AcceptedStep {
@@ -240,6 +241,7 @@ impl StageRunner<'_> {
             watermarks,
             fuel,
             ignored_file,
+            remarks,
             first_unread_step: input.first_unread_step,
         };
         self.flow.update(FlowUpdate::Step(Box::new(step))).await

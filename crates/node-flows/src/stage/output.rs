@@ -8,9 +8,12 @@ use dataflow::{DeadLine, count_lines, decode_message};
 use futures::future::try_join_all;
 use protocol::{
     End,
-    flow::{DEAD, Format, LATE, STATE_FILE, StateFile, StepTask, WATERMARK_FILE},
+    flow::{
+        DEAD, Format, LATE, MISSING_FIELDS_FILE, STATE_FILE, StateFile, StepTask, WARNING_FILE,
+        WATERMARK_FILE,
+    },
 };
-use work::flow::Content;
+use work::flow::{Content, Remarks};
 
 /// Lines of stderr that explain a failure.
 const REASON_LINES: usize = 12;
@@ -22,12 +25,16 @@ const DEAD_LINES: usize = 10_000;
 /// Bytes of such a file that are decoded at once.
 const SLICE_BYTES: usize = 256 << 10;
 
+/// Bytes of a file of remarks that enter the cluster's log.
+const REMARK_BYTES: usize = 2 << 10;
+
 pub(super) struct StepOutput {
     pub(super) tasks: Vec<StepTask>,
     pub(super) streams: Outputs<Content>,
     pub(super) watermarks: Vec<(u16, i64)>,
     pub(super) fuel: u64,
     pub(super) ignored_file: Option<String>,
+    pub(super) remarks: Remarks,
 }
 
 /// Something for each of the streams of a stage.
@@ -42,6 +49,7 @@ pub(super) struct Outputs<T> {
 struct TaskFiles {
     streams: Outputs<Bytes>,
     watermark: Option<i64>,
+    remarks: Remarks,
 }
 
 impl FlowHandle {
@@ -56,6 +64,9 @@ impl FlowHandle {
         let watermarks =
             reported.filter_map(|(result, files)| Some((result.task.shard, files.watermark?)));
         let watermarks = watermarks.collect();
+        let remarks = files.iter().map(|files| files.remarks.clone()).reduce(Remarks::merged);
+        let remarks =
+            remarks.filter(|it| !it.is_empty() && self.flows.members_read_csv_and_remarks());
         let dead = DeadLine::encode_all(dead);
         let (texts, counts) = blocking(move || join(&files, dead)).await?;
         let texts = [texts.output, texts.late, texts.dead].map(Bytes::from);
@@ -77,6 +88,7 @@ impl FlowHandle {
             watermarks,
             fuel,
             ignored_file,
+            remarks: remarks.unwrap_or_default(),
         })
     }
 
@@ -96,17 +108,38 @@ impl FlowHandle {
             }
         };
         let stdout = result.load(&self.flows, outcome.stdout);
-        let (output, late, dead, watermark, ()) =
-            tokio::try_join!(stdout, written(LATE), written(DEAD), written(WATERMARK_FILE), state)?;
+        let (output, late, dead, watermark, warning, missing, ()) = tokio::try_join!(
+            stdout,
+            written(LATE),
+            written(DEAD),
+            written(WATERMARK_FILE),
+            written(WARNING_FILE),
+            written(MISSING_FIELDS_FILE),
+            state
+        )?;
         let watermark =
             std::str::from_utf8(&watermark).ok().and_then(|text| text.trim().parse().ok());
-        Ok(TaskFiles { streams: Outputs { output, late, dead }, watermark })
+        Ok(TaskFiles {
+            streams: Outputs { output, late, dead },
+            watermark,
+            remarks: remarks(&warning, &missing),
+        })
+    }
+}
+
+fn remarks(warning: &[u8], missing_fields: &[u8]) -> Remarks {
+    let [warning, fields] = [warning, missing_fields]
+        .map(|file| String::from_utf8_lossy(&file[..file.len().min(REMARK_BYTES)]));
+    Remarks {
+        warning: Some(warning.trim().to_string()).filter(|text| !text.is_empty()),
+        missing_fields: fields.lines().map(String::from).collect(),
     }
 }
 
 /// Whether the owner may miss this file of a task. Nobody misses what Python caches.
 fn is_ignored(path: &str) -> bool {
-    ![STATE_FILE, LATE, DEAD, WATERMARK_FILE].contains(&path) && !path.ends_with(".pyc")
+    ![STATE_FILE, LATE, DEAD, WATERMARK_FILE, WARNING_FILE, MISSING_FIELDS_FILE].contains(&path)
+        && !path.ends_with(".pyc")
 }
 
 /// The texts of the streams, and how many lines each task has printed.

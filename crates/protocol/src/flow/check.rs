@@ -164,6 +164,15 @@ impl SinkSpec {
         require(self.skip.len() <= MAX_SKIPPED_LINES && !self.skip.contains(&0), || {
             format!("'skip' takes up to {MAX_SKIPPED_LINES} line numbers, which count from 1")
         })?;
+        if let Some(columns) = &self.csv_columns {
+            require(matches!(self.to, SinkAddress::Files { .. } | SinkAddress::Api {}), || {
+                "only files and stdout can be CSV; remove 'format'".into()
+            })?;
+            let distinct: BTreeSet<_> = columns.iter().collect();
+            require(!columns.is_empty() && distinct.len() == columns.len(), || {
+                "'columns' must name at least one field, and none twice".into()
+            })?;
+        }
         require(self.wait.depth <= DEPTH, || format!("'depth' may be {DEPTH} at most"))
     }
 }

@@ -46,6 +46,14 @@ pub const LATE: &str = "late";
 pub const DEAD: &str = "dead";
 /// The file in which a program can report its watermark, in milliseconds since 1970.
 pub const WATERMARK_FILE: &str = "watermark";
+/// The file in which a program can warn its owner: a line with the message, and one with advice.
+pub const WARNING_FILE: &str = "warning";
+/// The file in which a program can list the fields that it uses and no line of the step had.
+pub const MISSING_FIELDS_FILE: &str = "missing-fields";
+/// Stands for all other fields in [`SinkSpec::csv_columns`].
+pub const OTHER_COLUMNS: &str = "*";
+/// The first rules whose nodes all know CSV sinks and the remarks of steps.
+pub const CSV_AND_REMARKS_RULES: u32 = 8;
 /// The ending of the stage that runs other code beside a stage.
 pub const TRIAL: &str = "trial";
 /// The environment variable that is `1` in the last step of a stage whose inputs have ended.

@@ -127,6 +127,10 @@ pub struct SinkSpec {
     /// The numbers of lines that the sink leaves out if its receiver does not take them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub skip: BTreeSet<u64>,
+    /// Makes a sink for files or for a client write CSV with these columns. `*` stands for all other
+    /// fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub csv_columns: Option<Vec<String>>,
 }
 
 /// Which lines a reader does not want yet, because they may be taken back.
@@ -184,7 +188,14 @@ impl SourceSpec {
 impl SinkSpec {
     /// A sink with every default.
     pub fn of(input: String, to: SinkAddress) -> Self {
-        Self { input, to, wait: Wait::default(), max_write_bytes: None, skip: BTreeSet::new() }
+        Self {
+            input,
+            to,
+            wait: Wait::default(),
+            max_write_bytes: None,
+            csv_columns: None,
+            skip: BTreeSet::new(),
+        }
     }
 }
 

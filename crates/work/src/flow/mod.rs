@@ -10,6 +10,7 @@ mod covers;
 mod orders;
 mod progress;
 mod readers;
+mod remarks;
 mod retention;
 mod rewind;
 mod stage;
@@ -18,6 +19,7 @@ mod stream;
 mod update;
 
 pub use orders::FlowOrder;
+pub use remarks::Remarks;
 pub use retention::SEGMENT_BATCHES;
 pub use stage::{CodeVersion, Stage, Trial};
 pub use state::{Flow, HISTORY_PART, ORDERS_PART, Problem, RunState, Sink, Source};

@@ -47,6 +47,12 @@ impl Flow {
         }
         stage.fuel = stage.fuel.saturating_add(new.fuel);
         stage.ignored_file = new.ignored_file.or(stage.ignored_file.take());
+        if !step.tasks.is_empty() {
+            stage.remarks = match number == stage.current.first_step {
+                true => new.remarks,
+                false => std::mem::take(&mut stage.remarks).merged(new.remarks),
+            };
+        }
         stage.confirmed += u64::from(!is_early);
         if let (Some(trial), Some(first_unread_step)) = (&mut stage.trial, new.first_unread_step) {
             trial.first_unread_step = first_unread_step;

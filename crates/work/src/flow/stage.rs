@@ -1,5 +1,6 @@
 //! How far a stage is, and what it runs.
 
+use super::Remarks;
 use protocol::flow::{Offset, StageCode, StateFile};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -22,6 +23,9 @@ pub struct Stage {
     pub fuel: u64,
     /// The latest file that this version has written in vain.
     pub ignored_file: Option<String>,
+    /// About all lines that this version has read.
+    #[serde(default, skip_serializing_if = "Remarks::is_empty")]
+    pub remarks: Remarks,
     /// Changes when a step that has begun would be wrong: with the code, and when lines are taken back.
     pub epoch: u64,
     /// The steps before this one have agreed results.
@@ -68,6 +72,7 @@ impl Stage {
             states,
             fuel: 0,
             ignored_file: None,
+            remarks: Remarks::default(),
             epoch: 0,
             confirmed: 0,
             refuted: None,
@@ -92,6 +97,7 @@ impl Stage {
     pub(super) fn push_version(&mut self, code: StageCode, first_step: u64, lines_before: u64) {
         let next = CodeVersion { number: self.current.number + 1, code, first_step, lines_before };
         self.ignored_file = None;
+        self.remarks = Remarks::default();
         let previous = std::mem::replace(&mut self.current, next);
         // No step names a version that was replaced before its first one.
         if previous.first_step < first_step {

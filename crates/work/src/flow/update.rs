@@ -1,6 +1,6 @@
 //! Everything that changes a flow.
 
-use super::{FlowOrder, Problem, RunState};
+use super::{FlowOrder, Problem, Remarks, RunState};
 use identity::PublicKey;
 use objects::Cid;
 use protocol::flow::{FlowSpec, Offset, StageCode, StageStep, StateFile, StepTask};
@@ -132,6 +132,8 @@ pub struct AcceptedStep {
     pub fuel: u64,
     /// A file that the program has written, and that means nothing to a flow.
     pub ignored_file: Option<String>,
+    #[serde(default, skip_serializing_if = "Remarks::is_empty")]
+    pub remarks: Remarks,
     /// For a trial: the first step of its stage that it has not read whole.
     #[serde(rename = "follows")]
     pub first_unread_step: Option<u64>,

@@ -54,6 +54,7 @@ pub(crate) fn updates(job: JobId, node: PublicKey) -> Vec<FlowUpdate> {
         watermarks: vec![(0, -1)],
         fuel: 6,
         ignored_file: Some("f".into()),
+        remarks: Default::default(),
         first_unread_step: Some(3),
     };
     let append = Append {

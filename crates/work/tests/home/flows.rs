@@ -146,6 +146,7 @@ impl Home {
             watermarks: Vec::new(),
             fuel: 1,
             ignored_file: None,
+            remarks: Default::default(),
             first_unread_step: stage.trial.map(|_| flow.streams[Flow::original_of(name)].batches),
         }))
     }

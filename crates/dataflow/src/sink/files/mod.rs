@@ -1,6 +1,7 @@
 //! The sink that appends each line to a file exactly once.
 
 mod record;
+mod table;
 mod writer;
 
 use super::{Delivery, Sink, utc};
@@ -32,9 +33,13 @@ impl FileSink {
         Ok(())
     }
 
-    pub(super) async fn open(path: &str, part: &Part) -> Result<Self, Error> {
+    pub(super) async fn open(
+        path: &str,
+        csv_columns: Option<Vec<String>>,
+        part: &Part,
+    ) -> Result<Self, Error> {
         let (path, directory) = (path.to_string(), part.directory.clone());
-        let writer = try_blocking(move || Writer::open(path, directory)).await??;
+        let writer = try_blocking(move || Writer::open(path, csv_columns, directory)).await??;
         Ok(Self { lines_held: writer.lines(), writer: Blocking::new(writer) })
     }
 }

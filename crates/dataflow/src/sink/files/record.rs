@@ -34,6 +34,10 @@ pub(super) struct Segment {
     pub(super) lines: u64,
     /// Of the file up to the end of the segment; while the segment is being appended, up to its start.
     pub(super) fingerprint: Option<u32>,
+    /// Whether its lines are rows, which can have line breaks between quotes. The first segment of a
+    /// file includes the header.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_csv: bool,
 }
 
 pub(super) struct RecordStore {

@@ -6,6 +6,7 @@
 use super::{
     path_at,
     record::{Record, RecordStore, Segment},
+    table,
 };
 use crate::{
     Delivery, Error, count_lines,
@@ -28,6 +29,7 @@ const SEARCH_BYTES: u64 = 256 << 10;
 
 pub(super) struct Writer {
     template: String,
+    csv_columns: Option<Vec<String>>,
     directory: PathBuf,
     _lock: File,
     store: RecordStore,
@@ -35,11 +37,15 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn open(template: String, directory: PathBuf) -> Result<Self, Error> {
+    pub(super) fn open(
+        template: String,
+        csv_columns: Option<Vec<String>>,
+        directory: PathBuf,
+    ) -> Result<Self, Error> {
         let lock = lock_directory(&directory)?;
         let (store, record, text) =
             RecordStore::open(&directory).map_err(cannot("read", &directory))?;
-        let mut writer = Self { template, directory, _lock: lock, store, record };
+        let mut writer = Self { template, csv_columns, directory, _lock: lock, store, record };
         writer.recover_append(&text)?;
         writer.finish_cuts()?;
         Ok(writer)
@@ -107,11 +113,31 @@ impl Writer {
         if start == 0 {
             sync_names(path).map_err(&failed)?;
         }
+        let Some(columns) = &self.csv_columns else {
+            return self.append_at(path, file, start, text, count_lines(text));
+        };
+        let rows = table::rows(&file, columns, text).map_err(cannot("read", path))?;
+        if rows.lines > 0 {
+            self.append_at(path, file, start, rows.text.as_bytes(), rows.lines)?;
+        }
+        rows.error.map_or(Ok(()), |error| Err(table::refusal(&error, self.record.lines + 1, path)))
+    }
+
+    fn append_at(
+        &mut self,
+        path: &Path,
+        mut file: File,
+        start: u64,
+        text: &[u8],
+        lines: u64,
+    ) -> Result<(), Error> {
+        let failed = cannot("write to", path);
         self.record.appending = Some(Segment {
             path: path.to_string_lossy().into_owned(),
             start,
             end: start + text.len() as u64,
-            lines: count_lines(text),
+            lines,
+            is_csv: self.csv_columns.is_some(),
             fingerprint: fingerprint(&file, start).map_err(&failed)?,
         });
         self.save(text)?;
@@ -130,8 +156,8 @@ impl Writer {
         self.record.lines += segment.lines;
         let segments = &mut self.record.segments;
         if let Some(last) = segments.pop_if(|last| {
-            (&last.path, last.end, last.fingerprint)
-                == (&segment.path, segment.start, segment.fingerprint)
+            (&last.path, last.end, last.fingerprint, last.is_csv)
+                == (&segment.path, segment.start, segment.fingerprint, segment.is_csv)
         }) {
             (segment.start, segment.lines) = (last.start, last.lines + segment.lines);
         }
@@ -246,12 +272,17 @@ fn appended_by_another(segment: &Segment) -> Error {
 
 /// The offset at which the last `lines` of a segment begin.
 fn start_of_last(file: &File, segment: &Segment, mut lines: u64) -> io::Result<u64> {
-    let mut end = segment.end;
+    let (mut end, mut is_quoted) = (segment.end, false);
     while lines < segment.lines && end > segment.start {
         let start = end.saturating_sub(SEARCH_BYTES).max(segment.start);
-        for newline in memchr::memrchr_iter(b'\n', &read_at(file, start, (end - start) as usize)?) {
+        let bytes = read_at(file, start, (end - start) as usize)?;
+        for at in memchr::memrchr2_iter(b'\n', b'"', &bytes) {
+            is_quoted ^= segment.is_csv && bytes[at] == b'"';
+            if is_quoted || bytes[at] == b'"' {
+                continue;
+            }
             if lines == 0 {
-                return Ok(start + newline as u64 + 1);
+                return Ok(start + at as u64 + 1);
             }
             lines -= 1;
         }
