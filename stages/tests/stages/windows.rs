@@ -143,13 +143,13 @@ fn sums_of_integers_are_exact_and_a_bad_value_changes_nothing() {
             r#"{"v":18446744073709551615,"w":"2"}"#,
             r#"{"v":"9007199254740993","w":1.50}"#,
             r#"{"v":"","w":null}"#,
-            r#"{"v":1,"w":"NA"}"#,
+            r#"{"v":1,"w":"low"}"#,
         ],
         true,
     );
     let expected = r#"{"count":3,"count_v":2,"sum_v":18455751272964292608,"min_w":1.50}"#;
     assert_eq!(written.lines.trim(), expected);
-    assert_eq!(written.reasons(), ["the field w: \"NA\" is no number"]);
+    assert_eq!(written.reasons(), ["the field w: \"low\" is no number"]);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Turns a program with its arguments and files into the code of a stage.
 
+use super::zone;
 use crate::{
     failure::Failure,
     job::{
@@ -27,6 +28,9 @@ pub const READY_MADE: [&str; 6] = ["window", "aggregate", "join", "dedup", "rule
 const STAGES_WASM: &[u8] = include_bytes!("stages.wasm");
 /// The largest file of rules for a ready-made stage.
 const RULES_BYTES: u64 = 16 << 20;
+
+/// The file in which a ready-made stage finds the rules of its time zone.
+const ZONE_FILE: &str = "zone";
 
 /// Reads and checks a program. For a script it returns the interpreter, too.
 pub type OpenProgram<'a> = &'a dyn Fn(&Path) -> Result<(Program, Option<Script>), Failure>;
@@ -124,6 +128,13 @@ impl<'a> CodeBuilder<'a> {
         }
         code.environment.extend(draft.env.iter().cloned());
         self.add_files(&mut code, &draft, script)?;
+        // The rules of a running stage change only when the user names a zone.
+        let named = own_arguments(&draft, inputs, None);
+        let zone = named.iter().find_map(|argument| argument.strip_prefix("--zone="));
+        if let Some(name) = zone.filter(|_| is_ready_made(&code)) {
+            code.files
+                .insert(ZONE_FILE.into(), self.add(Content::Bytes(zone::rules(name)?.into()))?);
+        }
         if let Some(path) = &draft.rules {
             code.rules = Some(self.rules(path, &code)?);
         }
@@ -217,7 +228,20 @@ impl<'a> CodeBuilder<'a> {
     }
 }
 
-fn is_ready_made(code: &StageCode) -> bool {
+/// Whether two codes differ at most in what comes with a release of Polity: the program of the
+/// ready-made stages, the rules of a time zone, or the interpreter of a script.
+pub fn is_same_but_for_release(new: &StageCode, old: &StageCode) -> bool {
+    let mut kept = new.clone();
+    if !split_arguments(new).0.is_empty() {
+        kept.program = old.program;
+    }
+    if let Some(rules) = old.files.get(ZONE_FILE).filter(|_| is_ready_made(new)) {
+        kept.files.insert(ZONE_FILE.into(), *rules);
+    }
+    kept == *old
+}
+
+pub fn is_ready_made(code: &StageCode) -> bool {
     READY_MADE.contains(&code.label.as_str()) && code.arguments.first() == Some(&code.label)
 }
 
@@ -326,6 +350,22 @@ mod tests {
         let after = build(draft, &inputs, Some(&before));
         assert_eq!(after.arguments, ["window", "--sum=x", "--size=5m", "--key=id"]);
         assert_eq!((after.program, after.label), (before.program, before.label));
+    }
+
+    #[test]
+    fn another_release_changes_neither_the_program_nor_the_zone_of_a_stage() {
+        let in_zone = |zone| build(ready_made("window", &[("zone", zone)]), &[], None);
+        let (new, other) = (in_zone("Asia/Tokyo"), Cid::of(Codec::Raw, b"other"));
+        let old =
+            StageCode { program: other, files: [(ZONE_FILE.into(), other)].into(), ..new.clone() };
+        assert!(is_same_but_for_release(&new, &old));
+        assert!(!is_same_but_for_release(&in_zone("Asia/Seoul"), &old));
+        let own = |program| StageCode::of("a.wasm", program);
+        assert!(!is_same_but_for_release(&own(new.program), &own(other)));
+
+        let swapped = |with| build(CodeDraft { with, ..CodeDraft::default() }, &[], Some(&old));
+        assert_eq!(swapped(pairs(&[("delay", "1m")])).files, old.files);
+        assert_eq!(swapped(pairs(&[("zone", "Asia/Tokyo")])).files, new.files);
     }
 
     #[test]

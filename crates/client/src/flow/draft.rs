@@ -5,7 +5,7 @@ use crate::{failure::Failure, job::order::NamedContent};
 use objects::{Cid, Codec};
 use protocol::{
     Limits,
-    flow::{FlowSpec, StageCode, StageInput, StageSpec},
+    flow::{FlowSpec, OTHER_COLUMNS, StageCode, StageInput, StageSpec},
     limits::TASK_OUTPUT_BYTES,
 };
 use std::collections::BTreeMap;
@@ -71,7 +71,23 @@ impl FlowDraft {
             }
             spec.stages.insert(name, StageSpec { code, ..draft.spec });
         }
+        add_update_columns(&mut spec);
         check(&spec)?;
         Ok(PreparedFlow { spec, owners, contents: builder.into_contents() })
+    }
+}
+
+/// A window with `lateness` has the field `update` only in later results, and a header cannot grow.
+fn add_update_columns(spec: &mut FlowSpec) {
+    let has_updates = |StageSpec { code, .. }: &StageSpec| {
+        code.label == "window" && code.arguments.iter().any(|it| it.starts_with("--lateness="))
+    };
+    for sink in spec.sinks.values_mut() {
+        if let Some(columns) = &mut sink.csv_columns
+            && *columns == [OTHER_COLUMNS]
+            && spec.stages.get(&sink.input).is_some_and(has_updates)
+        {
+            columns.push("update".into());
+        }
     }
 }

@@ -11,8 +11,8 @@ use glob::{MatchOptions, Pattern};
 use protocol::{
     Limits,
     flow::{
-        Format, NAME_CHARS, Retention, SinkAddress, SinkSpec, SourceAddress, SourceSpec,
-        StageInput, Wait, check_name,
+        Format, NAME_CHARS, OTHER_COLUMNS, Retention, SinkAddress, SinkSpec, SourceAddress,
+        SourceSpec, StageInput, Wait, check_name,
     },
     limits::{TASK_MEMORY_BYTES, TASK_OUTPUT_BYTES, TASK_WALL_MS},
 };
@@ -36,7 +36,7 @@ const STAGE_KEYS: &[&str] = &[
 #[rustfmt::skip]
 const SINK_KEYS: &[&str] = &[
     "in", "to", "command", "table", "password", "token", "endpoint", "region", "access_key",
-    "secret_key", "wait", "depth", "max_write", "skip",
+    "secret_key", "wait", "depth", "max_write", "skip", "format", "columns",
 ];
 
 /// What a flow file says.
@@ -121,7 +121,10 @@ impl FlowFile {
         let wait = Wait { agreed: agreed.unwrap_or_default(), depth };
         let max_write_bytes = section.get("max_write", size)?;
         let skip = section.get("skip", line_numbers)?.unwrap_or_default();
-        self.draft.spec.sinks.insert(name, SinkSpec { input, to, wait, max_write_bytes, skip });
+        let csv_columns =
+            csv_columns(&mut section, is_stdout || matches!(to, SinkAddress::Files { .. }))?;
+        let sink = SinkSpec { input, to, wait, max_write_bytes, skip, csv_columns };
+        self.draft.spec.sinks.insert(name, sink);
         section.finish()
     }
 
@@ -141,6 +144,23 @@ impl FlowFile {
             _ => false,
         };
         self.draft.spec.sources.iter().find(|(_, source)| reads(source)).map(|(name, _)| name)
+    }
+}
+
+fn csv_columns(sink: &mut Section<'_>, can_be_csv: bool) -> Result<Option<Vec<String>>, Failure> {
+    let format = sink.get("format", |field| match field.parse(parse_format)? {
+        Format::Csv if !can_be_csv => {
+            Err(field.failure("only files and stdout can be CSV").next("remove the line"))
+        }
+        format => Ok(format),
+    })?;
+    match (format.unwrap_or_default(), sink.take("columns")) {
+        (Format::Csv, Some(columns)) => columns.scalars().map(Some),
+        (Format::Csv, None) => Ok(Some(vec![OTHER_COLUMNS.into()])),
+        (Format::Lines, Some(columns)) => {
+            Err(columns.failure("only CSV has columns").next("add the line: format = \"csv\""))
+        }
+        (Format::Lines, None) => Ok(None),
     }
 }
 

@@ -12,8 +12,12 @@ mod reader;
 pub mod receipts;
 mod records;
 mod section;
+mod zone;
 
-pub use code::{CodeBuilder, CodeDraft, OpenProgram, READY_MADE, StageProgram};
+pub use code::{
+    CodeBuilder, CodeDraft, OpenProgram, READY_MADE, StageProgram, is_ready_made,
+    is_same_but_for_release,
+};
 pub use dead_line::DeadLine;
 pub use draft::{FlowDraft, PreparedFlow, StageDraft, default_output_bytes};
 pub use file::{FlowFile, parse_format};

@@ -26,6 +26,8 @@ enum State {
     Quoted,
     /// After a quote that ends a cell, unless a second one follows.
     QuoteInQuoted,
+    /// In a comment above the header, whose quotes and delimiters mean nothing.
+    Comment,
     /// In the rest of a line that is too long.
     Skipping,
 }
@@ -95,6 +97,9 @@ impl Records {
                     self.delimiter = self.delimiter.or_else(|| self.most_frequent());
                     State::CellStart
                 }
+                (State::Comment, b'\r') => State::CellStart,
+                (State::Comment, _) => State::Comment,
+                (State::CellStart, b'#') if self.counts == [0; 3] => State::Comment,
                 // A byte-order mark can come before the first cell.
                 (State::CellStart, 0xef | 0xbb | 0xbf) => State::CellStart,
                 _ if self.count_delimiter(*byte) => State::CellStart,
@@ -145,7 +150,7 @@ mod tests {
             "\"\",2",
         ];
         assert_eq!(cuts(Format::Csv, &rows.concat()), rows);
-        let rows = ["a;b\n", "1,\"5;\"\n\"\n", "2;3\n"];
+        let rows = ["# x,\"y\n", "a;b\n", "1,\"5;\"\n\"\n", "2;3\n"];
         assert_eq!(cuts(Format::Csv, &rows.concat()), rows);
     }
 

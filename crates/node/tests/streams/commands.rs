@@ -37,11 +37,11 @@ fn shell(machine: &Machine, line: &str) -> Command {
     command
 }
 
-fn typed(machine: &Machine, line: &str) -> CommandOutput {
+pub(super) fn typed(machine: &Machine, line: &str) -> CommandOutput {
     shell(machine, line).output().unwrap().into()
 }
 
-fn write(machine: &Machine, name: &str, content: impl AsRef<[u8]>) {
+pub(super) fn write(machine: &Machine, name: &str, content: impl AsRef<[u8]>) {
     fs::write(machine.path("project").join(name), content).unwrap();
 }
 
@@ -76,7 +76,7 @@ fn interrupt(child: Child) -> CommandOutput {
 }
 
 #[track_caller]
-fn assert_fails(output: &CommandOutput, code: i32, text: &str) {
+pub(super) fn assert_fails(output: &CommandOutput, code: i32, text: &str) {
     assert!(output.code == Some(code) && output.err.contains(text), "{output:?}");
 }
 

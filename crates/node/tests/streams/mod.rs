@@ -7,6 +7,7 @@ mod corrections;
 mod failures;
 mod flow_client;
 mod lifetime;
+mod measurements;
 #[path = "../../../dataflow/tests/connectors/servers/mosquitto.rs"]
 pub(crate) mod mosquitto;
 mod nginx;

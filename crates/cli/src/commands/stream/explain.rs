@@ -16,6 +16,7 @@ pub(super) async fn run(args: FlowArg, context: &Context<'_>) -> Result<Exit, Fa
             let next = context.advice(&format!("polity stream read {flow}/{stream}"));
             format!("{stream} has {lines}; see them with: {next}\n")
         }));
+        text.extend(summary::late_advice(&info));
         text
     })?;
     Ok(Exit::Success)

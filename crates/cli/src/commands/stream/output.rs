@@ -1,8 +1,9 @@
 //! Prints the lines of streams. A reader that is slow delays only the stream, not the whole command.
 
 use crate::out::Out;
-use api::{NodeApi, StreamLines, StreamPage, request::list::ReadStream};
+use api::{CsvError, CsvTable, NodeApi, StreamLines, StreamPage, request::list::ReadStream};
 use client::{
+    exit::Exit,
     failure::Failure,
     flow::{FlowHandle, StreamReader},
     text,
@@ -26,11 +27,21 @@ pub(super) struct LinePrinter {
     numbered: bool,
     /// Whether the user has been told that lines are unverified.
     unverified: bool,
+    table: Option<CsvTable>,
 }
 
 impl LinePrinter {
     pub(super) fn new(out: Out, numbered: bool) -> Self {
-        Self { out, numbered, unverified: false }
+        Self { out, numbered, unverified: false, table: None }
+    }
+
+    /// Prints in the format of a sink, unless the user asks for JSON.
+    pub(super) fn for_sink(out: Out, sink: &SinkSpec) -> Self {
+        let columns = sink.csv_columns.as_ref().filter(|_| !out.json);
+        Self {
+            table: columns.map(|columns| CsvTable::new(columns, Vec::new())),
+            ..Self::new(out, false)
+        }
     }
 
     /// Returns false if nobody reads stdout.
@@ -43,6 +54,7 @@ impl LinePrinter {
             )),
             None => {}
         }
+        let first_line = page.batches.first().map_or(0, |batch| batch.first_line);
         for batch in page.batches {
             if batch.unverified && !self.unverified && !self.out.json {
                 self.out.print_message(format!(
@@ -53,9 +65,15 @@ impl LinePrinter {
             }
             self.append(&batch, &mut text);
         }
+        let mut refusal = None;
+        if let Some(table) = &mut self.table {
+            let rows = table.rows(&text);
+            refusal = rows.error.map(|error| no_row(first_line + rows.lines, &error));
+            text = rows.text;
+        }
         let text = self.out.for_stdout(text);
         match write_in_thread(io::stdout(), text).await {
-            Ok(()) => Ok(true),
+            Ok(()) => refusal.map_or(Ok(true), Err),
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
             Err(error) => Err(Failure::internal(format!("stdout: {error}"))),
         }
@@ -76,6 +94,11 @@ impl LinePrinter {
             output.push_str(text);
         }
     }
+}
+
+fn no_row(line: u64, error: &CsvError) -> Failure {
+    Failure::new(Exit::Stopped, format!("line {line} of the output cannot be CSV: {error}"))
+        .next("give all lines the same fields, as the stage select does, or do not ask for CSV")
 }
 
 /// Gives the pages of a sink to `take`, from the line after `after` on, and tells the node how far it

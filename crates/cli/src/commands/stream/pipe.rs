@@ -24,8 +24,8 @@ use futures::future::{try_join, try_join_all};
 use protocol::{
     Limits, Verification,
     flow::{
-        DEAD, FlowSpec, Format, LATE, Retention, SinkAddress, SinkSpec, SourceAddress, SourceSpec,
-        StageInput, Wait, side_name,
+        DEAD, FlowSpec, Format, LATE, OTHER_COLUMNS, Retention, SinkAddress, SinkSpec,
+        SourceAddress, SourceSpec, StageInput, Wait, side_name,
     },
 };
 use serde_json::json;
@@ -84,6 +84,9 @@ pub(in crate::commands) struct Args {
     /// object. Default: lines
     #[arg(long, value_name = "lines|csv", value_parser = parse_format)]
     format: Option<Format>,
+    /// csv: print results that are JSON objects as a table with a header. Default: lines
+    #[arg(long, value_name = "lines|csv", value_parser = parse_format)]
+    output_format: Option<Format>,
     /// The field of a JSON object, or the number of a column, that is the key of a line
     #[arg(long, value_name = "FIELD")]
     key: Option<String>,
@@ -185,7 +188,12 @@ fn draft(args: Args) -> Result<FlowDraft, Failure> {
     let source = SourceSpec { format, retention, ..SourceSpec::of(SourceAddress::Api {}) };
     let sink = |name: &str, input, agreed| {
         let wait = Wait { agreed, ..Wait::default() };
-        (name.to_string(), SinkSpec { wait, ..SinkSpec::of(input, SinkAddress::Api {}) })
+        let is_csv = name == SINK && args.output_format == Some(Format::Csv);
+        let csv_columns = is_csv.then(|| vec![OTHER_COLUMNS.into()]);
+        (
+            name.to_string(),
+            SinkSpec { wait, csv_columns, ..SinkSpec::of(input, SinkAddress::Api {}) },
+        )
     };
     let sides = SIDE_SINKS.map(|(name, part, ending)| sink(name, side_name(part, ending), true));
     let spec = FlowSpec {
@@ -216,7 +224,7 @@ async fn serve(
             Ok(true)
         })
     }));
-    let mut printer = LinePrinter::new(context.out, false);
+    let mut printer = LinePrinter::for_sink(context.out, &spec.sinks[SINK]);
     let print =
         output::drain(flow, SINK, &spec.sinks[SINK], 0, async |page| printer.print(page).await);
     let print = async {
@@ -227,10 +235,14 @@ async fn serve(
         }
     };
     tokio::select! {
-        ended = try_join(try_join(feed, sides), display.until_finished(flow)) => drop(ended?),
-        closed = print => closed?,
-        () = output::stdout_closed() => {}
+            ended = try_join(try_join(feed, sides), display.until_finished(flow)) => {
+    if let Some(advice) = summary::late_advice(&ended?.1).filter(|_| !context.out.json) {
+    context.out.print_message(advice);
     }
+    }
+            closed = print => closed?,
+            () = output::stdout_closed() => {}
+        }
     if dead_lines.get() == 0 {
         return Ok(Exit::Success);
     }

@@ -15,10 +15,10 @@ use client::{
     data::DataDir,
     exit::Exit,
     failure::Failure,
-    flow::{FlowFile, FlowHandle},
+    flow::{FlowFile, FlowHandle, is_same_but_for_release},
     text,
 };
-use protocol::flow::FlowSpec;
+use protocol::flow::{FlowSpec, SinkAddress};
 use serde_json::json;
 use std::{
     future::pending,
@@ -38,7 +38,7 @@ A flow file names sources, stages and sinks. Its paths are relative to the file:
 
   [sink.files]
   in = \"minute\"
-  to = \"out/{date}.csv\"
+  to = \"out/{date}.txt\"
 
 The flow goes on when this command ends, and after a restart of the node. The
 same command shows it again, and continues it if it was paused or stopped. The
@@ -47,6 +47,7 @@ change the code of a running flow, see 'polity stream swap --help'.
 
 Exit codes:
   0    the flow has finished, or it runs and --detach was given
+  1    it has finished with dead lines that no stage or sink reads
   121  another flow has this name, or somebody stopped the flow
   125  the command line or a file is wrong
   126  a part of the flow cannot go on
@@ -101,6 +102,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         .map_err(|failure| Failure { message: format!("{file}: {failure}"), ..failure })?;
     let data = context.data()?;
     check_secrets(&prepared.spec, &data)?;
+    print_csv_notes(&prepared.spec, context);
     if args.check {
         let flow = json!({ "name": name, "spec": prepared.spec });
         context
@@ -109,12 +111,15 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Ok(Exit::Success);
     }
     let node = connect::node(&data)?;
-    let spec = start::upload(&node, prepared).await?;
+    let mut spec = start::upload(&node, prepared).await?;
     let mut earlier = select::find(&node, &name).await?;
     if let Some(earlier) = earlier.take_if(|_| args.restart)
         && !control::remove_if_confirmed(&node, &earlier, args.yes, context).await?
     {
         return Ok(Exit::Success);
+    }
+    if let Some(earlier) = &earlier {
+        keep_programs(&mut spec, earlier, context);
     }
     let info = start::flow(&node, &name, spec, context).await?;
     let has_ended = |source: &String| summary::stream(&info, source).is_some_and(|it| it.ended);
@@ -143,10 +148,51 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         () = interruption.wait() => (None, Exit::Interrupted),
     };
     match finished {
-        Some(info) => print_result(&info, &served, context).map(|()| exit),
+        Some(info) => print_result(&info, &served, context),
         None => {
             print_how_to_go_on(&name, &served, context);
             Ok(exit)
+        }
+    }
+}
+
+/// Lets the stages of a flow keep what an earlier release gave them, so that an unchanged file
+/// describes the same flow.
+fn keep_programs(spec: &mut FlowSpec, earlier: &FlowInfo, context: &Context<'_>) {
+    for running in &earlier.stages {
+        let (flow, name) = (&earlier.name, &running.name);
+        let (Some(stage), Some(started)) =
+            (spec.stages.get_mut(name), earlier.spec.stages.get(name))
+        else {
+            continue;
+        };
+        let mut known = [&running.code, &started.code].into_iter();
+        let Some(kept) = known.find(|old| is_same_but_for_release(&stage.code, old)) else {
+            continue;
+        };
+        if *kept == running.code
+            && kept.program != stage.code.program
+            && earlier.state != FlowState::Finished
+        {
+            context.out.print_message(context.advice(&format!(
+                "The stage {name} keeps the program that it has. To update it and keep its state: \
+                 polity stream swap {flow} --stage {name} --run {}",
+                text::shell_quote(&kept.label)
+            )));
+        }
+        stage.code = kept.clone();
+    }
+}
+
+/// Mentions files whose names promise a table, although the sink passes its lines on unchanged.
+fn print_csv_notes(spec: &FlowSpec, context: &Context<'_>) {
+    for (name, sink) in spec.sinks.iter().filter(|(_, sink)| sink.csv_columns.is_none()) {
+        if matches!(&sink.to, SinkAddress::Files { path } if path.to_lowercase().ends_with(".csv"))
+        {
+            context.out.print_message(format!(
+                "The sink {name} writes its lines as they are, although its file ends in .csv. To \
+                 turn JSON lines into a table, add: format = \"csv\""
+            ));
         }
     }
 }
@@ -222,7 +268,7 @@ async fn watch(
     let print = async {
         let Some(sink) = served.stdout.as_deref() else { return pending().await };
         let after = info.sinks.iter().find(|it| it.name == sink).map_or(0, |sink| sink.lines);
-        let mut printer = LinePrinter::new(context.out, false);
+        let mut printer = LinePrinter::for_sink(context.out, &info.spec.sinks[sink]);
         let print = async |page| printer.print(page).await;
         let is_read = tokio::select! {
             ended = output::drain(&flow, sink, &info.spec.sinks[sink], after, print) => ended?,
@@ -241,7 +287,7 @@ fn print_result(
     info: &FlowInfo,
     served: &StandardStreams,
     context: &Context<'_>,
-) -> Result<(), Failure> {
+) -> Result<Exit, Failure> {
     let name = &info.name;
     if served.stdout.is_none() {
         context.out.data(info, || describe::live_table(info))?;
@@ -254,7 +300,18 @@ fn print_result(
             format!("{stream} has {lines}; see them with: polity stream read {name}/{stream}");
         context.out.print_message(context.advice(&text));
     }
-    Ok(())
+    if let Some(advice) = summary::late_advice(info) {
+        context.out.print_message(advice);
+    }
+    let dead_lines = summary::unread_dead_lines(info);
+    if dead_lines == 0 {
+        return Ok(Exit::Success);
+    }
+    context.out.print_message(format!(
+        "{} could not be processed. If you expect dead lines, give their stream a sink.",
+        summary::lines(dead_lines)
+    ));
+    Ok(Exit::Program(1))
 }
 
 fn print_how_to_go_on(name: &str, served: &StandardStreams, context: &Context<'_>) {

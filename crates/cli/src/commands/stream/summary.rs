@@ -1,7 +1,7 @@
 //! A flow in a few words, for lists, `polity top` and `polity doctor`.
 
 use api::{FlowInfo, FlowNotice, FlowState, NoticeLevel, StreamInfo};
-use client::text;
+use client::{flow::is_ready_made, text};
 use protocol::flow::{DEAD, LATE, TRIAL, producer_of, side_name};
 use std::time::Duration;
 
@@ -74,6 +74,25 @@ pub(super) fn side_streams(flow: &FlowInfo) -> impl Iterator<Item = &StreamInfo>
     let parts = flow.spec.sources.keys().chain(flow.spec.stages.keys());
     let names = parts.flat_map(|part| [DEAD, LATE].map(|ending| side_name(part, ending)));
     names.filter_map(|name| stream(flow, &name)).filter(|stream| stream.lines > 0)
+}
+
+/// The dead lines in streams that no stage and no sink reads.
+pub(super) fn unread_dead_lines(flow: &FlowInfo) -> u64 {
+    let is_read = |name: &str| {
+        let mut inputs = flow.spec.stages.values().flat_map(|stage| &stage.inputs);
+        inputs.any(|input| input.stream == name)
+            || flow.spec.sinks.values().any(|sink| sink.input == name)
+    };
+    let unread = side_streams(flow).filter(|it| it.name.ends_with(DEAD) && !is_read(&it.name));
+    unread.map(|stream| stream.lines).sum()
+}
+
+/// What to do if a ready-made stage has had late lines.
+pub(super) fn late_advice(flow: &FlowInfo) -> Option<&'static str> {
+    flow.stages.iter().any(|stage| stage.late_lines > 0 && is_ready_made(&stage.code)).then_some(
+"The results lack the late lines. Sort the input by time, or set the stage's option delay to \
+         how far a line can be behind, such as 30d for files that each cover the same month.",
+)
 }
 
 pub(super) fn rate(lines_per_second: u64) -> String {

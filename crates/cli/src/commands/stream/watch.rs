@@ -1,7 +1,7 @@
 //! Watches a flow until it ends: as a table on a terminal, or as occasional lines.
 
 use super::{super::Context, describe, explain, summary};
-use api::{ApiError, Code, FlowInfo, FlowState, NodeApi, NoticeLevel};
+use api::{ApiError, Code, FlowInfo, FlowNotice, FlowState, NodeApi, NoticeLevel};
 use client::{exit::Exit, failure::Failure, flow::FlowHandle};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::{
@@ -23,6 +23,9 @@ pub(super) enum Progress {
     Table,
 }
 
+/// The level, the part and the advice of a notice.
+type ProblemKey = (NoticeLevel, Option<String>, Option<String>);
+
 pub(super) struct FlowDisplay<'a> {
     context: &'a Context<'a>,
     progress: Progress,
@@ -30,7 +33,7 @@ pub(super) struct FlowDisplay<'a> {
     /// When the last line about the progress was printed, and the input lines at that time.
     last_line: Cell<(Instant, u64)>,
     /// The problems that were printed and still exist. Their texts may change, as counts in them do.
-    reported: RefCell<BTreeSet<(NoticeLevel, Option<String>)>>,
+    reported: RefCell<BTreeSet<ProblemKey>>,
     /// Whether the user knows that the node is away.
     is_away: Cell<bool>,
 }
@@ -59,7 +62,13 @@ impl<'a> FlowDisplay<'a> {
             self.is_away.set(false);
             let name = &info.name;
             match (info.state, summary::failure(&info)) {
-                (FlowState::Finished, _) => return Ok(info),
+                (FlowState::Finished, _) => {
+                    // The warnings of parts can be about the results.
+                    let warnings =
+                        info.notices.iter().filter(|it| it.level == NoticeLevel::Warning);
+                    self.report(warnings.filter(|notice| notice.part.is_some()));
+                    return Ok(info);
+                }
                 (FlowState::Stopped, _) => {
                     return Err(Failure::new(
                         Exit::Refused,
@@ -84,16 +93,20 @@ impl<'a> FlowDisplay<'a> {
         }
     }
 
-    fn show(&self, info: &FlowInfo) {
+    fn report<'n>(&self, notices: impl Iterator<Item = &'n FlowNotice>) {
         let mut problems = BTreeSet::new();
-        for notice in summary::problems(info) {
-            let key = (notice.level, notice.part.clone());
+        for notice in notices {
+            let key = (notice.level, notice.part.clone(), notice.next.clone());
             if !self.reported.borrow().contains(&key) {
                 self.message(explain::notice_text(notice, self.context).trim_end());
             }
             problems.insert(key);
         }
         self.reported.replace(problems);
+    }
+
+    fn show(&self, info: &FlowInfo) {
+        self.report(summary::problems(info));
         if let Some(table) = &self.table {
             table.set_message(format!("{}\n{}", progress_text(info), describe::live_table(info)));
         }
