@@ -39,6 +39,7 @@ pub mod service;
 mod store_stats;
 mod table;
 mod time;
+pub mod transient;
 
 pub use chain::beacon;
 pub use chain::block::{Block, Finality, HashedBlock, HashedTx, Header, Tx, validators_digest};

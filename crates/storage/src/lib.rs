@@ -28,6 +28,6 @@ pub use disk::is_exhausted;
 pub use error::Error;
 pub use journal::Journal;
 pub use store::{
-    CompactOptions, CompactReport, GcOptions, GcReport, Label, PackImage, PackRecord, Pin, PinKey,
-    PinMode, Progress, ScrubOptions, ScrubReport, Store, open,
+    CompactOptions, CompactReport, GcOptions, GcReport, Hold, Label, PackImage, PackRecord, Pin,
+    PinKey, PinMode, Progress, Round, ScrubOptions, ScrubReport, Store, open,
 };

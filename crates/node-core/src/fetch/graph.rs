@@ -43,6 +43,8 @@ impl ObjectFetcher {
         options: FetchOptions<'_>,
         mut report: impl FnMut(u64, u64) + Send,
     ) -> Result<(u64, u64), ObjectError> {
+        // Files and directories have no transient blocks.
+        let _hold = (root.codec() == Codec::DagCbor).then(|| self.store.hold(Some(root)));
         let seen = HashSet::from([root]);
         let mut traversal = Traversal {
             objects: self,

@@ -48,11 +48,15 @@ impl ApiService {
     pub(super) async fn put_blocks(&self, blocks: Blocks) -> Result<Received, ApiError> {
         let mut received = Received::default();
         let store = &self.home().store;
+        let hold = &std::sync::OnceLock::new();
         let mut writes = batches(blocks)
             .map(|batch| async move {
                 let batch = batch?;
                 let bytes: usize = batch.iter().map(|(_, bytes)| bytes.len()).sum();
                 let blocks = batch.len();
+                if batch.iter().any(|(_, bytes)| protocol::transient::is_transient(bytes)) {
+                    hold.get_or_init(|| store.hold(None));
+                }
                 store.put(batch).await.map_err(blob_error)?;
                 Ok::<_, ApiError>((blocks, bytes))
             })

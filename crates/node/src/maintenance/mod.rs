@@ -2,6 +2,7 @@
 //! regularly, fetch damaged blocks again, and delete unneeded ones.
 
 mod roots;
+mod transient;
 
 use crate::memory;
 use identity::PublicKey;
@@ -35,6 +36,9 @@ pub struct Config {
     /// Blocks that were stored less than this time ago are never deleted, in milliseconds; at most
     /// 7 days. Default: 86400000.
     pub grace_ms: u64,
+    /// The same for replaced snapshots of services, from their last use on; at least 2000. Default:
+    /// 20000.
+    pub state_grace_ms: u64,
 }
 
 impl Default for Config {
@@ -44,6 +48,7 @@ impl Default for Config {
             scrub_bytes_per_second: 16 << 20,
             repair_pause_ms: 600_000,
             grace_ms: 86_400_000,
+            state_grace_ms: 20_000,
         }
     }
 }
@@ -74,6 +79,7 @@ impl Maintenance {
         tokio::join!(
             self.check_records(),
             self.repair_regularly(),
+            self.free_transient_regularly(),
             self.announce_pins(),
             self.release_memory()
         );

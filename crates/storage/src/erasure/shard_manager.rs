@@ -134,6 +134,11 @@ impl ShardManager {
         Ok(self.known(&object))
     }
 
+    /// Whether shards are arriving, which are not pinned yet.
+    pub fn is_receiving(&self) -> bool {
+        self.inner.registry.is_receiving()
+    }
+
     /// Forgets an object and releases everything that this node stores for it.
     ///
     /// # Errors

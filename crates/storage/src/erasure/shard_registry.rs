@@ -95,6 +95,10 @@ impl ShardRegistry {
         self.changes.subscribe()
     }
 
+    pub(super) fn is_receiving(&self) -> bool {
+        !lock(&self.incoming).is_empty()
+    }
+
     /// Bytes that are stored or reserved for other nodes.
     pub(super) fn lent_bytes(&self) -> u64 {
         let held: u64 = lock(&self.records).values().map(|record| record.held_bytes).sum();

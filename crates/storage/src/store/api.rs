@@ -15,6 +15,10 @@ use tokio::sync::oneshot;
 const MAX_PAGE_ROWS: usize = 10_000;
 
 impl Store {
+    pub fn config(&self) -> &crate::Config {
+        &self.0.shared.config
+    }
+
     /// Adds a pin. After `Ok` the pin survives `kill -9`, loss of power and the loss of the index.
     /// The root must be in the store; whether the blobs below it are there is up to the caller.
     /// Replaces a pin with the same label and root.
@@ -158,7 +162,7 @@ impl Store {
     }
 
     /// Runs a query on a reading thread.
-    async fn query<T: Send + 'static>(
+    pub(super) async fn query<T: Send + 'static>(
         &self,
         run: impl FnOnce(&Shared) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {

@@ -3,6 +3,7 @@
 use super::{
     compact::{self, CompactOptions, CompactReport},
     gc::{self, GcOptions, GcReport},
+    pack::Tail,
     scrub::{self, ScrubMode, ScrubReport},
     shared::Shared,
     writer::WriterClient,
@@ -14,6 +15,8 @@ use tokio::sync::oneshot;
 /// A request to a maintenance thread. The work ends early if the caller is gone.
 pub(super) enum MaintenanceRequest {
     Gc(Vec<Cid>, GcOptions, oneshot::Sender<Result<GcReport, Error>>),
+    /// Frees unneeded transient blobs before a position.
+    FreeTransient(Vec<Cid>, Tail, oneshot::Sender<Result<GcReport, Error>>),
     Compact(CompactOptions, oneshot::Sender<Result<CompactReport, Error>>),
     Scrub(ScrubMode, oneshot::Sender<Result<ScrubReport, Error>>),
 }
@@ -23,6 +26,12 @@ pub(super) fn serve(shared: &Shared, writer: &WriterClient, request: Maintenance
     match request {
         MaintenanceRequest::Gc(roots, options, reply) => {
             let result = collect(shared, writer, &roots, &options, &|| reply.is_closed());
+            drop(reply.send(result));
+        }
+        MaintenanceRequest::FreeTransient(roots, horizon, reply) => {
+            let options = GcOptions { grace_ms: 0, ..GcOptions::default() };
+            let result =
+                gc::collect(shared, writer, &roots, &options, Some(horizon), &|| reply.is_closed());
             drop(reply.send(result));
         }
         MaintenanceRequest::Compact(options, reply) => {
@@ -43,7 +52,7 @@ fn collect(
     options: &GcOptions,
     is_cancelled: &dyn Fn() -> bool,
 ) -> Result<GcReport, Error> {
-    let mut report = gc::collect(shared, writer, roots, options, is_cancelled)?;
+    let mut report = gc::collect(shared, writer, roots, options, None, is_cancelled)?;
     if options.compact && !options.dry_run && report.is_complete {
         let left_ms = options.budget_ms.saturating_sub(report.took_ms);
         // A budget of 0 would mean no limit.

@@ -24,6 +24,7 @@ mod recover;
 mod scrub;
 mod shared;
 mod status;
+mod transient;
 mod writer;
 
 pub use compact::{CompactOptions, CompactReport};
@@ -31,6 +32,7 @@ pub use gc::{GcOptions, GcReport};
 pub use image::{PackImage, PackRecord};
 pub use pin::{Label, Pin, PinKey, PinMode};
 pub use scrub::{Progress, ScrubOptions, ScrubReport};
+pub use transient::{Hold, Round};
 
 use crate::{Config, Error, data_dir::DataDir, worker_pool::WorkerPool};
 use bytes::Bytes;
@@ -109,7 +111,8 @@ fn open_on(disk: Arc<dyn Disk>, dir: &Path, config: Config, clock: Clock) -> Res
     let tail = recover::sync_index(&packs, &index)?;
     let (queue, readers, checkers) = (config.queue, config.readers, config.checkers);
     let (recent, stop) = (RecentBlobs::default(), StopSignal::default());
-    let shared = Arc::new(Shared { packs, index, recent, config, stop, clock });
+    let transient = transient::TransientUse::default();
+    let shared = Arc::new(Shared { packs, index, recent, transient, config, stop, clock });
 
     let start = Error::io(dir);
     let reading = reader::Reader { shared: shared.clone() };
@@ -146,6 +149,7 @@ impl Blobs for Store {
         let inner = self.0.clone();
         Box::pin(async move {
             inner.check_sizes(blobs.iter().map(|(_, bytes)| bytes))?;
+            blobs.iter().for_each(|(_, bytes)| inner.shared.transient.note_put(bytes));
             let small = recent_blobs::copy_small(blobs.iter().map(|(cid, bytes)| (cid, bytes)));
             let make = |(cid, bytes)| PreparedBlob::check(cid, bytes);
             let blobs = inner.prepare(blobs, |(_, bytes)| bytes.len(), make).await?;
@@ -158,6 +162,7 @@ impl Blobs for Store {
         Box::pin(async move {
             let blocks = || blobs.iter().map(Checked::block);
             inner.check_sizes(blocks().map(|block| &block.bytes))?;
+            blocks().for_each(|block| inner.shared.transient.note_put(&block.bytes));
             let small = recent_blobs::copy_small(blocks().map(|block| (&block.cid, &block.bytes)));
             let cost_bytes = |blob: &Checked| blob.block().bytes.len() / CHECKSUM_SPEEDUP;
             let blobs = inner.prepare(blobs, cost_bytes, |blob| Ok(PreparedBlob::of(blob))).await?;
@@ -168,14 +173,12 @@ impl Blobs for Store {
     fn get(&self, cid: Cid) -> Answer<'static, Result<Option<Bytes>, BlobError>> {
         let inner = self.0.clone();
         Box::pin(async move {
-            if let Some(found) = inner.shared.recent.get(&cid) {
-                return Ok(Some(found));
+            let mut found = inner.shared.recent.get(&cid);
+            if found.is_none() {
+                let read = inner.readers.ask(|reply| ReadRequest::Get(cid, reply));
+                found = read.await.unwrap_or_else(thread_died)?;
             }
-            inner
-                .readers
-                .ask(|reply| ReadRequest::Get(cid, reply))
-                .await
-                .unwrap_or_else(thread_died)
+            Ok(found.inspect(|bytes| inner.shared.transient.note_read(cid, bytes)))
         })
     }
 

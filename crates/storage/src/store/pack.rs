@@ -14,6 +14,7 @@ use bytes::Bytes;
 use concurrency::lock;
 use disk::{Disk, DiskFile, OpenMode};
 use objects::Cid;
+use protocol::transient::{TRAILER_BYTES, trailer};
 use std::{
     collections::{VecDeque, hash_map::RandomState},
     hash::{BuildHasher, Hasher},
@@ -191,6 +192,17 @@ impl Packs {
     /// The size of a pack file.
     pub(super) fn length(&self, number: u32) -> io::Result<u64> {
         self.pack(number)?.file.length()
+    }
+
+    /// Reads only the end of the blob.
+    pub(super) fn is_transient(&self, at: Location) -> io::Result<bool> {
+        let length = at.length as usize;
+        let Some(before) = length.checked_sub(TRAILER_BYTES) else { return Ok(false) };
+        let offset = at.offset + OVERHEAD_BYTES + before as u64;
+        match self.pack(at.pack).and_then(|pack| pack.file.bytes_at(TRAILER_BYTES, offset)) {
+            Err(error) if is_gone(&error) => Ok(false),
+            end => Ok(end?[..] == trailer(length)),
+        }
     }
 
     /// Reads a blob; `None` if the bytes at that location are not this blob.

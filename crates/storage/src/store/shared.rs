@@ -1,6 +1,6 @@
 //! The state that all threads of a store share, and the signal that ends them.
 
-use super::{index::Index, pack::Packs, recent_blobs::RecentBlobs};
+use super::{index::Index, pack::Packs, recent_blobs::RecentBlobs, transient::TransientUse};
 use crate::Config;
 use concurrency::lock;
 use std::{
@@ -13,6 +13,7 @@ pub(super) struct Shared {
     pub(super) packs: Packs,
     pub(super) index: Index,
     pub(super) recent: RecentBlobs,
+    pub(super) transient: TransientUse,
     pub(super) config: Config,
     pub(super) stop: StopSignal,
     pub(super) clock: Clock,

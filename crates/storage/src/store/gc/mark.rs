@@ -19,12 +19,18 @@ pub(super) struct Marker<'a> {
     pub(super) live: LiveSet,
     /// Nodes that were marked, but whose links were not followed yet.
     pending: Vec<Cid>,
+    logs_missing: bool,
     must_stop: &'a dyn Fn() -> bool,
 }
 
 impl<'a> Marker<'a> {
-    pub(super) fn new(shared: &'a Shared, live: LiveSet, must_stop: &'a dyn Fn() -> bool) -> Self {
-        Self { shared, live, pending: Vec::new(), must_stop }
+    pub(super) fn new(
+        shared: &'a Shared,
+        live: LiveSet,
+        logs_missing: bool,
+        must_stop: &'a dyn Fn() -> bool,
+    ) -> Self {
+        Self { shared, live, pending: Vec::new(), logs_missing, must_stop }
     }
 
     /// Marks a root, and with [`PinMode::Recursive`] everything below it. False if the collection
@@ -66,6 +72,10 @@ impl<'a> Marker<'a> {
             }
             Err(error) => return Err(error.into()),
         };
+        if protocol::transient::is_transient(&bytes) {
+            // The root of a snapshot is also stored as a block without links.
+            self.live.add_leaf(&Cid::from_digest(Codec::Raw, node.digest()));
+        }
         let (links, is_whole) = links(&node, &bytes);
         if !is_whole {
             tracing::warn!(%node, "a block is malformed; what its beginning links to is kept");
@@ -89,7 +99,7 @@ impl<'a> Marker<'a> {
             report.damaged += 1;
             return Ok(());
         }
-        if report.missing < MAX_WARNINGS {
+        if self.logs_missing && report.missing < MAX_WARNINGS {
             tracing::warn!(%cid, "a block below a pin is not here");
         }
         report.missing += 1;

@@ -79,12 +79,13 @@ pub struct GcReport {
     pub compaction: Option<super::CompactReport>,
 }
 
-/// Collects garbage without compaction.
+/// Collects garbage without compaction. With a `horizon` it frees only transient blobs before that.
 pub(super) fn collect(
     shared: &Shared,
     writer: &WriterClient,
     roots: &[Cid],
     options: &GcOptions,
+    horizon: Option<Tail>,
     is_cancelled: &dyn Fn() -> bool,
 ) -> Result<GcReport, Error> {
     let started = Instant::now();
@@ -96,7 +97,7 @@ pub(super) fn collect(
     };
     let tail = writer.ask(|reply| Job::Maintenance(MaintenanceJob::Begin(reply)))?;
     let mut report = GcReport::default();
-    let result = Collection::new(shared, writer, options, tail, &must_stop)
+    let result = Collection::new(shared, writer, options, tail, horizon, &must_stop)
         .and_then(|collection| collection.run(roots, &mut report));
     writer.send(Job::Maintenance(MaintenanceJob::End));
     result?;
@@ -110,6 +111,7 @@ struct Collection<'a> {
     mark: Marker<'a>,
     must_stop: &'a dyn Fn() -> bool,
     is_dry: bool,
+    only_transient: bool,
     grace_ms: u64,
     ages: RecordTimes,
     /// The end of the packs when the collection began. Blobs behind it are new.
@@ -133,6 +135,7 @@ impl<'a> Collection<'a> {
         writer: &'a WriterClient,
         options: &GcOptions,
         tail: Tail,
+        horizon: Option<Tail>,
         must_stop: &'a dyn Fn() -> bool,
     ) -> Result<Self, Error> {
         let grace_ms = options.grace_ms.min(KEEP_TIMES_MS);
@@ -142,19 +145,21 @@ impl<'a> Collection<'a> {
         Ok(Self {
             shared,
             writer,
-            mark: Marker::new(shared, live, must_stop),
+            mark: Marker::new(shared, live, horizon.is_none(), must_stop),
+            only_transient: horizon.is_some(),
             must_stop,
             is_dry: options.dry_run,
             grace_ms,
             ages: RecordTimes::new(shared.index.times().map_err(IndexError::into_blob_error)?),
-            tail,
+            tail: horizon.unwrap_or(tail),
             since_ms: shared.now_ms().saturating_sub(grace_ms),
             seen_pins: 0,
         })
     }
 
     fn run(mut self, roots: &[Cid], report: &mut GcReport) -> Result<(), Error> {
-        for root in roots {
+        let in_use = if self.only_transient { self.shared.transient.roots() } else { Vec::new() };
+        for root in roots.iter().chain(&in_use) {
             if !self.mark.root(*root, PinMode::Recursive, report)? {
                 return Ok(());
             }
@@ -173,7 +178,9 @@ impl<'a> Collection<'a> {
         if report.is_complete && !self.is_dry {
             let before_ms = self.shared.now_ms().saturating_sub(self.grace_ms.max(KEEP_TIMES_MS));
             self.shared.index.forget_times(before_ms).map_err(IndexError::into_blob_error)?;
-            self.forget_damaged()?;
+            if !self.only_transient {
+                self.forget_damaged()?;
+            }
         }
         Ok(())
     }
@@ -221,7 +228,7 @@ impl<'a> Collection<'a> {
             let touched = self.shared.index.touched(&cids).map_err(IndexError::into_blob_error)?;
             for ((cid, at), touched_ms) in rows.iter().zip(touched) {
                 let bytes = u64::from(at.length);
-                let (blobs, all) = match self.fate(cid, *at, touched_ms) {
+                let (blobs, all) = match self.fate(cid, *at, touched_ms)? {
                     Fate::Live => (&mut part.kept_blobs, &mut part.kept_bytes),
                     Fate::Young => (&mut part.young_blobs, &mut part.young_bytes),
                     Fate::Dead => {
@@ -261,16 +268,20 @@ impl<'a> Collection<'a> {
         }
     }
 
-    fn fate(&self, cid: &Cid, at: Location, touched_ms: Option<u64>) -> Fate {
+    fn fate(&self, cid: &Cid, at: Location, touched_ms: Option<u64>) -> Result<Fate, Error> {
         if self.mark.live.is_live(cid) {
-            return Fate::Live;
+            return Ok(Fate::Live);
         }
         let position = Position { pack: at.pack, offset: at.offset };
         let is_new = position >= Position { pack: self.tail.pack, offset: self.tail.end };
         let is_young = self.grace_ms > 0
             && (self.ages.latest_ms(position) > self.since_ms
                 || touched_ms.is_some_and(|at_ms| at_ms > self.since_ms));
-        if is_new || is_young { Fate::Young } else { Fate::Dead }
+        let packs = &self.shared.packs;
+        let is_spared = is_new
+            || is_young
+            || (self.only_transient && !packs.is_transient(at).map_err(Error::io(packs.dir()))?);
+        Ok(if is_spared { Fate::Young } else { Fate::Dead })
     }
 
     /// Removes damaged blobs from the list that no pin or root reaches, because they need not come

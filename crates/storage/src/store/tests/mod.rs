@@ -5,6 +5,7 @@ mod model;
 mod pins;
 mod power;
 mod repair;
+mod transient;
 
 use super::*;
 use objects::{Block, Codec};
