@@ -85,7 +85,9 @@ pub use protocol::{
     ReplicaState, StoreStats, Totals,
 };
 pub use scheduling_status::{NodeEligibility, ReplicaUsage, SchedulingStatus};
-pub use service::{InstanceInfo, LogPage, ServiceChange, ServiceInfo, ServiceOrder, SlotInfo};
+pub use service::{
+    InstanceInfo, LogPage, ServiceChange, ServiceInfo, ServiceOrder, SlotInfo, StateCost,
+};
 pub use status::{LedgerSync, NodeInfo, PeerStatusInfo, Reach, Reachability, Status};
 pub use storage::{
     Blocks, FileEntry, HolderInfo, MaintenanceEvents, MaintenanceReport, MaintenanceTask, PinInfo,

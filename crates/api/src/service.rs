@@ -60,9 +60,21 @@ pub struct ServiceInfo {
     pub failed_update: Option<String>,
     /// The last snapshot of each instance with directories that last.
     pub states: BTreeMap<InstancePath, SavedState>,
+    /// What the last snapshot with changes has cost, for each of them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub state_costs: BTreeMap<InstancePath, StateCost>,
     pub listeners: Vec<Listener>,
     /// What its owner should know, each in one sentence.
     pub notices: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct StateCost {
+    /// How long the program was frozen.
+    pub pause_ms: u64,
+    /// What the snapshot added to the store, before the one that it replaces is freed.
+    pub added_bytes: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

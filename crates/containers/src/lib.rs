@@ -28,7 +28,7 @@ pub use helper::run_helper_if_asked;
 pub use images::UnpackedImage;
 pub use running_box::{BoxEnd, RunningBox};
 pub use sockets::Sockets;
-pub use state::{flush_changed_since, remove_tree, state_bytes};
+pub use state::{make_tree_readable, remove_tree, state_bytes};
 pub use subordinate_ids::enter_subordinate_ids;
 
 use std::io;

@@ -44,20 +44,12 @@ pub fn state_bytes(dir: &Path) -> io::Result<u64> {
     Ok(total)
 }
 
-/// Prepares the state of a frozen box for a snapshot: writes out the files that have changed since a time,
-/// in seconds since 1970. A write through a memory map changes a file's times only if its page was clean,
-/// so without this the next snapshot could take the file for unchanged.
+/// Lets the node read every file of a state, for a snapshot.
 ///
 /// # Errors
 /// An error of the file system.
-pub fn flush_changed_since(dir: &Path, since: i64) -> io::Result<()> {
-    walk(dir, |path, metadata| {
-        make_readable(path, metadata)?;
-        if metadata.is_file() && metadata.ctime() >= since {
-            open(path, libc::O_NONBLOCK)?.sync_data()?;
-        }
-        Ok(())
-    })
+pub fn make_tree_readable(dir: &Path) -> io::Result<()> {
+    if rustix::process::geteuid().is_root() { Ok(()) } else { walk(dir, make_readable) }
 }
 
 fn open(path: &Path, flags: i32) -> io::Result<File> {

@@ -10,7 +10,7 @@ use protocol::service::{
     Access, Deployment, HostEpoch, InstancePath, ServiceRecord,
     message::{HostReply, HostRequest},
 };
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 /// A host may be lost without the record showing it yet.
 const LOG_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,6 +60,7 @@ impl Services {
             updating: None,
             failed_update: None,
             states: Default::default(),
+            state_costs: Default::default(),
             listeners: Vec::new(),
             notices: Vec::new(),
         })
@@ -105,6 +106,16 @@ impl Services {
                 job.expires
             ));
         }
+        let mut state_costs = BTreeMap::new();
+        for (path, state) in &states {
+            match self.describe_snapshot(state.root).await {
+                Ok(found) => {
+                    state_costs.extend(found.and_then(|(_, cost)| Some((path.clone(), cost?))))
+                }
+                Err(error) => notices
+                    .push(format!("the snapshot of {path} cannot be read: {}", error.message)),
+            }
+        }
         let slots = components.first().into_iter().flat_map(|component| {
             let slot = |name: &str| match component.service.slots.get(name) {
                 Some(slot) if slot.access == Access::Relatives => None,
@@ -129,6 +140,7 @@ impl Services {
             updating: next.map(|update| update.order.payload.program),
             failed_update,
             states,
+            state_costs,
             listeners,
             notices,
         }

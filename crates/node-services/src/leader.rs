@@ -354,9 +354,9 @@ impl Leader {
             }
         }
         self.state_tasks.retain(|key, (task, handle)| {
-            if let StateTask::Accept(old_epoch, _) = task
-                && let Some(StateTask::Accept(epoch, _)) = due.get(key)
-                && epoch != old_epoch
+            if let StateTask::Accept(old_host, _) = task
+                && let Some(StateTask::Accept(host, _)) = due.get(key)
+                && host != old_host
             {
                 handle.abort();
             }

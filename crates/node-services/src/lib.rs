@@ -17,6 +17,7 @@ mod listeners;
 mod orders;
 mod records;
 mod requests;
+mod state_copies;
 mod state_replication;
 mod wire;
 
@@ -30,7 +31,7 @@ use identity::PublicKey;
 use node_catalog::CatalogReplica;
 use node_core::{
     Capability, NodeContext, Routes, TaskSet,
-    errors::{blob_error, refused, unavailable},
+    errors::{blob_error, internal, refused, unavailable},
     home::Home,
     peer_info_cache::PeerInfoCache,
 };
@@ -102,7 +103,11 @@ impl Capability for Services {
     }
 
     fn gc_roots(&self) -> Reply<'_, Vec<Cid>> {
-        async { self.context.objects.only_stored(self.needed_objects().await?).await }.boxed()
+        async {
+            self.drop_removed_copies().await?;
+            self.context.objects.only_stored(self.needed_objects().await?).await
+        }
+        .boxed()
     }
 
     fn is_busy(&self) -> Reply<'_, bool> {
@@ -163,14 +168,17 @@ impl Services {
     /// What the services of this cluster need, and the instances on this node.
     async fn needed_objects(&self) -> Result<Vec<Cid>, ApiError> {
         let mut roots = self.host.objects();
+        roots.extend(self.last_snapshots().await.map_err(internal)?);
         for (_, record) in self.records().await? {
             roots.extend(
                 record.states.values().chain(record.spread.values()).map(|state| state.root),
             );
             for deployment in record.deployments() {
                 roots.push(deployment.order.payload.program);
-                roots
-                    .extend(deployment.instances.values().filter_map(|it| Some(it.restored?.root)));
+                // An instance that has taken a snapshot is done with the one that it began with.
+                let restoring =
+                    deployment.instances.values().filter(|it| it.status.saved.is_none());
+                roots.extend(restoring.filter_map(|it| Some(it.restored?.root)));
             }
         }
         Ok(roots)

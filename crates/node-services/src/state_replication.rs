@@ -4,12 +4,20 @@ use crate::Services;
 use anyhow::Context;
 use api::{ApiError, Code, NodeApi, request::RequestHandler};
 use futures::{StreamExt, stream::FuturesUnordered};
-use node_core::{errors::refused, home::other_voters};
-use objects::Cid;
-use protocol::service::{InstancePath, SavedState, ServiceRecord, message::HostRequest};
+use identity::PublicKey;
+use node_core::{
+    errors::{blob_error, refused},
+    home::other_voters,
+};
+use objects::{Cid, Codec};
+use protocol::{
+    port::Blobs,
+    service::{HostEpoch, InstancePath, SavedState, ServiceRecord, message::HostRequest},
+    transient::RENEW_MS,
+};
 use snapshot::Node;
-use std::time::Duration;
-use tokio::time::timeout;
+use std::{convert::Infallible, time::Duration};
+use tokio::time::{sleep, timeout};
 
 /// The time between two snapshots that are spread. Each leaves records in the catalog for 90 days.
 const SPREAD_MS: u64 = 3_600_000;
@@ -21,7 +29,7 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(1_800);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StateTask {
     /// The host of this epoch has a snapshot that the cluster lacks.
-    Accept(u64, SavedState),
+    Accept(HostEpoch, SavedState),
     Spread(SavedState),
 }
 
@@ -45,7 +53,7 @@ pub(crate) fn due_tasks(record: &ServiceRecord) -> Vec<(InstancePath, StateTask)
         let new = instance.status.saved.filter(|saved| record.states.get(path) != Some(saved));
         tasks.extend(
             new.zip(instance.host)
-                .map(|(saved, host)| (path.clone(), StateTask::Accept(host.epoch, saved))),
+                .map(|(saved, host)| (path.clone(), StateTask::Accept(host, saved))),
         );
     }
     for (path, state) in record.states.iter().filter(|_| current.settings.durability.is_some()) {
@@ -74,8 +82,11 @@ impl Services {
         task: StateTask,
     ) -> Result<(), ApiError> {
         match task {
-            StateTask::Accept(epoch, saved) => {
-                self.replicate(saved.root).await?;
+            StateTask::Accept(HostEpoch { node: host, epoch }, saved) => {
+                tokio::select! {
+                    copied = self.replicate(saved.root) => copied?,
+                    never = self.hold_on_host(host, saved.root) => match never {},
+                }
                 let accept = |record: &mut ServiceRecord| {
                     // An instance that has been replaced does not write the state any more.
                     if record
@@ -94,6 +105,18 @@ impl Services {
             StateTask::Spread(state) => {
                 let before = self.record(name).await?;
                 let Some(durability) = before.current.settings.durability else { return Ok(()) };
+                let store = &self.home().store;
+                let _hold = store.hold(Some(state.root));
+                // The host may free its copy of the root without links before that is spread.
+                let root = store.get(state.root).await.map_err(blob_error)?;
+                if let Some(bytes) = root {
+                    store
+                        .put(vec![(Cid::of(Codec::Raw, &bytes), bytes)])
+                        .await
+                        .map_err(blob_error)?;
+                }
+                // The release below reads the snapshot that was spread before.
+                let _hold_last = store.hold(before.spread.get(path).map(|last| last.root));
                 snapshot::spread(node, state.root, durability).await.map_err(refused)?;
                 let note = |record: &mut ServiceRecord| {
                     record.spread.insert(path.clone(), state);
@@ -102,6 +125,17 @@ impl Services {
                 self.change(name, note).await?;
                 self.release(&**node, &before, path, vec![state.root]).await
             }
+        }
+    }
+
+    /// Keeps a host from freeing a snapshot that it replaces while the cluster copies it.
+    async fn hold_on_host(&self, host: PublicKey, root: Cid) -> Infallible {
+        loop {
+            // An older host does not know the request, and keeps its snapshots for a day.
+            if let Err(error) = self.ask(host, HostRequest::Hold(root)).await {
+                tracing::debug!(%root, %error, "a host does not hold a snapshot");
+            }
+            sleep(Duration::from_millis(RENEW_MS)).await;
         }
     }
 
@@ -135,9 +169,7 @@ impl Services {
 
     /// Brings an object with all below it to this node, and to a majority of its cluster.
     pub(crate) async fn replicate(&self, root: Cid) -> Result<(), ApiError> {
-        (self.fetch)(root)
-            .await
-            .map_err(|reason| ApiError::new(Code::ObjectUnavailable, reason))?;
+        self.keep_copy(root).await?;
         let (others, votes) = other_voters(&self.home().cluster, self.me());
         let mut missing = (others.len() + usize::from(votes)) / 2 + 1 - usize::from(votes);
         let ask = |member| async move {

@@ -127,7 +127,7 @@ impl Services {
         }
         let permit = |most| self.outgoing.permit(node, most);
         let (protocol, held) = match request {
-            HostRequest::Poll(_) => (CONTROL, None),
+            HostRequest::Poll(_) | HostRequest::Hold(_) => (CONTROL, None),
             HostRequest::Connect { .. } => (CONNECTION, Some(permit(CONNECTIONS_PER_PEER).await?)),
             HostRequest::ConnectPublished { .. } => {
                 (PUBLISHED, Some(permit(CONNECTIONS_PER_PEER).await?))

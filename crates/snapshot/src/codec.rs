@@ -9,10 +9,13 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKe
 use bytes::Bytes;
 use client::Failure;
 use identity::Digest;
+use protocol::transient::{TRAILER_BYTES, trailer};
 use zeroize::Zeroizing;
 
 const STORED: u8 = 0;
 const ZSTD: u8 = 1;
+/// Begins a frame that zstd skips (RFC 8878, 3.1.2).
+const SKIPPABLE_FRAME: u32 = 0x184d_2a50;
 /// Higher levels save a few percent more and take twice as long.
 const ZSTD_LEVEL: i32 = 1;
 
@@ -85,7 +88,7 @@ pub(crate) struct Sealer<'a> {
 }
 
 impl Sealer<'_> {
-    pub(crate) fn seal(&mut self, plain: &[u8]) -> Result<Bytes, Failure> {
+    fn compress(&mut self, plain: &[u8]) -> Result<(), Failure> {
         if plain.len() > PLAIN_BYTES {
             return Err(too_many_files());
         }
@@ -94,6 +97,22 @@ impl Sealer<'_> {
         self.compressor
             .compress_to_buffer(plain, &mut self.compressed)
             .map_err(Failure::internal)?;
+        Ok(())
+    }
+
+    /// Seals without a key, as a transient block. The salt keeps it apart from those of other runs, so
+    /// no run counts on a block that is about to be freed.
+    pub(crate) fn seal_transient(&mut self, plain: &[u8], salt: &Digest) -> Result<Bytes, Failure> {
+        assert!(self.codec.cipher.is_none(), "transient blocks are not encrypted");
+        self.compress(plain)?;
+        let skipped = ((salt.0.len() + TRAILER_BYTES) as u32).to_le_bytes();
+        let frame = [&SKIPPABLE_FRAME.to_le_bytes()[..], &skipped, &salt.0].concat();
+        let trailer = trailer(1 + self.compressed.len() + frame.len() + TRAILER_BYTES);
+        Ok([&[ZSTD][..], &self.compressed, &frame, &trailer].concat().into())
+    }
+
+    pub(crate) fn seal(&mut self, plain: &[u8]) -> Result<Bytes, Failure> {
+        self.compress(plain)?;
         let (method, data) = match self.compressed.len() < plain.len() {
             true => (ZSTD, &self.compressed[..]),
             false => (STORED, plain),

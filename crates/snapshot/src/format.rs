@@ -26,7 +26,7 @@ pub(crate) const PLAIN_BYTES: usize = (4 << 20) - 1_024;
 pub(crate) const INDEX_BYTES: u64 = 1 << 30;
 
 /// Identifies the snapshots of one name. `full_name` has the owner's key, and no version.
-pub(crate) fn series_of(full_name: &str) -> Digest {
+pub fn series_of(full_name: &str) -> Digest {
     Digest::of("polity snapshot series", &[full_name.as_bytes()])
 }
 
@@ -34,11 +34,18 @@ pub(crate) fn series_of(full_name: &str) -> Digest {
 pub(crate) struct Root {
     pub(crate) format: u32,
     pub(crate) series: Digest,
+    /// Of two segments with the same piece, the later one counts.
     pub(crate) segments: Vec<Cid>,
     /// The key of the snapshot as a file of age.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) key: Option<Bytes>,
     pub(crate) header: Bytes,
+    /// Only for the state of a service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cost: Option<api::StateCost>,
+    /// See [`protocol::transient`]. The longest name is encoded last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) transient_trailer: Option<Bytes>,
 }
 
 impl Root {
@@ -65,6 +72,9 @@ pub struct Segment {
     pub sha256: Digest,
     pub size_bytes: u64,
     pub(crate) table: Cid,
+    /// As in the root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) transient_trailer: Option<Bytes>,
 }
 
 /// For each chunk of a segment, the id and the length of each of its pieces.

@@ -24,11 +24,12 @@ mod selection;
 mod snapshot;
 mod verify;
 
-pub use create::{Created, Plan, Source, create, create_unnamed, spread};
+pub use create::state::{Freeze, StatePlan, describe_state, save_state, while_kept};
+pub use create::{Created, Plan, Source, create, spread};
 pub use diff::{Change, Difference, diff};
 pub use encryption::{Encryption, SecretFile, Unlock};
 pub use entry::{Summary, find, history, objects_only_in, protected_root, uploaded_chunks};
-pub use format::Segment;
+pub use format::{Segment, series_of};
 pub use machine::{Machine, machine_label, taken_by};
 pub use restore::{RestoreOptions, Restored, restore, write_only_file};
 pub use selection::{Selection, machine_labels, select, split_by_machine};

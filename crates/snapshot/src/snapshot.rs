@@ -26,7 +26,9 @@ pub struct Snapshot {
     pub(crate) codec: Arc<ChunkCodec>,
     /// The segments that could be read.
     pub(crate) segments: Vec<(Cid, Segment)>,
-    /// The others, each with the reason.
+    /// For each of them, the bytes of all its pieces.
+    pub(crate) piece_bytes: Vec<u64>,
+    /// The other segments, each with the reason.
     pub(crate) lost_segments: Vec<(Cid, String)>,
     pub(crate) pieces: HashMap<Digest, Location>,
     pub(crate) index: Vec<Digest>,
@@ -64,9 +66,9 @@ impl Snapshot {
         codec: Arc<ChunkCodec>,
     ) -> Result<Self, Failure> {
         let Header { index } = format::decode(&codec.open(root.header)?)?;
-        let (segments, lost_segments, pieces, items) = Default::default();
+        let (segments, piece_bytes, lost_segments, pieces, items) = Default::default();
         let mut snapshot =
-            Self { cid, blocks, codec, segments, lost_segments, pieces, index, items };
+            Self { cid, blocks, codec, segments, piece_bytes, lost_segments, pieces, index, items };
         root.segments.chunks(SEGMENTS_AT_ONCE).try_for_each(|some| snapshot.add_segments(some))?;
         let lengths =
             snapshot.index.iter().filter_map(|id| snapshot.pieces.get(id)).map(|it| it.length);
@@ -139,6 +141,7 @@ impl Snapshot {
         if table.len() != segment.chunks.len() || !table.iter().all(fits) {
             return Err(malformed(format!("the table of segment {cid} does not fit its chunks")));
         }
+        self.piece_bytes.push(table.iter().flatten().map(|(_, length)| u64::from(*length)).sum());
         for (chunk, pieces) in (0..).zip(table) {
             let segment = self.segments.len() as u32;
             let mut offset = 0;

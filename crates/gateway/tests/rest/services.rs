@@ -47,6 +47,7 @@ fn service() -> ServiceInfo {
         instances: vec![instance],
         updating: Some(cid),
         failed_update: Some("it ended".into()),
+        state_costs: [(path.clone(), api::StateCost { pause_ms: 1, added_bytes: 1 })].into(),
         states: [(path, SavedState { root: cid, taken: Time(1) })].into(),
         listeners: vec![Listener {
             node,

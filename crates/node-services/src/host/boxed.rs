@@ -2,12 +2,14 @@
 
 use super::{box_api::BoxApi, box_config::configure_box, hosted::Endpoint, life::PreparedInstance};
 use anyhow::{Context, bail, ensure};
-use client::text::format_size;
+use client::{Failure, text::format_size};
 use concurrency::blocking;
 use containers::{BoxEnd, BoxSpec, LimitsReached, RunningBox};
 use protocol::service::{Phase, message::Assignment};
+use snapshot::Freeze;
 use std::{
     collections::BTreeMap,
+    convert::Infallible,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -17,8 +19,9 @@ use std::{
 use tokio::{
     io::AsyncReadExt,
     net::unix::pipe,
+    sync::{mpsc, oneshot},
     task::JoinSet,
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 /// The first and the longest pause before a program that has ended is started again.
@@ -29,6 +32,9 @@ const GRACE: Duration = Duration::from_secs(10);
 /// The shortest time between two checks of the disk and the limits of a box. A check takes at most a
 /// twentieth of the time.
 const LIMITS_POLL: Duration = Duration::from_secs(1);
+
+/// Asks to freeze a box. The answer comes when it is frozen, and thaws it when it is dropped.
+type Pause = oneshot::Sender<oneshot::Receiver<()>>;
 
 /// A box with its program started.
 pub(super) struct Run<'a> {
@@ -217,30 +223,55 @@ impl Run<'_> {
     /// Takes the snapshots, and keeps the box frozen while it has no lease. Returns when the instance is to
     /// end.
     async fn guard_state(&self) -> anyhow::Result<()> {
-        let PreparedInstance { hosted, services, node, .. } = self.prepared;
-        let interval = Duration::from_millis(hosted.assignment().settings.snapshot_ms());
-        let mut due = Instant::now() + interval;
+        let (pauses, requests) = mpsc::channel(1);
+        tokio::select! {
+            biased;
+            () = self.prepared.hosted.until_ending() => Ok(()),
+            failed = self.freeze_when_needed(requests) => failed,
+            never = self.take_snapshots(pauses) => match never {},
+        }
+    }
+
+    /// Returns only with an error.
+    async fn freeze_when_needed(&self, mut requests: mpsc::Receiver<Pause>) -> anyhow::Result<()> {
+        let hosted = &self.prepared.hosted;
         loop {
-            tokio::select! {
+            let pause = tokio::select! {
                 biased;
-                () = hosted.until_ending() => return Ok(()),
-                () = hosted.until_lease_ends() => hosted.log.append(b"polity: frozen, because its home does not answer\n"),
-                () = sleep_until(due) => {}
-            }
-            self.set_frozen(true).await?;
-            if due <= Instant::now() {
-                // A program that has not started yet has nothing worth more than the last snapshot.
-                if hosted.status().phase == Phase::Running
-                    && let Err(error) = services.save_state(hosted, node).await
-                {
-                    hosted.note(None, format!("a snapshot failed: {error:#}"));
+                () = hosted.until_lease_ends() => {
+                    hosted.log.append(b"polity: frozen, because its home does not answer\n");
+                    None
                 }
-                due = Instant::now() + interval;
+                Some(pause) = requests.recv() => Some(pause),
+            };
+            self.set_frozen(true).await?;
+            let (mut thaw, frozen) = oneshot::channel();
+            if pause.is_some_and(|pause| pause.send(frozen).is_ok()) {
+                thaw.closed().await;
             }
-            tokio::select! {
-                biased;
-                () = hosted.until_ending() => return Ok(()),
-                () = hosted.until_leased() => self.set_frozen(false).await?,
+            hosted.until_leased().await;
+            self.set_frozen(false).await?;
+        }
+    }
+
+    async fn take_snapshots(&self, pauses: mpsc::Sender<Pause>) -> Infallible {
+        let PreparedInstance { hosted, services, node, .. } = self.prepared;
+        loop {
+            sleep(Duration::from_millis(hosted.assignment().settings.snapshot_ms())).await;
+            hosted.until_leased().await;
+            let (pauses, dir) = (pauses.clone(), services.state_dir(hosted));
+            let freeze: Freeze = Box::new(move || {
+                let (pause, answer) = oneshot::channel();
+                pauses.blocking_send(pause).map_err(Failure::internal)?;
+                let frozen = answer.blocking_recv().map_err(Failure::internal)?;
+                containers::make_tree_readable(&dir).map_err(Failure::internal)?;
+                Ok(Box::new(frozen) as Box<dyn Send>)
+            });
+            // A program that has not started yet has nothing worth more than the last snapshot.
+            if hosted.status().phase == Phase::Running
+                && let Err(error) = services.save_state(hosted, node, Some(freeze)).await
+            {
+                hosted.note(None, format!("a snapshot failed: {error:#}"));
             }
         }
     }

@@ -205,9 +205,8 @@ impl Hosted {
 
     pub(super) fn objects(&self) -> Vec<Cid> {
         let assignment = self.assignment();
-        let states =
-            [assignment.state, self.status().saved].into_iter().flatten().map(|state| state.root);
-        states.chain([assignment.order.payload.program]).collect()
+        let state = self.status().saved.or(assignment.state).map(|state| state.root);
+        state.into_iter().chain([assignment.order.payload.program]).collect()
     }
 
     /// Connects a node, which has this owner, to a slot. An empty `slot` is `http`, or the first.

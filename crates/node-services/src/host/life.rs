@@ -81,7 +81,7 @@ impl Services {
     }
 
     async fn save_until_done(&self, hosted: &Hosted, node: &Node) {
-        while let Err(error) = self.save_state(hosted, node).await {
+        while let Err(error) = self.save_state(hosted, node, None).await {
             hosted.note(Some(Phase::Unsaved), format!("its last snapshot failed: {error:#}"));
             tokio::time::sleep(SAVE_RETRY).await;
         }

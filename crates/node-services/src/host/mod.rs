@@ -14,10 +14,11 @@ mod log;
 mod offers;
 mod proxy;
 mod state_dirs;
+mod state_snapshots;
 mod supervision;
 
 use crate::{Services, wire::Answer};
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, ensure};
 use concurrency::lock;
 use hosted::Hosted;
 use identity::{Digest, PublicKey};
@@ -150,7 +151,12 @@ impl Services {
             }
             HostRequest::Keep(root) => {
                 ensure!(self.is_own(owner), "this node keeps copies only for its own cluster");
-                (self.fetch)(root).await.map_err(|reason| anyhow!(reason))?;
+                self.keep_copy(root).await?;
+                Ok((HostReply::Kept, None))
+            }
+            HostRequest::Hold(root) => {
+                // The store keeps a transient object for a while after its root was read.
+                self.describe_snapshot(root).await?;
                 Ok((HostReply::Kept, None))
             }
         }
@@ -324,6 +330,7 @@ fn vetted(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use anyhow::anyhow;
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{
         Placement, Time, Verification,

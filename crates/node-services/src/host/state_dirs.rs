@@ -1,13 +1,13 @@
-//! The state directories of an instance: where they are on its host, and their snapshots.
+//! The state directories of an instance: where they are on its host, and how they are restored.
 
 use super::{HomeId, hosted::Hosted};
-use crate::{Services, state_replication::series};
+use crate::Services;
 use anyhow::{Context, anyhow, ensure};
 use concurrency::blocking;
 use containers::UnpackedImage;
 use disk::if_present;
 use identity::{Digest, canonical};
-use protocol::service::{InstanceId, Resources, SavedState, Service};
+use protocol::service::{InstanceId, Resources, Service};
 use snapshot::{Node, RestoreOptions, Snapshot, Unlock};
 use std::{
     fs::{self, DirBuilder},
@@ -128,26 +128,6 @@ impl Services {
             fs::File::open(disk::parent_dir(&dir))?.sync_all()
         };
         Ok(blocking(finish).await??)
-    }
-
-    /// Takes a snapshot, if the instance has a state here. No process of it may run meanwhile.
-    pub(super) async fn save_state(&self, hosted: &Hosted, node: &Node) -> anyhow::Result<()> {
-        let dir = self.state_dir(hosted);
-        let assignment = hosted.assignment();
-        let taken = self.home().clock.now();
-        if !dir.try_exists()? {
-            return Ok(());
-        }
-        let last = hosted.status().saved;
-        let flushed = dir.clone();
-        // The times of files come from a coarser clock.
-        let since = last.map_or(0, |state| (state.taken.0 / 1_000).cast_signed() - 2);
-        blocking(move || containers::flush_changed_since(&flushed, since)).await??;
-        let series = series(hosted.id.service, &assignment.path);
-        let parent = last.or(assignment.state).map(|state| state.root);
-        let root = snapshot::create_unnamed(node, &self.context.data, &series, dir, parent).await?;
-        hosted.update(|status| status.saved = Some(SavedState { root, taken }));
-        Ok(())
     }
 
     /// Removes the directories of all instances of these homes except the given ones.

@@ -38,6 +38,8 @@ pub enum HostRequest {
     },
     /// Asks a member of the same cluster to fetch an object with all below it.
     Keep(Cid),
+    /// Asks a host to keep a snapshot a little longer, because its home still copies it.
+    Hold(Cid),
 }
 
 /// For whom a node opens a connection.

@@ -14,12 +14,35 @@ pub(super) const INDEX_PIECES: Sizes = Sizes(4 << 10, 16 << 10, 64 << 10);
 /// A file of this size is one piece, and shares its chunk with others.
 pub(super) const SMALL_FILE_BYTES: u64 = FILE_PIECES.0 as u64;
 
+impl Sizes {
+    /// A changed page costs a piece, so those of a state are small. They grow beyond 8 GiB, because
+    /// every piece takes memory and room in the index.
+    pub(super) fn of_state(size_bytes: u64) -> Self {
+        let factor = size_bytes.div_ceil(8 << 30).min(32).next_power_of_two() as usize;
+        Self(factor * (4 << 10), factor * (16 << 10), factor * (32 << 10))
+    }
+
+    pub(super) fn min_bytes(self) -> usize {
+        self.0
+    }
+
+    pub(super) fn max_bytes(self) -> usize {
+        self.2
+    }
+}
+
 pub(super) struct Cutter<R> {
     reader: R,
     sizes: Sizes,
     seed: u64,
     buffer: Bytes,
     has_ended: bool,
+}
+
+impl Cutter<io::Empty> {
+    pub(super) fn of_bytes(buffer: Bytes, sizes: Sizes, seed: u64) -> Self {
+        Self { reader: io::empty(), sizes, seed, buffer, has_ended: true }
+    }
 }
 
 impl<R: Read> Cutter<R> {

@@ -4,10 +4,11 @@ use super::{
     cutter::SMALL_FILE_BYTES,
     walk::{changed_at, content_of, meta_of},
 };
-use crate::format::{Extent, FileContent, Meta};
+use crate::format::{Extent, FileContent, FileTime, Meta};
 use bytes::Bytes;
 use client::machine;
 use identity::Digest;
+use protocol::Time;
 use rustix::{
     fs::{CWD, Mode, OFlags, ResolveFlags, SeekFrom},
     io::Errno,
@@ -36,7 +37,7 @@ pub(super) const PENDING: Extent = Extent::Piece(Digest([0; 32]));
 
 /// A regular file as it was when it was opened.
 pub(super) struct OpenFile {
-    file: File,
+    pub(super) file: File,
     before: Metadata,
     is_settled: bool,
 }
@@ -56,10 +57,7 @@ impl OpenFile {
         if !before.is_file() {
             return Err(io::Error::other("it is no regular file any more"));
         }
-        let (seconds, nanoseconds) = changed_at(&before);
-        let changed_ms = i128::from(seconds) * 1_000 + i128::from(nanoseconds / 1_000_000);
-        let tick_ms = if nanoseconds == 0 { TICK_MS.1 } else { TICK_MS.0 };
-        let is_settled = changed_ms + i128::from(tick_ms) < i128::from(machine::now().0);
+        let is_settled = is_settled(changed_at(&before), machine::now());
         Ok(Self { file, before, is_settled })
     }
 
@@ -90,8 +88,15 @@ impl OpenFile {
     }
 }
 
+/// Whether any change from `now` on gives a file another time than this one.
+pub(super) fn is_settled((seconds, nanoseconds): FileTime, now: Time) -> bool {
+    let changed_ms = i128::from(seconds) * 1_000 + i128::from(nanoseconds / 1_000_000);
+    let tick_ms = if nanoseconds == 0 { TICK_MS.1 } else { TICK_MS.0 };
+    changed_ms + i128::from(tick_ms) < i128::from(now.0)
+}
+
 /// Where the next data from `at` on begins and ends. This moves the file's position there.
-fn next_data(file: &File, at: u64, size: u64) -> io::Result<(u64, u64)> {
+pub(super) fn next_data(file: &File, at: u64, size: u64) -> io::Result<(u64, u64)> {
     let seek = |to| rustix::fs::seek(file, to);
     let range =
         seek(SeekFrom::Data(at)).and_then(|start| Ok((start, seek(SeekFrom::Hole(start))?)));

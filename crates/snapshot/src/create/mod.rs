@@ -8,6 +8,7 @@ mod packer;
 mod parent;
 mod predecessor;
 mod reader;
+pub(crate) mod state;
 mod walk;
 
 use crate::{
@@ -197,42 +198,6 @@ pub async fn create(
     }
     notes.extend(scan.notes);
     Ok(Created { entry, unchanged: scan.unchanged, left_out: scan.left_out, notes, after_failure })
-}
-
-/// Saves a directory without giving the snapshot a name. It shares its data with `last`, if that has the
-/// same `series`.
-///
-/// # Errors
-/// If a file cannot be read, or the node fails.
-pub async fn create_unnamed(
-    node: &Node,
-    data: &DataDir,
-    series: &str,
-    dir: PathBuf,
-    last: Option<Cid>,
-) -> Result<Cid, Failure> {
-    let series = format::series_of(series);
-    let codec = Arc::new(ChunkCodec::new(None));
-    let blocks = BlockReader::new(node);
-    let shared_codec = codec.clone();
-    let read_parent = async {
-        let Some(cid) = last else { return Ok(None) };
-        let root = Some(read_root(&**node, cid).await?).filter(|root| root.series == series);
-        try_blocking(move || {
-            root.map(|root| Parent::read(blocks, cid, root, shared_codec, false)).transpose()
-        })
-        .await
-        .map_err(Failure::internal)?
-    };
-    // If the last snapshot is lost, all files are read again.
-    let parent = read_parent.await.ok().flatten().unwrap_or_default();
-    let plan = Plan { source: Source::Paths(vec![dir]), ..Plan::default() };
-    let series = Series { id: series, codec, wrapped_key: None, parent, guard: Guard::Off };
-    let (Stored { cid, scan, .. }, _) =
-        store(node, &plan, data, series, Arc::new(|_, _| {})).await?;
-    scan.left_out
-        .first()
-        .map_or(Ok(cid), |it| Err(Failure::usage(format!("{}: {}", it.path, it.reason))))
 }
 
 /// Spreads a snapshot over nodes.

@@ -224,11 +224,16 @@ pub(super) async fn explain(args: Args, node: &Node, out: Out) -> Result<Exit, F
                 .map(|time| format!("  It began there with the snapshot of {}.", dated(time))),
         );
     }
-    lines.extend(
-        service.states.iter().map(|(path, state)| {
-            format!("The last snapshot of {path} is of {}.", dated(state.taken))
-        }),
-    );
+    for (path, state) in &service.states {
+        lines.push(format!("The last snapshot of {path} is of {}.", dated(state.taken)));
+        lines.extend(service.state_costs.get(path).map(|cost| {
+            format!(
+                "  Saving its last changes paused it for {} ms, and added {} to the store.",
+                cost.pause_ms,
+                text::format_size(cost.added_bytes)
+            )
+        }));
+    }
     lines.extend(
         service.failed_update.iter().map(|reason| format!("The last update failed: {reason}")),
     );

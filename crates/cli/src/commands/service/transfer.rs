@@ -173,11 +173,14 @@ async fn export_state(
                 .next(format!("these have one: {}", known.join(", "))),
         });
     };
-    let snapshot =
-        Snapshot::open(&(node.clone() as snapshot::Node), state.root, &Unlock::Nothing).await?;
+    let node = node.clone() as snapshot::Node;
     let options =
         RestoreOptions { target: dir.join(""), only: Vec::new(), force: false, trusted: false };
-    let restored = snapshot::restore(snapshot, options, Arc::new(|_, _| {})).await?;
+    let restore = async {
+        let snapshot = Snapshot::open(&node, state.root, &Unlock::Nothing).await?;
+        snapshot::restore(snapshot, options, Arc::new(|_, _| {})).await
+    };
+    let restored = snapshot::while_kept(&node, state.root, restore).await?;
     out.print_message(format!("The snapshot is of {}.", state.taken));
     let problem = |it: &snapshot::Problem| {
         Failure::new(Exit::Unverified, format!("{}: {}", text::escape(&it.path), it.reason))
