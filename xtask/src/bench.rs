@@ -24,6 +24,7 @@ mod programs;
 mod queue;
 mod receipt;
 mod sample;
+mod service_state;
 mod services;
 mod size;
 mod snapshots;

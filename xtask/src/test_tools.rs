@@ -18,7 +18,7 @@ const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz
 const SERVERS: [&str; 3] = ["mosquitto", "nginx", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl";
 /// What the tests of services put into boxes, and what builds and runs these.
-const FOR_BOXES: [&str; 5] = ["busybox-static", "buildah", "runc", "runsc", "uidmap"];
+const FOR_BOXES: [&str; 6] = ["busybox-static", "buildah", "runc", "runsc", "sqlite3", "uidmap"];
 /// Debian packages for the tests of the edge client and the systemd units, each with one of its paths.
 const FOR_DEVICES: [(&str, &str); 5] = [
     ("python3-cbor2", "/usr/lib/python3/dist-packages/cbor2"),

@@ -1,4 +1,4 @@
-//! The bench `services`: the start of a box beside runc, calls, idle services, and tasks in boxes.
+//! The bench `services`: the start of a box beside runc, calls, idle services, tasks in boxes, and state.
 
 use super::{
     bench_env::BenchEnv,
@@ -43,6 +43,7 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     figures.push(bench.tasks(&dir)?);
     drop(bench);
     figures.push(failover(env)?);
+    figures.extend(super::service_state::run(env)?);
     Ok(figures)
 }
 

@@ -9,6 +9,7 @@ mod image_config;
 mod images;
 mod packing;
 mod sealed;
+mod state;
 mod sweeps;
 mod without_root;
 
