@@ -16,7 +16,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils git";
 /// Debian packages with a server that tests start by themselves. Each has a service of its name.
 const SERVERS: [&str; 3] = ["mosquitto", "nginx", "postgresql"];
-const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl";
+const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl logrotate";
 /// What the tests of services put into boxes, and what builds and runs these.
 const FOR_BOXES: [&str; 6] = ["busybox-static", "buildah", "runc", "runsc", "sqlite3", "uidmap"];
 /// Debian packages for the tests of the edge client and the systemd units, each with one of its paths.
@@ -73,7 +73,8 @@ pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
 /// services their boxes.
 pub(crate) fn find_or_install_servers(steps: &mut Steps) -> anyhow::Result<()> {
     let missing = || {
-        let has_clients = ["mosquitto_pub", "openssl", "curl"].into_iter().all(has_program);
+        let has_clients =
+            ["mosquitto_pub", "openssl", "curl", "logrotate"].into_iter().all(has_program);
         let servers = SERVERS.into_iter().filter(|server| !has_server(server));
         let for_boxes = FOR_BOXES.into_iter().filter(|it| !has_box_tool(it));
         let for_devices = FOR_DEVICES.into_iter().filter(|(_, path)| !Path::new(path).exists());

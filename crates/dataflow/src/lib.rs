@@ -30,7 +30,7 @@ pub use decode::{Decoded, decode_message};
 pub use error::Error;
 pub use shards::{Shards, count_lines};
 pub use sink::{Attempt, Delivery, Pacer, Setback, Sink, check_sink, open_csv_sink, open_sink};
-pub use source::{Chunk, Source, check_source, open_source};
+pub use source::{Chunk, Loss, Source, check_source, open_source};
 pub use tls::TlsFiles;
 pub use undo::split_undo;
 

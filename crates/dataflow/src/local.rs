@@ -13,7 +13,7 @@ use std::{
 };
 
 /// Bytes at each end of a file's content that its fingerprint covers.
-const FINGERPRINT_BYTES: u64 = 512;
+pub(crate) const FINGERPRINT_BYTES: u64 = 512;
 /// A lock is tried so often, for five seconds in all.
 const LOCK_TRIES: u32 = 500;
 const LOCK_PAUSE: Duration = Duration::from_millis(10);

@@ -6,6 +6,7 @@ mod program;
 mod s3;
 
 use crate::{Decoded, Error, Part, mqtt::Address, program::Program, s3::Bucket};
+pub use files::Loss;
 use files::{FileSource, Selection};
 use mqtt::MqttSource;
 use program::ProgramSource;

@@ -127,7 +127,7 @@ async fn the_last_line_of_a_rotated_or_deleted_file_needs_no_newline() {
 }
 
 #[tokio::test]
-async fn a_truncated_file_is_read_anew_and_a_longer_copy_goes_on() {
+async fn a_truncated_file_is_read_anew_with_a_dead_line_and_a_longer_copy_goes_on() {
     let directory = TempDir::new().unwrap();
     let (log, copy) = (directory.path().join("log"), directory.path().join("copy"));
     append(&log, "first\n");
@@ -135,7 +135,9 @@ async fn a_truncated_file_is_read_anew_and_a_longer_copy_goes_on() {
     feed.expect("first\n").await;
     for text in ["2\n", "longer than before\n"] {
         fs::write(&log, text).unwrap();
-        feed.expect(text).await;
+        let chunk = feed.next().await.unwrap();
+        assert_eq!((text_of(&chunk).as_str(), chunk.content.dead.len()), (text, 1));
+        assert_has(&chunk.content.dead[0].reason, "Lines may be lost");
     }
     fs::write(&copy, "longer than before\nmore\n").unwrap();
     fs::rename(&copy, &log).unwrap();

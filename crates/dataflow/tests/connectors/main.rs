@@ -8,6 +8,7 @@ mod decode;
 mod file_sink;
 mod file_source;
 mod http;
+mod logrotate;
 mod mqtt;
 mod pacer;
 mod postgres;

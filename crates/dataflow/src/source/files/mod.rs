@@ -1,22 +1,45 @@
 //! The source that reads a file, the files of a directory, or those that match a pattern.
+//!
+//! Five rules give each line once:
+//!
+//! 1. A cursor belongs to an inode while that has the bytes which the cursor has passed (`tracker`).
+//! 2. A file stays open until it is quiet, so it can be read wherever it goes (`open_files`).
+//! 3. A log and the files with its rotated names are a family, which is read oldest first (`survey`).
+//! 4. Within a family, equal content is read once: a cursor that loses its file moves to a copy, and
+//!    other copies are skipped (`family`).
+//! 5. A cursor that finds no file gives a dead line, unless the source has seen the file's end.
 
+mod content;
+mod entry;
+mod family;
+mod name;
+mod open_files;
 mod progress;
 mod reader;
 mod selection;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod tracker;
 mod watcher;
 
 use super::{Chunk, Source};
 use crate::{Error, Part, local::Blocking};
 use concurrency::try_blocking;
+pub use progress::Loss;
 use progress::Progress;
 use protocol::{flow::Format, port::Answer};
 use reader::{Reader, Reading};
 pub(super) use selection::Selection;
-use std::io::{self, ErrorKind};
+use std::{
+    io::{self, ErrorKind},
+    time::Instant,
+};
 use tokio::{
     net::unix::pipe::Receiver,
     time::{sleep, timeout},
 };
+use tracker::Tracker;
 use watcher::Watcher;
 
 pub(super) struct FileSource {
@@ -43,7 +66,7 @@ impl FileSource {
         let (directory, position) = (part.directory.clone(), position.map(str::to_string));
         let reader = try_blocking(move || {
             let progress = Progress::open(directory, position.as_deref())?;
-            Reader::open(selection, follow, format, progress, watcher)
+            Reader::open(Tracker::new(selection, follow, progress), format, watcher, Instant::now())
         });
         Ok(Self { reader: Blocking::new(reader.await??), changes })
     }
@@ -53,7 +76,8 @@ impl Source for FileSource {
     fn next(&mut self, most_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
         Box::pin(async move {
             loop {
-                let pause = match self.reader.call(move |reader| reader.read(most_bytes)).await? {
+                let read = move |reader: &mut Reader| reader.read(most_bytes, Instant::now());
+                let pause = match self.reader.call(read).await? {
                     Reading::Chunk(chunk) => return Ok(chunk),
                     Reading::Nothing { pause } => pause,
                 };

@@ -90,7 +90,7 @@ impl Selection {
 }
 
 /// The paths in a directory; none if it is missing.
-pub(super) fn entries_of(directory: &Path) -> Result<Vec<PathBuf>, Error> {
+fn entries_of(directory: &Path) -> Result<Vec<PathBuf>, Error> {
     let entries = if_present(fs::read_dir(directory)).map_err(cannot("list", directory))?;
     let paths = entries.into_iter().flatten().map(|entry| entry.map(|entry| entry.path()));
     paths.collect::<Result<_, _>>().map_err(cannot("list", directory))

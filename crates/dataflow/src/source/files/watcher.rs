@@ -5,7 +5,7 @@ use rustix::{
     io::Errno,
 };
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, HashSet},
     ffi::OsStr,
     mem::MaybeUninit,
     os::{fd::OwnedFd, unix::ffi::OsStrExt},
@@ -17,7 +17,17 @@ const EVENTS: usize = 16_384;
 
 pub(super) struct Watcher {
     inotify: OwnedFd,
-    directories: HashMap<i32, PathBuf>,
+    /// Symbolic links give one directory several paths.
+    directories: HashMap<i32, BTreeSet<PathBuf>>,
+}
+
+#[derive(Default)]
+pub(super) struct Changes {
+    /// In the order of their first events.
+    pub(super) files: Vec<PathBuf>,
+    pub(super) has_directories: bool,
+    /// Whether events were lost.
+    pub(super) has_gaps: bool,
 }
 
 impl Watcher {
@@ -35,7 +45,7 @@ impl Watcher {
     pub(super) fn watch(&mut self, directory: &Path) -> bool {
         let flags = WatchFlags::MODIFY | WatchFlags::CREATE | WatchFlags::MOVED_TO;
         match inotify::add_watch(&self.inotify, directory, flags) {
-            Ok(watch) => self.directories.insert(watch, directory.into()).is_none(),
+            Ok(watch) => self.directories.entry(watch).or_default().insert(directory.into()),
             Err(error) => {
                 tracing::debug!(%error, ?directory, "a source polls a directory");
                 false
@@ -43,26 +53,28 @@ impl Watcher {
         }
     }
 
-    /// Adds the files that have changed to `files`. Returns false if others may have changed, too.
-    pub(super) fn changes(&mut self, files: &mut BTreeSet<PathBuf>) -> bool {
+    pub(super) fn changes(&mut self) -> Changes {
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut events = inotify::Reader::new(&self.inotify, &mut buffer);
-        let mut is_all = true;
+        let (mut changes, mut seen) = (Changes::default(), HashSet::new());
         for _ in 0..EVENTS {
             let event = match events.next() {
                 Ok(event) => event,
-                Err(error) => return is_all && error == Errno::AGAIN,
+                Err(Errno::AGAIN) => return changes,
+                Err(_) => break,
             };
+            changes.has_gaps |= event.events().contains(ReadFlags::QUEUE_OVERFLOW);
             if event.events().contains(ReadFlags::IGNORED) {
                 self.directories.remove(&event.wd());
             }
             match (self.directories.get(&event.wd()), event.file_name()) {
-                (Some(directory), Some(name)) if !event.events().contains(ReadFlags::ISDIR) => {
-                    files.insert(directory.join(OsStr::from_bytes(name.to_bytes())));
+                (Some(paths), Some(name)) if !event.events().contains(ReadFlags::ISDIR) => {
+                    let files = paths.iter().map(|it| it.join(OsStr::from_bytes(name.to_bytes())));
+                    changes.files.extend(files.filter(|file| seen.insert(file.clone())));
                 }
-                _ => is_all = false,
+                _ => changes.has_directories = true,
             }
         }
-        false
+        Changes { has_gaps: true, ..changes }
     }
 }
