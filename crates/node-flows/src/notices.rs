@@ -3,9 +3,10 @@
 use crate::{info::lag, orders::ORDER_TASKS, revoked_keys, stage::EARLY_STEPS};
 use api::{FlowNotice, NoticeLevel};
 use client::text::{format_duration, format_number, format_size, format_time};
+use dataflow::Loss;
 use protocol::{
     Time,
-    flow::{SinkAddress, SourceAddress, TRIAL, side_name},
+    flow::{DEAD, SinkAddress, SourceAddress, TRIAL, side_name},
     limits,
 };
 use std::time::Duration;
@@ -22,6 +23,8 @@ const SLOW_SINK_MS: u64 = 30_000;
 const SILENT_SOURCE_MS: u64 = 3_000;
 /// Likewise a shard that is so far behind another one, in the time of the lines.
 const QUIET_SHARD_MS: i64 = 300_000;
+/// How long a source warns that it may have lost lines. Its dead lines stay longer.
+const LOSS_MS: u64 = 86_400_000;
 
 /// How long the lines of a running flow may lack a field, since the first ones may be of another kind.
 const MISSING_FIELD_MS: u64 = 10_000;
@@ -55,6 +58,7 @@ pub(crate) fn notices(work: &Work, name: &str, flow: &Flow, now: Time) -> Vec<Fl
         let next = format!("let it go on with: polity stream resume {name}");
         notices.add(NoticeLevel::Waiting, None, format!("the flow is {state}"), Some(next));
     }
+    notices.losses();
     notices.all.sort_by_key(|notice| notice.level);
     notices.all
 }
@@ -164,6 +168,24 @@ impl Notices<'_> {
                 let message = format!("it has found no line in {path}");
                 let next = "check the path. A last line counts once it ends with a newline";
                 self.add(NoticeLevel::Waiting, Some(name), message, Some(next.into()));
+            }
+        }
+    }
+
+    fn losses(&mut self) {
+        for (name, spec) in &self.flow.spec.sources {
+            if matches!(spec.from, SourceAddress::Files { .. })
+                && let Some(position) = &self.flow.sources[name].position
+                && let Some(Loss { path, time }) = Loss::in_position(position)
+                && self.now.since_ms(time) < LOSS_MS
+            {
+                let message = format!("it may have lost lines of {path} at {}", format_time(time));
+                let next = format!(
+                    "see why with: polity stream read {}/{}",
+                    self.name,
+                    side_name(name, DEAD)
+                );
+                self.add(NoticeLevel::Warning, Some(name), message, Some(next));
             }
         }
     }

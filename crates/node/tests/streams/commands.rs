@@ -111,6 +111,25 @@ fn a_pipe_prints_results_and_dead_lines_and_leaves_no_flow() {
 }
 
 #[test]
+fn explain_names_a_followed_file_that_may_have_lost_lines() {
+    let machine = Machine::new();
+    let polity = |line: &str| typed(&machine, &format!("polity {line}")).ok().out;
+    let flow =
+        "[source.log]\nfrom = 'app.log'\nfollow = true\n[sink.out]\nin = 'log'\nto = 'out.txt'";
+    let wait_for =
+        |text: &str| until("the lines", || (polity("stream read logs/log") == text).then_some(()));
+    write(&machine, "logs.toml", flow);
+    write(&machine, "app.log", "a\n");
+    polity("stream run logs.toml --detach");
+    wait_for("a\n");
+    write(&machine, "app.log", "b\n");
+    wait_for("a\nb\n");
+    let explained = polity("explain logs");
+    assert!(explained.contains("may have lost lines of"), "{explained}");
+    assert!(polity("stream read logs/log.dead").contains("was truncated"));
+}
+
+#[test]
 fn a_flow_is_fed_changed_traced_and_proven() {
     let machine = Machine::new();
     let polity = |line: &str| typed(&machine, &format!("polity {line}"));
