@@ -61,6 +61,8 @@ pub(super) fn mount_control_group() -> io::Result<()> {
     if !hierarchies.iter().any(|names| has_any(names, &["memory"])) {
         return mount_at("cgroup2", MOUNT, "");
     }
+    // .NET recognises version 1 by the type of this file system.
+    root::mount_memory(&path_of(&root.directory(MOUNT)?), None, 0o755)?;
     for names in hierarchies {
         let is_own = has_any(names, &V1_CONTROLLERS);
         if !is_own && !has_any(names, &EXPECTED_CONTROLLERS) {
@@ -75,7 +77,7 @@ pub(super) fn mount_control_group() -> io::Result<()> {
             }
         }
     }
-    Ok(())
+    root::restrict(&path_of(&root.directory(MOUNT)?), FLAGS | MsFlags::MS_RDONLY)
 }
 
 fn mount_read_only(kind: &str, path: &str, options: &str) -> nix::Result<()> {

@@ -4,7 +4,7 @@
 //! as the root, and is used only through its descriptor.
 
 use super::BoxPlan;
-use crate::IoContext;
+use crate::{IoContext, Isolation};
 use nix::mount::{MsFlags, mount};
 use rustix::{
     fs::{self as at, AtFlags, Mode, OFlags, ResolveFlags, StatVfsMountFlags},
@@ -24,8 +24,7 @@ pub(super) const PLAN: &str = "/dev/shm/plan.json";
 pub(crate) const OUTPUTS: &str = "/dev/shm/root/out";
 pub(super) const STDIN: &str = "/dev/shm/stdin";
 const SCRATCH: &str = "/dev/shm/scratch";
-/// A box has its own session, so `tty` never leads to the terminal of the node.
-const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
+const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
 const DEVICE_LINKS: [(&str, &str); 5] = [
     ("ptmx", "pts/ptmx"),
     ("fd", "/proc/self/fd"),
@@ -80,7 +79,7 @@ pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
         .context("no overlay file system")?;
     let root = Root::open()?;
     root.directory("/proc")?;
-    root.add_devices(&shared)?;
+    root.add_devices(&shared, plan.isolation)?;
     [path_of(&root.directory("/tmp")?), shared]
         .iter()
         .try_for_each(|path| at::chmod(path, Mode::from_raw_mode(0o1777)))?;
@@ -170,10 +169,13 @@ impl Root {
         restrict(&path_of(&self.directory(path)?), PLAIN | flags).context(path)
     }
 
-    fn add_devices(&self, shared: &str) -> io::Result<()> {
+    fn add_devices(&self, shared: &str, isolation: Isolation) -> io::Result<()> {
         mount_memory(&path_of(&self.directory("/dev")?), Some(16 * PAGE_BYTES), 0o755)?;
         let dev = self.directory("/dev")?;
-        for name in DEVICES {
+        // The other runtimes add it themselves. It never leads to the terminal of the node, because a
+        // box has its own session.
+        let terminal = (isolation == Isolation::Builtin).then_some("tty");
+        for name in DEVICES.into_iter().chain(terminal) {
             let path = format!("{}/{name}", path_of(&dev));
             File::create_new(&path)
                 .and_then(|_| bind(&format!("/dev/{name}"), &path))
@@ -205,7 +207,7 @@ pub(super) fn path_of(dir: &OwnedFd) -> String {
     format!("/proc/self/fd/{}", dir.as_raw_fd())
 }
 
-fn mount_memory(path: &str, size_bytes: Option<u64>, mode: u32) -> io::Result<()> {
+pub(super) fn mount_memory(path: &str, size_bytes: Option<u64>, mode: u32) -> io::Result<()> {
     let bounds = size_bytes.map(|bytes| {
         format!(",size={},nr_inodes={}", bytes.max(PAGE_BYTES), bytes / PAGE_BYTES + 64)
     });

@@ -88,6 +88,9 @@ fn sees_its_limits(node: &Node, isolation: &str) {
     let script = if isolation == "runsc" {
         "awk '/MemTotal/ { print $2 / 1024 }' /proc/meminfo; nproc"
     } else {
+        // .NET accepts only the magic numbers of tmpfs and cgroup2 here.
+        let kind = run(node, "root", "stat -fc %t /sys/fs/cgroup");
+        assert!(["1021994\n", "63677270\n"].contains(&&*kind), "{kind}");
         let raise = "for file in $(find /sys/fs/cgroup -name pids.max); do echo 999 > $file; done";
         assert!(run(node, "root", raise).contains("Read-only file system"));
         "cd /sys/fs/cgroup; grep -v :/$ /proc/self/cgroup; exec 2>/dev/null; ls cpuset; \
