@@ -25,7 +25,7 @@ const FLOW_KEYS: &[&str] = &["name", "period", "order", "source", "stage", "sink
 #[rustfmt::skip]
 const SOURCE_KEYS: &[&str] = &[
     "from", "command", "follow", "format", "undo", "password", "endpoint", "region", "access_key",
-    "secret_key", "keep", "buffer",
+    "secret_key", "keep", "buffer", "cafile", "certfile", "keyfile",
 ];
 #[rustfmt::skip]
 const STAGE_KEYS: &[&str] = &[
@@ -37,6 +37,7 @@ const STAGE_KEYS: &[&str] = &[
 const SINK_KEYS: &[&str] = &[
     "in", "to", "command", "table", "password", "token", "endpoint", "region", "access_key",
     "secret_key", "wait", "depth", "max_write", "skip", "format", "columns",
+    "cafile", "certfile", "keyfile",
 ];
 
 /// What a flow file says.

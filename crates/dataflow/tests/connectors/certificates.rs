@@ -151,12 +151,13 @@ async fn the_certificate_of_a_server_gets_the_verdict_of_psql_and_mosquitto_pub(
         ("modern-below-server", "server", "invalid peer certificate"),
         ("below-no-signer", "ca", "InvalidPurpose"),
         ("below-too-deep", "ca", "InvalidPurpose"),
-        ("for-clients", "ca", "InvalidPurpose"),
+        ("for-clients", "ca", "certificate for a server"),
         ("critical", "ca", "openssl req"),
         ("outside", "ca", "openssl req"),
         ("other-name", "ca", "Use a name"),
         ("other-self", "other-self", "Use a name"),
         ("overridden", "ca", "Use a name"),
+        ("future", "ca", "NotValidYet"),
         ("expired", "ca", "Renew"),
         ("expired-self", "expired-self", "Renew"),
         ("below-expired-ca", "expired-ca", "Renew"),
@@ -177,6 +178,14 @@ async fn the_certificate_of_a_server_gets_the_verdict_of_psql_and_mosquitto_pub(
         }
         let cafile = format!("cafile=~/{trusted}.crt");
         files.compare_with_mosquitto(&files.broker(name, ""), host, &cafile, refusal).await;
+    }
+    files.install("wildcard", &mut server);
+    for (host, refusal) in
+        [("A.db.test", ""), ("b.a.db.test", "Use a name"), ("db.test", "Use a name")]
+    {
+        let options = "?hostaddr=127.0.0.1&sslmode=verify-full&sslrootcert=~/ca.crt";
+        let url = server.url().replace("127.0.0.1", host) + options;
+        files.compare_with_psql(&server, &url, refusal).await;
     }
     for refusal in files.refusals_of("~/sha1.crt", "~/sha1.key").await {
         assert_has(&refusal, "UnsupportedSignatureAlgorithm");

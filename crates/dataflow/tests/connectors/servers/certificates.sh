@@ -23,6 +23,7 @@ issue client ann ca
 issue modern other ca subjectAltName=DNS:localhost
 issue common-name localhost ca basicConstraints=CA:FALSE
 issue address 127.0.0.1 ca
+issue wildcard '*.db.test' ca
 issue self localhost self $authority
 issue plain-self localhost plain-self
 issue other-name other ca
@@ -51,3 +52,11 @@ done
 for parent in server expired-ca; do
     issue "modern-below-$parent" localhost "$parent" subjectAltName=DNS:localhost
 done
+
+# Only `openssl ca` takes a start date.
+issue future localhost ca
+printf '[own]\ndatabase=index\nserial=ca.srl\n[names]\ncommonName=supplied\n' >config
+touch index
+openssl ca -batch -config config -name own -policy names -md sha256 -outdir . \
+    -cert ca.crt -keyfile ca.key -in request -out future.crt \
+    -startdate 20990101000000Z -enddate 20990102000000Z
