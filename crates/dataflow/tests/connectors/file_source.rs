@@ -135,7 +135,10 @@ async fn a_truncated_file_is_read_anew_with_a_dead_line_and_a_longer_copy_goes_o
     feed.expect("first\n").await;
     for text in ["2\n", "longer than before\n"] {
         fs::write(&log, text).unwrap();
-        let chunk = feed.next().await.unwrap();
+        let mut chunk = feed.next().await.unwrap();
+        while chunk.content == Default::default() {
+            chunk = feed.next().await.unwrap();
+        }
         assert_eq!((text_of(&chunk).as_str(), chunk.content.dead.len()), (text, 1));
         assert_has(&chunk.content.dead[0].reason, "Lines may be lost");
     }
@@ -164,7 +167,7 @@ async fn thousands_of_files_resume_exactly_also_after_chunks_that_were_not_accep
         assert!(text == numbers(round * FILES..(round + 1) * FILES), "round {round}");
     }
     let journals: Vec<_> = fs::read_dir(&feed.part.directory).unwrap().flatten().collect();
-    assert_eq!(journals.iter().map(|file| file.file_name()).collect::<Vec<_>>(), ["journal-1"]);
+    assert_eq!(journals.iter().map(|file| file.file_name()).collect::<Vec<_>>(), ["journal-2"]);
     feed.close();
     fs::remove_file(journals[0].path()).unwrap();
     assert_has(&failure(feed.next().await), "missing or damaged");

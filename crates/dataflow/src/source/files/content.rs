@@ -81,7 +81,7 @@ impl Content {
         Ok((own.is_some() && own == other.fingerprint(length)?).then_some(length))
     }
 
-    fn fingerprint(&mut self, offset: u64) -> io::Result<Option<u32>> {
+    pub(super) fn fingerprint(&mut self, offset: u64) -> io::Result<Option<u32>> {
         Ok(self.piece(offset, 0)?.map(|piece| piece.fingerprint(offset)))
     }
 

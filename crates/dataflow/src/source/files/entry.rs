@@ -32,6 +32,9 @@ pub(super) struct Entry {
     pub(super) unchanged_since: Instant,
     /// Whether the source has read to the end, and knows of no change since.
     pub(super) is_read: bool,
+    /// The fingerprint of a log that is not begun. If the first read finds another one, the log was
+    /// truncated since the scan, and its copy must come first.
+    pub(super) fingerprint: Option<u32>,
 }
 
 impl Entry {
@@ -48,6 +51,7 @@ impl Entry {
             is_settled: idle.is_some_and(|idle| idle >= SETTLED_AFTER),
             unchanged_since: now,
             is_read: false,
+            fingerprint: None,
         }
     }
 

@@ -88,6 +88,10 @@ impl<'a> Family<'a> {
         }
         for entry in self.members.clone() {
             self.follow_save(entry)?;
+            self.follow_rotated_save(entry, &candidates)?;
+        }
+        if self.has_only_backup() {
+            return Ok(Outcome::Undecided);
         }
         for (id, cursor) in &lost {
             if self.may_turn_up(*id, cursor)? {
@@ -203,7 +207,7 @@ impl<'a> Family<'a> {
                 for next in self.members[at + 1..].iter().filter(|_| !cursor.is_copy) {
                     if !self.is_begun(next) && self.copied_bytes(heir, next)?.is_some() {
                         heir = next;
-                    } else if heir.age.is_rotated() {
+                    } else if heir.age.is_rotated() && next.metadata.len() > 0 {
                         break;
                     }
                 }
@@ -249,6 +253,33 @@ impl<'a> Family<'a> {
             self.tracker.held.insert(new.id);
         }
         Ok(())
+    }
+
+    /// Likewise if the saved file was rotated before the source looked.
+    fn follow_rotated_save(&mut self, old: &Entry, candidates: &[usize]) -> io::Result<()> {
+        let is_aside = old.age == Age::Unknown && !old.is_compressed();
+        let cursor =
+            self.cursor(old).filter(|it| is_aside && !it.is_copy && it.offset >= DISTINCT_BYTES);
+        let Some(cursor) = cursor.cloned() else { return Ok(()) };
+        let mut candidates = candidates.to_vec();
+        candidates.retain(|at| self.cursor(self.members[*at]).is_none_or(|it| it.offset == 0));
+        if let Some(new) = self.heir(&cursor, &candidates)?
+            && let Some(length) = self.copied_bytes(old, &new)?
+            && length < self.tracker.content(&new)?.length()?
+        {
+            self.mark_copy(old, length, &cursor)?;
+            self.hand_over(&cursor, &new);
+        }
+        Ok(())
+    }
+
+    /// Whether an editor has just put an unread log aside. Its copies would pass for originals.
+    fn has_only_backup(&self) -> bool {
+        let is_new_backup = |it: &&Entry| {
+            it.age == Age::Unknown && self.cursor(it).is_none() && self.is_being_written(it)
+        };
+        self.members.last().is_some_and(|it| it.age.is_rotated())
+            && self.members.iter().any(is_new_backup)
     }
 
     fn is_being_written(&self, entry: &Entry) -> bool {
@@ -305,13 +336,21 @@ impl<'a> Family<'a> {
                 }
                 true => own.offset == entry.metadata.len(),
                 // A copy starts as an empty file.
-                false => own.offset > 0 || own.length > 0 || entry.is_read || entry.is_detached,
+                false => {
+                    own.offset > 0 || entry.is_read || own.length > 0 && entry.age != Age::Unknown
+                }
             });
             if is_decided {
                 continue;
             }
-            let next = self.members.get(at + 1).copied().filter(|it| it.age.is_rotated());
-            let originals = next.iter().chain(&unrotated);
+            // The very next file may be a copy that is still empty.
+            let next = self.members[at + 1..].iter().take(2).find(|it| it.metadata.len() > 0);
+            let next = next.copied().filter(|it| it.age.is_rotated());
+            // A file that was the log is no copy of its own archive, but it may have been saved.
+            let was_the_log =
+                entry.age == Age::Unknown && own.as_ref().is_some_and(|it| !it.is_copy);
+            let originals =
+                next.iter().chain(&unrotated).filter(|it| !was_the_log || it.age == Age::Current);
             for original in originals.filter(|it| entry.age != Age::Current && it.id != entry.id) {
                 let Some(length) = self.copied_bytes(entry, original)? else { continue };
                 match self.cursor(original).filter(|it| it.offset > 0).cloned() {
@@ -345,6 +384,14 @@ impl<'a> Family<'a> {
             (_, Err(error)) if is_foreign(original, &error) => None,
             (copy, original) => copy?.length_within(&mut original?)?,
         };
+        if length.is_none()
+            && original.age == Age::Current
+            && let Some(cursor) = self.cursor(original).filter(|it| it.is_begun())
+            && !self.tracker.content(original)?.matches(cursor)?
+        {
+            // The log was truncated during the scan.
+            return Err(io::ErrorKind::NotFound.into());
+        }
         let is_plausible = copy.age == Age::Unknown
             || original.age == Age::Unknown
             || !copy.has_ambiguous_name()
@@ -419,7 +466,11 @@ impl<'a> Family<'a> {
             !cursor.is_rotated() && self.members.iter().any(|it| it.age == Age::Current);
         let is_whole = cursor.offset >= cursor.length
             && (cursor.is_finished || !self.tracker.follow || was_read && !is_replaced);
-        if !(is_whole || cursor.is_copy || cursor.is_gone) {
+        let was_left_empty = cursor.log.is_some()
+            && cursor.offset == 0
+            && cursor.length == 0
+            && Compression::of(cursor.place()) == Compression::None;
+        if !(is_whole || was_left_empty || cursor.is_copy || cursor.is_gone) {
             if may_return && !is_overdue && self.tracker.follow {
                 return;
             }

@@ -157,6 +157,14 @@ impl Reader {
                 (self.turn, self.stale) = (None, true);
                 return Ok(());
             };
+            if start == 0
+                && entry.fingerprint.is_some()
+                && entry.fingerprint
+                    != content.fingerprint(entry.metadata.len()).map_err(cannot("read", path))?
+            {
+                (self.turn, self.stale) = (None, true);
+                return Ok(());
+            }
             let bytes = piece.after(start);
             let is_last = bytes.len() < count || count == 0;
             let is_final = if entry.is_compressed() { !content.is_damaged() } else { is_complete };

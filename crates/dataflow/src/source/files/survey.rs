@@ -115,7 +115,8 @@ impl Survey {
         logs: &HashSet<PathBuf>,
         cursors: &HashMap<FileId, Cursor>,
         now: Instant,
-    ) {
+    ) -> Vec<FileId> {
+        let mut added = Vec::new();
         let aliases = self.logs.iter().filter(|(_, log)| logs.contains(*log));
         let directories: BTreeSet<PathBuf> =
             aliases.filter_map(|(alias, _)| alias.parent().map(PathBuf::from)).collect();
@@ -140,13 +141,17 @@ impl Survey {
                         || fs::metadata(directory).is_ok_and(|it| it.mode() & 0o002 == 0);
                     let mut entry = Entry::new(place, metadata, now);
                     let by_inode = cursors.get(&entry.id).map(|cursor| cursor.log().into());
-                    if let Some(log) = by_inode.or(by_name.filter(|_| is_trusted)) {
+                    if let Some(log) = by_inode.or(by_name.filter(|_| is_trusted))
+                        && !self.files.contains_key(&entry.id)
+                    {
                         entry.join(log);
-                        self.files.entry(entry.id).or_insert(entry);
+                        added.push(entry.id);
+                        self.files.insert(entry.id, entry);
                     }
                 }
             }
         }
+        added
     }
 
     fn resolve(&mut self, path: &Path, now: Instant) -> io::Result<Entry> {

@@ -156,12 +156,20 @@ impl Tracker {
     fn look(&mut self, selected: Vec<PathBuf>, now: Instant) -> Result<(), Error> {
         let mut survey = Survey::take(selected, self.progress.cursors(), &self.open, now)?;
         let mut logs = std::mem::take(&mut self.unsettled);
-        for entry in survey.files.values() {
+        for entry in survey.files.values_mut() {
             let before = self.survey.files.get(&entry.id).filter(|it| it.place == entry.place);
             let is_unchanged = before.is_some_and(|before| entry.is_unchanged(before));
-            let is_intact = is_unchanged && before.is_some_and(|it| it.is_read);
+            let is_copy = self.progress.get(entry.id).is_some_and(|cursor| cursor.is_copy);
+            let is_intact = is_unchanged && before.is_some_and(|it| it.is_read || is_copy);
+            let is_new = before.is_none();
             let is_begun = is_intact || self.verify(entry)?;
-            if self.follow && (before.is_none() || !is_unchanged && !is_begun) {
+            if self.follow && !is_begun && entry.age == Age::Current && !entry.is_compressed() {
+                let whole =
+                    self.content(entry).and_then(|mut it| it.fingerprint(entry.metadata.len()));
+                // The reader meets any error again, after the lines of the files before this one.
+                entry.fingerprint = whole.ok().map(Option::unwrap_or_default);
+            }
+            if self.follow && (is_new || !is_unchanged && !is_begun) {
                 logs.insert(entry.log.clone());
             }
         }
@@ -170,8 +178,11 @@ impl Tracker {
             cursors.iter().filter(|(id, it)| !it.is_gone && !survey.files.contains_key(id));
         logs.extend(absent.map(|(_, cursor)| cursor.log().into()));
         if !logs.is_empty() {
-            survey.search(&logs, cursors, now);
+            for id in survey.search(&logs, cursors, now) {
+                self.verify(&survey.files[&id])?;
+            }
         }
+        let cursors = self.progress.cursors();
         self.at.clear();
         self.missing.retain(|id, _| cursors.contains_key(id) && !survey.files.contains_key(id));
         for (id, cursor) in cursors.iter().filter(|(id, _)| !survey.files.contains_key(id)) {

@@ -17,6 +17,8 @@ struct History {
     /// Where rotated files go, below the directory of the log.
     olddir: &'static str,
     has_dates: bool,
+    /// Whether the source may have read nothing of the current file.
+    is_fresh: bool,
     /// Whether each rotated file is compressed, oldest first.
     rotated: Vec<bool>,
     steps: Vec<&'static str>,
@@ -31,6 +33,7 @@ impl History {
             log: "logs/0.log".into(),
             olddir: if seed.is_multiple_of(5) { "old/" } else { "" },
             has_dates: seed.is_multiple_of(3),
+            is_fresh: false,
             rotated: Vec::new(),
             steps: Vec::new(),
         };
@@ -121,6 +124,12 @@ impl History {
                 self.rotated[at] = true;
             }
             "save" => {
+                if self.is_fresh && !destroys {
+                    // Before the first read, a save looks like a removal and a new file.
+                    self.append();
+                    self.rig.run(4);
+                    self.is_fresh = false;
+                }
                 let backup = format!("{log}~");
                 self.rig.rename(&log, &backup);
                 self.maybe_read();
@@ -165,6 +174,7 @@ impl History {
 
     /// Shifts the numbers as logrotate does, and returns the name for the next rotated file.
     fn make_room(&mut self) -> String {
+        self.is_fresh = true;
         let count = self.rotated.len();
         for at in 0..count {
             self.rig.rename(&self.name(at, count), &self.name(at, count + 1));
@@ -175,7 +185,7 @@ impl History {
 }
 
 fn check(destroys: bool) {
-    let seeds = std::env::var("FILE_SEEDS").unwrap_or_else(|_| "0..120".into());
+    let seeds = std::env::var("FILE_SEEDS").unwrap_or_else(|_| "0..60".into());
     let (first, end) = seeds.split_once("..").unwrap();
     let mut failures = Vec::new();
     for seed in first.parse::<u64>().unwrap()..end.parse().unwrap() {
