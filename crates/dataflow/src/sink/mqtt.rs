@@ -20,12 +20,16 @@ use std::collections::VecDeque;
 const IN_FLIGHT: u16 = 1_000;
 
 pub(super) struct MqttSink {
+    url: String,
+    part: Part,
     connection: Connection,
+    /// A broker may close the connection after a refusal, so the next write opens another.
+    was_refused: bool,
     topic: String,
     keys: Keys,
     most_in_flight: usize,
     last_id: u16,
-    /// The longest payload that the broker has taken since its last refusal.
+    /// The longest payload that the broker has taken on this connection.
     proven_bytes: Option<usize>,
     last_acknowledged: u64,
 }
@@ -51,7 +55,10 @@ impl MqttSink {
         let allowed = limits.and_then(|limits| limits.receive_max).unwrap_or(IN_FLIGHT);
         let most_in_flight = allowed.clamp(1, IN_FLIGHT).into();
         Ok(Self {
+            url: url.into(),
+            part: part.clone(),
             connection,
+            was_refused: false,
             topic: address.topic,
             keys: Keys::of(part),
             most_in_flight,
@@ -66,27 +73,24 @@ impl MqttSink {
         &mut self,
         messages: &mut (dyn Iterator<Item = Publish> + Send),
     ) -> Result<(), Error> {
-        let (mut in_flight, mut refusal) = (VecDeque::new(), None);
+        if self.was_refused {
+            let reopened = Self::open(&self.url, &self.part).await?;
+            *self = Self { last_acknowledged: self.last_acknowledged, ..reopened };
+        }
+        let mut in_flight = VecDeque::new();
         loop {
-            if refusal.is_none() {
-                self.send_more(messages, &mut in_flight).await?;
-            }
-            // After a refusal, too, all answers are read, so that the connection stays usable.
-            let Some(oldest) = in_flight.front() else { return refusal.map_or(Ok(()), Err) };
+            self.send_more(messages, &mut in_flight).await?;
+            let Some(oldest) = in_flight.front() else { return Ok(()) };
             let received = match oldest.answer {
                 None => self.receive_answers(&mut in_flight).await,
                 Some(_) => Ok(()),
             };
             while let Some(InFlight { payload_bytes, answer: Some(answer), .. }) = in_flight.front()
             {
-                match answer {
-                    _ if refusal.is_some() => {}
-                    Ok(()) => {
-                        self.last_acknowledged += 1;
-                        self.proven_bytes = self.proven_bytes.max(Some(*payload_bytes));
-                    }
-                    Err(error) => (refusal, self.proven_bytes) = (Some(error.clone()), None),
-                }
+                self.was_refused = answer.is_err();
+                answer.clone()?;
+                self.last_acknowledged += 1;
+                self.proven_bytes = self.proven_bytes.max(Some(*payload_bytes));
                 in_flight.pop_front();
             }
             received?;

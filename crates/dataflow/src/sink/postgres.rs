@@ -305,6 +305,7 @@ impl Sink for PostgresSink {
             if self.insert_start.is_some()
                 && self.run(&format!("SELECT 1 {rows} LIMIT 1")).await?.is_some()
             {
+                self.run("ROLLBACK").await?;
                 return Err(Error::Failed(format!(
                     "{table} keeps rows that a correction takes back. Add a policy that lets the \
                      user delete them."
