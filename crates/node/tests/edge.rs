@@ -451,9 +451,8 @@ fn client_and_command_outlive_a_restart_of_the_broker() {
     site.await_presence(&device, true);
     fs::write(site.dir.path().join("gated.py"), GATED).unwrap();
     let key = device.key.to_string();
-    let mut run =
-        site.node.command(&["run", "gated.py", "--all-nodes", "--node", &key, "--arg-raw"]);
-    run.arg(site.runs_file()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut run = site.node.command(&["run", "gated.py", "--all-nodes", "--node", &key]);
+    run.arg("--arg").arg(site.runs_file()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let run = run.spawn().unwrap();
     site.await_runs(1);
     site.broker.stop();
