@@ -124,7 +124,7 @@ fn explain_names_a_followed_file_that_may_have_lost_lines() {
     wait_for("a\n");
     write(&machine, "app.log", "b\n");
     wait_for("a\nb\n");
-    let explained = polity("explain logs");
+    let explained = polity("stream explain logs");
     assert!(explained.contains("may have lost lines of"), "{explained}");
     assert!(polity("stream read logs/log.dead").contains("was truncated"));
 }
