@@ -9,7 +9,7 @@ use crate::{
 };
 use std::{fs, path::Path};
 
-/// Only a node of root has several users in a box, and is sure to get control groups.
+/// Only a node of root is sure to get control groups, and several users for a box.
 fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
@@ -129,13 +129,17 @@ fn state_has_the_owner_and_mode_of_the_image_on_every_host() {
     write_service(&dir, "root", &[SHELL_SERVER, state, SLOT]);
     write_service(&dir, "app", &[SHELL_SERVER, state, "user = 'app'\n", SLOT]);
     let list = "stat -Lc %u:%g:%a /data /of-root /absent | xargs";
-    let expected = if is_root() {
+    for name in ["root", "app"] {
+        node.polity(&["service", "run", name, "--owner", "owner 1"]).ok();
+    }
+    let has_several_users = inside(node, "root", "chown 70 /tmp").is_empty();
+    assert!(has_several_users || !is_root());
+    let expected = if has_several_users {
         ["70:71:1750 0:0:755 0:0:755\n", "70:71:1750 70:70:700 70:70:700\n"]
     } else {
         ["0:0:1750 0:0:755 0:0:755\n", "70:70:1750 70:70:755 70:70:700\n"]
     };
     for (name, expected) in ["root", "app"].into_iter().zip(expected) {
-        node.polity(&["service", "run", name, "--owner", "owner 1"]).ok();
         assert_eq!(inside(node, name, list), expected);
         assert_eq!(shell(&node.data, "stat -c %a services/*/* | uniq"), "700\n");
         let file = inside(node, name, "touch /data/file; stat -c %u:%g /data/file");
