@@ -2,25 +2,24 @@
 
 use super::Maintenance;
 use protocol::transient::RENEW_MS;
-use storage::CompactOptions;
-use tokio::time::{Duration, Instant, sleep};
+use storage::{CompactOptions, GcReport};
 
-/// A round marks the whole store. The pause after it is at least this many times as long, so rounds
-/// take the same share of the time in a store of any size.
-const PAUSE_FACTOR: u32 = 100;
+/// A round visits every block of the store. The pause after it grows with their number, so rounds take
+/// the same small share of the time in a store of any size.
+const PAUSE_MS_PER_BLOCK: u64 = 1;
 /// Packs are rewritten when rounds have freed this much.
 const COMPACT_BYTES: u64 = 4 << 20;
 
 impl Maintenance {
     pub(super) async fn free_transient_regularly(&self) {
-        let shortest = Duration::from_millis(self.config.state_grace_ms.max(2 * RENEW_MS));
-        let (mut pause, mut freed_bytes) = (shortest, 0);
+        let shortest_ms = self.config.state_grace_ms.max(2 * RENEW_MS);
+        let (mut blocks, mut freed_bytes) = (0, 0);
         loop {
-            sleep(pause).await;
+            self.home.clock.pause(shortest_ms.max(PAUSE_MS_PER_BLOCK * blocks)).await;
             match self.free_transient().await {
-                Ok((bytes, took)) => {
-                    freed_bytes += bytes;
-                    pause = shortest.max(PAUSE_FACTOR * took);
+                Ok(report) => {
+                    blocks = report.kept_blobs + report.young_blobs;
+                    freed_bytes += report.freed_bytes;
                 }
                 Err(error) => tracing::warn!(%error, "replaced snapshots of services stay for now"),
             }
@@ -34,19 +33,13 @@ impl Maintenance {
         }
     }
 
-    /// Runs one round. Returns the bytes that it freed, and how long it worked.
-    async fn free_transient(&self) -> anyhow::Result<(u64, Duration)> {
+    /// Runs one round.
+    async fn free_transient(&self) -> anyhow::Result<GcReport> {
         let round = self.home.store.begin_round().await?;
         // Shards are pinned only after they have arrived.
         let Some(round) = round.filter(|_| !self.objects.shard_manager.is_receiving()) else {
-            return Ok((0, Duration::ZERO));
+            return Ok(GcReport::default());
         };
-        // Waiting for an election is not work.
-        self.home.cluster.read(|_| ()).await?;
-        let began = Instant::now();
-        let roots = self.gc_roots().await?;
-        let listing = began.elapsed();
-        let report = self.home.store.free_transient(round, roots).await?;
-        Ok((report.freed_bytes, listing + Duration::from_millis(report.took_ms)))
+        Ok(self.home.store.free_transient(round, self.gc_roots().await?).await?)
     }
 }

@@ -55,20 +55,27 @@ fn a_database_costs_what_changed_on_its_host_and_on_each_machine_of_its_cluster(
     let settings = format!("{SETTINGS}[maintenance]\nstate_grace_ms = 2000\n");
     let mut network = TestNetwork::up(2, |_| settings.clone());
     let dir = network.path("");
-    let line = network.polity(0, &["invite", "--mine"]).ok().out;
-    let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
-    fs::create_dir(dir.join("second")).unwrap();
-    fs::write(dir.join("second/config.toml"), &settings).unwrap();
-    let mut second =
-        Node::up(&dir.join("second"), &["--join", "-", "--listen", &listen], Some(&line));
-    second.ready(2);
+    let others = ["second", "third"].map(|name| {
+        let line = network.polity(0, &["invite", "--mine"]).ok().out;
+        let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+        fs::create_dir(dir.join(name)).unwrap();
+        fs::write(dir.join(name).join("config.toml"), &settings).unwrap();
+        let mut node =
+            Node::up(&dir.join(name), &["--join", "-", "--listen", &listen], Some(&line));
+        node.ready(2);
+        node
+    });
     write_box(&dir, "db", &[SHELL_SERVER, STATE, SLOT]);
     shell(&dir, &format!("{ADD_SQLITE}; echo young > young"));
     let young = network.polity(0, &["put", "young"]).ok().out;
     network.polity(0, &["unpin", young.trim()]).ok();
     network
-        .polity(0, &["service", "run", "db", "--owner", "owner 2", "--snapshot-every", "1s"])
+        .polity(
+            0,
+            &["service", "run", "db", "--owner", "owner 2", "--snapshot-every=1s", "--detach"],
+        )
         .ok();
+    until_explained(network.node(0), "db", "is running");
     let empty = store(network.node(0), "pack_bytes");
     let sql = |node: &Node, text: &str| change(node, &format!("/usr/bin/sqlite3 db '{text}'"));
     sql(
@@ -93,11 +100,14 @@ fn a_database_costs_what_changed_on_its_host_and_on_each_machine_of_its_cluster(
         until("freed snapshots", || (store(node, field) < empty + bytes).then_some(()));
     };
     (0..2).for_each(|at| until_below(network.node(at), "pack_bytes", 24_000_000));
-    until_below(&second, "pack_bytes", 24_000_000);
-    assert_export_is_whole(&second);
+    for node in &others {
+        until_below(node, "pack_bytes", 24_000_000);
+        until("its copy", || (store(node, "bytes") > 8_000_000).then_some(()));
+    }
+    assert_export_is_whole(&others[0]);
     network.polity(0, &["service", "remove", "db", "--force"]).ok();
     (0..2).for_each(|at| until_below(network.node(at), "bytes", 1_000_000));
-    until_below(&second, "bytes", 1_000_000);
+    others.iter().for_each(|node| until_below(node, "bytes", 1_000_000));
     network.polity(0, &["get", young.trim(), "-o", "still-here"]).ok();
 }
 
