@@ -1,7 +1,10 @@
 //! Keeps the files open that were read last, so that no rename or deletion takes their rest away.
 
 use super::{entry::Entry, progress::FileId};
-use rustix::process::{Resource, getrlimit};
+use rustix::{
+    fs::{Mode, OFlags},
+    process::{Resource, getrlimit},
+};
 use std::{
     collections::HashMap,
     fs::{self, File},
@@ -32,7 +35,9 @@ impl OpenFiles {
         if let Some((file, _)) = self.files.get(&entry.id) {
             return Ok(file.clone());
         }
-        let file = File::open(&entry.place)?;
+        // A named pipe that has taken the place would wait for a writer.
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+        let file = File::from(rustix::fs::open(&entry.place, flags, Mode::empty())?);
         let is_same = FileId::of(&file.metadata()?) == entry.id;
         if is_same { Ok(Arc::new(file)) } else { Err(ErrorKind::NotFound.into()) }
     }

@@ -138,7 +138,7 @@ impl Survey {
                     // In a shared directory, another user must not add lines by choosing a name.
                     let is_trusted = metadata.uid() == 0
                         || owners.contains(&metadata.uid())
-                        || fs::metadata(directory).is_ok_and(|it| it.mode() & 0o002 == 0);
+                        || by_name.as_ref().is_some_and(|log| is_as_protected(&place, log));
                     let mut entry = Entry::new(place, metadata, now);
                     let by_inode = cursors.get(&entry.id).map(|cursor| cursor.log().into());
                     if let Some(log) = by_inode.or(by_name.filter(|_| is_trusted))
@@ -167,6 +167,17 @@ impl Survey {
     }
 }
 
+/// Whether only those who control the directory of `log` can create a file at `place`.
+fn is_as_protected(place: &Path, log: &Path) -> bool {
+    let directory = |path: &Path| fs::metadata(path.parent()?).ok();
+    directory(place).zip(directory(log)).is_some_and(|(place, log)| {
+        let writing_group = |it: &fs::Metadata| (it.mode() & 0o020 != 0).then_some(it.gid());
+        (place.mode() | log.mode()) & 0o002 == 0
+            && [0, log.uid()].contains(&place.uid())
+            && [None, writing_group(&log)].contains(&writing_group(&place))
+    })
+}
+
 /// Whether the file system of a missing file may be unmounted: the nearest directory that is left of
 /// its path is empty, or on another device.
 pub(super) fn is_unmounted(cursor: &Cursor) -> bool {
@@ -175,4 +186,22 @@ pub(super) fn is_unmounted(cursor: &Cursor) -> bool {
         cursor.device.is_some_and(|device| device != it.dev())
             || fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[test]
+    fn a_subdirectory_with_more_writers_is_not_trusted() {
+        let logs = tempfile::TempDir::new().unwrap();
+        let (log, below) = (logs.path().join("app.log"), logs.path().join("old"));
+        fs::create_dir(&below).unwrap();
+        fs::set_permissions(logs.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        for (mode, expected) in [(0o755, true), (0o775, false), (0o1757, false)] {
+            fs::set_permissions(&below, fs::Permissions::from_mode(mode)).unwrap();
+            assert_eq!(is_as_protected(&below.join("app.log.1"), &log), expected, "{mode:o}");
+        }
+    }
 }
