@@ -53,9 +53,10 @@ impl Flows {
     /// Starts a flow that has passed [`Self::check`], or lets the same one go on.
     pub(crate) async fn start(&self, name: &str, spec: FlowSpec) -> Result<FlowInfo, ApiError> {
         self.home().wait_for_members().await?;
-        if spec.sinks.values().any(|sink| sink.csv_columns.is_some())
-            && !self.members_read_csv_and_remarks()
-        {
+        let has_newer_fields = spec.sinks.values().any(|sink| {
+            sink.csv_columns.is_some() || sink.max_write_bytes.is_some() || !sink.skip.is_empty()
+        });
+        if has_newer_fields && !self.members_read_csv_and_remarks() {
             self.home().require_rules(CSV_AND_REMARKS_RULES).await?;
         }
         if self.spec_of(name).await?.is_some() {

@@ -52,7 +52,7 @@ pub const WARNING_FILE: &str = "warning";
 pub const MISSING_FIELDS_FILE: &str = "missing-fields";
 /// Stands for all other fields in [`SinkSpec::csv_columns`].
 pub const OTHER_COLUMNS: &str = "*";
-/// The first rules whose nodes all know CSV sinks and the remarks of steps.
+/// The first rules whose nodes all know CSV sinks, `skip`, `max_write` and the remarks of steps.
 pub const CSV_AND_REMARKS_RULES: u32 = 8;
 /// The ending of the stage that runs other code beside a stage.
 pub const TRIAL: &str = "trial";
