@@ -41,7 +41,7 @@ impl Services {
         if self.home().cluster.read_local(|work| work.services_revision()).0 == 0 {
             self.home().wait_for_members().await?;
         }
-        self.replicate(program).await?;
+        self.replicate(program, None).await?;
         let order = self.order_service(program, &settings, needs).await?;
         let deployment = Deployment {
             order,

@@ -6,7 +6,7 @@
 use crate::{Services, state_replication::series};
 use api::{ApiError, Code, StateCost};
 use identity::Digest;
-use node_core::errors::{blob_error, store_error};
+use node_core::errors::{blob_error, refused, store_error};
 use objects::Cid;
 use protocol::port::Blobs;
 use std::collections::BTreeSet;
@@ -20,7 +20,12 @@ fn label_of(series: Digest) -> String {
 
 impl Services {
     /// Fetches an object with all below it. A snapshot takes the place of the earlier ones of its state.
-    pub(crate) async fn keep_copy(&self, root: Cid) -> Result<(), ApiError> {
+    /// A host writes the series itself, so its snapshot must have the `expected` one.
+    pub(crate) async fn keep_copy(
+        &self,
+        root: Cid,
+        expected: Option<Digest>,
+    ) -> Result<(), ApiError> {
         let store = &self.home().store;
         let _hold = store.hold(Some(root));
         // Listed first, so that a slow copy does not replace a later one.
@@ -28,7 +33,11 @@ impl Services {
         (self.fetch)(root)
             .await
             .map_err(|reason| ApiError::new(Code::ObjectUnavailable, reason))?;
-        let Some((series, _)) = self.describe_snapshot(root).await? else { return Ok(()) };
+        let series = self.describe_snapshot(root).await?.map(|(series, _)| series);
+        if expected.is_some() && series != expected {
+            return Err(refused(format!("its host reports {root}, which is not a snapshot of it")));
+        }
+        let Some(series) = series else { return Ok(()) };
         let label = Label::try_from(label_of(series)).map_err(store_error)?;
         let since_ms = self.home().clock.now().0;
         let pin =

@@ -4,7 +4,7 @@ use crate::Services;
 use anyhow::Context;
 use api::{ApiError, Code, NodeApi, request::RequestHandler};
 use futures::{StreamExt, stream::FuturesUnordered};
-use identity::PublicKey;
+use identity::{Digest, PublicKey};
 use node_core::{
     errors::{blob_error, refused},
     home::other_voters,
@@ -83,8 +83,9 @@ impl Services {
     ) -> Result<(), ApiError> {
         match task {
             StateTask::Accept(HostEpoch { node: host, epoch }, saved) => {
+                let series = snapshot::series_of(&series(self.record(name).await?.id, path));
                 tokio::select! {
-                    copied = self.replicate(saved.root) => copied?,
+                    copied = self.replicate(saved.root, Some(series)) => copied?,
                     never = self.hold_on_host(host, saved.root) => match never {},
                 }
                 let accept = |record: &mut ServiceRecord| {
@@ -168,8 +169,13 @@ impl Services {
     }
 
     /// Brings an object with all below it to this node, and to a majority of its cluster.
-    pub(crate) async fn replicate(&self, root: Cid) -> Result<(), ApiError> {
-        self.keep_copy(root).await?;
+    /// With a `series`, it must be a snapshot of that series.
+    pub(crate) async fn replicate(
+        &self,
+        root: Cid,
+        series: Option<Digest>,
+    ) -> Result<(), ApiError> {
+        self.keep_copy(root, series).await?;
         let (others, votes) = other_voters(&self.home().cluster, self.me());
         let mut missing = (others.len() + usize::from(votes)) / 2 + 1 - usize::from(votes);
         let ask = |member| async move {

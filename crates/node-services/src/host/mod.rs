@@ -151,7 +151,7 @@ impl Services {
             }
             HostRequest::Keep(root) => {
                 ensure!(self.is_own(owner), "this node keeps copies only for its own cluster");
-                self.keep_copy(root).await?;
+                self.keep_copy(root, None).await?;
                 Ok((HostReply::Kept, None))
             }
             HostRequest::Hold(root) => {
