@@ -40,6 +40,8 @@ const IDLE_WAIT_MS: u64 = 1_200;
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a new leader waits for first reports, so that it chooses among all hosts.
 const FIRST_REPORTS: Duration = Duration::from_secs(1);
+/// How long it waits while no host at all has reported. A host first tries whether it can run boxes.
+const ANY_REPORT: Duration = Duration::from_secs(20);
 /// How long hosts are still polled after the last service has stopped, so that they clean up.
 const LINGER: Duration = Duration::from_secs(5);
 /// The pause after the state of an instance could not be taken over.
@@ -222,8 +224,9 @@ impl Leader {
             .collect();
         let mut hosts =
             polls.iter().filter_map(|(node, poll)| Some((*node, self.view(node, poll)?))).collect();
-        if self.began.elapsed() >= FIRST_REPORTS || polls.values().all(|poll| poll.report.is_some())
-        {
+        let reports = polls.values().filter(|poll| poll.report.is_some()).count();
+        let patience = if reports == 0 { ANY_REPORT } else { FIRST_REPORTS };
+        if self.began.elapsed() >= patience || reports == polls.len() {
             self.advance_records(records, &mut hosts).await?;
         }
         // The leases rest on this node having led after the reports came.
