@@ -197,9 +197,9 @@ fn after_comments(bytes: &[u8], complete: bool) -> Option<&[u8]> {
     let (mut row, mut names) = (Vec::new(), Vec::new());
     let delimiter = delimiter_of(below, true);
     split_row(below, delimiter, true, usize::MAX, &mut row);
-    let is_data = row.first().is_some_and(|cell| {
-        matches!(below[cell.range.clone()], [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..])
-    });
+    let is_data = row.first().is_some_and(|cell| begins_with_number(&below[cell.range.clone()]));
+    let has_number = row.iter().any(|cell| begins_with_number(&below[cell.range.clone()]));
+    let is_padded = row.iter().any(|cell| below[cell.range.clone()].starts_with(b" "));
     // Data needs a header, so above data the last comment of its width is one in any case.
     let mut header = below;
     for rest in leading_lines(bytes).filter(|rest| is_comment(rest)) {
@@ -212,11 +212,20 @@ fn after_comments(bytes: &[u8], complete: bool) -> Option<&[u8]> {
         if names.len() > 1 && names.iter().all(|cell| is_name(&line[cell.range.clone()])) {
             return Some(rest);
         }
-        if is_data {
+        // Names can be years or padded. Two cells are more likely a setting, as in `#height,51`.
+        let begins_with_word = names
+            .first()
+            .is_some_and(|cell| !line[cell.range.clone()].iter().any(|byte| b" :".contains(byte)));
+        let is_like_row = is_padded && names.len() > 1 || has_number && names.len() > 2;
+        if is_data || begins_with_word && is_like_row && !line.ends_with(&[delimiter]) {
             header = rest;
         }
     }
     Some(header)
+}
+
+fn begins_with_number(cell: &[u8]) -> bool {
+    matches!(cell.trim_ascii_start(), [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..])
 }
 
 /// Whether a cell looks like the name of a column, and not like a value or a part of a sentence.

@@ -4,9 +4,13 @@ use super::{Delivery, Keys, Sink, joined, utc};
 use crate::{Error, Part, error::excerpt, http};
 use bytes::Bytes;
 use protocol::port::Answer;
-use reqwest::{Client, RequestBuilder};
+use reqwest::{Client, RequestBuilder, StatusCode};
+use std::time::{Duration, Instant};
 use url::Url;
 use zeroize::Zeroizing;
+
+/// Heroku's router and Go's `TimeoutHandler` report a timeout as 503. A busy server answers sooner.
+const LATE_REFUSAL: Duration = Duration::from_secs(4);
 
 pub(super) struct HttpSink {
     client: Client,
@@ -41,7 +45,7 @@ impl HttpSink {
     }
 
     async fn post(&self, request: RequestBuilder, body: Bytes) -> Result<(), Error> {
-        let bytes = body.len();
+        let (bytes, started) = (body.len(), Instant::now());
         let response =
             http::send(request.header("Content-Length", bytes).body(body), bytes).await?;
         let (status, retry_after) = (response.status(), http::retry_after(&response));
@@ -57,6 +61,10 @@ impl HttpSink {
             body = body.replace(token.as_str(), "[token]");
         }
         let text = format!("{} answers {status}: {:?}.", self.url.authority(), excerpt(&body));
+        let is_late = started.elapsed() >= LATE_REFUSAL;
+        if status == StatusCode::SERVICE_UNAVAILABLE && retry_after.is_none() && is_late {
+            return Err(Error::TooSlow(text));
+        }
         if let Some(error) = http::temporary_error(status, retry_after, &text) {
             return Err(error);
         }

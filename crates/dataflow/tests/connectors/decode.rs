@@ -112,6 +112,9 @@ fn a_header_may_begin_with_a_number_sign() {
         ("## made by hand\n#CHROM\tPOS\nchr1\t5\n", "#CHROM\tPOS"),
         ("# one, two\n# x, y\n-1,2\n", "# x, y"),
         ("# v\n1\n", "# v"),
+        ("# x, y\n  1, 2\n", "# x, y"),
+        ("#name, city\nAnn, Oslo\n", "#name, city"),
+        ("#country,2023,2024\nNorway,1,2\n", "#country,2023,2024"),
         ("#colour,n\n#fff,1\n", "#colour,n"),
     ] {
         let mut header = None;

@@ -81,6 +81,17 @@ impl Content {
         Ok((own.is_some() && own == other.fingerprint(length)?).then_some(length))
     }
 
+    /// Compares each of the first `length` bytes. Fingerprints cover only both ends.
+    pub(super) fn equals_until(&mut self, other: &mut Self, length: u64) -> io::Result<bool> {
+        for offset in (0..length).step_by(STEP_BYTES as usize) {
+            let count = STEP_BYTES.min(length - offset) as usize;
+            if self.read(offset, count)? != other.read(offset, count)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     pub(super) fn fingerprint(&mut self, offset: u64) -> io::Result<Option<u32>> {
         Ok(self.piece(offset, 0)?.map(|piece| piece.fingerprint(offset)))
     }

@@ -379,10 +379,23 @@ impl<'a> Family<'a> {
 
     /// The length of `copy`, if it is a copy of the start of `original`.
     fn copied_bytes(&self, copy: &Entry, original: &Entry) -> io::Result<Option<u64>> {
+        // Exports such as `stock-20260131.csv` and `stock.csv` can differ in one value, or in none.
+        let may_be_separate = copy.selected_as.is_some() && copy.has_ambiguous_name();
+        if may_be_separate && !self.tracker.follow {
+            return Ok(None);
+        }
         let length = match (self.tracker.content(copy), self.tracker.content(original)) {
             (Err(error), _) if is_foreign(copy, &error) => None,
             (_, Err(error)) if is_foreign(original, &error) => None,
-            (copy, original) => copy?.length_within(&mut original?)?,
+            (copy, original) => {
+                let (mut copy, mut original) = (copy?, original?);
+                match copy.length_within(&mut original)? {
+                    Some(length) if may_be_separate => {
+                        copy.equals_until(&mut original, length)?.then_some(length)
+                    }
+                    length => length,
+                }
+            }
         };
         if length.is_none()
             && original.age == Age::Current

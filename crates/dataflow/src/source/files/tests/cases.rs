@@ -254,3 +254,13 @@ fn a_position_of_f90a517_goes_on() {
         }
     }
 }
+
+#[test]
+fn an_export_that_differs_only_in_the_middle_is_not_a_copy() {
+    let mut rig = Rig::new("exports");
+    rig.append("exports/stock-20260131.txt", 100);
+    let changed = rig.written.replace("000060", "999999");
+    fs::write(rig.path("exports/stock.txt"), &changed).unwrap();
+    rig.written += &changed;
+    rig.expect_all(0);
+}
