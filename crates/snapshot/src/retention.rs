@@ -80,6 +80,21 @@ impl Policy {
         }
         keeps
     }
+
+    /// As [`Self::keeps`], but a snapshot that lacks files or copies never replaces one that has them.
+    fn keeps_complete(&self, days: &[NaiveDate], summaries: &[Summary]) -> Vec<bool> {
+        let mut keeps = self.keeps(days);
+        for (needs_files, needs_copies) in [(true, false), (false, true), (true, true)] {
+            let counts = |at: &usize| {
+                (!needs_files || summaries[*at].left_out == 0)
+                    && (!needs_copies || summaries[*at].shortfall().is_none())
+            };
+            let (positions, days): (Vec<_>, Vec<_>) =
+                (0..days.len()).filter(counts).map(|at| (at, days[at])).unzip();
+            positions.into_iter().zip(self.keeps(&days)).for_each(|(at, stays)| keeps[at] |= stays);
+        }
+        keeps
+    }
 }
 
 /// Splits snapshots into those that can replace each other: the same paths of the same machine.
@@ -107,7 +122,9 @@ pub async fn prune(
     let counts = |entry: &EntryInfo| !entry.tags.contains(KEEP_TAG);
     let (days, entries): (Vec<_>, Vec<_>) =
         group.into_iter().rev().filter(counts).filter_map(dated).unzip();
-    let gone = entries.into_iter().zip(policy.keeps(&days)).filter(|(_, keeps)| !keeps);
+    let summaries: Vec<_> = entries.iter().map(Summary::of).collect();
+    let keeps = policy.keeps_complete(&days, &summaries);
+    let gone = entries.into_iter().zip(keeps).filter(|(_, keeps)| !keeps);
     let gone: Vec<_> = gone.map(|(entry, _)| entry).rev().collect();
     for entry in gone.iter().filter(|_| !dry_run) {
         call(&**node, RemoveName { name: entry.full_name() }).await?;
@@ -118,6 +135,21 @@ pub async fn prune(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_snapshot_that_lacks_files_or_copies_replaces_no_complete_one() {
+        let days = [NaiveDate::from_ymd_opt(2026, 12, 26).unwrap(); 4];
+        let keeps =
+            |all: [&Summary; 4]| Policy::default().keeps_complete(&days, &all.map(Summary::clone));
+        let whole = &Summary::default();
+        let unread = Summary { left_out: 1, ..Summary::default() };
+        let weak =
+            Summary { durability: Some("4+2".into()), survives: Some(0), ..Summary::default() };
+        for lacking in [&unread, &weak] {
+            assert_eq!(keeps([lacking, lacking, whole, whole]), [true, false, true, false]);
+            assert_eq!(keeps([whole, lacking, whole, lacking]), [true, false, false, false]);
+        }
+    }
 
     #[test]
     fn two_years_of_two_snapshots_a_day_thin_out() {
