@@ -26,12 +26,12 @@ const FILES: &[Call] = calls! {
     SYS_preadv2 SYS_pwritev2 SYS_lseek SYS_openat SYS_openat2 SYS_close SYS_close_range SYS_dup
     SYS_dup3 SYS_pipe2 SYS_fcntl SYS_ioctl SYS_flock SYS_sendfile SYS_splice SYS_tee SYS_vmsplice
     SYS_copy_file_range SYS_truncate SYS_ftruncate SYS_fallocate SYS_fadvise64 SYS_readahead
-    SYS_fsync SYS_fdatasync SYS_sync SYS_syncfs SYS_sync_file_range SYS_io_setup SYS_io_submit
+    SYS_fsync SYS_fdatasync SYS_sync SYS_syncfs SYS_io_setup SYS_io_submit
     SYS_io_getevents SYS_io_cancel SYS_io_destroy
 };
 const PATHS: &[Call] = calls! {
     SYS_getcwd SYS_chdir SYS_fchdir SYS_chroot SYS_getdents64 SYS_mkdirat SYS_mknodat SYS_linkat
-    SYS_symlinkat SYS_readlinkat SYS_renameat SYS_renameat2 SYS_unlinkat SYS_name_to_handle_at
+    SYS_symlinkat SYS_readlinkat SYS_renameat2 SYS_unlinkat SYS_name_to_handle_at
     SYS_fstat SYS_newfstatat SYS_statx SYS_statfs SYS_fstatfs SYS_faccessat SYS_faccessat2 SYS_umask
     SYS_fchmod SYS_fchmodat SYS_fchown SYS_fchownat SYS_utimensat SYS_getxattr SYS_lgetxattr
     SYS_fgetxattr SYS_setxattr SYS_lsetxattr SYS_fsetxattr SYS_listxattr SYS_llistxattr
@@ -47,7 +47,7 @@ const MEMORY: &[Call] = calls! {
 const PROCESSES: &[Call] = calls! {
     SYS_execve SYS_execveat SYS_exit SYS_exit_group SYS_wait4 SYS_waitid SYS_getpid SYS_getppid
     SYS_gettid SYS_getpgid SYS_setpgid SYS_getsid SYS_setsid SYS_set_tid_address SYS_get_robust_list
-    SYS_set_robust_list SYS_rseq SYS_prctl SYS_getrlimit SYS_setrlimit SYS_prlimit64 SYS_getrusage
+    SYS_set_robust_list SYS_rseq SYS_prctl SYS_prlimit64 SYS_getrusage
     SYS_times SYS_pidfd_open SYS_process_mrelease SYS_ptrace SYS_process_vm_readv
     SYS_process_vm_writev SYS_uname SYS_sysinfo SYS_getrandom
 };
@@ -93,10 +93,16 @@ const OF_THIS_PROCESSOR: &[Call] = calls! {
     SYS_mkdir SYS_rmdir SYS_mknod SYS_link SYS_symlink SYS_readlink SYS_rename SYS_unlink SYS_chmod
     SYS_chown SYS_lchown SYS_utime SYS_utimes SYS_futimesat SYS_fork SYS_vfork SYS_getpgrp SYS_pause
     SYS_alarm SYS_time SYS_poll SYS_select SYS_epoll_create SYS_epoll_wait SYS_eventfd SYS_signalfd
-    SYS_inotify_init
+    SYS_inotify_init SYS_renameat SYS_sync_file_range SYS_getrlimit SYS_setrlimit
 };
+/// The numbers of `asm-generic/unistd.h`, which the crate `libc` lacks for glibc on ARM.
 #[cfg(not(target_arch = "x86_64"))]
-const OF_THIS_PROCESSOR: &[Call] = &[];
+const OF_THIS_PROCESSOR: &[Call] = &[
+    ("SYS_renameat", 38),
+    ("SYS_sync_file_range", 84),
+    ("SYS_getrlimit", 163),
+    ("SYS_setrlimit", 164),
+];
 
 /// The plain personality, that without random addresses for debuggers, and the query.
 const PERSONALITIES: [i32; 3] = [0, libc::ADDR_NO_RANDOMIZE, -1];
@@ -144,7 +150,7 @@ fn allowed() -> Vec<Rule> {
     let families = [libc::AF_UNIX, libc::AF_INET, libc::AF_INET6];
     rules.extend(families.map(|it| Rule::new(SOCKET, &[Is(0, it)])));
     rules.extend(PERSONALITIES.map(|it| Rule::new(calls! { SYS_personality }, &[Is(0, it)])));
-    rules.extend(always.into_iter().filter(|it| !it.is_empty()).map(|it| Rule::new(it, &[])));
+    rules.extend(always.map(|it| Rule::new(it, &[])));
     rules
 }
 
