@@ -50,7 +50,7 @@ pub(super) struct Reader {
     watcher: Option<Watcher>,
     queue: VecDeque<FileId>,
     queued: HashSet<FileId>,
-    turn: Option<Turn>,
+    turn: Option<CurrentFile>,
     next_scan: Instant,
     earliest_scan: Instant,
     /// Whether files have changed so that a scan must come before the next read.
@@ -58,8 +58,8 @@ pub(super) struct Reader {
 }
 
 /// The file that is being read.
-struct Turn {
-    /// The turn ends at the length in here, so that a busy file does not starve the others.
+struct CurrentFile {
+    /// Its turn ends at this entry's length, so that a busy file does not starve the others.
     entry: Entry,
     content: Content,
 }
@@ -140,7 +140,9 @@ impl Reader {
         origin: &mut Option<String>,
         now: Instant,
     ) -> Result<(), Error> {
-        let Some(Turn { entry, content }) = &mut self.turn else { return self.open_next(now) };
+        let Some(CurrentFile { entry, content }) = &mut self.turn else {
+            return self.open_next(now);
+        };
         let Tracker { progress, follow, survey, .. } = &mut self.tracker;
         let path = entry.selected_as.as_ref().unwrap_or(&entry.place);
         let mut cursor = progress.get(entry.id).cloned().unwrap_or_else(|| entry.new_cursor());
@@ -220,7 +222,7 @@ impl Reader {
         if *follow && !entry.is_compressed() {
             open.keep(id, file.clone(), now, |id| survey.files.get(id).is_none_or(|it| it.is_read));
         }
-        self.turn = Some(Turn { content: Content::new(file, &entry.place), entry });
+        self.turn = Some(CurrentFile { content: Content::new(file, &entry.place), entry });
         self.queue.pop_front();
         self.queued.remove(&id);
         Ok(())
@@ -257,7 +259,7 @@ impl Reader {
             let is_begun = self.tracker.progress.get(turn.entry.id).is_some_and(Cursor::is_begun);
             !is_begun || !self.queued.contains(&turn.entry.id)
         });
-        if let Some(Turn { entry, .. }) = &mut self.turn {
+        if let Some(CurrentFile { entry, .. }) = &mut self.turn {
             let metadata = entry.metadata.clone();
             *entry = Entry { metadata, ..self.tracker.survey.files[&entry.id].clone() };
         }
