@@ -69,7 +69,7 @@ impl Address {
             host => host.to_string(),
         };
         if server.password().is_some() {
-            return Err(wrong("The URL has a password, which belongs into a secret."));
+            return Err(wrong("The URL has a password, which belongs in a secret."));
         }
         if !(1..=TOPIC_BYTES).contains(&topic.len()) || topic.contains(char::is_control) {
             return Err(wrong("The URL has no valid topic."));

@@ -46,7 +46,7 @@ impl PostgresUrl {
         let (others, options) = split_options(query)?;
         let mut config = parse_config(address, others)?;
         if config.get_password().is_some() {
-            return Err(wrong("The URL has a password, which belongs into a secret."));
+            return Err(wrong("The URL has a password, which belongs in a secret."));
         }
         if config.get_hosts().is_empty() {
             // The library makes no TLS connection without a host.

@@ -38,7 +38,7 @@ impl Flows {
         Ok(())
     }
 
-    /// Whether the log may have these. A member with an older version would stop at such an entry.
+    /// A member with an older version would stop at a log entry with a CSV sink or remarks.
     pub(crate) fn members_read_csv_and_remarks(&self) -> bool {
         self.home().chain.ledger().rules_of_next_block() >= CSV_AND_REMARKS_RULES
             || self.home().cluster.status().members.len() == 1

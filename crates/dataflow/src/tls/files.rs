@@ -36,7 +36,7 @@ impl TlsFiles {
         if let Some(path) = paths.find(|path| !path.is_absolute()) {
             return Err(wrong(
                 path,
-                "is a relative path. Write its whole path on the node's machine",
+                "is a relative path. Write its absolute path on the node's machine",
             ));
         }
         match (&self.certificate, &self.key) {

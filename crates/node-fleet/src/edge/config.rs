@@ -92,7 +92,7 @@ mod tests {
             (String::new(), "names no broker"),
             ("url = 'broker:1883'".into(), "another scheme"),
             ("url = 'mqtt://broker/a/#'".into(), "The topic has"),
-            ("url = 'mqtt://node:hunter2@broker'".into(), "belongs into a secret"),
+            ("url = 'mqtt://node:hunter2@broker'".into(), "belongs in a secret"),
             ("url = 'mqtt://broker'\ncafile = '/ca.crt'".into(), "Write mqtts://"),
             (format!("{broker}cafile = 'ca.crt'"), "relative path"),
             (format!("{broker}keyfile = '/node.key'"), "without a certificate"),

@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 /// of owners ([`crate::KeyChange`]), and checkpoints ([`crate::CHECKPOINT_BLOCKS`]). 5: commands to
 /// devices ([`crate::fleet`]). 6: the catalog ([`crate::catalog`]). 7: services and boxes
 /// ([`crate::service`]). 8: agreements that their home signs, headers that name their rules, owners
-/// that are expelled, bounds for each party, and the rights of a device's owner over its commands.
+/// that are expelled, bounds for each party, and the rights of a device's owner over its commands;
+/// also CSV sinks and the remarks of steps in a cluster's log.
 pub const RULES: u32 = 8;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and commits

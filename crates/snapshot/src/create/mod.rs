@@ -63,7 +63,7 @@ pub struct Plan {
     pub read_all: bool,
     /// Uses nothing of earlier snapshots, not even their key.
     pub fresh: bool,
-    /// Goes on although a path has lost all its files, or a disk is not mounted.
+    /// Continues even if a path has lost all its files, or a disk is not mounted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_missing: bool,
     /// Commands for the shell, before the first file is read and after the last.

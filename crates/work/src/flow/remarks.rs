@@ -15,7 +15,7 @@ impl Remarks {
         *self == Self::default()
     }
 
-    /// The remarks about the lines of both.
+    /// Combines the remarks about two sets of lines.
     #[must_use]
     pub fn merged(mut self, later: Self) -> Self {
         self.missing_fields.retain(|field| later.missing_fields.contains(field));

@@ -225,7 +225,7 @@ pub(super) async fn explain(args: Args, node: &Node, out: Out) -> Result<Exit, F
         );
     }
     for (path, state) in &service.states {
-        lines.push(format!("The last snapshot of {path} is of {}.", dated(state.taken)));
+        lines.push(format!("The last snapshot of {path} is from {}.", dated(state.taken)));
         lines.extend(service.state_costs.get(path).map(|cost| {
             format!(
                 "  Saving its last changes paused it for {} ms, and added {} to the store.",

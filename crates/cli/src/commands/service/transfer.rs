@@ -181,7 +181,7 @@ async fn export_state(
         snapshot::restore(snapshot, options, Arc::new(|_, _| {})).await
     };
     let restored = snapshot::while_kept(&node, state.root, restore).await?;
-    out.print_message(format!("The snapshot is of {}.", state.taken));
+    out.print_message(format!("The snapshot is from {}.", state.taken));
     let problem = |it: &snapshot::Problem| {
         Failure::new(Exit::Unverified, format!("{}: {}", text::escape(&it.path), it.reason))
     };

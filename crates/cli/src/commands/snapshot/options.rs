@@ -23,7 +23,7 @@ pub(super) struct PlanOptions {
     /// Do not enter other file systems
     #[arg(short = 'x', long)]
     one_file_system: bool,
-    /// Go on although a path has lost all its files, or a disk is no longer mounted
+    /// Continue even if a path has lost all its files, or a disk is no longer mounted
     #[arg(long)]
     allow_missing: bool,
     /// Read also the files that look unchanged, and check the stored data that is used again

@@ -110,7 +110,7 @@ pub(super) async fn prune(args: PruneArgs, context: &Context<'_>) -> Result<Exit
     context.out.print_message(format!("{verb} {}.", text::plural(gone.len(), "snapshot")));
     if group_count > 1 {
         context.out.print_message(format!(
-            "Each of {group_count} sets of paths keeps its own. To count them together, add --any-path."
+            "The {group_count} sets of paths are pruned separately. To count them together, add --any-path."
         ));
     }
     if !others.is_empty() {

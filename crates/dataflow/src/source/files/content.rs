@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-/// The start of a file, which is cheap to read also if the file is compressed.
+/// The start of a file, which is cheap to read even if the file is compressed.
 const HEAD_BYTES: usize = 4 << 10;
 /// Bytes that are decompressed at once.
 const STEP_BYTES: u64 = 32 << 10;

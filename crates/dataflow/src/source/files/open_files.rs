@@ -1,4 +1,4 @@
-//! Keeps the files open that were read last, so that no rename or deletion takes their rest away.
+//! Keeps recently read files open, so that the source can finish them after a rename or deletion.
 
 use super::{entry::Entry, progress::FileId};
 use rustix::{

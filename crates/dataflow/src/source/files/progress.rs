@@ -59,7 +59,7 @@ pub(super) struct Cursor {
     /// Of the bytes before the offset.
     pub(super) fingerprint: u32,
     pub(super) decoder: Decoder,
-    /// A checksum of the file's start, which also a shorter copy has.
+    /// A checksum of the file's start, which a shorter copy shares.
     pub(super) head: Option<u32>,
     /// The file had at least this many bytes.
     pub(super) length: u64,
