@@ -46,7 +46,7 @@ pub(super) fn configure_box(
         "networks": prepared.allowance.networks,
         "children": prepared.service.children.keys().collect::<Vec<_>>(),
         "parent": parent,
-        "restored": assignment.state.map(|state| state.taken.to_string()),
+        "restored": prepared.hosted.restored.map(|time| time.to_string()),
     });
     if let Some(imported) = &prepared.service.imported {
         spec.files.push((

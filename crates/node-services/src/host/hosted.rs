@@ -36,6 +36,8 @@ const MOST_CONNECTIONS: u32 = 16_384;
 pub(super) struct Hosted {
     pub(super) id: InstanceId,
     pub(super) home: HomeId,
+    /// The time of the state in its first assignment.
+    pub(super) restored: Option<protocol::Time>,
     /// The last assignment, and whether it still holds.
     assignment: watch::Sender<(Arc<Assignment>, bool)>,
     /// Whether the key of its order was revoked.
@@ -61,6 +63,7 @@ impl Hosted {
         Self {
             id: assignment.id,
             home,
+            restored: assignment.state.map(|state| state.taken),
             assignment: watch::Sender::new((Arc::new(assignment), true)),
             revoked: watch::Sender::new(false),
             signals,

@@ -145,4 +145,12 @@ fn a_snapshot_follows_every_kind_of_change() {
     }
     assert!(writer.wait().unwrap().success());
     assert!(store(node, "bytes") < before + 2_000_000);
+
+    // A host that has lost the directories goes on from the last snapshot.
+    let script = format!("cd /data; {CHECKSUMS}");
+    let (saved, directories) = (inside(node, "db", &script), node.data.join("services"));
+    network.kill(0);
+    fs::remove_dir_all(directories).unwrap();
+    network.restart(0);
+    assert_eq!(inside(network.node(0), "db", &script), saved);
 }

@@ -20,7 +20,10 @@ pub fn assignments(
     for deployment in record.deployments() {
         for (path, instance) in &deployment.instances {
             let Some(HostEpoch { node, epoch }) = instance.host else { continue };
-            let variables = deployment.components[&path.component()].secrets.iter();
+            let component = &deployment.components[&path.component()];
+            // A host that has lost its directories must not go back to the state that it began with.
+            let last = record.states.get(path).copied().filter(|_| component.has_state);
+            let variables = component.secrets.iter();
             let secrets = variables
                 .filter_map(|it| Some((it.clone(), secret(deployment.settings.secrets.get(it)?)?)));
             all.entry(node).or_default().instances.push(Assignment {
@@ -29,7 +32,7 @@ pub fn assignments(
                 path: path.clone(),
                 order: deployment.order.clone(),
                 settings: deployment.settings.clone(),
-                state: instance.restored,
+                state: last.or(instance.restored),
                 secrets: secrets.collect(),
                 relatives: relatives(deployment, path, epoch),
                 stop: instance.is_stopping,
