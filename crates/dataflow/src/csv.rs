@@ -32,6 +32,15 @@ enum Row {
     StrayQuote,
 }
 
+/// What a first row that begins with `#` is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    Header,
+    /// It looks like a comment, but no row below rules it out as the header.
+    Doubtful,
+    Comment,
+}
+
 impl Table {
     pub(crate) fn new(header: &str) -> Self {
         let header = header.as_bytes();
@@ -130,7 +139,18 @@ pub(crate) fn find_header<'a>(
     let too_wide = Undecodable("has a header row of more than 32 KiB. Shorten the names in it.");
     while !rest.is_empty() {
         if is_comment(rest) {
-            let Some(after) = after_comments(rest, complete) else { break };
+            let reading = reading_of(rest, complete);
+            let after = if reading == Reading::Header {
+                Some(rest)
+            } else {
+                after_comments(rest, complete)
+            };
+            let Some(after) = after else { break };
+            if reading == Reading::Doubtful && after.len() < rest.len() {
+                let reason = "The row is taken for a comment, but could be the header. Remove the \
+                              row, or its # if it is the header.";
+                output.reject(first_line(rest), reason);
+            }
             rest = after;
         }
         let delimiter = delimiter_of(rest, complete);
@@ -185,6 +205,40 @@ fn leading_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
         let is_skipped = is_comment(line) || line.iter().all(|byte| b" \t;,".contains(byte));
         (is_skipped && !rest.is_empty()).then(|| after_line_break(&rest[line.len()..]))
     })
+}
+
+/// Compares a first row that begins with `#` with the rows below, up to the first one without `#`.
+fn reading_of(bytes: &[u8], complete: bool) -> Reading {
+    let (delimiter, mut names, mut cells) = (delimiter_of(bytes, true), Vec::new(), Vec::new());
+    let Row::Whole(length) = split_row(bytes, delimiter, complete, usize::MAX, &mut names) else {
+        return Reading::Comment;
+    };
+    let (line, is_wide) = (&bytes[..length], names.len() > 1);
+    let is_filled_up = is_wide && names[1..].iter().all(|cell| cell.range.is_empty());
+    if is_title(line, delimiter) || (is_filled_up && line.contains(&b' ')) {
+        return Reading::Comment;
+    }
+    let (mut has_row, mut has_plain_row, mut has_prose) = (false, false, false);
+    let below = leading_lines(after_line_break(&bytes[length..]));
+    for rest in below.filter(|rest| !is_blank(first_line(rest), delimiter)) {
+        let delimiter = if is_wide { delimiter } else { delimiter_of(rest, true) };
+        match split_row(rest, delimiter, complete, usize::MAX, &mut cells) {
+            Row::Whole(_) if cells.len() == names.len() => {}
+            Row::Unfinished if !is_comment(rest) || first_line(rest) == rest => break,
+            _ => return Reading::Comment,
+        }
+        (has_row, has_plain_row) = (true, !is_comment(rest));
+        has_prose |= rest.starts_with(b"# ");
+    }
+    let is_setting = line.windows(2).any(|pair| pair == b": ");
+    if is_setting && !is_wide && !has_plain_row {
+        return Reading::Comment;
+    }
+    // A message can have the header alone, and all rows of a growing file can begin with `#`.
+    let is_alone = complete && line.len() > 1 && !bytes[names[0].range.clone()].contains(&b' ');
+    let has_names = is_wide && names.iter().all(|cell| is_name(&bytes[cell.range.clone()]));
+    let fits = has_plain_row || is_alone || (has_row && has_names);
+    if fits && !is_setting && !has_prose { Reading::Header } else { Reading::Doubtful }
 }
 
 /// Skips the comments above a header. A header can begin with `#` too, which shows in the row below
@@ -367,4 +421,15 @@ fn is_number(text: &[u8]) -> bool {
     // Rust and JSON agree on the form of an exponent.
     let is_zero = text[..text.len() - rest.len()].iter().all(|byte| b"-0.".contains(byte));
     as_str().parse::<f64>().is_ok_and(|number| number.is_normal() || is_zero)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_growing_table_whose_rows_all_begin_with_a_number_sign_has_a_header() {
+        let found = find_header(b"#colour,n\n#fff,1\n", false, &mut Output::new(usize::MAX));
+        assert_eq!(found.unwrap().0.as_deref(), Some("#colour,n"));
+    }
 }

@@ -91,7 +91,7 @@ fn comments_above_the_header_are_skipped_also_in_later_messages() {
     for comments in [
         "# Exported: today\n",
         "# Dahlem, Berlin\r\n\r\n#,\"open\n",
-        "#height,51\n",
+        "#height,51,m\n",
         "\"# Dahlem, Berlin\",\n,\n",
     ] {
         let (table, mut header) = (format!("{comments}a,2023\n#1,2\n"), None);
@@ -106,6 +106,13 @@ fn comments_above_the_header_are_skipped_also_in_later_messages() {
 }
 
 #[test]
+fn a_comment_that_could_be_the_header_is_dead() {
+    let decoded = decode_message(b"# Place: Dahlem, Berlin\na,b\n1,2\n", Format::Csv, &mut None);
+    assert_eq!(decoded.lines, b"{\"a\":1,\"b\":2}\n");
+    assert_has(&decoded.dead[0].reason, "could be the header");
+}
+
+#[test]
 fn a_header_may_begin_with_a_number_sign() {
     for (table, expected) in [
         ("#,name\n1,x\n", "#,name"),
@@ -115,6 +122,12 @@ fn a_header_may_begin_with_a_number_sign() {
         ("# x, y\n  1, 2\n", "# x, y"),
         ("#name, city\nAnn, Oslo\n", "#name, city"),
         ("#country,2023,2024\nNorway,1,2\n", "#country,2023,2024"),
+        ("#country,2023\nNorway,1\n", "#country,2023"),
+        ("#country,2023\n", "#country,2023"),
+        ("#tag\nred\n", "#tag"),
+        ("#a;b\n1,5;2,5\n", "#a;b"),
+        ("#a,dc:title,\nx,y,\n", "#a,dc:title,"),
+        ("#a,\"b\nc\"\nx,y\n", "#a,\"b\nc\""),
         ("#colour,n\n#fff,1\n", "#colour,n"),
     ] {
         let mut header = None;

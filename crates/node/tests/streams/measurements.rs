@@ -4,7 +4,7 @@ use super::commands::{assert_fails, typed, write};
 use crate::background_node::Machine;
 use std::fs;
 
-const TABLE: &str = "# Station: Dahlem, Berlin\ntime,temp\n2024-02-29T23:00Z,1\n2024-03-10 12:00,NA\n\
+const TABLE: &str = "# Station: Dahlem, Berlin, Germany\ntime,temp\n2024-02-29T23:00Z,1\n2024-03-10 12:00,NA\n\
                      2024-03-20 12:00,3\n2024-03-31 23:30,5\n2024-03-31T22:00Z,7\n";
 const MONTHS: &str = "start,end,count,std_temp,update\n\
                       2024-03-01T00:00:00+01:00,2024-04-01T00:00:00+02:00,4,2.0,\n\
