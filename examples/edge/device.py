@@ -358,6 +358,8 @@ def _main() -> None:
         parser.error("--broker starts with mqtt:// or mqtts://; a password needs --password-file")
     if url.scheme == "mqtt" and (args.cafile or args.certfile or args.keyfile):
         parser.error("certificates need --broker mqtts://HOST")
+    if args.keyfile and not args.certfile:  # paho would ignore the key.
+        parser.error("--keyfile needs --certfile")
     fcntl.flock(os.open(args.dir, os.O_RDONLY), fcntl.LOCK_EX)  # A second client waits here.
     _fork_under_guard(args.dir / "work")
     _Device(args, secret).serve()
