@@ -13,6 +13,8 @@ pub(crate) struct Fields {
     names: Vec<String>,
     /// Whether a line of this step has had each field, even as `null`.
     seen: Vec<Cell<bool>>,
+    /// The fields of the key. For these a column comes before a member, as in the choice of a shard.
+    pub(crate) keys: Vec<Field>,
     /// The fields that are members of an object.
     members: Vec<Field>,
     /// Each field with dots in its name, and the outermost member of its path.
@@ -118,6 +120,8 @@ impl Fields {
         }
         for (field, index) in &self.columns {
             let member = if may_be_object { json::member(text, self.name(*field)) } else { None };
+            let member =
+                member.filter(|_| !self.keys.contains(field) || column(text, *index).is_none());
             is_object |= member.is_some();
             let value = member.map(Value::of_json).or_else(|| column(text, *index));
             values[field.0] = self.found(*field, value);

@@ -51,6 +51,7 @@ impl KeyFields {
         for (fields, more) in by_input.iter_mut().zip(inputs.fields_of(options, "by")?) {
             fields.extend(more);
         }
+        inputs.fields.keys = by_input.concat();
         if by_input[0].len() > PARTS {
             return Err(format!("the options key and by may name {PARTS} fields together"));
         }

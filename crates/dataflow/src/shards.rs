@@ -50,10 +50,14 @@ impl Shards {
 fn key_of<'a>(line: &'a [u8], key: &str) -> Result<Cow<'a, str>, String> {
     let line = std::str::from_utf8(line).map_err(|_| "the line is not UTF-8")?;
     let line = line.trim_end_matches('\n');
-    if let Ok(number) = key.parse::<usize>()
-        && !(line.trim_ascii_start().starts_with('{') && matches!(field(line, key), Ok(Some(_))))
-    {
-        return column(line, number).ok_or_else(|| format!("the line has no column {number}"));
+    if let Ok(number) = key.parse::<usize>() {
+        // The column comes first even in an object, because running flows have their states by it.
+        if let Some(cell) = column(line, number) {
+            return Ok(cell);
+        }
+        if !matches!(field(line, key), Ok(Some(_))) {
+            return Err(format!("the line has no column {number}"));
+        }
     }
     let no_object = |_| format!("the line is no JSON object, so it has no field {key}");
     let mut value = field(line, key).map_err(no_object)?;
@@ -154,6 +158,11 @@ mod tests {
         ] {
             assert_eq!(key_of(line.as_bytes(), key).as_deref(), Ok("7"), "{line}");
         }
+    }
+
+    #[test]
+    fn a_number_names_a_column_before_a_member() {
+        assert_eq!(key_of(br#"{"id":9,"1":7}"#, "1").as_deref(), Ok(r#"{"id":9"#));
     }
 
     #[test]

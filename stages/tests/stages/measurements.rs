@@ -142,6 +142,21 @@ fn a_number_names_a_member_before_a_column() {
 }
 
 #[test]
+fn a_key_is_the_column_that_chooses_the_shard() {
+    let lines = [r#"{"id":8,"1":2,"2023":5}"#, r#"{"id":9,"1":2,"2023":5}"#];
+    for (stage, kept) in [("dedup --last=9 --key=1", 2), ("dedup --last=9 --key=2023", 1)] {
+        assert_eq!(Stage::new(stage).run(&lines, true).lines.lines().count(), kept, "{stage}");
+    }
+}
+
+#[test]
+fn namibia_is_text_in_comparisons_keys_and_results() {
+    let stage = Stage::new(r#"aggregate --where=c=="NA" --where=c>"MZ" --key=c --compute=last(c)"#);
+    let written = stage.run(&[r#"{"c":"NA"}"#, r#"{"c":"NULL"}"#], true);
+    assert_eq!(written.lines, "{\"c\":\"NA\",\"last_c\":\"NA\"}\n");
+}
+
+#[test]
 fn keys_that_may_differ_only_by_a_decimal_point_cause_a_warning() {
     assert!(files("aggregate --key=1", "7.0\n7").warning.contains("7.0 and 7 are different keys"));
     assert_eq!(files("aggregate --key=1", "7.0\n7.5").warning, "");
