@@ -19,8 +19,9 @@ const PYTHON: (u32, u32) = (3, 10);
 const PACKAGES: &str = "python3 python3-venv";
 /// Files beside the package that belong into its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
-/// Directories with scripts that follow the rules of the package, from its directory.
-const SCRIPTS: [&str; 5] = [
+/// Scripts and their directories that follow the rules of the package, from its directory.
+const SCRIPTS: [&str; 6] = [
+    "../crates/node/tests/systemd_filter.py",
     "../examples/edge",
     "../examples/streams/blocks",
     "../examples/streams/flights",

@@ -8,6 +8,10 @@ fn a_service_that_cannot_run_says_why() {
     let mut network = nodes(1);
     let dir = network.path("");
     let node = &*network.node(0);
+    // Packing refuses an `arch` for which the box has no program.
+    std::fs::create_dir(dir.join("foreign")).unwrap();
+    let header = [&b"\x7fELF"[..], &[0; 15], &[22]].concat();
+    std::fs::write(dir.join("foreign/program"), header).unwrap();
     for (name, lines, reason) in [
         ("foreign", &["arch = 's390x'\n", SHELL_SERVER, SLOT][..], "the box is for s390x"),
         ("absent", &["entry = ['nothing']\n", SLOT], "the entry nothing is not in the box"),
