@@ -82,6 +82,16 @@ impl Entry {
         self.log.extension().is_some() && self.place.extension() == self.log.extension()
     }
 
+    /// Whether this is an archive of older lines than those of a rotated file. The kubelet gives an
+    /// archive the time of its compression, and then renames the log. The names alone do not prove the
+    /// order, because local time can go back.
+    pub(super) fn was_archived_before(&self, rotated: &Self) -> bool {
+        self.is_compressed()
+            && self.age.is_timestamp()
+            && self.age < rotated.age
+            && self.metadata.mtime() <= rotated.metadata.ctime()
+    }
+
     /// Whether the writer has left the file, so that its last line needs no newline.
     pub(super) fn is_complete(&self) -> bool {
         let is_retired = self.selected_as.is_none()

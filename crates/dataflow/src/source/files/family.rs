@@ -433,6 +433,9 @@ impl<'a> Family<'a> {
     ) -> usize {
         let is_known = |it: &&Entry| it.age.is_rotated() && self.cursor(it).is_some();
         let oldest_known = self.members.iter().position(is_known);
+        let oldest_followed = self.members.iter().copied().find(|it| {
+            it.age.is_timestamp() && self.cursor(it).is_some_and(|cursor| !cursor.is_copy)
+        });
         let is_replaced =
             !self.members.iter().any(|it| it.age == Age::Current && self.is_begun(it));
         let latest_ns = self.members.iter().map(|entry| entry.modified_ns()).max();
@@ -444,7 +447,8 @@ impl<'a> Family<'a> {
             let lead_ns = known_until_ns.map(|known| entry.modified_ns().saturating_sub(known));
             let is_newer_by_name = oldest_known.is_some_and(|known| known < *at)
                 && lead_ns.is_none_or(|ns| ns > -ROTATION_SECONDS * SECOND_NS);
-            let is_newer_by_time = is_replaced && lead_ns.is_some_and(|ns| ns > 0)
+            let is_old = oldest_followed.is_some_and(|it| entry.was_archived_before(it));
+            let is_newer_by_time = is_replaced && !is_old && lead_ns.is_some_and(|ns| ns > 0)
                 || unread_since_ns.is_some_and(|ns| entry.modified_ns() >= ns);
             let was_the_log = self.tracker.follow
                 && entry.age.is_rotated()

@@ -10,6 +10,7 @@
 //! 5. A cursor that finds no file gives a dead line, unless the source has seen the file's end.
 
 mod content;
+mod drafts;
 mod entry;
 mod family;
 mod name;

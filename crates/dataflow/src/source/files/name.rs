@@ -40,6 +40,11 @@ impl Age {
         matches!(self, Self::Numbered(_) | Self::Dated(_))
     }
 
+    /// Whether the name has the form `YYYYMMDD-HHMMSS`. Other dates may not sort by time.
+    pub(super) fn is_timestamp(&self) -> bool {
+        matches!(self, Self::Dated(parts) if matches!(parts[..], [19_700_101..=29_991_231, 0..=235_959]))
+    }
+
     /// The age of the file at `place` among the files of `log`.
     pub(super) fn of(place: &Path, log: &Path) -> Self {
         if place.to_string_lossy() == log.to_string_lossy() {

@@ -12,7 +12,18 @@ use std::{
 };
 
 /// Endings of files that editors and downloads have not finished.
-const TEMPORARY: [&str; 7] = ["~", ".tmp", ".temp", ".part", ".partial", ".swp", ".crdownload"];
+const TEMPORARY: [&str; 10] = [
+    "~",
+    ".tmp",
+    ".temp",
+    ".part",
+    ".partial",
+    ".swp",
+    ".crdownload",
+    "___jb_tmp___",
+    "___jb_old___",
+    "___jb_bak___",
+];
 const WILDCARDS: [char; 3] = ['*', '?', '['];
 const AS_A_SHELL: MatchOptions = MatchOptions {
     case_sensitive: true,
@@ -42,6 +53,9 @@ impl Selection {
     pub(super) fn contains(&self, file: &Path) -> bool {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let temporary = TEMPORARY.iter().find(|ending| name.ends_with(**ending));
+        // Emacs keeps unsaved changes in `#name#`.
+        let temporary =
+            temporary.or((name.starts_with('#') && name.ends_with('#')).then_some(&"#"));
         let in_directory = file.parent() == Some(&self.path);
         let matches = |pattern: &Pattern| {
             pattern.matches_path_with(file, AS_A_SHELL)

@@ -2,6 +2,7 @@
 
 use super::{
     content::Content,
+    drafts::{Drafts, may_be_draft},
     entry::Entry,
     family::{Family, Missing, Outcome},
     name::{Age, origins},
@@ -39,6 +40,7 @@ pub(super) struct Tracker {
     plain: HashSet<FileId>,
     /// Logs whose rotated files the next scan searches for.
     unsettled: HashSet<PathBuf>,
+    drafts: Drafts,
 }
 
 /// What the reader must do about a change.
@@ -66,6 +68,7 @@ impl Tracker {
             held: HashSet::new(),
             plain: HashSet::new(),
             unsettled: HashSet::new(),
+            drafts: Drafts::default(),
         }
     }
 
@@ -103,6 +106,10 @@ impl Tracker {
         if self.progress.get(id).is_some() || self.survey.is_log(&entry.log) || path.is_symlink() {
             return Ok(Reaction::Scan);
         }
+        if may_be_draft(path, &self.selection) {
+            // The next regular scan decides.
+            return Ok(Reaction::Nothing);
+        }
         self.at.extend([(path.into(), id), (entry.place.clone(), id)]);
         self.plain.insert(id);
         self.progress.set(id, (entry.metadata.len() > 0).then(|| entry.new_cursor()));
@@ -120,7 +127,11 @@ impl Tracker {
                 self.selection.path
             )));
         }
-        self.look(selected.unwrap_or_default(), now)?;
+        let mut selected = selected.unwrap_or_default();
+        if self.follow {
+            self.drafts.hold_back(&mut selected, &self.selection, &self.progress, now);
+        }
+        self.look(selected, now)?;
         self.held.clear();
         self.plain.clear();
         let (mut queue, mut waits) = (Vec::new(), false);

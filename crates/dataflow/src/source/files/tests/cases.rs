@@ -6,6 +6,7 @@ use serde_json::json;
 use std::{
     fs::{self, File},
     io::Write,
+    time::{Duration, SystemTime},
 };
 
 const LOG: &str = "logs/app.log";
@@ -263,4 +264,74 @@ fn an_export_that_differs_only_in_the_middle_is_not_a_copy() {
     fs::write(rig.path("exports/stock.txt"), &changed).unwrap();
     rig.written += &changed;
     rig.expect_all(0);
+}
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+#[test]
+fn a_save_through_a_temporary_file_gives_no_doubles() {
+    for name in [
+        "sedLKrv8o",
+        "XXq2ErOM",
+        "app.logAb3dEf",
+        "app.log.Ab3dEf",
+        "app.log___jb_tmp___",
+        "#app.log#",
+    ] {
+        for halts in [false, true] {
+            let (mut rig, draft) = (begun("logs"), format!("logs/{name}"));
+            rig.copy(LOG, &draft);
+            rig.append(&draft, 1);
+            // The file stays fresh however slowly the test runs.
+            rig.writer(&draft).set_modified(SystemTime::now() + HOUR).unwrap();
+            if halts {
+                rig.halt();
+            }
+            rig.glance();
+            rig.rename(&draft, LOG);
+            rig.expect_all(0);
+        }
+    }
+}
+
+#[test]
+fn a_log_whose_name_looks_temporary_is_read() {
+    let (log, now) = ("logs/sediments", SystemTime::now());
+    for (from, modified, seconds) in
+        [("logs", now - HOUR, 0), ("logs", now + HOUR, 60), (log, now + HOUR, 0)]
+    {
+        let mut rig = Rig::new(from);
+        rig.append(log, 3);
+        rig.writer(log).set_modified(modified).unwrap();
+        rig.run(seconds);
+        rig.expect_all(0);
+        rig.halt();
+        rig.append(log, 3);
+        rig.expect_all(0);
+    }
+}
+
+#[test]
+fn an_old_file_stays_unread_when_the_kubelet_compresses_it() {
+    let rotated = |round: u32| format!("{LOG}.20260131-12000{round}");
+    let start = SystemTime::now() - 9 * HOUR;
+    for halts in [false, true] {
+        let mut rig = Rig::new(LOG);
+        fs::write(rig.path(&rotated(0)), "-1\n").unwrap();
+        rig.append(LOG, 3);
+        for name in [rotated(0).as_str(), LOG] {
+            rig.writer(name).set_modified(start).unwrap();
+        }
+        rig.expect_all(0);
+        for round in 1..4 {
+            let old = rotated(round - 1);
+            rig.compress(&old);
+            rig.writer(&format!("{old}.gz")).set_modified(start + round * HOUR).unwrap();
+            rig.remove(&old);
+            rig.rename(LOG, &rotated(round));
+            rig.append(LOG, 3);
+            if halts { rig.halt() } else { rig.expect_all(0) }
+        }
+        rig.expect_all(0);
+    }
 }
