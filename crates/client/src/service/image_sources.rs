@@ -253,9 +253,17 @@ fn within(dir: &Path, name: &str) -> Result<PathBuf, Failure> {
     let real = |path: &Path| path.canonicalize().map_err(|error| Failure::file(path, &error));
     let top = real(dir)?;
     let path = real(&dir.join(name))?;
-    Some(path)
-        .filter(|it| it.starts_with(top))
-        .ok_or_else(|| Failure::usage(format!("{} leads out of the image", text::escape(name))))
+    if !path.starts_with(top) {
+        return Err(Failure::usage(format!("{} leads out of the image", text::escape(name))));
+    }
+    // Reading a named pipe or a device might never end.
+    if !path.is_file() {
+        return Err(Failure::usage(format!(
+            "{} in the image is not a regular file",
+            text::escape(name)
+        )));
+    }
+    Ok(path)
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
@@ -291,5 +299,24 @@ fn build(dockerfile: &Path, layout: &Path, arch: Option<&str>) -> Result<(), Fai
             whole_file::plain(&error)
         ))
         .next("install it, or pack what 'docker save' writes")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_regular_files_of_the_image_are_read() {
+        let temporary = tempfile::TempDir::new().unwrap();
+        let dir = temporary.path().join("image");
+        std::fs::create_dir(&dir).unwrap();
+        File::create(dir.join("inside")).unwrap();
+        File::create(dir.join("../outside")).unwrap();
+        std::os::unix::fs::symlink("../outside", dir.join("link")).unwrap();
+        assert!(Command::new("mkfifo").arg(dir.join("pipe")).status().unwrap().success());
+        for name in ["inside", "../outside", "link", "pipe"] {
+            assert_eq!(within(&dir, name).is_ok(), name == "inside", "{name}");
+        }
     }
 }

@@ -349,11 +349,15 @@ fn add_files(
 
 /// Images also write `INT` and `2` for `SIGINT`.
 fn signal_name(written: &str) -> String {
-    let name = match written {
+    let written = written.to_ascii_uppercase();
+    let name = match written.as_str() {
         "1" => "HUP",
         "2" => "INT",
         "3" => "QUIT",
+        "10" => "USR1",
+        "12" => "USR2",
         "15" => "TERM",
+        "28" => "WINCH",
         name => name.trim_start_matches("SIG"),
     };
     format!("SIG{name}")
