@@ -81,6 +81,10 @@ impl Sockets {
         for _ in 0..HANDSHAKES {
             let socket = self.socket(address.is_ipv6()).await?;
             socket.bind((from, 0).into())?;
+            // The socket would connect to itself, or take the port before the program listens there.
+            if socket.local_addr()?.port() == address.port() {
+                continue;
+            }
             if let Ok(connected) = timeout(HANDSHAKE, socket.connect(address)).await {
                 return connected;
             }
