@@ -105,12 +105,6 @@ impl<N: NodeApi> Packer<'_, N> {
             .variables
             .extend(file.env.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
         service.variables.extend(file.needs.iter().map(|name| (name.clone(), None)));
-        if file.state.is_none()
-            && service.slots.is_empty()
-            && !std::mem::take(&mut service.state).is_empty()
-        {
-            notes.push("VOLUME is left out: only a box with a slot has a state.".into());
-        }
         (service.description, service.networks, service.children) =
             (file.description.clone(), file.networks.clone(), children);
         service.timeout_ms = file.timeout.unwrap_or(service.timeout_ms);
@@ -285,10 +279,15 @@ fn pack_box(
     let variable =
         |line: String| line.split_once('=').map(|(name, value)| (name.into(), Some(value.into())));
     variables.extend(env.into_iter().flatten().filter_map(variable));
+    let slots = exposed_slots(exposed_ports.unwrap_or_default().keys(), &mut notes);
     let state =
         file.state.clone().unwrap_or_else(|| volumes.unwrap_or_default().into_keys().collect());
-    let state: BTreeSet<String> =
+    let mut state: BTreeSet<String> =
         state.iter().map(|path| path.trim_end_matches('/').into()).collect();
+    if file.state.is_none() {
+        let has_slot = file.slot.as_ref().map_or(slots.len(), BTreeMap::len) > 0;
+        state = state_of_volumes(&tree, &state, has_slot, &mut notes)?;
+    }
     for path in &state {
         if tree.has_content_below(&tree.resolve(path, true)?) {
             tree.note("are hidden by a state, which begins empty", &format!("{path}/*"));
@@ -306,12 +305,41 @@ fn pack_box(
     };
     let service = Service {
         variables,
-        slots: exposed_slots(exposed_ports.unwrap_or_default().keys(), &mut notes),
+        slots,
         state,
         stop_signal: file.stop_signal.clone().or(stop_signal).map(|it| signal_name(&it)),
         ..Service::of(Program::Box(program))
     };
     Ok((service, notes))
+}
+
+/// The volumes of an image that become state directories. Volumes can be nested, but those cannot.
+fn state_of_volumes(
+    tree: &Tree<'_>,
+    volumes: &BTreeSet<String>,
+    has_slot: bool,
+    notes: &mut Vec<String>,
+) -> Result<BTreeSet<String>, Failure> {
+    let mut state = BTreeSet::<String>::new();
+    if !has_slot && !volumes.is_empty() {
+        notes.push("VOLUME is left out: only a box with a slot has a state.".into());
+        return Ok(state);
+    }
+    for path in volumes {
+        // A link may lead out of the outer volume, which then would not keep the data.
+        if let Some(outer) = state.iter().find(|it| Path::new(path).starts_with(it))
+            && tree.resolve(path, true)?.starts_with(&tree.resolve(outer, true)?)
+        {
+            notes.push(format!(
+                "VOLUME {} is part of the state {}, so the program must create it.",
+                text::escape(path),
+                text::escape(outer)
+            ));
+            continue;
+        }
+        state.insert(path.clone());
+    }
+    Ok(state)
 }
 
 fn real_path(path: &Path) -> Result<PathBuf, Failure> {
@@ -401,4 +429,22 @@ fn exposed_slots<'a>(
             .insert(name, Slot { port, transport, protocol, is_optional: true, ..Slot::default() });
     }
     slots
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_outer_volumes_of_a_box_with_a_slot_become_state() {
+        let take = |_: Block| Ok::<(), Failure>(());
+        let tree = Tree::new(&take);
+        let volumes = BTreeSet::from(["/data", "/data-old", "/data/logs"].map(String::from));
+        let mut notes = Vec::new();
+        let state = state_of_volumes(&tree, &volumes, true, &mut notes).unwrap();
+        assert_eq!(Vec::from_iter(state), ["/data", "/data-old"]);
+        assert!(notes[0].starts_with("VOLUME /data/logs is part of the state /data,"));
+        assert!(state_of_volumes(&tree, &volumes, false, &mut notes).unwrap().is_empty());
+        assert!(notes[1].starts_with("VOLUME is left out"));
+    }
 }
