@@ -7,7 +7,8 @@ use std::{ffi::OsStr, os::unix::ffi::OsStrExt, path::Path};
 
 pub(crate) struct Exclude {
     all: Gitignore,
-    /// The patterns with a slash or a `!` that no path has matched yet. They are easy to get wrong.
+    /// The patterns with a slash, a `!`, a line ending or a byte order mark that no path has matched yet.
+    /// They are easy to get wrong.
     unused: Vec<(String, Gitignore)>,
 }
 
@@ -29,7 +30,9 @@ impl Exclude {
                 let message = format!("the pattern {text} is invalid: {error}");
                 Failure::usage(text::escape(&message).into_owned())
             })?;
-            if !sign.is_empty() || pattern.trim_end_matches('/').contains('/') {
+            if !sign.is_empty()
+                || pattern.trim_end_matches('/').contains(['/', '\r', '\n', '\u{feff}'])
+            {
                 unused.push((text.clone(), matcher));
             }
             all.append(&mut lines);
@@ -111,6 +114,15 @@ fn from_top<'t>(text: &'t str, top: &Path, working_dir: &Path) -> Option<(String
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unused_pattern_with_a_line_ending_or_byte_order_mark_gets_a_note() {
+        let top = Path::new("/");
+        for (pattern, notes) in [(".env", 0), (".env\r", 1), ("\u{feff}.env", 1), (".env\nb", 1)] {
+            let exclude = Exclude::new(&[pattern.into()], top, top).unwrap();
+            assert_eq!(exclude.notes().count(), notes, "{pattern:?}");
+        }
+    }
 
     #[test]
     fn an_argument_is_also_a_name_as_it_stands() {
