@@ -213,6 +213,8 @@ impl Boxes {
         dir: &Path,
     ) -> io::Result<()> {
         let (owner, mode) = state_owner_and_mode(program, image, path).context(path)?;
+        // Every user can write to /tmp, as in a box that does not keep it.
+        let mode = if path == "/tmp" { 0o1777 } else { mode };
         match disk::if_present(fs::symlink_metadata(dir))? {
             None => {
                 fs::create_dir(dir)?;

@@ -125,7 +125,7 @@ fn state_has_the_owner_and_mode_of_the_image_on_every_host() {
     let dir = network.path("");
     let node = &*network.node(0);
     write_image(&dir);
-    let state = "state = ['/data', '/of-root', '/absent']\n";
+    let state = "state = ['/data', '/of-root', '/absent', '/tmp']\n";
     write_service(&dir, "root", &[SHELL_SERVER, state, SLOT]);
     write_service(&dir, "app", &[SHELL_SERVER, state, "user = 'app'\n", SLOT]);
     let list = "stat -Lc %u:%g:%a /data /of-root /absent | xargs";
@@ -141,6 +141,7 @@ fn state_has_the_owner_and_mode_of_the_image_on_every_host() {
     };
     for (name, expected) in ["root", "app"].into_iter().zip(expected) {
         assert_eq!(inside(node, name, list), expected);
+        assert_eq!(inside(node, name, "stat -c %a /tmp"), "1777\n");
         assert_eq!(shell(&node.data, "stat -c %a services/*/* | uniq"), "700\n");
         let file = inside(node, name, "touch /data/file; stat -c %u:%g /data/file");
         node.polity(&["service", "run", name, "--owner", "owner 2"]).ok();
