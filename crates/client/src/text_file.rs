@@ -51,6 +51,28 @@ pub fn hidden_cause_at(text: &str, offset: usize) -> Option<String> {
 /// # Errors
 /// The message names the file, and the advice says how to save it.
 pub fn read(path: &Path, limit_bytes: u64) -> Result<String, Failure> {
+    read_with(path, limit_bytes, decode)
+}
+
+/// Like [`read`], but empties the lines that begin with `#`, which may be in any code page.
+///
+/// # Errors
+/// As for [`read`].
+pub fn read_without_comments(path: &Path, limit_bytes: u64) -> Result<String, Failure> {
+    read_with(path, limit_bytes, |bytes| {
+        let bytes = without_byte_order_mark(bytes)?;
+        let lines = bytes.split(|byte| *byte == b'\n');
+        let lines: Vec<&[u8]> =
+            lines.map(|line| if line.starts_with(b"#") { &line[..0] } else { line }).collect();
+        decode(lines.join(&b'\n'))
+    })
+}
+
+fn read_with(
+    path: &Path,
+    limit_bytes: u64,
+    decode: impl FnOnce(Vec<u8>) -> Result<String, String>,
+) -> Result<String, Failure> {
     let bytes =
         whole_file::read_bounded(path, limit_bytes).map_err(|error| Failure::file(path, &error))?;
     decode(bytes)

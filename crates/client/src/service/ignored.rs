@@ -36,8 +36,11 @@ struct Rule {
 impl Ignored {
     pub(super) fn read(dir: &Path) -> Result<Self, Failure> {
         let path = dir.join(FILE_NAME);
-        let content =
-            if path.exists() { text_file::read(&path, FILE_BYTES)? } else { String::new() };
+        let content = if path.exists() {
+            text_file::read_without_comments(&path, FILE_BYTES)?
+        } else {
+            String::new()
+        };
         let lines =
             content.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
         let rule = |line| {
@@ -169,7 +172,7 @@ mod tests {
     };
 
     #[track_caller]
-    fn check(lines: &str, expected: &[(&str, Selection)]) {
+    fn check(lines: impl AsRef<[u8]>, expected: &[(&str, Selection)]) {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join(FILE_NAME), lines).unwrap();
         let ignored = Ignored::read(dir.path()).unwrap();
@@ -196,5 +199,10 @@ mod tests {
         for line in ["[a", "a\\", "[z-a]", "[^é]"] {
             assert!(Rule::parse(line).is_err(), "{line}");
         }
+    }
+
+    #[test]
+    fn a_comment_may_be_in_latin_1() {
+        check(b"# cl\xe9s\n*.key", &[("a.key", Skip), ("a", Include)]);
     }
 }

@@ -18,8 +18,8 @@ use api::NodeApi;
 use identity::canonical;
 use objects::{Block, Cid, Codec};
 use protocol::service::{
-    BoxProgram, CALL_SLOT, Child, Program, Resources, Service, Slot, Transport, USER_IDS,
-    WasmProgram,
+    BoxProgram, CALL_SLOT, Child, FIRST_NODE_PORT, Program, Resources, Service, Slot, Transport,
+    USER_IDS, WasmProgram,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,6 +34,16 @@ const APP_DIR: &str = "/app";
 const DEPTH: usize = 8;
 /// An image that exposes one of these is taken to speak HTTP there.
 const HTTP_PORTS: [u16; 5] = [80, 3000, 5000, 8000, 8080];
+/// The signals that can stop a box, by number and name.
+const STOP_SIGNALS: [(&str, &str); 7] = [
+    ("1", "HUP"),
+    ("2", "INT"),
+    ("3", "QUIT"),
+    ("10", "USR1"),
+    ("12", "USR2"),
+    ("15", "TERM"),
+    ("28", "WINCH"),
+];
 
 pub struct Packer<'a, N> {
     pub node: Arc<N>,
@@ -266,6 +276,7 @@ fn pack_box(
     check_entry(&tree, &directory, &entry)?;
     let user = file.user.clone().or(user).unwrap_or_default();
     let (uid, gid) = if matches!(&*user, "" | "root") { (0, 0) } else { tree.user(&user)? };
+    check_id(uid.max(gid))?;
     let (groups, too_high): (Vec<u32>, Vec<u32>) =
         tree.groups(&user).into_iter().filter(|id| *id != gid).partition(|id| *id < USER_IDS);
     notes.extend(
@@ -280,8 +291,9 @@ fn pack_box(
         |line: String| line.split_once('=').map(|(name, value)| (name.into(), Some(value.into())));
     variables.extend(env.into_iter().flatten().filter_map(variable));
     let slots = exposed_slots(exposed_ports.unwrap_or_default().keys(), &mut notes);
-    let state =
-        file.state.clone().unwrap_or_else(|| volumes.unwrap_or_default().into_keys().collect());
+    let state = file.state.clone().unwrap_or_else(|| {
+        volumes.unwrap_or_default().into_keys().map(|it| volume_path(&it)).collect()
+    });
     let mut state: BTreeSet<String> =
         state.iter().map(|path| path.trim_end_matches('/').into()).collect();
     if file.state.is_none() {
@@ -303,14 +315,36 @@ fn pack_box(
         groups,
         ..BoxProgram::new(image, arch, entry)
     };
-    let service = Service {
-        variables,
-        slots,
-        state,
-        stop_signal: file.stop_signal.clone().or(stop_signal).map(|it| signal_name(&it)),
-        ..Service::of(Program::Box(program))
+    let stop_signal = match &file.stop_signal {
+        Some(written) => Some(signal_name(written).unwrap_or_else(|| written.clone())),
+        None => stop_signal.and_then(|it| signal_of_image(&it, &mut notes)),
     };
+    let service =
+        Service { variables, slots, state, stop_signal, ..Service::of(Program::Box(program)) };
     Ok((service, notes))
+}
+
+fn check_id(id: u32) -> Result<(), Failure> {
+    if id < USER_IDS {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "the user or group {id} is too high: a box has only ids below {USER_IDS}"
+    ))
+    .next(format!("set user in {FILE_NAME}, as in user = \"1000:1000\"")))
+}
+
+/// As under Docker, a relative volume begins at the root, not in the working directory.
+fn volume_path(written: &str) -> String {
+    let mut names = Vec::new();
+    for name in written.split('/') {
+        match name {
+            "" | "." => {}
+            ".." => names.truncate(names.len().saturating_sub(1)),
+            name => names.push(name),
+        }
+    }
+    format!("/{}", names.join("/"))
 }
 
 /// The volumes of an image that become state directories. Volumes can be nested, but those cannot.
@@ -376,19 +410,22 @@ fn add_files(
 }
 
 /// Images also write `INT` and `2` for `SIGINT`.
-fn signal_name(written: &str) -> String {
+fn signal_name(written: &str) -> Option<String> {
     let written = written.to_ascii_uppercase();
-    let name = match written.as_str() {
-        "1" => "HUP",
-        "2" => "INT",
-        "3" => "QUIT",
-        "10" => "USR1",
-        "12" => "USR2",
-        "15" => "TERM",
-        "28" => "WINCH",
-        name => name.trim_start_matches("SIG"),
-    };
-    format!("SIG{name}")
+    let short = written.trim_start_matches("SIG");
+    let found = STOP_SIGNALS.iter().find(|(number, name)| *number == written || *name == short);
+    found.map(|(_, name)| format!("SIG{name}"))
+}
+
+fn signal_of_image(written: &str, notes: &mut Vec<String>) -> Option<String> {
+    let name = signal_name(written);
+    if name.is_none() && !written.is_empty() {
+        notes.push(format!(
+            "STOPSIGNAL {} is not available in a box, so the program gets SIGTERM.",
+            text::escape(written)
+        ));
+    }
+    name
 }
 
 /// An entry without a slash is looked for only when the box starts, because its variables decide where.
@@ -413,10 +450,17 @@ fn exposed_slots<'a>(
     let mut slots = BTreeMap::new();
     for text in ports {
         let (port, transport) = text.split_once('/').unwrap_or((text, "tcp"));
-        let Ok(port) = port.parse() else {
+        let Ok(port) = port.parse::<u16>() else {
             notes.push(format!("EXPOSE {} is left out: it is not one port.", text::escape(text)));
             continue;
         };
+        if !(1..FIRST_NODE_PORT).contains(&port) {
+            notes.push(format!(
+                "EXPOSE {port} is left out: a slot needs a port from 1 to {}.",
+                FIRST_NODE_PORT - 1
+            ));
+            continue;
+        }
         let is_http =
             transport == "tcp" && HTTP_PORTS.contains(&port) && !slots.contains_key(CALL_SLOT);
         let (name, protocol) = if is_http {
@@ -446,5 +490,31 @@ mod tests {
         assert!(notes[0].starts_with("VOLUME /data/logs is part of the state /data,"));
         assert!(state_of_volumes(&tree, &volumes, false, &mut notes).unwrap().is_empty());
         assert!(notes[1].starts_with("VOLUME is left out"));
+    }
+
+    #[test]
+    fn ports_and_signals_that_a_box_lacks_are_left_out_with_a_note() {
+        let mut notes = Vec::new();
+        let ports = ["60999/tcp", "61616/tcp"].map(String::from);
+        assert_eq!(
+            Vec::from_iter(exposed_slots(ports.iter(), &mut notes).into_keys()),
+            ["tcp-60999"]
+        );
+        assert_eq!(signal_of_image("3", &mut notes).as_deref(), Some("SIGQUIT"));
+        assert_eq!(signal_of_image("SIGRTMIN+3", &mut notes), None);
+        assert!(notes[0].contains("61616") && notes[1].contains("SIGTERM"), "{notes:?}");
+    }
+
+    #[test]
+    fn a_relative_volume_begins_at_the_root() {
+        for written in ["data", "./data/", "/data", "../a/..//data"] {
+            assert_eq!(volume_path(written), "/data");
+        }
+    }
+
+    #[test]
+    fn an_id_that_is_too_high_is_refused_with_advice() {
+        check_id(65_535).unwrap();
+        assert!(check_id(65_536).unwrap_err().next.unwrap().contains("set user"));
     }
 }
