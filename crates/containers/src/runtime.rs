@@ -46,6 +46,16 @@ fn decode(bytes: &[u8]) -> Result<(Service, BoxProgram), String> {
     Ok((service, program))
 }
 
+/// Resolves a relative entry against the image's `directory`, unless it can name a program as seen from
+/// `/out`: an input, or a path with `..`.
+fn entry_of_task(entry: &str, directory: &str, inputs: &Path) -> String {
+    let is_relative = entry.contains('/') && !entry.starts_with('/');
+    if !is_relative || entry.split('/').any(|name| name == "..") || inputs.join(entry).is_file() {
+        return entry.into();
+    }
+    format!("{}/{}", directory.trim_end_matches('/'), entry.trim_start_matches("./"))
+}
+
 impl Runtime for Boxes {
     fn fingerprint(&self) -> Digest {
         box_engine()
@@ -171,6 +181,13 @@ impl Boxes {
             ..BoxSpec::default()
         };
         let mut plan = self.plan(program, image, spec);
+        if directory != program.directory
+            && let Some(entry) = plan.command.first_mut()
+        {
+            let (written, of_image) = (entry.clone(), program.directory.clone());
+            let inputs = dir.path().join("in");
+            *entry = blocking(move || entry_of_task(&written, &of_image, &inputs)).await?;
+        }
         plan.directory = directory.into();
         plan.task = Some(TaskFiles {
             inputs: dir.path().join("in"),
@@ -255,5 +272,21 @@ fn read_outputs(dir: &File, mut room: u64) -> io::Result<Option<Vec<(String, Byt
     match read {
         Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Ok(None),
         read => read.map(|()| Some(files)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relative_entry_is_in_the_image_unless_it_is_an_input() {
+        let inputs = tempfile::tempdir().unwrap();
+        fs::write(inputs.path().join("given"), "").unwrap();
+        assert_eq!(entry_of_task("./run.sh", "/app", inputs.path()), "/app/run.sh");
+        assert_eq!(entry_of_task("bin/run", "/", inputs.path()), "/bin/run");
+        for entry in ["sh", "/bin/sh", "../bin/sh", "./given"] {
+            assert_eq!(entry_of_task(entry, "/app", inputs.path()), entry);
+        }
     }
 }
