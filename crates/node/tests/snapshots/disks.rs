@@ -41,6 +41,7 @@ fn a_missing_disk_is_noticed_beside_other_files() {
         inside(change);
         refused(&srv, "srv/my disk is not mounted");
     }
+    assert!(create(&format!("{srv} etc")).ok().err.contains("missing mounts are not detected"));
     create(&format!("{srv} --allow-missing")).ok();
     create(&srv).ok();
 }

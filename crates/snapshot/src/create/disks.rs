@@ -71,6 +71,10 @@ impl Guard {
                 scan.notes.push(Problem::new(path, "it has no file to save"));
             }
         }
+        if self == Self::Paths && last.iter().any(|it| it.is_mount_point) {
+            let note = "missing mounts are not detected this time, because the last snapshot is of other paths or another machine";
+            scan.notes.push(Problem::new(b"", note));
+        }
         for old in last.iter().filter(|it| it.is_mount_point && self == Self::PathsAndMounts) {
             let is_missing = match position(&scan.items, &old.path) {
                 Some(at) => !scan.items[at].is_mount_point,

@@ -43,7 +43,7 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let plan = Plan { fresh: args.fresh, ..args.plan.into_plan(args.name) };
+    let plan = Plan { fresh: args.fresh, ..args.plan.into_plan(args.name)? };
     let out = context.out;
     plan.check()?;
     let node = node(context)?;

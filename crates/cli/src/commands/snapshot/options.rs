@@ -2,10 +2,12 @@
 
 use super::super::Context;
 use api::EntryInfo;
-use client::failure::Failure;
+use client::{failure::Failure, text_file};
 use protocol::Durability;
 use snapshot::{Encryption, Machine, Node, Plan, SecretFile, Selection, Snapshot, Source, Unlock};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+const EXCLUDE_FILE_BYTES: u64 = 1 << 20;
 
 /// What to save, and how.
 #[derive(Debug, clap::Args)]
@@ -20,6 +22,9 @@ pub(super) struct PlanOptions {
     /// 'tmp/' only directories, '!keep.tmp' an exception
     #[arg(long, value_name = "GLOB")]
     exclude: Vec<String>,
+    /// Read patterns from a file such as .gitignore. A schedule stores them as they are now
+    #[arg(long, value_name = "FILE")]
+    exclude_from: Vec<PathBuf>,
     /// Do not enter other file systems
     #[arg(short = 'x', long)]
     one_file_system: bool,
@@ -52,7 +57,12 @@ pub(super) struct PlanOptions {
 
 impl PlanOptions {
     /// Without paths and without a command the source is stdin.
-    pub(super) fn into_plan(self, name: String) -> Plan {
+    pub(super) fn into_plan(self, name: String) -> Result<Plan, Failure> {
+        let mut exclude = Vec::new();
+        for path in &self.exclude_from {
+            exclude.extend(read_patterns(path)?);
+        }
+        exclude.extend(self.exclude);
         let source = match self.stdout_of {
             Some(command) => Source::Command(command),
             None if self.paths.is_empty() => Source::Stdin,
@@ -64,7 +74,6 @@ impl PlanOptions {
             None => Encryption::Recipients(self.recipient),
         };
         let Self {
-            exclude,
             one_file_system,
             allow_missing,
             read_all,
@@ -74,7 +83,7 @@ impl PlanOptions {
             tag: tags,
             ..
         } = self;
-        Plan {
+        Ok(Plan {
             name,
             source,
             exclude,
@@ -87,8 +96,20 @@ impl PlanOptions {
             durability,
             tags,
             ..Plan::default()
-        }
+        })
     }
+}
+
+/// As in git, spaces at the end of a line count only if they are escaped.
+fn read_patterns(path: &Path) -> Result<Vec<String>, Failure> {
+    let content = text_file::read_without_comments(path, EXCLUDE_FILE_BYTES)?;
+    let pattern = |line: &str| {
+        let trimmed = line.trim_end_matches([' ', '\r']);
+        let backslashes = trimmed.len() - trimmed.trim_end_matches('\\').len();
+        let keeps_space = backslashes % 2 == 1 && line[trimmed.len()..].starts_with(' ');
+        line[..trimmed.len() + usize::from(keeps_space)].to_owned()
+    };
+    Ok(content.lines().map(pattern).filter(|it| !it.is_empty()).collect())
 }
 
 /// Whose snapshots are meant, if several machines use one name.
@@ -150,4 +171,19 @@ pub(super) async fn open(
         ))
     };
     Snapshot::open(node, entry.cid.ok_or_else(unlisted)?, unlock).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_are_read_from_a_gitignore_as_editors_save_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(".gitignore");
+        assert!(read_patterns(&path).is_err());
+        let lines = b"\xef\xbb\xbf.env\r\n# caf\xe9\r\n \r\n*.log  \r\n\\#a\nb\\  \n!c\r";
+        std::fs::write(&path, lines).unwrap();
+        assert_eq!(read_patterns(&path).unwrap(), [".env", "*.log", "\\#a", "b\\ ", "!c"]);
+    }
 }

@@ -68,7 +68,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         out.print_message("The schedule has ended. Its snapshots stay.");
         return Ok(Exit::Success);
     };
-    let mut plan = args.plan.into_plan(name);
+    let mut plan = args.plan.into_plan(name)?;
     // The node has another working directory.
     let here = std::env::current_dir().map_err(|error| Failure::file(".".as_ref(), &error))?;
     let make_absolute = |path: &mut PathBuf| *path = here.join(&*path);
