@@ -27,6 +27,8 @@ const ROTATION_SECONDS: i64 = 60;
 
 const VANISHED: &str = "was truncated, removed or moved away before the source could check its end, \
     and no full copy is beside it. Rotate logs by renaming, and keep them until the flow has read them";
+const AWAY: &str = "disappeared before the source could check its end. If its disk is unmounted, \
+    mount it again, and the source resumes without loss. Otherwise keep files until the flow has read them";
 const OVERTAKEN: &str = "was rotated so often that no file is left of those that the source knew. \
     Keep more rotated files";
 const UNSUPPORTED: &str = "is compressed, and the source can unpack only gzip. Unpack it, and rotate \
@@ -491,7 +493,8 @@ impl<'a> Family<'a> {
             if may_return && !is_overdue && self.tracker.follow {
                 return;
             }
-            self.tracker.progress.report_loss(cursor.place(), VANISHED);
+            let reason = if self.tracker.follow && is_unmounted(&cursor) { AWAY } else { VANISHED };
+            self.tracker.progress.report_loss(cursor.place(), reason);
         }
         // A file that is overwritten again and again must not pile up cursors.
         let is_superseded =

@@ -105,6 +105,19 @@ fn a_disk_that_was_away_goes_on() {
 }
 
 #[test]
+fn a_disk_that_is_unmounted_during_a_pause_is_reported_and_resumed() {
+    let mut rig = begun("logs");
+    rig.halt();
+    rig.rename("logs", "far/away/disk");
+    fs::create_dir(rig.path("logs")).unwrap();
+    rig.run(400);
+    rig.rename("far/away/disk", "logs");
+    rig.append(LOG, 2);
+    rig.expect_all(1);
+    assert!(rig.dead[0].contains("mount it again"), "{:?}", rig.dead);
+}
+
+#[test]
 fn rotated_files_come_oldest_first_and_others_by_name() {
     for names in [
         ["app.log.10", "app.log.9", "app.log.1", "app.log"],
