@@ -103,9 +103,10 @@ impl Table {
         }
         if cells.len() != self.keys.len() {
             let (cells, columns) = (cells.len(), self.keys.len());
-            let reason = format!(
-                "The row has {cells} cells, and the header, which is the first row, has {columns}."
-            );
+            let advice =
+                if columns == 1 { " If the header is really a title, remove it." } else { "" };
+            let reason =
+                format!("The row has {cells} cells, and the header has {columns}.{advice}");
             return output.reject(row, reason);
         }
         let lines = &mut output.content.lines;
@@ -431,5 +432,14 @@ mod tests {
     fn a_growing_table_whose_rows_all_begin_with_a_number_sign_has_a_header() {
         let found = find_header(b"#colour,n\n#fff,1\n", false, &mut Output::new(usize::MAX));
         assert_eq!(found.unwrap().0.as_deref(), Some("#colour,n"));
+    }
+
+    #[test]
+    fn a_row_below_a_title_without_delimiters_gets_advice() {
+        for (header, is_title) in [("Monthly means", true), ("year,mean", false)] {
+            let mut output = Output::new(usize::MAX);
+            Table::new(header).decode(b"1958,1,2\n", true, &mut output);
+            assert_eq!(output.content.dead[0].reason.contains("title"), is_title, "{header}");
+        }
     }
 }
