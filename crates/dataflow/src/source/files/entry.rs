@@ -3,6 +3,7 @@
 use super::{
     name::{Age, Compression},
     progress::{Cursor, FileId},
+    survey::directory_of,
 };
 use std::{
     fs::Metadata,
@@ -109,6 +110,9 @@ impl Entry {
 
     /// Notes in a cursor where this file is.
     pub(super) fn locate(&self, mut cursor: Cursor) -> Cursor {
+        if cursor.directory.is_none() || cursor.log() != self.log {
+            cursor.directory = directory_of(&self.log);
+        }
         cursor.set_places(&self.place, &self.log);
         cursor.device = Some(self.metadata.dev());
         cursor

@@ -66,6 +66,8 @@ pub(super) struct Cursor {
     /// 0 if it is unknown.
     pub(super) modified_ns: i64,
     pub(super) device: Option<u64>,
+    /// The inode of the log's directory. A bind mount can come from the same device.
+    pub(super) directory: Option<u64>,
     /// Where the file was last seen, if not at `path`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) place: Option<String>,

@@ -178,12 +178,18 @@ fn is_as_protected(place: &Path, log: &Path) -> bool {
     })
 }
 
+/// The inode of the directory of a file, if that directory exists.
+pub(super) fn directory_of(file: &Path) -> Option<u64> {
+    Some(fs::metadata(file.parent()?).ok()?.ino())
+}
+
 /// Whether the file system of a missing file may be unmounted: the nearest directory that is left of
-/// its path is empty, or on another device.
+/// its path is empty or on another device, or its own directory is another one.
 pub(super) fn is_unmounted(cursor: &Cursor) -> bool {
     let mut directories = cursor.log().ancestors().skip(1);
     directories.find_map(|path| Some((path, fs::metadata(path).ok()?))).is_none_or(|(path, it)| {
         cursor.device.is_some_and(|device| device != it.dev())
+            || cursor.directory.zip(directory_of(cursor.log())).is_some_and(|(old, new)| old != new)
             || fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
     })
 }

@@ -89,6 +89,19 @@ fn a_saved_file_goes_on_also_if_the_source_sees_it_half_written() {
 }
 
 #[test]
+fn a_bind_mount_over_other_files_goes_on() {
+    let mut rig = begun("logs");
+    rig.run(400);
+    rig.rename("logs", "far/away/disk");
+    fs::create_dir_all(rig.path("logs/covered")).unwrap();
+    rig.run(400);
+    fs::remove_dir(rig.path("logs/covered")).unwrap();
+    rig.rename("far/away/disk", "logs");
+    rig.append(LOG, 2);
+    rig.expect_all(0);
+}
+
+#[test]
 fn a_disk_that_was_away_goes_on() {
     for from in ["logs", "logs/*.log", LOG] {
         let mut rig = begun(from);
