@@ -143,6 +143,10 @@ impl FlowHandle {
                         lines = waiting.start.lines;
                         self.record_progress(delivered(waiting.start, false)).await?;
                     }
+                    let has_caught_up = lines == until && done.bytes < limit_bytes / 2;
+                    if has_caught_up && !pacer.gap().is_zero() {
+                        tokio::time::sleep(pacer.gap()).await;
+                    }
                     setback
                 }
                 SinkWork::Close => {

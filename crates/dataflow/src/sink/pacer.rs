@@ -12,6 +12,7 @@ const FAILURES_BEFORE_HALVING: u32 = 3;
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// The longest pause that the receiver has not asked for.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
+const MAX_GAP: Duration = Duration::from_secs(1);
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(86_400);
 
 /// What a sink has learned about its receiver. It outlives the sink's connections.
@@ -22,6 +23,7 @@ pub struct Pacer {
     writes_until_growth: u32,
     failures: u32,
     pause: Duration,
+    gap: Duration,
     failed: Option<FailedWrite>,
 }
 
@@ -63,6 +65,7 @@ impl Pacer {
             writes_until_growth: 0,
             failures: 0,
             pause: MIN_PAUSE,
+            gap: Duration::ZERO,
             failed: None,
         }
     }
@@ -70,6 +73,12 @@ impl Pacer {
     /// The size of the next write, unless its first line is longer.
     pub fn limit_bytes(&self) -> u64 {
         self.limit_bytes
+    }
+
+    /// How long lines should gather after a write that had room left. Behind a rate limit this
+    /// gives fewer and larger writes, where otherwise every second one would be refused.
+    pub fn gap(&self) -> Duration {
+        self.gap
     }
 
     /// Makes one write from the start of `waiting`, and removes the lines that are done.
@@ -110,6 +119,10 @@ impl Pacer {
     pub fn setback(&mut self, error: Error) -> Setback {
         let Error::Deferred { message, retry_after } = error else { return Setback::Broken(error) };
         let pause = retry_after.unwrap_or_default().clamp(self.pause, MAX_RETRY_AFTER);
+        // An outage counts once.
+        if self.pause == MIN_PAUSE {
+            self.gap = (self.gap * 2).clamp(MIN_PAUSE / 2, MAX_GAP);
+        }
         self.pause = MAX_PAUSE.min(self.pause * 2);
         Setback::Wait { pause, reason: message }
     }
@@ -122,6 +135,7 @@ impl Pacer {
 
     fn succeeded(&mut self, was_full: bool) {
         (self.failures, self.pause) = (0, MIN_PAUSE);
+        self.gap = self.gap.saturating_sub(self.gap / 32 + Duration::from_millis(1));
         if was_full {
             self.writes_until_growth = self.writes_until_growth.saturating_sub(1);
             if self.writes_until_growth == 0 {

@@ -88,6 +88,7 @@ async fn retry_after_sets_the_pause_and_the_repetition_has_the_same_key() {
             assert_eq!(request.body, "a\nb\n");
             assert_has(&request.headers["idempotency-key"], "/0/1-2");
         }
+        assert_eq!(writer.pacer.gap().as_millis(), 50, "refusals in a row count once");
     }
 }
 
