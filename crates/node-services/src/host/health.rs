@@ -29,7 +29,7 @@ impl Run<'_> {
             let Err(error) = probed else { return Ok(()) };
             ensure!(
                 waited < limit,
-                "it was not healthy within {}: {error:#}",
+                "it was not healthy within {} (timeout in service.toml): {error:#}",
                 format_duration(limit)
             );
             sleep(pause).await;
