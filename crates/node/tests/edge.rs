@@ -346,13 +346,18 @@ fn a_record_arrives_after_broker_and_node_were_away_and_old_messages_start_nothi
     site.broker.publish_with(&["-t", &topic, "-r", "-s"], run);
     let device = site.start_device("device", &[]);
     site.await_presence(&device, true);
-    for message in messages.iter().rev().chain([&b"no instruction".to_vec()]) {
+    // The node may still count the earlier client as online. This shows that the new one listens.
+    until("the device to ignore a message without a signature", || {
+        site.broker.publish_with(&["-t", &topic, "-s"], b"no instruction");
+        let log = fs::read_to_string(dir.with_extension("log")).unwrap();
+        log.contains("ignored a message").then_some(())
+    });
+    for message in messages.iter().rev() {
         site.broker.publish_with(&["-t", &topic, "-s"], message);
     }
     assert_eq!(site.record(site.order(&device, "print('next')", |_| {})).line, "next");
     let log = fs::read_to_string(dir.with_extension("log")).unwrap();
     assert!(site.runs() == 1 && !log.contains("cannot fetch"), "{log}");
-    assert!(log.contains("ignored a message"), "{log}");
 }
 
 #[test]
