@@ -9,6 +9,7 @@ mod gossip;
 mod host;
 mod log;
 mod parallel;
+mod presence;
 mod providers;
 mod runtime;
 mod streams;
@@ -19,6 +20,7 @@ pub use gossip::{Gossip, GossipError, Message, Topic};
 pub use host::{DeviceError, HostChange, HostContent, HostDevice, HostEntry, HostView};
 pub use log::{Log, LogError};
 pub use parallel::{Parallel, Sequential};
+pub use presence::{Hold, Presence, reachable};
 pub use providers::{ProvideError, Providers};
 pub use runtime::{
     Preparation, PreparedProgram, ProgramInfo, RunOutput, RunRequest, RunResult, Runtime,

@@ -1,6 +1,6 @@
 //! The port to authenticated byte streams between nodes.
 
-use super::{Answer, Events};
+use super::{Answer, Events, Hold, Presence};
 use bytes::Bytes;
 use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use identity::PublicKey;
@@ -36,7 +36,8 @@ pub struct Incoming {
 pub enum PeerEvent {
     /// There is a connection where there was none.
     Up(PublicKey),
-    /// The last connection to the peer closed.
+    /// The last connection to the peer closed. [`Streams::presence`] tells whether it broke or was
+    /// no longer needed.
     Down(PublicKey),
 }
 
@@ -103,14 +104,38 @@ pub trait Streams: Send + Sync + 'static {
     /// [`StreamError::Taken`] if there is one already.
     fn accept(&self, protocol: Protocol) -> Result<Events<Incoming>, StreamError>;
 
-    /// The peers that are connected now.
+    /// The peers that are connected now: the neighbours, and those in recent use.
     fn peers(&self) -> Vec<PublicKey>;
+
+    /// The few peers to which this node stays connected without need. Periodic work uses only
+    /// these, because a stream keeps any other connection open. Both ends agree on being
+    /// neighbours, and together they connect the whole network.
+    fn neighbours(&self) -> Vec<PublicKey> {
+        self.peers()
+    }
+
+    /// What is known about `peer` without dialling it.
+    fn presence(&self, peer: &PublicKey) -> Presence {
+        if self.peers().contains(peer) { Presence::Online } else { Presence::Offline }
+    }
+
+    /// Tells whether `peer` is online. If that is unknown, it dials first, for a few seconds at
+    /// most.
+    fn connect(&self, peer: PublicKey) -> Answer<'static, bool> {
+        Box::pin(std::future::ready(self.presence(&peer) == Presence::Online))
+    }
+
+    /// Stays connected to `peer` while the result lives: dials it whenever there is no connection,
+    /// and notices its loss within three seconds.
+    fn hold(&self, _peer: PublicKey) -> Hold {
+        Hold::default()
+    }
 
     /// Peers that connect and disconnect from now on. It starts with an `Up` for each connected
     /// peer.
     fn events(&self) -> Events<PeerEvent>;
 
-    /// Remembers addresses (multiaddr texts) of a peer and keeps a connection to it from now on.
+    /// Remembers addresses (multiaddr texts) of a peer. It may become a neighbour.
     fn know(&self, peer: PublicKey, addresses: Vec<String>);
 
     /// Counts an offence against a peer.
