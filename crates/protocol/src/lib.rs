@@ -31,6 +31,7 @@ pub mod limits;
 mod machine;
 mod members;
 mod message;
+mod neighbours;
 mod packed;
 pub mod port;
 mod receipts;
@@ -88,6 +89,7 @@ pub use message::{
     ChainReply, ChainRequest, CheckpointHead, CheckpointRequest, PeerInfo, PeerReport, PeerStatus,
     ProgressReply, ProgressRequest, ReplicaProgress, ToHome, ToWorker,
 };
+pub use neighbours::NeighbourRule;
 pub use receipts::cover::{AgreedTask, Cover, UnrecordedPart};
 pub use receipts::membership::{AdmittedNode, MembershipProof};
 pub use receipts::receipt::{
