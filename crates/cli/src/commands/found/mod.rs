@@ -41,6 +41,9 @@ pub(super) struct Args {
     /// The genesis file to write
     #[arg(short, long, value_name = "FILE", default_value = "genesis.polity")]
     output: PathBuf,
+    /// Allow nodes to misbehave on purpose, as in 'polity demo'; for benchmarks
+    #[arg(long, hide = true)]
+    demonstration: bool,
 }
 
 /// Founders agree on the genesis, so equal names are their choice.
@@ -59,7 +62,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     notes.extend(reachability::check(&signed)?);
     notes.extend(note_on_equal_names(&signed));
     let validators = args.validators.unwrap_or(signed.len().min(limits::VALIDATORS));
-    let params = Params { rules: RULES, ..Params::default() };
+    let params = Params { rules: RULES, demonstration: args.demonstration, ..Params::default() };
     let genesis = Genesis::found(args.name, machine::now(), signed.clone(), validators, params)
         .map_err(|error| {
             Failure::usage(error.to_string())
