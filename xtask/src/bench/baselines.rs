@@ -1,87 +1,103 @@
 //! Measures HyperQueue and Dask, which a user could choose instead, on the same machine and in the
-//! same run. If one of them cannot be installed, the bench goes on without it.
+//! same run. Their clients run already, and neither verifies anything. If one of them cannot be
+//! installed, the bench goes on without it.
 
-mod dask;
-mod hyperqueue;
 mod python;
 
 use super::{
     bench_env::BenchEnv,
     figure::{Figure, Unit},
+    process,
     sample::Sample,
 };
 use crate::steps::Steps;
-use hyperqueue::Process;
+use anyhow::Context as _;
 pub(super) use python::interpreter_with;
 use std::time::Duration;
 
-/// The measured times.
-enum Times {
-    /// Of each task.
-    Single(Vec<Duration>),
-    /// Of all tasks together.
-    Many(Duration),
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// A scheduler from PyPI, and the script that measures it.
+struct Peer {
+    name: &'static str,
+    package: &'static str,
+    script: &'static str,
 }
 
-/// The number of tasks to run, and how.
-#[derive(Clone, Copy)]
-enum Tasks {
-    /// One after the other.
-    Single(u64),
-    /// All at once.
-    Many(u64),
-}
+const DASK: Peer = Peer {
+    name: "Dask",
+    package: "distributed==2026.8.0",
+    script: include_str!("baselines/dask.py"),
+};
+
+/// The package of HyperQueue's makers contains its server and its worker.
+const HYPERQUEUE: Peer = Peer {
+    name: "HyperQueue",
+    package: "hyperqueue==0.27.0",
+    script: include_str!("baselines/hyperqueue_tasks.py"),
+};
 
 /// Measures one trivial task at a time.
 pub(crate) fn single(env: &BenchEnv, steps: &Steps, times: u64) -> anyhow::Result<Vec<Figure>> {
-    let tasks = Tasks::Single(times);
-    Ok(vec![hyperqueue(env, steps, tasks, Process::Copy)?, dask_single(env, steps, times)?])
+    // The client of HyperQueue waits a second for each job.
+    Ok(vec![HYPERQUEUE.single(env, steps, times.min(20))?, dask_single(env, steps, times)?])
 }
 
 /// Measures many trivial tasks at once.
 pub(crate) fn many(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Vec<Figure>> {
-    let tasks = Tasks::Many(count);
-    Ok(vec![
-        hyperqueue(env, steps, tasks, Process::Copy)?,
-        hyperqueue(env, steps, tasks, Process::True)?,
-        dask_many(env, steps, count)?,
-    ])
+    Ok(vec![hyperqueue_many(env, steps, count)?, dask_many(env, steps, count)?])
 }
 
 /// Measures Dask alone with one trivial call at a time.
 pub(crate) fn dask_single(env: &BenchEnv, steps: &Steps, times: u64) -> anyhow::Result<Figure> {
-    let tasks = Tasks::Single(times);
-    figure(dask::NAME, tasks, dask::measure(env, steps, tasks))
+    DASK.single(env, steps, times)
 }
 
 /// Measures Dask alone with many trivial calls at once.
 pub(crate) fn dask_many(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
-    let tasks = Tasks::Many(count);
-    figure(dask::NAME, tasks, dask::measure(env, steps, tasks))
+    DASK.many(env, steps, count)
 }
 
-fn hyperqueue(
-    env: &BenchEnv,
-    steps: &Steps,
-    tasks: Tasks,
-    process: Process,
-) -> anyhow::Result<Figure> {
-    figure(process.name(), tasks, hyperqueue::measure(env, steps, (tasks, process)))
+/// Measures HyperQueue alone with many trivial tasks at once.
+pub(crate) fn hyperqueue_many(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
+    HYPERQUEUE.many(env, steps, count)
 }
 
-/// Converts the result. A baseline that failed does not fail the bench. The table then shows that
-/// it is not available.
-fn figure(name: &str, tasks: Tasks, result: anyhow::Result<Times>) -> anyhow::Result<Figure> {
-    match (tasks, result) {
-        (_, Ok(Times::Single(times))) => {
-            Ok(Figure::new(name).with_times(&Sample::of_times(&times)?))
-        }
-        (Tasks::Many(count) | Tasks::Single(count), Ok(Times::Many(took))) => {
-            Ok(Figure::new(name).with("", count as f64 / took.as_secs_f64(), Unit::PerS))
-        }
-        (_, Err(error)) => {
-            eprintln!("{name}: {error:#}");
-            Ok(Figure::new(name))
-        }
+impl Peer {
+    fn single(&self, env: &BenchEnv, steps: &Steps, times: u64) -> anyhow::Result<Figure> {
+        let figure = Figure::new(self.name);
+        Ok(match self.measure(env, steps, "single", times)? {
+            Some(times_ms) => figure.with_times(&times_ms),
+            None => figure,
+        })
+    }
+
+    fn many(&self, env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
+        let figure = Figure::new(self.name);
+        Ok(match self.measure(env, steps, "many", count)? {
+            Some(time_ms) => figure.with("", count as f64 * 1e3 / time_ms.median(), Unit::PerS),
+            None => figure,
+        })
+    }
+
+    /// The times that the script prints, in milliseconds; `None` if the peer cannot be installed.
+    fn measure(
+        &self,
+        env: &BenchEnv,
+        steps: &Steps,
+        mode: &str,
+        count: u64,
+    ) -> anyhow::Result<Option<Sample>> {
+        let mut command = match interpreter_with(env, steps, self.package) {
+            Ok(interpreter) => steps.command(interpreter),
+            Err(error) => {
+                eprintln!("{}: {error:#}", self.name);
+                return Ok(None);
+            }
+        };
+        command.args(["-c", self.script, mode, &count.to_string()]).arg(env.new_dir(self.name)?);
+        let output = process::run(&env.scratch, &mut command, LIMIT)?.stdout;
+        let seconds: Vec<f64> = serde_json::from_str(&output).context(output)?;
+        Sample::new(seconds.iter().map(|time| time * 1e3).collect()).map(Some)
     }
 }
