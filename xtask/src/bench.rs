@@ -1,5 +1,5 @@
 //! The command `bench`: measures the performance of release builds, and writes the figures to
-//! `docs/benchmarks.md`.
+//! `bench/README.md`, and with `--summary` the headline figures to `docs/benchmarks.md`.
 //!
 //! Each bench has a file. All of them use `bench_env` (programs and directories), `local_network`
 //! (nodes as processes), `process` (runs and times a program), `figure` and `table` (the results as
@@ -9,6 +9,7 @@ mod baselines;
 pub(crate) mod bench_env;
 mod catalog;
 pub(crate) mod cluster;
+mod crowd;
 mod epochs;
 mod execution;
 mod figure;
@@ -24,31 +25,37 @@ mod programs;
 mod queue;
 mod receipt;
 mod sample;
+mod scale;
 mod service_state;
 mod services;
 mod size;
 mod snapshots;
 mod storage;
 mod streams;
+mod summary;
 mod sweep;
 mod table;
 pub(crate) mod trivial;
+mod verdict;
 mod warm;
 mod web;
 
 use crate::{debug_build::PLAIN, project::Project, steps::Steps};
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use bench_env::BenchEnv;
 use figure::Figure;
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Instant};
 
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 21] = [
+const BENCHES: [(&str, Bench); 24] = [
+    ("scale", scale::run),
+    ("crowd", crowd::run),
     ("warm", warm::run),
     ("sweep", sweep::run),
     ("ledger", ledger::run),
+    ("verdict", verdict::run),
     ("epochs", epochs::run),
     ("junk", junk::run),
     ("execution", execution::run),
@@ -69,12 +76,25 @@ const BENCHES: [(&str, Bench); 21] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 9] =
-    ["web", "build", "programs", "pool", "streams", "fleet", "snapshots", "services", "junk"];
+const ONLY_IF_NAMED: [&str; 11] = [
+    "web",
+    "build",
+    "programs",
+    "pool",
+    "streams",
+    "fleet",
+    "snapshots",
+    "services",
+    "junk",
+    "scale",
+    "crowd",
+];
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
     names: Vec<String>,
+    summary: bool,
+    nodes: Option<usize>,
     quick: bool,
     build: bool,
     debug: bool,
@@ -84,10 +104,24 @@ struct Options {
 impl Options {
     fn parse(args: &[String]) -> anyhow::Result<Self> {
         let dir = std::env::temp_dir();
-        let mut options = Self { names: Vec::new(), quick: false, build: true, debug: false, dir };
+        let mut options = Self {
+            names: Vec::new(),
+            summary: false,
+            nodes: None,
+            quick: false,
+            build: true,
+            debug: false,
+            dir,
+        };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             match arg.as_str() {
+                "--summary" => options.summary = true,
+                "--nodes" => {
+                    let nodes = args.next().and_then(|text| text.parse().ok());
+                    let nodes = nodes.filter(|nodes| *nodes >= scale::FEW_NODES);
+                    options.nodes = Some(nodes.context("--nodes needs a number of at least 5")?);
+                }
                 "--quick" => options.quick = true,
                 "--no-build" => options.build = false,
                 "--debug" => options.debug = true,
@@ -99,10 +133,17 @@ impl Options {
                     let names = BENCHES.map(|(name, _)| name).join(", ");
                     bail!(
                         "{other} is no bench; there are {names}; and --quick, --debug, --no-build, \
-                         --dir DIR"
+                         --summary, --nodes N, --dir DIR"
                     )
                 }
             }
+        }
+        let summarised = summary::BENCHES.map(|(name, _)| name.to_string());
+        if options.summary && options.names.is_empty() {
+            options.names = summarised.into();
+        } else if options.summary {
+            let are_known = options.names.iter().all(|name| summarised.contains(name));
+            ensure!(are_known, "the summary has only these benches: {}", summarised.join(", "));
         }
         Ok(options)
     }
@@ -138,34 +179,50 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         }
     }
     let new_env = if options.debug { BenchEnv::debug } else { BenchEnv::new };
-    let env = new_env(project, &options.dir, options.quick)?;
-    let mut new_rows = Vec::new();
+    let mut env = new_env(project, &options.dir, options.quick)?;
+    (env.summary, env.nodes) = (options.summary, options.nodes);
+    let origin = machine::origin(&project.root)?;
     let mut failed = Vec::new();
     for (name, bench) in BENCHES {
         if !options.includes(name) {
             continue;
         }
         eprintln!("\n==> bench {name}");
-        let machine = machine::describe(&project.root)?;
-        match bench(&env, steps) {
-            Ok(figures) => {
-                figures.iter().for_each(|figure| println!("{}", figure.line()));
-                new_rows.push((name, table::rows(name, &machine, &figures)));
-            }
+        let (machine, start) = (machine::describe(&project.root)?, Instant::now());
+        let figures: Vec<_> = match bench(&env, steps) {
+            Ok(figures) => figures.into_iter().map(Figure::printed).collect(),
             Err(error) => {
                 eprintln!("{name}: {error:#}");
+                eprintln!("the logs of the nodes are in {}", env.keep_logs(name)?.display());
                 failed.push(name);
+                continue;
             }
+        };
+        eprintln!("{name} took {} s", start.elapsed().as_secs());
+        if options.quick || options.debug || options.nodes.is_some() {
+            continue;
         }
-    }
-    if !options.quick && !options.debug {
-        let path = project.root.join("docs/benchmarks.md");
-        table::write(&path, &BENCHES.map(|(name, _)| name), &new_rows)?;
+        let is_part = options.summary && summary::BENCHES.contains(&(name, summary::Loads::Fewer));
+        let section = section_name(name, is_part);
+        let order = BENCHES.map(|(name, _)| [true, false].map(|part| section_name(name, part)));
+        let rows = table::rows(&section, &machine, &figures);
+        table::update(&project.root.join("bench/README.md"), |old| {
+            table::replace(old, order.as_flattened(), &section, &rows)
+        })?;
+        if options.summary {
+            let page = project.root.join("docs/benchmarks.md");
+            table::update(&page, |old| summary::replace(old, &origin, name, &figures))?;
+        }
     }
     if !failed.is_empty() {
         bail!("these benches failed: {}", failed.join(", "));
     }
     Ok(())
+}
+
+/// A run of only some loads has its own section in the table, so that the other rows stay.
+fn section_name(bench: &str, is_part: bool) -> String {
+    if is_part { format!("{bench} --summary") } else { bench.into() }
 }
 
 #[cfg(test)]
@@ -184,5 +241,13 @@ mod tests {
         assert!(some.includes("sweep") && !some.includes("warm") && !some.build && some.quick);
         assert_eq!(some.dir.to_string_lossy(), "/d");
         assert!(parse("cold").is_err() && parse("--dir").is_err());
+    }
+
+    #[test]
+    fn the_summary_runs_its_benches_together_or_by_name() {
+        let all = parse("--summary").expect("the options are valid");
+        assert!(all.includes("scale") && all.includes("pool") && !all.includes("warm"));
+        assert!(!parse("pool --summary").expect("the options are valid").includes("scale"));
+        assert!(parse("warm --summary").is_err() && parse("scale --nodes 4").is_err());
     }
 }

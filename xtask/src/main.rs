@@ -79,8 +79,8 @@ Every project command.
                                 kills the leader of a cluster again and again; prints the delay of tasks
     cargo xtask live [--minutes N] [--nodes N] [--seed S] [--no-build] [--dir DIR]
                                 runs ten nodes for an hour under mixed load and faults; draws a chart
-    cargo xtask bench [NAME]… [--quick] [--debug] [--no-build] [--dir DIR]
-                                measures performance and writes docs/benchmarks.md
+    cargo xtask bench [NAME]… [--summary] [--quick] [--debug] [--nodes N] [--no-build] [--dir DIR]
+                                measures performance; bench/README.md has the options and figures
     cargo xtask fuzz [--minutes N] [--no-build]
                                 runs the fuzzer on every decoder, for an hour in all
     cargo xtask package [--no-build]

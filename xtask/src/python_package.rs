@@ -20,12 +20,14 @@ const PACKAGES: &str = "python3 python3-venv";
 /// Files beside the package that belong into its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that follow the rules of the package, from its directory.
-const SCRIPTS: [&str; 6] = [
+const SCRIPTS: [&str; 8] = [
     "../crates/node/tests/systemd_filter.py",
     "../examples/edge",
     "../examples/streams/blocks",
     "../examples/streams/flights",
+    "../xtask/src/bench/baselines/hyperqueue_tasks.py",
     "../xtask/src/bench/fleet",
+    "../xtask/src/bench/scale",
     "../xtask/src/bench/streams",
 ];
 /// Libraries that every Linux with glibc has (PEP 600).

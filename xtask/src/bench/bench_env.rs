@@ -5,6 +5,7 @@ use crate::{project::Project, steps::Steps};
 use anyhow::{Context as _, ensure};
 use std::{
     cell::{Cell, RefCell},
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
@@ -24,8 +25,14 @@ pub(crate) struct BenchEnv {
     pub(crate) scratch: PathBuf,
     /// Whether benches repeat their measurements less often.
     pub(crate) quick: bool,
+    /// Whether benches skip the loads that the summary does not show.
+    pub(crate) summary: bool,
+    /// The size of the large network in `scale` and `crowd`, if the user chose one.
+    pub(crate) nodes: Option<usize>,
     /// The latest sweep with a final receipt, which the bench `receipt` measures.
     pub(crate) sweep_result: RefCell<Option<SweepResult>>,
+    /// Ports that no further node gets.
+    pub(crate) used_ports: RefCell<BTreeSet<u16>>,
     dir: TempDir,
     next_number: Cell<u64>,
     next_directory: Cell<u64>,
@@ -74,7 +81,10 @@ impl BenchEnv {
             cache: project.target.join("bench"),
             scratch,
             quick,
+            summary: false,
+            nodes: None,
             sweep_result: RefCell::new(None),
+            used_ports: RefCell::default(),
             dir,
             next_number: Cell::new(0),
             next_directory: Cell::new(0),
@@ -105,6 +115,29 @@ impl BenchEnv {
     /// `quick` with the option `--quick`, else `full`.
     pub(crate) fn full_or_quick(&self, full: u64, quick: u64) -> u64 {
         if self.quick { quick } else { full }
+    }
+
+    /// Copies the logs of all nodes so far into a directory that stays, and returns it.
+    pub(crate) fn keep_logs(&self, bench: &str) -> anyhow::Result<PathBuf> {
+        let kept = self.cache.join("logs").join(bench);
+        if kept.exists() {
+            fs::remove_dir_all(&kept)?;
+        }
+        fs::create_dir_all(&kept)?;
+        for dir in fs::read_dir(self.dir.path())? {
+            let dir = dir?;
+            if !dir.file_type()?.is_dir() {
+                continue;
+            }
+            for file in fs::read_dir(dir.path())? {
+                let file = file?;
+                let name = format!("{}-{}", dir.file_name().display(), file.file_name().display());
+                if name.ends_with(".log") {
+                    fs::copy(file.path(), kept.join(name))?;
+                }
+            }
+        }
+        Ok(kept)
     }
 
     /// The build of an example.

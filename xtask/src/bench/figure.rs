@@ -6,6 +6,7 @@ use super::sample::Sample;
 /// The unit of a value, which decides how the value is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unit {
+    Us,
     Ms,
     PerS,
     /// Value in bytes, printed as kB or MB.
@@ -23,6 +24,7 @@ pub(crate) enum Unit {
 impl Unit {
     fn text(self, value: f64) -> String {
         match self {
+            Self::Us => format!("{} µs", digits(value)),
             Self::Ms if value.abs() >= 10_000.0 => format!("{} s", digits(value / 1e3)),
             Self::Ms => format!("{} ms", digits(value)),
             Self::PerS => format!("{}/s", digits(value)),
@@ -81,6 +83,13 @@ impl Goal {
         (difference > 0.0).then_some(difference)
     }
 
+    fn times(self, factor: f64) -> Self {
+        match self {
+            Self::AtMost(bound) => Self::AtMost(bound * factor),
+            Self::AtLeast(bound) => Self::AtLeast(bound * factor),
+        }
+    }
+
     fn bound(self) -> f64 {
         match self {
             Self::AtMost(bound) | Self::AtLeast(bound) => bound,
@@ -111,6 +120,9 @@ pub(crate) struct Figure {
     measurements: Vec<Measurement>,
     baselines: Vec<Baseline>,
     notes: Vec<String>,
+    /// The cells of its row in the summary.
+    headline: Option<[String; 5]>,
+    is_printed: bool,
 }
 
 impl Figure {
@@ -121,7 +133,14 @@ impl Figure {
             measurements: Vec::new(),
             baselines: Vec::new(),
             notes: Vec::new(),
+            headline: None,
+            is_printed: false,
         }
+    }
+
+    /// Replaces the title.
+    pub(crate) fn titled(self, title: &str) -> Self {
+        Self { title: title.into(), ..self }
     }
 
     /// Adds a measurement without a goal. The name is empty if the row has only one.
@@ -157,6 +176,54 @@ impl Figure {
         self
     }
 
+    /// Sets the goal of a measurement as a multiple of that of `other`, if that is available.
+    pub(crate) fn relative_goal(self, name: &str, other: &Self, ratio: Goal) -> Self {
+        match other.measurement(name) {
+            Some(theirs) => self.goal(name, ratio.times(theirs.value)),
+            None => self,
+        }
+    }
+
+    /// Shows a measurement in the summary, as a ratio to that of `other`. `goal` bounds the ratio.
+    pub(crate) fn headline(
+        mut self,
+        title: impl Into<String>,
+        name: &str,
+        other: &Self,
+        goal: Option<Goal>,
+    ) -> Self {
+        let (ours, theirs) = (self.measurement(name), other.measurement(name));
+        let text = |measurement: Option<&Measurement>| {
+            measurement.map_or("not available".into(), |m| m.unit.text(m.value))
+        };
+        let ratio = ours.zip(theirs).map(|(ours, theirs)| ours.value / theirs.value);
+        let verdict = goal.zip(ratio).map(|(goal, ratio)| {
+            let sign = if matches!(goal, Goal::AtMost(_)) { "≤" } else { "≥" };
+            let result = if goal.missed_by(ratio).is_some() { "missed" } else { "met" };
+            format!("{sign} {}, {result}", (goal.bound() * 100.0).round() / 100.0)
+        });
+        self.headline = Some([
+            title.into(),
+            text(ours),
+            format!("{}: {}", other.title, text(theirs)),
+            ratio.map_or("–".into(), |ratio| format!("**{}**", digits(ratio))),
+            verdict.unwrap_or_else(|| "–".into()),
+        ]);
+        match goal {
+            Some(goal) => self.relative_goal(name, other, goal),
+            None => self,
+        }
+    }
+
+    /// The cells of its row in the summary: title, our value, theirs, ratio, goal.
+    pub(crate) fn headline_cells(&self) -> Option<&[String; 5]> {
+        self.headline.as_ref()
+    }
+
+    fn measurement(&self, name: &str) -> Option<&Measurement> {
+        self.measurements.iter().find(|measurement| measurement.name == name)
+    }
+
     /// The cells of the row: title, goals, measurements, verdict, comparisons.
     pub(crate) fn cells(&self) -> [String; 5] {
         let mut title = self.title.clone();
@@ -178,10 +245,13 @@ impl Figure {
         [title, or_none(goals), or_none(vec![measured]), verdict, or_none(comparisons)]
     }
 
-    /// The row as a line for the terminal.
-    pub(crate) fn line(&self) -> String {
-        let [title, goal, measured, verdict, comparisons] = self.cells();
-        format!("{title}: {measured} | goal {goal}: {verdict} | beside: {comparisons}")
+    /// Prints the row, at most once. A long bench calls this as soon as a row is complete.
+    pub(crate) fn printed(self) -> Self {
+        if !self.is_printed {
+            let [title, goal, measured, verdict, comparisons] = self.cells();
+            println!("{title}: {measured} | goal {goal}: {verdict} | beside: {comparisons}");
+        }
+        Self { is_printed: true, ..self }
     }
 
     /// Whether every goal is met.

@@ -86,15 +86,10 @@ fn usage_of_all(network: &LocalNetwork) -> anyhow::Result<Vec<NodeUsage>> {
 }
 
 fn usage_of(node: &Node) -> anyhow::Result<NodeUsage> {
-    let proc = format!("/proc/{}", node.pid());
-    let read = |name: &str| {
-        let path = format!("{proc}/{name}");
-        fs::read_to_string(&path).context(path)
-    };
     Ok(NodeUsage {
         at: Instant::now(),
-        resident_bytes: resident_bytes(&read("status")?)?,
-        cpu_s: cpu_seconds(&read("stat")?)?,
+        resident_bytes: resident_bytes(&node.proc_file("status")?)?,
+        cpu_s: node.cpu_seconds()?,
         chain_bytes: size_of(&node.data.join("chain"))?,
         engine_bytes: size_of(&node.data.join("consensus"))?,
     })

@@ -25,7 +25,7 @@ const LIMIT_S: u64 = 120;
 /// How long it may take to found the polity.
 const MAX_FOUND: Duration = Duration::from_secs(60);
 /// Goal: transactions in a second.
-const RATE_GOAL: f64 = 8_000.0;
+const RATE_GOAL: f64 = 10_000.0;
 /// Goal: p95 of the time until a transaction is final.
 const FINALITY_GOAL_MS: f64 = 500.0;
 /// Goal: the longest time without a block after the death of a validator.
@@ -70,9 +70,8 @@ const CALM: Load = Load {
     halfway: Halfway::Nothing,
 };
 
-const LOADS: [Load; 6] = [
-    CALM,
-    Load { title: "at the goal", rate: 8_000, amount: 10, ..CALM },
+const OTHER_LOADS: [Load; 5] = [
+    Load { title: "at the goal", rate: 10_000, amount: 8, ..CALM },
     Load { title: "at an eighth", rate: 1_000, amount: 15, ..CALM },
     Load { owners: 1_000, amount: 40_000, ..CALM },
     Load { kind: "agree", amount: 20_000, ..CALM },
@@ -96,7 +95,15 @@ struct Report {
 
 /// Measures all loads.
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    LOADS.into_iter().map(|load| measure(env, load)).collect()
+    let target = Figure::new("the design's target").with("rate", RATE_GOAL, Unit::PerS);
+    let (title, goal) = ("signed orders that 4 validators make final", Some(Goal::AtLeast(1.0)));
+    let mut figures = vec![measure(env, CALM)?.headline(title, "rate", &target, goal).printed()];
+    if !env.summary {
+        for load in OTHER_LOADS {
+            figures.push(measure(env, load)?.printed());
+        }
+    }
+    Ok(figures)
 }
 
 /// Measures a load while one of so many validators is replaced.
@@ -129,7 +136,9 @@ fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
     command.arg("load").arg(&dir).args([&owners, &validators]).arg(load.kind);
     command.args([count, load.rate, LIMIT_S].map(|number| number.to_string()));
     let halfway = Duration::from_secs(amount / 2);
+    let mut cpu_before_s = 0.0;
     let report = run_example(&mut command, &env.scratch.join("stderr"), || {
+        cpu_before_s = mean_cpu_seconds(&network)?;
         if load.halfway != Halfway::Nothing {
             thread::sleep(halfway);
         }
@@ -141,7 +150,17 @@ fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
             }
         }
     })?;
-    Ok(figure(load, &report))
+    let figure = figure(load, &report);
+    if load.halfway != Halfway::Nothing {
+        return Ok(figure);
+    }
+    let cpu_us = (mean_cpu_seconds(&network)? - cpu_before_s) * 1e6 / report.finals as f64;
+    Ok(figure.with("processor time of one validator for each", cpu_us, Unit::Us))
+}
+
+fn mean_cpu_seconds(network: &LocalNetwork) -> anyhow::Result<f64> {
+    let total = network.nodes.iter().map(Node::cpu_seconds).sum::<anyhow::Result<f64>>()?;
+    Ok(total / network.nodes.len() as f64)
 }
 
 /// Lets a quorum of the validators vote that a node takes the place of the last one.

@@ -2,11 +2,14 @@
 
 use super::{
     bench_env::BenchEnv,
+    idle::cpu_seconds,
     process::{self, tail, until},
 };
 use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
 use std::{
+    cell::RefCell,
+    collections::BTreeSet,
     fs::{self, File},
     net::{Ipv4Addr, TcpListener, UdpSocket},
     os::unix::{fs::DirBuilderExt as _, process::CommandExt as _},
@@ -21,6 +24,10 @@ const PORTS: std::ops::Range<u16> = 10_000..30_000;
 const MAX_START: Duration = Duration::from_secs(60);
 /// How long a short command may take.
 const MAX_COMMAND: Duration = Duration::from_secs(60);
+/// A node of a large network is connected to a few others only, so it is ready with this many parties.
+const MAX_AWAITED_PARTIES: u64 = 8;
+/// Machines that join at the same time.
+const JOIN_BATCH: usize = 25;
 
 /// One node. Its process ends when its stdin closes, and so at the latest with this program.
 pub(crate) struct Node {
@@ -44,7 +51,7 @@ pub(crate) struct LocalNetwork {
 
 impl LocalNetwork {
     /// Founds a polity of `nodes` owners with one node each, of which the first `validators` are
-    /// validators. Starts the nodes and waits until each one sees all others.
+    /// validators. Starts the nodes and waits until each one is ready.
     pub(crate) fn start(env: &BenchEnv, nodes: usize, validators: usize) -> anyhow::Result<Self> {
         let (homes, genesis) = Self::found(env, nodes, validators)?;
         Self::start_founded(env, &homes, genesis)
@@ -57,10 +64,27 @@ impl LocalNetwork {
         nodes: usize,
         validators: usize,
     ) -> anyhow::Result<(Vec<PathBuf>, PathBuf)> {
+        Self::found_with(env, nodes, &["--validators", &validators.to_string()])
+    }
+
+    /// Like [`LocalNetwork::found`], for a polity whose nodes may [misbehave](Node::misbehave).
+    pub(crate) fn found_demonstration(
+        env: &BenchEnv,
+        nodes: usize,
+        validators: usize,
+    ) -> anyhow::Result<(Vec<PathBuf>, PathBuf)> {
+        Self::found_with(env, nodes, &["--validators", &validators.to_string(), "--demonstration"])
+    }
+
+    fn found_with(
+        env: &BenchEnv,
+        nodes: usize,
+        options: &[&str],
+    ) -> anyhow::Result<(Vec<PathBuf>, PathBuf)> {
         let dir = env.new_dir("network")?;
         let mut homes = Vec::new();
         let mut lines = String::new();
-        for (number, port) in (1..=nodes).zip(free_ports(nodes)?) {
+        for (number, port) in (1..=nodes).zip(free_ports(&env.used_ports, nodes)?) {
             let data = dir.join(format!("owner-{number}"));
             let line = founding_line(env, &data, port)?;
             lines.push_str(&line);
@@ -70,19 +94,28 @@ impl LocalNetwork {
         let (file, genesis) = (dir.join("lines.txt"), dir.join("genesis.polity"));
         fs::write(&file, lines).with_context(|| file.display().to_string())?;
         let mut found = Command::new(&env.polity);
-        found.arg("found").arg(&file).args(["--validators", &validators.to_string(), "-o"]);
+        found.arg("found").arg(&file).args(options).arg("-o");
         process::run(&env.scratch, found.arg(&genesis), MAX_COMMAND)?;
         Ok((homes, genesis))
     }
 
-    /// Starts the nodes of a polity that was founded before, and waits until each one sees all
-    /// others.
+    /// Starts the nodes of a polity that was founded before, and waits until each one is ready.
     pub(crate) fn start_founded(
         env: &BenchEnv,
         homes: &[PathBuf],
         genesis: PathBuf,
     ) -> anyhow::Result<Self> {
-        let nodes = homes.iter().map(|home| Node::start_founded(&env.polity, home, &genesis));
+        Self::start_with_binary(env, &env.polity, homes, genesis)
+    }
+
+    /// Like [`LocalNetwork::start_founded`], with another program for the nodes and their clients.
+    pub(crate) fn start_with_binary(
+        env: &BenchEnv,
+        polity: &Path,
+        homes: &[PathBuf],
+        genesis: PathBuf,
+    ) -> anyhow::Result<Self> {
+        let nodes = homes.iter().map(|home| Node::start_founded(polity, home, &genesis));
         let mut network = Self { nodes: nodes.collect::<anyhow::Result<_>>()?, genesis };
         let parties = network.nodes.len() as u64;
         for node in &mut network.nodes {
@@ -111,6 +144,21 @@ impl LocalNetwork {
         Self::join(env, self.home().polity(&["invite", "--mine"]), 1, None)
     }
 
+    /// Adds `count` machines of the first owner, which start side by side.
+    pub(crate) fn add_devices(&mut self, env: &BenchEnv, count: usize) -> anyhow::Result<()> {
+        for first in (0..count).step_by(JOIN_BATCH) {
+            let start =
+                |_| Self::start_joining(env, self.home().polity(&["invite", "--mine"]), None);
+            let batch = (first..count).take(JOIN_BATCH).map(start);
+            for mut node in batch.collect::<anyhow::Result<Vec<_>>>()? {
+                node.wait_until_ready(env, 1)?;
+                self.nodes.push(node);
+            }
+            eprintln!("{} nodes are admitted", self.nodes.len());
+        }
+        Ok(())
+    }
+
     /// Starts a polity of one owner, like that of the node in the background, with so many processes.
     /// Each has these settings, and the first is the only validator.
     pub(crate) fn start_alone(env: &BenchEnv, count: usize, config: &str) -> anyhow::Result<Self> {
@@ -122,7 +170,7 @@ impl LocalNetwork {
         }
         let data = data_home.join("polity-embedded");
         fs::write(data.join("config.toml"), config)?;
-        let listen = listen_args()?;
+        let listen = listen_args(env)?;
         let mut first = Node::start(&env.polity, &data, &listen.clone(), listen)?;
         first.wait_until_ready(env, 1)?;
         let mut network = Self { nodes: vec![first], genesis: data.join("genesis.polity") };
@@ -137,8 +185,18 @@ impl LocalNetwork {
     /// The node gets the settings and the owner's key of the data directory `like`.
     fn join(
         env: &BenchEnv,
-        mut invite: Command,
+        invite: Command,
         parties: u64,
+        like: Option<&Path>,
+    ) -> anyhow::Result<Node> {
+        let mut node = Self::start_joining(env, invite, like)?;
+        node.wait_until_ready(env, parties)?;
+        Ok(node)
+    }
+
+    fn start_joining(
+        env: &BenchEnv,
+        mut invite: Command,
         like: Option<&Path>,
     ) -> anyhow::Result<Node> {
         let join_line = process::run(&env.scratch, &mut invite, MAX_COMMAND)?.stdout;
@@ -149,14 +207,12 @@ impl LocalNetwork {
                 fs::copy(like.join(name), data.join(name)).context(name)?;
             }
         }
-        let restart_args = listen_args()?;
+        let restart_args = listen_args(env)?;
         let file = env.new_dir("line")?.join("line.txt");
         fs::write(&file, join_line).with_context(|| file.display().to_string())?;
         let join = ["--join".to_string(), format!("@{}", file.display())];
         let args: Vec<_> = join.into_iter().chain(restart_args.clone()).collect();
-        let mut node = Node::start(&env.polity, &data, &args, restart_args)?;
-        node.wait_until_ready(env, parties)?;
-        Ok(node)
+        Node::start(&env.polity, &data, &args, restart_args)
     }
 
     /// The node to which benches submit jobs.
@@ -175,13 +231,17 @@ fn founding_line(env: &BenchEnv, data: &Path, port: u16) -> anyhow::Result<Strin
     Ok(shown["founding_line"].as_str().context("polity key show: no founding_line")?.into())
 }
 
-fn listen_args() -> anyhow::Result<Vec<String>> {
-    Ok(vec!["--listen".into(), format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_ports(1)?[0])])
+fn listen_args(env: &BenchEnv) -> anyhow::Result<Vec<String>> {
+    Ok(vec![
+        "--listen".into(),
+        format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_ports(&env.used_ports, 1)?[0]),
+    ])
 }
 
 /// Different free ports. None is in the range that the system uses for outgoing connections: else
-/// another program could take the port while its node is down.
-fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
+/// another program could take the port while its node is down. `used` has the ports of earlier calls,
+/// whose nodes may not listen yet.
+fn free_ports(used: &RefCell<BTreeSet<u16>>, count: usize) -> anyhow::Result<Vec<u16>> {
     let is_free = |port: u16| {
         let address = (Ipv4Addr::LOCALHOST, port);
         UdpSocket::bind(address).is_ok() && TcpListener::bind(address).is_ok()
@@ -189,12 +249,20 @@ fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
     // Two benches that run at the same time start to search at different ports.
     let offset = u16::try_from(process_id() % 1_000)? * 15;
     let candidates = (PORTS.start + offset..PORTS.end).chain(PORTS.start..PORTS.start + offset);
+    let candidates = candidates.filter(|port| used.borrow_mut().insert(*port));
     let ports: Vec<u16> = candidates.filter(|port| is_free(*port)).take(count).collect();
     ensure!(ports.len() == count, "too few free ports on this machine");
     Ok(ports)
 }
 
 impl Node {
+    /// Sets `misbehave` in a data directory, before its node starts.
+    pub(crate) fn misbehave(data: &Path, how: &str) -> anyhow::Result<()> {
+        let path = data.join("config.toml");
+        fs::write(&path, format!("misbehave = {how:?}\n"))
+            .with_context(|| path.display().to_string())
+    }
+
     /// Starts a node that was founded with its polity.
     pub(crate) fn start_founded(
         polity: &Path,
@@ -236,6 +304,17 @@ impl Node {
         self.child.id()
     }
 
+    /// A file in the process's directory of `/proc`.
+    pub(crate) fn proc_file(&self, name: &str) -> anyhow::Result<String> {
+        let path = format!("/proc/{}/{name}", self.pid());
+        fs::read_to_string(&path).context(path)
+    }
+
+    /// Processor time of the process so far.
+    pub(crate) fn cpu_seconds(&self) -> anyhow::Result<f64> {
+        cpu_seconds(&self.proc_file("stat")?)
+    }
+
     /// A `polity` command that uses this node's directory.
     pub(crate) fn polity(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.polity);
@@ -260,6 +339,7 @@ impl Node {
 
     /// Waits until the node is admitted and sees this many parties.
     pub(crate) fn wait_until_ready(&mut self, env: &BenchEnv, parties: u64) -> anyhow::Result<()> {
+        let parties = parties.min(MAX_AWAITED_PARTIES);
         let end = Instant::now() + MAX_START;
         until("nodes to find each other", MAX_START, || {
             self.check_running()?;
@@ -268,7 +348,8 @@ impl Node {
                 ensure!(Instant::now() < end, "a node does not answer\n{}", self.log_tail());
                 return Ok(None);
             };
-            let seen = status["parties"].as_u64().unwrap_or_default();
+            let count = |field: &str| status[field].as_u64().unwrap_or_default();
+            let seen = count("parties").min(count("peers") + 1);
             Ok((status["admitted"] == true && seen >= parties).then_some(()))
         })
     }
@@ -324,11 +405,12 @@ impl Drop for Node {
 #[cfg(test)]
 mod tests {
     use super::free_ports;
-    use std::collections::BTreeSet;
+    use std::{cell::RefCell, collections::BTreeSet};
 
     #[test]
     fn free_ports_are_different() {
-        let ports = free_ports(16).expect("this machine has free ports");
+        let used = RefCell::default();
+        let ports = [8, 8].map(|count| free_ports(&used, count).expect("free ports")).concat();
         assert_eq!(ports.iter().collect::<BTreeSet<_>>().len(), 16);
     }
 }

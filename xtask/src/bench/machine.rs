@@ -9,28 +9,42 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+/// The sources of the measured programs.
+const SOURCES: [&str; 4] = ["crates", "python", "Cargo.toml", "Cargo.lock"];
+
 /// A description of this machine at this moment, and of the sources in `root`.
 pub(crate) fn describe(root: &Path) -> anyhow::Result<String> {
+    let load = fs::read_to_string("/proc/loadavg").context("/proc/loadavg")?;
+    let load = load.split_whitespace().next().unwrap_or_default();
+    Ok(format!("{}, {}, load average before {load}", today()?, origin(root)?))
+}
+
+/// The part of the description that is the same for comparable measurements.
+pub(crate) fn origin(root: &Path) -> anyhow::Result<String> {
     let cores = std::thread::available_parallelism().context("processors")?;
     let model = value_of("/proc/cpuinfo", "model name")?;
     let memory = value_of("/proc/meminfo", "MemTotal")?;
     let kib: u64 = memory.trim_end_matches("kB").trim().parse().context("/proc/meminfo")?;
     let gib = (kib + (1 << 19)) >> 20;
-    let load = fs::read_to_string("/proc/loadavg").context("/proc/loadavg")?;
-    let load = load.split_whitespace().next().unwrap_or_default();
-    let date = today()?;
     let sources = sources(root).map(|name| format!(", sources {name}")).unwrap_or_default();
-    Ok(format!("{date}, {cores} cores ({model}), {gib} GiB, load average before {load}{sources}"))
+    Ok(format!("{cores} cores ({model}), {gib} GiB{sources}"))
 }
 
-/// The commit, and whether the working tree differs from it; `None` outside of a git checkout.
+/// The last commit that changed the sources, and whether the working tree differs from it; `None`
+/// outside of a git checkout.
 fn sources(root: &Path) -> Option<String> {
     let git = |args: &[&str]| {
-        let output = Command::new("git").args(args).current_dir(root).output().ok()?;
+        let output = Command::new("git")
+            .args(args)
+            .arg("--")
+            .args(SOURCES)
+            .current_dir(root)
+            .output()
+            .ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_string())
     };
-    let commit = git(&["rev-parse", "--short", "HEAD"])?;
-    let changed = git(&["status", "--porcelain", "--untracked-files=no", "crates", "Cargo.lock"])?;
+    let commit = git(&["log", "-1", "--format=%h", "--abbrev=8"])?;
+    let changed = git(&["status", "--porcelain", "--untracked-files=no"])?;
     Some(if changed.is_empty() { commit } else { format!("{commit} with changes") })
 }
 

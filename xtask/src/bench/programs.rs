@@ -4,7 +4,7 @@
 use super::{
     baselines::interpreter_with,
     bench_env::BenchEnv,
-    figure::{Figure, Goal, Unit},
+    figure::{Figure, Goal},
     local_network::{LocalNetwork, Node},
     process,
     sample::Sample,
@@ -65,7 +65,7 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     let scripts = Scripts { env, node: network.home(), native };
     let times = env.full_or_quick(20, 5);
     let mut figures = Vec::new();
-    for (title, source, goal_ms) in SHORT {
+    for (title, source, goal_ms) in SHORT.into_iter().filter(|_| !env.summary) {
         let script = scripts.write("hello.py", source)?;
         scripts.run(&script)?;
         let (mut ours, mut natives) = (Vec::new(), Vec::new());
@@ -78,23 +78,22 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
         let native = Figure::new("python3").with_times(&natives);
         figures.push(figure.compared_with(&native).note(format!("{times} times")));
     }
-    for (title, imports, work) in LONG {
+    for (title, imports, work) in LONG.into_iter().take(if env.summary { 1 } else { LONG.len() }) {
         let idle = scripts.write("idle.py", imports)?;
         let script = scripts.write("work.py", &format!("{imports}{work}"))?;
         // Afterwards the node has the interpreter's files in memory.
         scripts.run(&idle)?;
         let times = env.full_or_quick(5, 2);
-        let mut ratios = Vec::new();
+        let (mut ours, mut natives) = (Vec::new(), Vec::new());
         for _ in 0..times {
-            let ours = scripts.run(&script)?.saturating_sub(scripts.run(&idle)?);
-            let native =
-                scripts.run_natively(&script)?.saturating_sub(scripts.run_natively(&idle)?);
-            ratios.push(ours.as_secs_f64() / native.as_secs_f64());
+            ours.push(scripts.run(&script)?.saturating_sub(scripts.run(&idle)?));
+            natives
+                .push(scripts.run_natively(&script)?.saturating_sub(scripts.run_natively(&idle)?));
         }
-        let ratio = Sample::new(ratios)?;
-        let figure = Figure::new(format!("{title}, time over that of python3 on one core"));
-        figures
-            .push(figure.with("ratio", ratio.median(), Unit::Ratio).note(format!("{times} times")));
+        let native = Figure::new("python3 on one core").with_times(&Sample::of_times(&natives)?);
+        let figure = Figure::new(title).with_times(&Sample::of_times(&ours)?);
+        let figure = figure.compared_with(&native).note(format!("{times} times"));
+        figures.push(figure.headline(format!("{title} in Python"), "p50", &native, None));
     }
     Ok(figures)
 }

@@ -19,6 +19,8 @@ use std::{
 };
 
 const LIMIT: Duration = Duration::from_secs(1_800);
+/// 100 GB in five minutes. On a slower disk, the goal is 0.8 of its speed.
+const FIRST_GOAL_BYTES_PER_S: f64 = 333e6;
 
 /// Runs the steps, and keeps the most memory that one of them took.
 struct Runner<'a> {
@@ -80,6 +82,17 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let first = ours.time(&polity(&["create", "tree"], &tree), true)?;
     disk += write_to_disk(&env.unused_path("disk"), 2_048 / scale)?;
     let disk = ((4_096 / scale) << 20) as f64 / disk.as_secs_f64();
+    let rate =
+        |title: &str, seconds: f64| Figure::new(title).with("", bytes / seconds, Unit::BytesPerS);
+    let of_disk = Figure::new("the disk, synced every 16 MiB").with("", disk, Unit::BytesPerS);
+    let title =
+        format!("first snapshot of {:.0} MiB in {} files", bytes / f64::from(1 << 20), files.len());
+    let goal = Goal::AtLeast((FIRST_GOAL_BYTES_PER_S / disk).min(0.8));
+    let first_figure =
+        rate(&title, first).compared_with(&of_disk).headline(&title, "", &of_disk, Some(goal));
+    if env.summary {
+        return Ok(vec![first_figure]);
+    }
     let mut backups = Vec::new();
     for (repository, compression) in
         ["--compression=auto", "--compression=off"].into_iter().enumerate()
@@ -100,17 +113,10 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let node =
         peak_kib(&fs::read_to_string(format!("/proc/{}/status", network.home().pid()))?)? << 10;
 
-    let rate =
-        |title: &str, seconds: f64| Figure::new(title).with("", bytes / seconds, Unit::BytesPerS);
-    let of_disk = Figure::new("the disk, synced every 16 MiB").with("", disk, Unit::BytesPerS);
-    let title =
-        format!("first snapshot of {:.0} MiB in {} files", bytes / f64::from(1 << 20), files.len());
     Ok(vec![
-        rate(&title, first)
-            .goal("", Goal::AtLeast((2.0 * bytes / backups[0].min(backups[1])).min(0.8 * disk)))
+        first_figure
             .compared_with(&rate("restic", backups[0]))
-            .compared_with(&rate("restic without compression", backups[1]))
-            .compared_with(&of_disk),
+            .compared_with(&rate("restic without compression", backups[1])),
         rate("the next one, after 1% has changed", second)
             .with("over the first", first / second, Unit::Ratio)
             .goal("over the first", Goal::AtLeast(5.0))

@@ -12,7 +12,7 @@ use crate::steps::Steps;
 use std::{ops::Range, path::Path, time::Duration};
 
 /// How long one sweep may take.
-const LIMIT: Duration = Duration::from_secs(900);
+const LIMIT: Duration = Duration::from_secs(180);
 
 const SINGLE: [&str; 2] = ["--verify", "single"];
 const TWO_OF_THREE: [&str; 2] = ["--verify", "2of3"];
@@ -20,29 +20,34 @@ const TWO_OF_THREE: [&str; 2] = ["--verify", "2of3"];
 /// Measures one sweep for each way to verify and to wait, and the baselines.
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let tasks = env.full_or_quick(10_000, 1_000);
+    // The goals are multiples of HyperQueue's rate.
     let cases = [
-        ("single, to outcome", SINGLE, "outcome", 3_000.0),
-        ("single, to agreed", SINGLE, "agreed", 3_000.0),
-        ("single, to final", SINGLE, "final", 3_000.0),
-        ("2of3, to agreed", TWO_OF_THREE, "agreed", 1_000.0),
-        ("2of3, with final receipt", TWO_OF_THREE, "final", 1_000.0),
+        ("single, to outcome", SINGLE, "outcome", 3.5),
+        ("single, to agreed", SINGLE, "agreed", 3.5),
+        ("single, to final", SINGLE, "final", 3.5),
+        ("2of3, to agreed", TWO_OF_THREE, "agreed", 2.0),
+        ("2of3, with final receipt", TWO_OF_THREE, "final", 2.0),
     ];
+    let hyperqueue = baselines::hyperqueue_many(env, steps, tasks)?;
+    let dask = (!env.summary).then(|| baselines::dask_many(env, steps, tasks)).transpose()?;
+    let network = LocalNetwork::start(env, 5, 4)?;
     let mut figures = Vec::new();
-    {
-        let network = LocalNetwork::start(env, 5, 4)?;
-        for (title, verify, wait, goal) in cases {
-            let (took, has_files) = run_sweep(env, &network, tasks, (&verify, wait))?;
-            let mut figure = Figure::new(format!("sweep of {tasks} on 5 nodes, {title}"));
-            if !has_files {
-                figure = figure.note("without the outputs on the client's disk");
-            }
-            let figure = figure.with("", rate(tasks, took), Unit::PerS);
-            figures.push(figure.goal("", Goal::AtLeast(goal)));
+    for (title, verify, wait, goal) in cases {
+        if env.summary && wait != "agreed" {
+            continue;
         }
+        let (took, has_files) = run_sweep(env, &network, tasks, (&verify, wait))?;
+        let headline = format!("{} sweep of {tasks} tasks on 5 nodes", verify[1]);
+        let mut figure = Figure::new(format!("sweep of {tasks} on 5 nodes, {title}"))
+            .with("", rate(tasks, took), Unit::PerS)
+            .compared_with(&hyperqueue)
+            .headline(headline, "", &hyperqueue, Some(Goal::AtLeast(goal)));
+        if !has_files {
+            figure = figure.note("without the outputs on the client's disk");
+        }
+        figures.push(dask.iter().fold(figure, Figure::compared_with).printed());
     }
-    let baselines = baselines::many(env, steps, tasks)?;
-    let compare = |figure| baselines.iter().fold(figure, Figure::compared_with);
-    Ok(figures.into_iter().map(compare).collect())
+    Ok(figures)
 }
 
 fn rate(tasks: u64, took: Duration) -> f64 {
@@ -62,6 +67,15 @@ pub(crate) fn ensure_receipt(env: &BenchEnv) -> anyhow::Result<()> {
 /// Runs a sweep for other benches, which need nodes that have worked.
 pub(crate) fn run_load(env: &BenchEnv, network: &LocalNetwork, tasks: u64) -> anyhow::Result<()> {
     run_sweep(env, network, tasks, (&TWO_OF_THREE, "final")).map(drop)
+}
+
+/// The time of a 2of3 sweep with its receipt. No wall time expires in it to repair a lost message.
+pub(super) fn run_with_long_wall_time(
+    env: &BenchEnv,
+    network: &LocalNetwork,
+    tasks: u64,
+) -> anyhow::Result<Duration> {
+    Ok(run_sweep(env, network, tasks, (&["--verify", "2of3", "--wall", "1h"], "final"))?.0)
 }
 
 /// Runs one sweep. Returns the time, and whether there were output files, which are checked after
@@ -90,9 +104,9 @@ fn run_sweep(
     Ok((took, has_files))
 }
 
-/// Runs a small sweep, after which every node has compiled the program.
+/// Runs a small sweep, in which the nodes compile the program.
 fn warm_up(env: &BenchEnv, network: &LocalNetwork, program: &Path) -> anyhow::Result<()> {
-    let numbers: Range<u64> = env.unused_numbers(50);
+    let numbers: Range<u64> = env.unused_numbers((4 * network.nodes.len() as u64).max(50));
     let (inputs, out) = (env.new_dir("in")?, env.unused_path("out"));
     trivial::write_inputs(&inputs, numbers.clone())?;
     run_client(env, network, (program, &inputs, &out), &TWO_OF_THREE, "final")?;

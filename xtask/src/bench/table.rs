@@ -1,4 +1,4 @@
-//! The table of figures in `docs/benchmarks.md`. A bench that runs again replaces its own rows.
+//! The table of all figures in `bench/README.md`. A bench that runs again replaces its own rows.
 
 use super::figure::Figure;
 use anyhow::Context as _;
@@ -28,31 +28,27 @@ pub(crate) fn rows(name: &str, machine: &str, figures: &[Figure]) -> String {
     text
 }
 
-/// Replaces the rows of some benches in the document, and keeps all others. `order` lists all
-/// benches in the order of the document.
-pub(crate) fn write(
-    path: &Path,
-    order: &[&str],
-    new_rows: &[(&str, String)],
-) -> anyhow::Result<()> {
+/// Changes the generated part of a document.
+pub(crate) fn update(path: &Path, change: impl FnOnce(&str) -> String) -> anyhow::Result<()> {
     let name = || path.display().to_string();
     let document = fs::read_to_string(path).with_context(name)?;
-    let changed = replace(&document, order, new_rows).with_context(name)?;
-    fs::write(path, changed).with_context(name)
+    let missing = |marker: &str| format!("{} has no line {marker}", name());
+    let (before, rest) = document.split_once(BEGIN).with_context(|| missing(BEGIN))?;
+    let (old, after) = rest.split_once(END).with_context(|| missing(END))?;
+    fs::write(path, format!("{before}{BEGIN}\n\n{}\n{END}{after}", change(old))).with_context(name)
 }
 
-fn replace(document: &str, order: &[&str], new_rows: &[(&str, String)]) -> anyhow::Result<String> {
-    let missing = |marker: &str| format!("the document has no line {marker}");
-    let (before, rest) = document.split_once(BEGIN).with_context(|| missing(BEGIN))?;
-    let (old_rows, after) = rest.split_once(END).with_context(|| missing(END))?;
-    let mut text = format!("{before}{BEGIN}\n\n{HEAD}");
-    for name in order.iter().chain([&BY_HAND]) {
-        let new = new_rows.iter().find(|(other, _)| other == name).map(|(_, new)| new.as_str());
-        if let Some(rows) = new.or_else(|| rows_of(old_rows, name)) {
+/// Replaces the rows of one bench, and keeps all others. `order` lists all benches in the order of
+/// the table.
+pub(crate) fn replace(table: &str, order: &[String], bench: &str, new_rows: &str) -> String {
+    let mut text = HEAD.to_string();
+    for name in order.iter().map(String::as_str).chain([BY_HAND]) {
+        let rows = if name == bench { Some(new_rows) } else { rows_of(table, name) };
+        if let Some(rows) = rows {
             text.push_str(&format!("{}\n", rows.trim()));
         }
     }
-    Ok(format!("{text}\n{END}{after}"))
+    text
 }
 
 /// The existing rows of one bench.
@@ -66,26 +62,30 @@ fn rows_of<'a>(table: &'a str, name: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{BEGIN, END, replace, rows};
+    use super::{BEGIN, END, replace, rows, update};
     use crate::bench::figure::{Figure, Unit};
+    use std::fs;
 
     #[test]
     fn a_bench_replaces_only_its_own_rows() {
-        let order = ["warm", "sweep", "idle"];
-        let text = |name: &str, value: f64| {
-            rows(name, "today", &[Figure::new("a | b").with("", value, Unit::Ms)])
-        };
+        let order = ["warm", "sweep", "idle"].map(String::from);
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        assert!(update(file.path(), str::to_string).is_err(), "it has no markers");
         let hand = "| **by hand**, once | | | | |\n| found | – | 9 | – | – |\n";
-        let empty = format!("# Figures\n\n{BEGIN}\n{hand}\n{END}\nafter\n");
-        let one = replace(&empty, &order, &[("idle", text("idle", 1.0))]).expect("markers");
-        let two = replace(&one, &order, &[("warm", text("warm", 2.0))]).expect("markers");
-        let again = replace(&two, &order, &[("idle", text("idle", 3.0))]).expect("markers");
+        fs::write(&file, format!("# Figures\n\n{BEGIN}\n{hand}\n{END}\nafter\n")).expect("a file");
+        let write = |name: &str, value: f64| {
+            let rows = rows(name, "today", &[Figure::new("a | b").with("", value, Unit::Ms)]);
+            update(file.path(), |table| replace(table, &order, name, &rows)).expect("markers");
+            fs::read_to_string(&file).expect("a file")
+        };
+        write("idle", 1.0);
+        write("warm", 2.0);
+        let again = write("idle", 3.0);
         let at = ["2.00 ms", "3.00 ms", "| found"].map(|part| again.find(part).expect("there"));
         assert!(at.is_sorted(), "{again}");
         assert!(!again.contains("1.00 ms") && again.contains("a \\| b"), "{again}");
         assert_eq!(again.matches("| what |").count(), 1, "{again}");
         assert!(again.starts_with("# Figures\n") && again.ends_with("\nafter\n"), "{again}");
-        assert_eq!(replace(&again, &order, &[]).expect("markers"), again, "nothing new, no change");
-        assert!(replace("no markers", &order, &[]).is_err());
+        assert_eq!(write("idle", 3.0), again, "nothing new, no change");
     }
 }

@@ -2,7 +2,7 @@
 //! devices.
 
 mod edge_devices;
-mod nodes;
+pub(super) mod nodes;
 
 use super::{
     bench_env::BenchEnv,

@@ -81,7 +81,11 @@ pub(super) fn measure_return(env: &BenchEnv) -> anyhow::Result<Figure> {
         .compared_with(&figure("its start alone".into(), &starts)?))
 }
 
-fn wait_for_devices(env: &BenchEnv, home: &Node, count: usize) -> anyhow::Result<()> {
+pub(in crate::bench) fn wait_for_devices(
+    env: &BenchEnv,
+    home: &Node,
+    count: usize,
+) -> anyhow::Result<()> {
     let program = new_program(env)?.to_string_lossy().into_owned();
     until("the devices to be admitted", LIMIT, || {
         let plan = home.query(env, &["run", &program, "--all-nodes", "--dry-run"])?;
@@ -89,7 +93,7 @@ fn wait_for_devices(env: &BenchEnv, home: &Node, count: usize) -> anyhow::Result
     })
 }
 
-fn run_command(
+pub(in crate::bench) fn run_command(
     env: &BenchEnv,
     home: &Node,
     options: &[&str],

@@ -1,0 +1,93 @@
+//! The bench `crowd`: a sweep and one command to all of 200 node processes, and their memory.
+
+use super::{
+    bench_env::BenchEnv,
+    figure::{Figure, Unit},
+    fleet::nodes::{run_command, wait_for_devices},
+    idle::memory_bytes,
+    local_network::{LocalNetwork, Node},
+    process,
+    scale::{FEW_NODES, VALIDATORS},
+    sweep,
+};
+use crate::steps::Steps;
+use anyhow::Context as _;
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
+
+/// A command needs a grant from each other owner, and an order carries at most 64.
+const MAX_OWNERS: usize = 50;
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A title, the measurement that the summary shows, and the function that measures.
+type Step = (&'static str, &'static str, fn(&BenchEnv, &LocalNetwork) -> anyhow::Result<Figure>);
+
+const STEPS: [Step; 3] = [
+    ("2of3 sweep on", "", measure_sweep),
+    ("one command to all of", "", measure_command),
+    ("memory of a node after both, among", "mean resident", measure_memory),
+];
+
+pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+    let nodes = env.nodes.unwrap_or(if env.quick { 16 } else { 200 });
+    let few = start(env, FEW_NODES)?;
+    let baselines = STEPS.iter().map(|(.., measure)| measure(env, &few));
+    let baselines = baselines.collect::<anyhow::Result<Vec<_>>>()?;
+    drop(few);
+    let network = start(env, nodes)?;
+    let figures = STEPS.iter().zip(&baselines).map(|((title, shown, measure), few)| {
+        let title = format!("{title} {nodes} nodes");
+        let figure = measure(env, &network)?.titled(&title).compared_with(few);
+        Ok(figure.headline(title, shown, few, None).printed())
+    });
+    figures.collect()
+}
+
+/// Founds a network with a quarter of the nodes. The others join as machines of the first owner,
+/// who may command all.
+fn start(env: &BenchEnv, nodes: usize) -> anyhow::Result<LocalNetwork> {
+    let (owners, start) = ((nodes / 4).clamp(FEW_NODES, MAX_OWNERS), Instant::now());
+    let mut network = LocalNetwork::start(env, owners, VALIDATORS)?;
+    let status = network.home().query(env, &["node", "describe"])?;
+    let holder = status["owner"].as_str().context("polity node describe: no owner")?;
+    for node in &network.nodes[1..] {
+        let (mut give, file) =
+            (node.polity(&["grant", holder, "--may", "run"]), env.unused_path("grant"));
+        fs::write(&file, process::run(&env.scratch, &mut give, LIMIT)?.stdout)?;
+        process::run(&env.scratch, network.home().polity(&["grant", "accept"]).arg(file), LIMIT)?;
+    }
+    network.add_devices(env, nodes - owners)?;
+    wait_for_devices(env, network.home(), nodes)?;
+    eprintln!("{nodes} nodes of {owners} owners run after {} s", start.elapsed().as_secs());
+    Ok(network)
+}
+
+fn figure(network: &LocalNetwork) -> Figure {
+    Figure::new(format!("{} nodes", network.nodes.len()))
+}
+
+fn measure_sweep(env: &BenchEnv, network: &LocalNetwork) -> anyhow::Result<Figure> {
+    let tasks = env.full_or_quick(2_000, 200);
+    let took = sweep::run_with_long_wall_time(env, network, tasks)?;
+    Ok(figure(network).with("", tasks as f64 / took.as_secs_f64(), Unit::PerS))
+}
+
+fn measure_command(env: &BenchEnv, network: &LocalNetwork) -> anyhow::Result<Figure> {
+    let took = run_command(env, network.home(), &[], network.nodes.len())?;
+    Ok(figure(network).with("", took.as_secs_f64() * 1e3, Unit::Ms))
+}
+
+fn measure_memory(_env: &BenchEnv, network: &LocalNetwork) -> anyhow::Result<Figure> {
+    let sizes = |field: &str| {
+        let size = |node: &Node| memory_bytes(&node.proc_file("smaps_rollup")?, field);
+        network.nodes.iter().map(size).collect::<anyhow::Result<Vec<_>>>()
+    };
+    // The proportional set size counts the pages of the program once for all processes.
+    let (resident, proportional) = (sizes("Rss")?, sizes("Pss")?);
+    Ok(figure(network)
+        .with("mean resident", resident.iter().sum::<f64>() / resident.len() as f64, Unit::Memory)
+        .with("largest", resident.iter().copied().fold(0.0, f64::max), Unit::Memory)
+        .with("all together", proportional.iter().sum(), Unit::Memory))
+}

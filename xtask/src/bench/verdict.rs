@@ -1,0 +1,51 @@
+//! The bench `verdict`: the time from a wrong result until the ledger has sanctioned its owner.
+
+use super::{
+    bench_env::BenchEnv,
+    figure::{Figure, Goal, Unit},
+    local_network::{LocalNetwork, Node},
+    sample::Sample,
+    trivial, warm,
+};
+use crate::steps::Steps;
+use anyhow::{Context as _, bail, ensure};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+const TARGET_MS: f64 = 5_000.0;
+/// The liar gets about every fourth task, and lies about a third of those.
+const MAX_TASKS: usize = 500;
+
+pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+    let lies = env.full_or_quick(5, 1);
+    let times = Sample::new((0..lies).map(|_| measure_ms(env)).collect::<anyhow::Result<_>>()?)?;
+    let title = format!("from a lie to its verdict, the slowest of {lies}");
+    let target = Figure::new("the design's target").with("slowest", TARGET_MS, Unit::Ms);
+    let figure = Figure::new(format!("from a lie to its verdict ({lies} times)"))
+        .with("p50", times.median(), Unit::Ms)
+        .with("slowest", times.percentile(100), Unit::Ms);
+    Ok(vec![figure.headline(title, "slowest", &target, Some(Goal::AtMost(1.0)))])
+}
+
+/// Uses a new network, because a sanctioned owner gets no more tasks.
+fn measure_ms(env: &BenchEnv) -> anyhow::Result<f64> {
+    let (homes, genesis) = LocalNetwork::found_demonstration(env, 5, 4)?;
+    Node::misbehave(&homes[4], "wrong-result")?;
+    let network = LocalNetwork::start_founded(env, &homes, genesis)?;
+    let liar = network.nodes[4].query(env, &["node", "describe"])?;
+    let program = trivial::write_program(&env.new_dir("program")?)?;
+    for _ in 0..MAX_TASKS {
+        warm::run_to_final(env, &network, &program, &[])?;
+        let sanctions = network.home().query(env, &["ledger", "sanctions"])?;
+        let seen_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64() * 1e3;
+        let Some(first) = sanctions.get(0) else { continue };
+        let finding = &first["sanction"]["finding"];
+        ensure!(finding["node"] == liar["node"], "an honest node is sanctioned: {first}");
+        let job = finding["cause"]["refuted"]["job"].as_str();
+        let job = job.with_context(|| format!("the sanction names no job: {first}"))?;
+        // The lie is the first commitment of this job, or a later one.
+        let described = network.home().query(env, &["job", "describe", job])?;
+        let lied_ms = described["times"]["first_commit"].as_f64();
+        return Ok(seen_ms - lied_ms.context("polity job describe: no times.first_commit")?);
+    }
+    bail!("the lying node has no sanction after {MAX_TASKS} tasks")
+}
