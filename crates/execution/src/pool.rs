@@ -5,11 +5,11 @@ use concurrency::lock;
 use objects::Cid;
 use protocol::NoResult;
 use std::{
+    collections::VecDeque,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex,
+        Arc, Condvar, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
-        mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
     },
     thread::JoinHandle,
 };
@@ -46,21 +46,34 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// Does work on a fixed number of threads.
 pub(crate) struct Pool {
-    queue: Option<SyncSender<Job>>,
+    queue: Arc<Queue>,
     threads: Vec<JoinHandle<()>>,
+}
+
+/// A job wakes at most one thread, and none while all are busy.
+struct Queue {
+    state: Mutex<QueueState>,
+    changed: Condvar,
+    limit: usize,
+}
+
+#[derive(Default)]
+struct QueueState {
+    jobs: VecDeque<Job>,
+    idle_threads: usize,
+    is_closed: bool,
 }
 
 impl Pool {
     pub(crate) fn start(threads: usize, queue: usize) -> Result<Self, Error> {
-        let (sender, receiver) = sync_channel(queue);
-        let receiver = Arc::new(Mutex::new(receiver));
-        let mut pool = Self { queue: Some(sender), threads: Vec::new() };
+        let queue = Queue { state: Mutex::default(), changed: Condvar::new(), limit: queue };
+        let mut pool = Self { queue: Arc::new(queue), threads: Vec::new() };
         for number in 0..threads {
-            let receiver = receiver.clone();
+            let queue = pool.queue.clone();
             let thread = std::thread::Builder::new()
                 .name(format!("guest-{number}"))
                 .stack_size(STACK_BYTES)
-                .spawn(move || serve(&receiver))
+                .spawn(move || serve(&queue))
                 .map_err(Error::Thread)?;
             pool.threads.push(thread);
         }
@@ -100,11 +113,7 @@ impl Pool {
                 tracing::debug!(%program, "the caller no longer waits for this result");
             }
         });
-        match self.queue.as_ref().ok_or(NoResult::Cancelled)?.try_send(job) {
-            Ok(()) => {}
-            Err(TrySendError::Full(_)) => return Err(NoResult::Busy),
-            Err(TrySendError::Disconnected(_)) => return Err(NoResult::Cancelled),
-        }
+        self.queue.push(job)?;
         answered.await.unwrap_or(Err(NoResult::Cancelled))
     }
 }
@@ -113,7 +122,8 @@ impl Drop for Pool {
     /// Waits for the threads. All callers have dropped their futures, so running programs are
     /// cancelled and stop within a tick.
     fn drop(&mut self) {
-        self.queue = None;
+        lock(&self.queue.state).is_closed = true;
+        self.queue.changed.notify_all();
         for thread in self.threads.drain(..) {
             if thread.join().is_err() {
                 tracing::error!("a thread that runs programs panicked");
@@ -122,12 +132,35 @@ impl Drop for Pool {
     }
 }
 
-fn serve(queue: &Mutex<Receiver<Job>>) {
-    loop {
-        // One thread holds the lock while it waits for the queue; the other threads wait for the
-        // lock.
-        let next = lock(queue).recv();
-        let Ok(job) = next else { return };
+impl Queue {
+    fn push(&self, job: Job) -> Result<(), NoResult> {
+        let mut state = lock(&self.state);
+        if state.jobs.len() >= self.limit {
+            return Err(NoResult::Busy);
+        }
+        state.jobs.push_back(job);
+        // Otherwise the earlier jobs have woken all idle threads already.
+        if state.jobs.len() <= state.idle_threads {
+            drop(state);
+            self.changed.notify_one();
+        }
+        Ok(())
+    }
+
+    /// Waits for a job; `None` when the queue is closed and empty.
+    fn pop(&self) -> Option<Job> {
+        let mut state = lock(&self.state);
+        state.idle_threads += 1;
+        let waited =
+            self.changed.wait_while(state, |state| state.jobs.is_empty() && !state.is_closed);
+        let mut state = waited.unwrap_or_else(PoisonError::into_inner);
+        state.idle_threads -= 1;
+        state.jobs.pop_front()
+    }
+}
+
+fn serve(queue: &Queue) {
+    while let Some(job) = queue.pop() {
         // It answers before it returns the memory of its program.
         if catch_unwind(AssertUnwindSafe(job)).is_err() {
             tracing::error!("returning the memory of a program panicked");
