@@ -3,7 +3,7 @@
 
 use super::NodeContext;
 use crate::{
-    engine_settings::inspect,
+    engine_settings::{inspect, with_packaged_programs},
     errors::{blob_error, internal, missing},
 };
 use api::{ApiError, Code};
@@ -39,6 +39,12 @@ impl NodeContext {
         if self.checked_programs.has(&program) {
             return Ok(());
         }
+        // An installed interpreter was inspected when it was compiled. If the store lacks a part of it,
+        // the steps below say so.
+        if is_installed(program).await? && self.home.check_file(program).await.is_ok() {
+            self.checked_programs.add(program);
+            return Ok(());
+        }
         let mut walker = FileWalker::new(program, limits::PROGRAM_BYTES as u64);
         let mut bytes = Vec::new();
         while let Some(cid) = walker.wanted() {
@@ -53,6 +59,12 @@ impl NodeContext {
         self.checked_programs.add(program);
         Ok(())
     }
+}
+
+async fn is_installed(program: Cid) -> Result<bool, ApiError> {
+    let config = with_packaged_programs(execution::Config::default());
+    let found = try_blocking(move || execution::is_packaged(&config, program));
+    found.await.map_err(internal)?.map_err(internal)
 }
 
 fn cannot_run(program: Cid, error: &dyn std::fmt::Display) -> ApiError {

@@ -335,7 +335,7 @@ impl Home {
     }
 
     /// Checks that every block of a file is here.
-    pub(super) async fn check_file(&self, root: Cid) -> Result<(), Refused> {
+    pub(crate) async fn check_file(&self, root: Cid) -> Result<(), Refused> {
         if let Some(blocks) = self.large_files.blocks(&root) {
             let present = self.store.has(blocks.to_vec()).await.map_err(blob_error)?;
             let absent = blocks.iter().zip(present).find(|(_, present)| !present);

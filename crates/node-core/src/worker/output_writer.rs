@@ -5,7 +5,7 @@ use super::UnrevealedOutputs;
 use bytes::Bytes;
 use objects::{Block, Cid};
 use protocol::port::{BlobError, Blobs};
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 use storage::Store;
 use tokio::{
     sync::{mpsc, oneshot},
@@ -75,6 +75,9 @@ async fn write(store: &Store, unrevealed: &UnrevealedOutputs, batch: Vec<WriteRe
         stored = others;
     }
     let blocks = batch.iter().flat_map(|request| &request.blocks);
+    // Most tasks have the same stdout and stderr: empty ones.
+    let mut seen = HashSet::new();
+    let blocks = blocks.filter(|block| seen.insert(block.cid));
     let blobs: Vec<(Cid, Bytes)> = blocks.map(|block| (block.cid, block.bytes.clone())).collect();
     match store.put(blobs).await {
         Ok(()) => reply(unrevealed, batch, Ok(hidden_blocks)),
