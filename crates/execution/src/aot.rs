@@ -1,10 +1,10 @@
 //! Stores compiled programs on disk, authenticated, and loads them.
 //!
-//! This is the only file of the crate that calls `unsafe` functions. Wasmtime's `deserialize`
-//! trusts its bytes: altered ones would run as native code. So every file of the cache begins with a
-//! keyed digest, whose secret key only this node's user can read. A file whose digest does not match
-//! its name and content is never given to wasmtime; the engine compiles the program again. `packaged`
-//! checks the files that were installed with the program.
+//! Wasmtime's `deserialize` is `unsafe`, because it trusts its bytes: altered ones would run as
+//! native code. So every file of the cache begins with a keyed digest, whose secret key only this
+//! node's user can read. A file whose digest does not match its name and content is never given to
+//! wasmtime; the engine compiles the program again. `packaged` checks the files that were installed
+//! with the program.
 #![allow(unsafe_code)]
 
 use crate::Error;

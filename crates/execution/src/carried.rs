@@ -13,7 +13,7 @@ use wasmparser::{Parser, Payload};
 
 const PREFIX: &str = "file:";
 
-/// Maximum number of carried files and the directories above them. Each run lists them anew.
+/// Maximum number of carried files and the directories above them.
 const NODES: usize = 16_384;
 
 /// The files of a valid module, by absolute path. They share the memory of `program`.

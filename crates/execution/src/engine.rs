@@ -10,7 +10,8 @@ use crate::{
     program_cache::{LinkedProgram, ProgramCache},
     settings,
     task::{self, StopCondition, UsedStore},
-    ticker::Ticker,
+    ticker::{TickGuard, Ticker},
+    warm_images::WarmImages,
 };
 use bytes::Bytes;
 use concurrency::try_blocking;
@@ -21,7 +22,12 @@ use protocol::{
     NoResult, Speed,
     port::{Answer, Events, Preparation, PreparedProgram, ProgramInfo, Runtime},
 };
-use std::{path::Path, sync::Arc};
+use std::{path::Path, sync::Arc, time::Duration};
+
+/// Memory images that stay beside one for each thread, so that a few programs can take turns.
+const SPARE_IMAGES: usize = 2;
+/// After this time without a run, the engine returns the memory images to the system.
+const IMAGE_IDLE_TIME: Duration = Duration::from_secs(5);
 
 /// Runs programs on threads of its own. Dropping the engine cancels running programs and waits for
 /// their threads, but not for compilations, which may take minutes and leave nothing behind.
@@ -35,7 +41,9 @@ struct Runner {
     engine: wasmtime::Engine,
     programs: ProgramCache,
     compilations: Arc<Compilations>,
+    images: Arc<WarmImages>,
     ticker: Ticker,
+    fingerprint: Digest,
     task_bytes: u64,
     interface: GuestInterface,
 }
@@ -51,10 +59,14 @@ impl Engine {
         config.check()?;
         let engine = wasmtime::Engine::new(&settings::wasmtime(config.interface))
             .map_err(|error| Error::Engine(format!("{error:#}")))?;
+        let images = WarmImages::new(config.threads() + SPARE_IMAGES);
+        let idle_images = images.clone();
         let runner = Arc::new(Runner {
             programs: ProgramCache::new(&engine, config, cache_dir)?,
             compilations: Arc::default(),
-            ticker: Ticker::start(engine.clone())?,
+            ticker: Ticker::start(engine.clone(), IMAGE_IDLE_TIME, move || idle_images.clear())?,
+            images,
+            fingerprint: settings::fingerprint(config.interface),
             engine,
             task_bytes: config.task_bytes,
             interface: config.interface,
@@ -105,7 +117,7 @@ impl Engine {
             let (program, _) = self.runner.programs.compile(&Bytes::from_static(bytes))?;
             let stop = StopCondition::new(CancelToken::default(), request.limits.wall_ms);
             let _ticks = self.runner.ticker.keep_ticking();
-            Ok(task::run(&self.runner.engine, interface, &program, request, &stop).0)
+            Ok(task::run(&self.runner.engine, &self.runner.images, &program, request, &stop).0)
         })
     }
 
@@ -126,7 +138,7 @@ impl Engine {
         let fuel_ms = measure::fuel_ms(|request| {
             let stop = StopCondition::new(CancelToken::default(), request.limits.wall_ms);
             let _ticks = runner.ticker.keep_ticking();
-            task::run(&runner.engine, runner.interface, &program, request, &stop).0
+            task::run(&runner.engine, &runner.images, &program, request, &stop).0
         })?;
         Ok(Speed { fuel_ms, ..machine })
     }
@@ -134,7 +146,7 @@ impl Engine {
 
 impl Runtime for Engine {
     fn fingerprint(&self) -> Digest {
-        settings::fingerprint(self.runner.interface)
+        self.runner.fingerprint
     }
 
     fn inspect(&self, program: &[u8]) -> Result<ProgramInfo, String> {
@@ -221,7 +233,7 @@ impl Runner {
         program: &LinkedProgram,
         request: RunRequest,
         cancel: CancelToken,
-    ) -> (RunResult, UsedStore) {
+    ) -> (RunResult, Option<(UsedStore, TickGuard)>) {
         let stop = StopCondition::new(cancel, request.limits.wall_ms);
         let wanted = request.limits.memory_bytes.saturating_add(request.limits.output_bytes);
         if wanted > self.task_bytes {
@@ -230,7 +242,9 @@ impl Runner {
         if let Some(reason) = stop.reached() {
             return (RunResult::NoResult(reason), None);
         }
-        let _ticks = self.ticker.keep_ticking();
-        task::run(&self.engine, self.interface, program, request, &stop)
+        let ticks = self.ticker.keep_ticking();
+        let (result, store) = task::run(&self.engine, &self.images, program, request, &stop);
+        // The idle time begins only when the store has given its image back.
+        (result, store.zip(Some(ticks)))
     }
 }

@@ -31,6 +31,7 @@ mod settings;
 mod stop_reason;
 mod task;
 mod ticker;
+mod warm_images;
 mod wasi;
 
 pub use compile_progress::with_progress;

@@ -8,7 +8,8 @@ use crate::{
     inspect::inspect_for,
     packaged::PackagedPrograms,
     settings,
-    wasi::{self, StoreData, components},
+    warm_images::ImagePlace,
+    wasi::{self, ProgramFiles, StoreData, components},
 };
 use bytes::Bytes;
 use concurrency::lock;
@@ -30,7 +31,9 @@ use wasmtime::{
 pub(crate) struct LinkedProgram {
     pub(crate) code: LinkedCode,
     /// The files that it carries, by absolute path.
-    pub(crate) carried: CarriedFiles,
+    carried: CarriedFiles,
+    pub(crate) files: ProgramFiles,
+    pub(crate) image: ImagePlace,
 }
 
 pub(crate) enum LinkedCode {
@@ -179,7 +182,9 @@ impl ProgramCache {
                 LinkedCode::Component(program, run)
             }
         };
-        Ok(LinkedProgram { code, carried })
+        let files = ProgramFiles::new(self.interface, &carried)
+            .ok_or_else(|| Error::Engine("its files have invalid paths".into()))?;
+        Ok(LinkedProgram { code, carried, files, image: ImagePlace::default() })
     }
 
     /// Copies of the files that a program carries, so that the program itself can leave the memory.

@@ -1,17 +1,22 @@
 //! Runs one program, from its request to its result.
 
 use crate::{
-    GuestInterface, RunOutput, RunRequest, RunResult,
+    RunOutput, RunRequest, RunResult,
     limiter::MemoryLimiter,
     pool::CancelToken,
     program_cache::{LinkedCode, LinkedProgram},
     stop_reason::StopReason,
+    warm_images::{AttachedImage, WarmImages},
     wasi::{StoreData, WasiContext, components},
 };
 use protocol::{End, NoResult};
-use std::time::{Duration, Instant};
+use std::{
+    mem,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use wasmtime::{
-    Engine, Error, GcHeapOutOfMemory, OutOfMemory, Store, ThrownException, UpdateDeadline,
+    Engine, Error, GcHeapOutOfMemory, Memory, OutOfMemory, Store, ThrownException, UpdateDeadline,
 };
 
 /// Decides when a run must stop without a result.
@@ -39,20 +44,36 @@ impl StopCondition {
 }
 
 /// The memory of a program that has run. Returning it to the system takes milliseconds.
-pub(crate) type UsedStore = Option<Store<StoreData>>;
+pub(crate) struct UsedStore {
+    store: Store<StoreData>,
+    image: Option<(AttachedImage, Memory)>,
+}
+
+impl Drop for UsedStore {
+    fn drop(&mut self) {
+        if let Some((image, memory)) = self.image.take() {
+            image.detach(memory.data_mut(&mut self.store));
+        }
+    }
+}
+
+/// The kernel failed while it replaced a part of a program's memory.
+#[derive(Debug, thiserror::Error)]
+#[error("its memory image could not be mapped")]
+struct LostMemory(#[source] std::io::Error);
 
 /// Runs a program to its end. The epoch must be ticking meanwhile, or the stop condition is never
 /// checked.
 pub(crate) fn run(
     engine: &Engine,
-    interface: GuestInterface,
+    images: &Arc<WarmImages>,
     program: &LinkedProgram,
     request: RunRequest,
     stop: &StopCondition,
-) -> (RunResult, UsedStore) {
+) -> (RunResult, Option<UsedStore>) {
     let limits = request.limits;
     let printed = request.host.as_ref().map(|host| host.printed_until_timeout.clone());
-    let Some(mut context) = WasiContext::new(interface, request, &program.carried) else {
+    let Some(mut context) = WasiContext::new(request, &program.files) else {
         return (RunResult::NoResult(NoResult::Refused), None);
     };
     context.devices.stop = Some(stop.clone());
@@ -62,7 +83,16 @@ pub(crate) fn run(
     store.set_max_component_handles(components::HANDLES);
     store.set_hostcall_fuel(components::PASSED_BYTES);
     check_each_tick(&mut store, stop);
-    let ended = store.set_fuel(limits.fuel).and_then(|()| start(&mut store, program));
+    let mut image = None;
+    let ended =
+        store.set_fuel(limits.fuel).and_then(|()| start(&mut store, program, images, &mut image));
+    if ended.as_ref().is_err_and(|error| error.is::<LostMemory>()) {
+        // Dropping the store would unmap addresses that may belong to others by now. This happens at
+        // most once on each thread, because no image is reused after a failure.
+        drop(store.data_mut().take_context());
+        mem::forget(store);
+        return (RunResult::NoResult(NoResult::HostOutOfMemory), None);
+    }
     let result = match end_of(ended) {
         _ if store.data().limiter.host_failed => RunResult::NoResult(NoResult::HostOutOfMemory),
         Ok(end) => RunResult::Done(output(&mut store, end, limits.fuel)),
@@ -75,7 +105,7 @@ pub(crate) fn run(
             RunResult::NoResult(reason)
         }
     };
-    (result, Some(store))
+    (result, Some(UsedStore { store, image }))
 }
 
 fn output(store: &mut Store<StoreData>, end: End, fuel: u64) -> RunOutput {
@@ -86,10 +116,20 @@ fn output(store: &mut Store<StoreData>, end: End, fuel: u64) -> RunOutput {
     store.data_mut().take_context().into_output(end, fuel - left)
 }
 
-fn start(store: &mut Store<StoreData>, program: &LinkedProgram) -> wasmtime::Result<()> {
+fn start(
+    store: &mut Store<StoreData>,
+    program: &LinkedProgram,
+    images: &Arc<WarmImages>,
+    image: &mut Option<(AttachedImage, Memory)>,
+) -> wasmtime::Result<()> {
     match &program.code {
-        LinkedCode::Module(program) => {
-            let instance = program.instantiate(&mut *store)?;
+        LinkedCode::Module(module) => {
+            let instance = module.instantiate(&mut *store)?;
+            let has_called_host = store.data().memory.is_some();
+            if !has_called_host && let Some(memory) = instance.get_memory(&mut *store, "memory") {
+                let attached = images.attach(&program.image, memory.data_mut(&mut *store));
+                *image = attached.map_err(|error| Error::new(LostMemory(error)))?.zip(Some(memory));
+            }
             instance.get_typed_func::<(), ()>(&mut *store, "_start")?.call(store, ())
         }
         LinkedCode::Component(program, run) => {

@@ -11,7 +11,8 @@ use std::{
 /// How often a program checks whether it must stop.
 const TICK: Duration = Duration::from_millis(10);
 
-/// Increments the engine's epoch while a program runs, and sleeps otherwise.
+/// Increments the engine's epoch while a program runs, and sleeps otherwise. Programs that follow
+/// each other within a tick do not wake the thread.
 pub(crate) struct Ticker {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -26,17 +27,25 @@ struct Shared {
 #[derive(Default)]
 struct State {
     running: usize,
+    /// Whether a program has started since the last tick.
+    has_started: bool,
+    is_asleep: bool,
     stop: bool,
 }
 
 impl Ticker {
-    pub(crate) fn start(engine: wasmtime::Engine) -> Result<Self, Error> {
+    /// The thread calls `on_idle` whenever no program has run for `idle_time`.
+    pub(crate) fn start(
+        engine: wasmtime::Engine,
+        idle_time: Duration,
+        on_idle: impl Fn() + Send + 'static,
+    ) -> Result<Self, Error> {
         let shared = Arc::new(Shared::default());
         let thread = std::thread::Builder::new()
             .name("epoch".into())
             .spawn({
                 let shared = shared.clone();
-                move || shared.tick(&engine)
+                move || shared.tick(&engine, idle_time, on_idle)
             })
             .map_err(Error::Thread)?;
         Ok(Self { shared, thread: Some(thread) })
@@ -44,14 +53,21 @@ impl Ticker {
 
     /// Keeps the epoch ticking until the returned guard is dropped.
     pub(crate) fn keep_ticking(&self) -> TickGuard {
-        self.shared.change(|state| state.running += 1);
+        let mut state = lock(&self.shared.state);
+        state.running += 1;
+        state.has_started = true;
+        if std::mem::take(&mut state.is_asleep) {
+            drop(state);
+            self.shared.changed.notify_one();
+        }
         TickGuard { shared: self.shared.clone() }
     }
 }
 
 impl Drop for Ticker {
     fn drop(&mut self) {
-        self.shared.change(|state| state.stop = true);
+        lock(&self.shared.state).stop = true;
+        self.shared.changed.notify_one();
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
@@ -67,26 +83,47 @@ pub(crate) struct TickGuard {
 
 impl Drop for TickGuard {
     fn drop(&mut self) {
-        self.shared.change(|state| state.running -= 1);
+        lock(&self.shared.state).running -= 1;
     }
 }
 
 impl Shared {
-    fn change(&self, change: impl FnOnce(&mut State)) {
-        change(&mut lock(&self.state));
-        self.changed.notify_all();
-    }
-
-    fn tick(&self, engine: &wasmtime::Engine) {
+    fn tick(&self, engine: &wasmtime::Engine, idle_time: Duration, on_idle: impl Fn()) {
+        let sleeps = |state: &mut State| state.is_asleep && !state.stop;
         let mut state = lock(&self.state);
         while !state.stop {
-            state = if state.running == 0 {
-                self.changed.wait(state).unwrap_or_else(PoisonError::into_inner)
-            } else {
-                engine.increment_epoch();
+            if std::mem::take(&mut state.has_started) || state.running > 0 {
                 let waited = self.changed.wait_timeout(state, TICK);
-                waited.unwrap_or_else(PoisonError::into_inner).0
-            };
+                state = waited.unwrap_or_else(PoisonError::into_inner).0;
+                engine.increment_epoch();
+                continue;
+            }
+            state.is_asleep = true;
+            let waited = self.changed.wait_timeout_while(state, idle_time, sleeps);
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            if sleeps(&mut state) {
+                on_idle();
+                let waited = self.changed.wait_while(state, sleeps);
+                state = waited.unwrap_or_else(PoisonError::into_inner);
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, Ticker};
+
+    #[test]
+    fn the_ticker_reports_each_idle_time_once() {
+        let (idle, reports) = std::sync::mpsc::channel();
+        let on_idle = move || idle.send(()).unwrap();
+        let ticker = Ticker::start(wasmtime::Engine::default(), Duration::ZERO, on_idle).unwrap();
+        reports.recv().unwrap();
+        drop(ticker.keep_ticking());
+        reports.recv().unwrap();
+        let _running = ticker.keep_ticking();
+        drop(ticker);
+        assert!(reports.recv().is_err());
     }
 }

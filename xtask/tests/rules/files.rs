@@ -13,7 +13,7 @@ const LINES_MAX: usize = 600;
 /// A table with a row for each request, which one macro has to read whole.
 const LIST_OF_REQUESTS: &str = "crates/api/src/request/list.rs";
 /// The only files that may use `unsafe`, with the reason.
-pub(crate) const UNSAFE_FILES: [(&str, &str); 5] = [
+pub(crate) const UNSAFE_FILES: [(&str, &str); 6] = [
     (
         "bench/erasure/src/isal.rs",
         "calls ISA-L, a C library, for a comparison; no released program contains this file",
@@ -23,6 +23,10 @@ pub(crate) const UNSAFE_FILES: [(&str, &str); 5] = [
         "wasmtime loads compiled programs only through an unsafe function; the keyed digest of each \
          file proves that this node wrote it, and only the user and those who could replace the \
          running program can have written what is installed",
+    ),
+    (
+        "crates/execution/src/warm_images/mapping.rs",
+        "moves the memory image of a program between its instances with `mremap`; see decision 60",
     ),
     (
         "crates/execution/tests/guests/file_system.rs",

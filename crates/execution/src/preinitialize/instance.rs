@@ -5,7 +5,7 @@ use crate::{
     Error, GuestInterface,
     limiter::MemoryLimiter,
     settings,
-    wasi::{self, StoreData, WasiContext},
+    wasi::{self, ProgramFiles, StoreData, WasiContext},
 };
 use identity::Digest;
 use objects::{Cid, Codec};
@@ -46,7 +46,8 @@ impl StartedLibrary {
             limits: LIMITS,
             host: None,
         };
-        let context = WasiContext::new(INTERFACE, request, &library.files)
+        let context = ProgramFiles::new(INTERFACE, &library.files)
+            .and_then(|files| WasiContext::new(request, &files))
             .ok_or_else(|| Error::Library("its files have invalid paths".into()))?;
         let mut store =
             Store::new(&engine, StoreData::new(context, MemoryLimiter::new(LIMITS.memory_bytes)));

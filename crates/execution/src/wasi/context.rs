@@ -6,7 +6,7 @@ use super::{
     descriptor::Descriptor,
     descriptor_table::DescriptorTable,
     errno::Errno,
-    file_tree::FileTree,
+    file_tree::{FileTree, ProgramFiles},
     fuel_meter::FuelMeter,
     host_devices::HostDevices,
     output_budget::{OutputBudget, reserve},
@@ -47,13 +47,9 @@ pub(crate) struct WasiContext {
 
 impl WasiContext {
     /// The context for a request; `None` if the inputs cannot be files of one directory, or if an
-    /// argument or variable contains a zero byte. `carried` are files of the program, by absolute
-    /// path, which the guest can read.
-    pub(crate) fn new(
-        interface: GuestInterface,
-        request: RunRequest,
-        carried: &[(String, Bytes)],
-    ) -> Option<Self> {
+    /// argument or variable contains a zero byte.
+    pub(crate) fn new(request: RunRequest, files: &ProgramFiles) -> Option<Self> {
+        let interface = files.interface();
         let env: Vec<_> =
             request.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let zero = request.args.iter().chain(&env).any(|text| text.contains('\0'));
@@ -63,8 +59,7 @@ impl WasiContext {
         let mut args = vec![PROGRAM.to_owned()];
         args.extend(request.args);
         let key = Digest::of("polity guest randomness", &[request.seed.as_bytes()]);
-        let mut tree =
-            FileTree::with_host(interface, request.inputs, carried, request.host.as_ref())?;
+        let mut tree = FileTree::with_host(files, request.inputs, request.host.as_ref())?;
         let host = request.host.unwrap_or_default();
         interface.preopens().iter().for_each(|preopen| tree.hold(preopen.node));
         Some(Self {

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::stop_reason::StopReason;
 use identity::Digest;
+pub(crate) use initial::ProgramFiles;
 use node::{Content, Node};
 pub(crate) use node::{FileTimes, NodeId, NodeKind};
 use protocol::limits;
@@ -40,9 +41,13 @@ pub(crate) struct DirectoryEntry {
 }
 
 /// All files, directories and symbolic links of one guest.
+#[derive(Clone)]
 pub(crate) struct FileTree {
     interface: GuestInterface,
     nodes: BTreeMap<NodeId, Node>,
+    /// The nodes that the program carries, which all its runs share. A run copies one to `nodes`
+    /// before it opens or changes it.
+    carried: Arc<BTreeMap<NodeId, Node>>,
     next: u64,
     /// Number of names of all nodes that count as output. A removed file that is open counts, too.
     created: usize,
@@ -280,11 +285,13 @@ impl FileTree {
     }
 
     fn node(&self, id: NodeId) -> &Node {
-        self.nodes.get(&id).expect("a node that is named or open exists")
+        let node = self.nodes.get(&id).or_else(|| self.carried.get(&id));
+        node.expect("a node that is named or open exists")
     }
 
     fn node_mut(&mut self, id: NodeId) -> &mut Node {
-        self.nodes.get_mut(&id).expect("a node that is named or open exists")
+        let copy = || self.carried.get(&id).expect("a node that is named or open exists").clone();
+        self.nodes.entry(id).or_insert_with(copy)
     }
 
     fn entries_mut(&mut self, id: NodeId) -> &mut BTreeMap<Arc<str>, NodeId> {

@@ -36,6 +36,7 @@ mod store_data;
 mod stream_calls;
 
 pub(crate) use context::WasiContext;
+pub(crate) use file_tree::ProgramFiles;
 pub use guest_interface::GuestInterface;
 pub(crate) use guest_interface::SYSTEM;
 pub(crate) use preview1::{MODULE, PROC_EXIT as EXIT, link, signature, signature_text};

@@ -9,7 +9,7 @@ use protocol::{
 use std::{collections::BTreeMap, mem};
 
 /// What the tree remembers of a [`HostView`].
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct HostFiles {
     /// The writable paths, each with its directory. The guest may create such a path although the
     /// directory is read-only.

@@ -15,6 +15,27 @@ use std::{
 /// otherwise take much memory before the guest uses any fuel.
 const NODES: usize = 65_536;
 
+/// The tree that every run of a program begins with: the directories of the system, and the files
+/// that the program carries.
+pub(crate) struct ProgramFiles(FileTree);
+
+impl ProgramFiles {
+    /// `None` if a path is invalid or occurs twice.
+    pub(crate) fn new(interface: GuestInterface, carried: &[(String, Bytes)]) -> Option<Self> {
+        let mut tree = FileTree::empty(interface);
+        let first = NodeId(tree.next);
+        for (path, bytes) in carried {
+            tree.place(ROOT, path.strip_prefix('/')?, bytes, false)?;
+        }
+        tree.carried = Arc::new(tree.nodes.split_off(&first));
+        Some(Self(tree))
+    }
+
+    pub(crate) fn interface(&self) -> GuestInterface {
+        self.0.interface
+    }
+}
+
 impl FileTree {
     /// A tree without files of the machine.
     #[cfg(test)]
@@ -23,7 +44,7 @@ impl FileTree {
         inputs: Vec<(String, Bytes)>,
         carried: &[(String, Bytes)],
     ) -> Option<Self> {
-        Self::with_host(interface, inputs, carried, None)
+        Self::with_host(&ProgramFiles::new(interface, carried)?, inputs, None)
     }
 
     /// A tree with `inputs` under `/in` and in `/`, and the files that the program carries at their
@@ -31,17 +52,13 @@ impl FileTree {
     /// such as `out`, is only under `/in`. `None` if a path is invalid or occurs twice, or if the
     /// tree is too large. Files of the machine need version 4, and take their names in `/` first.
     pub(crate) fn with_host(
-        interface: GuestInterface,
+        files: &ProgramFiles,
         mut inputs: Vec<(String, Bytes)>,
-        carried: &[(String, Bytes)],
         host: Option<&HostView>,
     ) -> Option<Self> {
         // The numbers of the nodes must not depend on the order of the inputs.
         inputs.sort_by(|(one, _), (other, _)| one.cmp(other));
-        let mut tree = Self::empty(interface);
-        for (path, bytes) in carried {
-            tree.place(ROOT, path.strip_prefix('/')?, bytes, false)?;
-        }
+        let (mut tree, interface) = (files.0.clone(), files.interface());
         if let Some(view) = host {
             tree.place_host(view).filter(|()| interface != GuestInterface::V3)?;
         }
@@ -71,6 +88,7 @@ impl FileTree {
         let mut tree = Self {
             interface,
             nodes: BTreeMap::new(),
+            carried: Arc::default(),
             next: TMP.0 + 1,
             created: 0,
             given: 0,

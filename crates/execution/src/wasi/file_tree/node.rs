@@ -39,6 +39,7 @@ impl FileTimes {
     }
 }
 
+#[derive(Clone)]
 pub(super) enum Content {
     Directory(BTreeMap<Arc<str>, NodeId>),
     /// The bytes of an input or of the program, which are copied when the guest changes them.
@@ -72,6 +73,7 @@ impl Content {
     }
 }
 
+#[derive(Clone)]
 pub(super) struct Node {
     /// The directory that contains the node; for a file with several names one of them.
     pub(super) parent: NodeId,

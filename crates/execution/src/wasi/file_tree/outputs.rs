@@ -40,6 +40,10 @@ impl FileTree {
     ) {
         let entries = self.listing(directory.node).unwrap_or_default();
         for entry in entries.into_iter().filter(|entry| ![IN, OUT, TMP].contains(&entry.node)) {
+            // Carried directories are read-only, so there are no results below them.
+            if !self.nodes.contains_key(&entry.node) {
+                continue;
+            }
             let slash = if directory.path.is_empty() { "" } else { "/" };
             let path = format!("{}{slash}{}", directory.path, entry.name);
             let preferred = directory
