@@ -1,8 +1,9 @@
-//! Merges queued messages to one peer: several messages of a home about one job become one message.
+//! Merges the messages that wait for one peer, so that their number depends on the open replicas and
+//! not on how long the peer takes.
 
-use super::{NodeMessage, QueuedMessage};
-use protocol::{TaskIndex, ToWorker};
-use std::collections::BTreeSet;
+use super::{MessageKind, NodeMessage};
+use protocol::{JobId, TaskIndex, ToWorker};
+use std::collections::{BTreeSet, VecDeque};
 use tokio::sync::oneshot;
 
 /// Tasks in one merged message, at most.
@@ -14,73 +15,78 @@ const MAX_BATCHES: usize = 64;
 pub(super) struct OutgoingMessage {
     message: NodeMessage,
     waiters: DeliveryWaiters,
+    /// The job and the tasks of a message to a worker.
+    job: Option<JobId>,
     tasks: BTreeSet<TaskIndex>,
 }
 
 /// The callers that wait for the delivery of a message.
-pub(super) struct DeliveryWaiters(Vec<oneshot::Sender<bool>>);
+pub(super) struct DeliveryWaiters(Vec<oneshot::Sender<()>>);
 
 impl DeliveryWaiters {
-    pub(super) fn notify(self, delivered: bool) {
-        for waiters in self.0 {
-            // For most messages no caller waits.
-            let _no_caller = waiters.send(delivered);
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn notify(self) {
+        for waiter in self.0 {
+            let _stopped_waiting = waiter.send(());
         }
     }
 }
 
 impl OutgoingMessage {
-    fn new(QueuedMessage { message, delivered }: QueuedMessage) -> Self {
-        let tasks = match &message {
-            NodeMessage::Worker(message) => tasks_of(message),
-            NodeMessage::Home(_) => BTreeSet::new(),
+    pub(super) fn new(message: NodeMessage, waiter: Option<oneshot::Sender<()>>) -> Self {
+        let (job, tasks) = match &message {
+            NodeMessage::Worker(message) => (Some(job_of(message)), tasks_of(message)),
+            NodeMessage::Home(_) => (None, BTreeSet::new()),
         };
-        Self { message, waiters: DeliveryWaiters(vec![delivered]), tasks }
+        Self { message, waiters: DeliveryWaiters(Vec::from_iter(waiter)), job, tasks }
+    }
+
+    pub(super) fn kind(&self) -> MessageKind {
+        self.message.kind()
     }
 
     pub(super) fn split(self) -> (NodeMessage, DeliveryWaiters) {
         (self.message, self.waiters)
     }
-}
 
-/// Merges messages. A message moves ahead of others only if those are about other tasks.
-pub(super) fn merge_messages(queued: Vec<QueuedMessage>) -> Vec<OutgoingMessage> {
-    let mut merged: Vec<OutgoingMessage> = Vec::with_capacity(queued.len());
-    for queued in queued {
-        let outgoing = OutgoingMessage::new(queued);
-        if let Some(outgoing) = merge_into(&mut merged, outgoing) {
-            merged.push(outgoing);
-        }
+    /// Removes closed tasks from an assignment. Returns whether anything is left to send.
+    fn unassign(&mut self, closed: &BTreeSet<TaskIndex>) -> bool {
+        let NodeMessage::Worker(message) = &mut self.message else { return true };
+        let ToWorker::Assign { replicas, .. } = &mut **message else { return true };
+        replicas.retain(|(task, _)| !closed.contains(task));
+        self.tasks.retain(|task| !closed.contains(task));
+        !replicas.is_empty()
     }
-    merged
 }
 
-/// Merges a message into the last one that can take it; returns it if there is none.
-fn merge_into(
-    merged: &mut [OutgoingMessage],
-    outgoing: OutgoingMessage,
-) -> Option<OutgoingMessage> {
-    let OutgoingMessage { message: NodeMessage::Worker(mut message), mut waiters, mut tasks } =
-        outgoing
-    else {
-        return Some(outgoing);
-    };
-    for before in merged.iter_mut().rev() {
-        let NodeMessage::Worker(other) = &mut before.message else { continue };
-        if job_of(other) != job_of(&message) {
-            continue;
+/// Merges a message into the last one that can take it, or appends it. A message moves ahead of
+/// others only if those are about other tasks.
+pub(super) fn enqueue(queue: &mut VecDeque<OutgoingMessage>, mut new: OutgoingMessage) {
+    if new.kind() == MessageKind::Close {
+        queue.retain_mut(|before| before.job != new.job || before.unassign(&new.tasks));
+    }
+    for before in queue.iter_mut().rev().filter(|before| before.job == new.job) {
+        let is_merged = match (&mut before.message, &mut new.message) {
+            (NodeMessage::Worker(message), NodeMessage::Worker(more)) => {
+                before.tasks.len() + new.tasks.len() <= MAX_TASKS
+                    && extend((message, &before.tasks), more)
+            }
+            // A worker repeats a statement in the batch in which it first made it.
+            (message, more) => message == more,
+        };
+        if is_merged {
+            before.tasks.extend(new.tasks);
+            before.waiters.0.extend(new.waiters.0);
+            return;
         }
-        let fits = before.tasks.len() + tasks.len() <= MAX_TASKS;
-        if fits && extend((other, &before.tasks), &mut message) {
-            before.tasks.append(&mut tasks);
-            before.waiters.0.append(&mut waiters.0);
-            return None;
-        }
-        if !before.tasks.is_disjoint(&tasks) {
+        if !before.tasks.is_disjoint(&new.tasks) {
             break;
         }
     }
-    Some(OutgoingMessage { message: NodeMessage::Worker(message), waiters, tasks })
+    queue.push_back(new);
 }
 
 /// Moves the content of `more` into a message of the same kind about the tasks in `about`; false if
@@ -124,7 +130,7 @@ fn extend((message, about): (&mut ToWorker, &BTreeSet<TaskIndex>), more: &mut To
     true
 }
 
-fn job_of(message: &ToWorker) -> protocol::JobId {
+fn job_of(message: &ToWorker) -> JobId {
     match message {
         ToWorker::Assign { order, addition, .. } => {
             let order = order.payload.id();
@@ -146,25 +152,27 @@ fn tasks_of(message: &ToWorker) -> BTreeSet<TaskIndex> {
 mod tests {
     use super::*;
     use objects::{Cid, Codec};
-    use protocol::JobId;
 
-    fn close(job: u8, tasks: &[u32]) -> QueuedMessage {
-        let job = JobId(Cid::of(Codec::Raw, &[job]));
-        let tasks = tasks.iter().copied().map(TaskIndex).collect();
-        QueuedMessage {
-            message: NodeMessage::Worker(Box::new(ToWorker::Close { job, tasks })),
-            delivered: oneshot::channel().0,
-        }
+    fn merge_messages(messages: Vec<OutgoingMessage>) -> Vec<OutgoingMessage> {
+        let mut queue = VecDeque::new();
+        messages.into_iter().for_each(|message| enqueue(&mut queue, message));
+        queue.into()
     }
 
-    fn sets(job: u8, tasks: &[u32]) -> QueuedMessage {
+    fn close(job: u8, tasks: &[u32]) -> OutgoingMessage {
+        let job = JobId(Cid::of(Codec::Raw, &[job]));
+        let tasks = tasks.iter().copied().map(TaskIndex).collect();
+        OutgoingMessage::new(
+            NodeMessage::Worker(Box::new(ToWorker::Close { job, tasks })),
+            Some(oneshot::channel().0),
+        )
+    }
+
+    fn sets(job: u8, tasks: &[u32]) -> OutgoingMessage {
         let job = JobId(Cid::of(Codec::Raw, &[job]));
         let sets = tasks.iter().map(|task| (TaskIndex(*task), Vec::new())).collect();
         let message = ToWorker::Sets { job, sets, commits: Vec::new() };
-        QueuedMessage {
-            message: NodeMessage::Worker(Box::new(message)),
-            delivered: oneshot::channel().0,
-        }
+        OutgoingMessage::new(NodeMessage::Worker(Box::new(message)), Some(oneshot::channel().0))
     }
 
     fn shape(merged: &[OutgoingMessage]) -> Vec<(char, Vec<u32>)> {

@@ -1,16 +1,24 @@
 //! Messages between homes and workers: delivered in order to each peer, acknowledged, and sent
 //! again until they arrive or the peer is gone. Messages that wait for one peer are sent together.
 
+mod loss;
 mod merge;
-mod transport;
+mod outbox;
+mod receiver;
+mod sender;
+#[cfg(test)]
+mod tests;
+mod window;
+mod wire;
 
-use concurrency::IsAdmitted;
+pub use loss::{MessageKind, MessageLoss};
+
+use concurrency::lock;
 use identity::PublicKey;
-use merge::{DeliveryWaiters, OutgoingMessage, merge_messages};
-use protocol::{
-    ToHome, ToWorker,
-    port::{Protocol, StreamError, Streams},
-};
+use merge::OutgoingMessage;
+use outbox::Outbox;
+use protocol::{ToHome, ToWorker, port::Streams};
+use sender::Sender;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::HashMap,
@@ -22,16 +30,28 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Protocol of the messages between homes and workers.
-const WORK: Protocol = Protocol("/polity/work/1");
-/// Messages that wait for one peer, at most.
-const MAX_QUEUED: usize = 256;
 /// Messages that wait to be handled by one role of this node, at most.
 const MAX_INBOX: usize = 256;
 /// Messages to one peer that are sent and not acknowledged yet, at most.
 const MAX_UNACKNOWLEDGED: usize = 32;
-/// Peers that took no message and that the home has not processed yet, at most.
-const MAX_LOST: usize = 256;
+/// How long a stream may make no progress before it is replaced.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUTS: Timeouts = Timeouts {
+    sender_idle: Duration::from_secs(10),
+    receiver_idle: Duration::from_secs(180),
+    give_up: Duration::from_secs(600),
+};
+
+#[derive(Clone, Copy)]
+struct Timeouts {
+    /// How long a sender keeps a stream, and so its connection, open without a message.
+    sender_idle: Duration,
+    /// Longer than that of any sender, so that few senders use a stream that is closed.
+    receiver_idle: Duration,
+    /// How long messages wait for a peer that is gone. If it returns later, the home asks again for
+    /// everything that it still needs.
+    give_up: Duration,
+}
 
 /// A message to a worker or to a home.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -60,12 +80,11 @@ struct Shared {
     streams: Arc<dyn Streams>,
     /// Nodes of this process: messages between them take no stream.
     local_inboxes: Mutex<HashMap<PublicKey, LocalInboxes>>,
-    /// Queues by sender and recipient.
-    queues: Mutex<HashMap<(PublicKey, PublicKey), mpsc::Sender<QueuedMessage>>>,
-    lost: mpsc::Sender<PublicKey>,
-    writers: Mutex<JoinSet<()>>,
-    /// How long an idle stream, or the queue of a peer that is gone, is kept.
-    idle: Duration,
+    /// By sender and recipient.
+    outboxes: Mutex<HashMap<(PublicKey, PublicKey), Arc<Outbox>>>,
+    senders: Mutex<JoinSet<()>>,
+    loss: MessageLoss,
+    timeouts: Timeouts,
 }
 
 /// The inboxes of one node, one for each role: a home that waits for its log must not delay the
@@ -80,36 +99,36 @@ struct LocalInboxes {
 pub struct InboundQueues {
     pub for_worker: mpsc::Receiver<InboundMessage<ToWorker>>,
     pub for_home: mpsc::Receiver<InboundMessage<ToHome>>,
-    /// Peers that are connected and did not take a message: the messages to them are lost.
-    pub lost: mpsc::Receiver<PublicKey>,
-}
-
-/// A message that waits, and the channel to the caller that waits for its delivery.
-struct QueuedMessage {
-    message: NodeMessage,
-    delivered: oneshot::Sender<bool>,
 }
 
 impl Messenger {
     /// Starts sending, and returns the queues of messages that arrive.
     pub fn new(streams: Arc<dyn Streams>) -> (Self, InboundQueues) {
-        Self::with_idle_timeout(streams, transport::SENDER_IDLE)
+        Self::with_loss(streams, Arc::new(|_| false))
     }
 
-    fn with_idle_timeout(streams: Arc<dyn Streams>, idle: Duration) -> (Self, InboundQueues) {
+    /// As [`Self::new`], for a node that drops messages on purpose.
+    pub fn with_loss(streams: Arc<dyn Streams>, loss: MessageLoss) -> (Self, InboundQueues) {
+        Self::start(streams, loss, TIMEOUTS)
+    }
+
+    fn start(
+        streams: Arc<dyn Streams>,
+        loss: MessageLoss,
+        timeouts: Timeouts,
+    ) -> (Self, InboundQueues) {
         let me = streams.me();
-        let (lost_sender, lost) = mpsc::channel(MAX_LOST);
         let shared = Arc::new(Shared {
             streams,
             local_inboxes: Mutex::default(),
-            queues: Mutex::default(),
-            lost: lost_sender,
-            writers: Mutex::default(),
-            idle,
+            outboxes: Mutex::default(),
+            senders: Mutex::default(),
+            loss,
+            timeouts,
         });
         let messenger = Self { me, shared };
         let (for_worker, for_home) = messenger.open(me);
-        (messenger, InboundQueues { for_worker, for_home, lost })
+        (messenger, InboundQueues { for_worker, for_home })
     }
 
     /// A messenger for a further node of this process, which has only a worker, and the messages
@@ -129,135 +148,79 @@ impl Messenger {
     ) -> (mpsc::Receiver<InboundMessage<ToWorker>>, mpsc::Receiver<InboundMessage<ToHome>>) {
         let (worker, for_worker) = mpsc::channel(MAX_INBOX);
         let (home, for_home) = mpsc::channel(MAX_INBOX);
-        let mut local_inboxes = self
-            .shared
-            .local_inboxes
-            .lock()
-            .expect("no thread panics while it holds the lock on the local inboxes");
-        local_inboxes.insert(node, LocalInboxes { worker, home });
+        lock(&self.shared.local_inboxes).insert(node, LocalInboxes { worker, home });
         (for_worker, for_home)
     }
 
-    /// Sends a message; true once the peer has acknowledged it. The message is dropped if the peer
-    /// goes away first: a caller that waits for an answer learns from the network that the peer is
-    /// gone.
-    pub(crate) async fn deliver(&self, to: PublicKey, message: NodeMessage) -> bool {
+    /// Queues a message at once. The result is true when the peer has handled it, and false if the
+    /// messenger has given up.
+    pub(crate) fn deliver(
+        &self,
+        to: PublicKey,
+        message: NodeMessage,
+    ) -> impl Future<Output = bool> + use<> {
         let (delivered, acknowledged) = oneshot::channel();
-        let mut queued = QueuedMessage { message, delivered };
-        // The writer of the queue may end meanwhile: then the next call starts another one.
-        while let Err(mpsc::error::SendError(back)) = self.queue(to).0.send(queued).await {
-            if self.is_local(&to) {
-                return false;
-            }
-            queued = back;
-        }
-        acknowledged.await.unwrap_or(false)
+        self.queue(to, OutgoingMessage::new(message, Some(delivered)));
+        async move { acknowledged.await.is_ok() }
     }
 
-    /// Queues a message without waiting for its delivery or for room in the queue, so that a peer
-    /// that does not read delays no other peer. A message to a node of this process waits for room.
-    pub(crate) async fn send(&self, to: PublicKey, message: NodeMessage) {
-        // The answer shows whether the message arrived, or the network reports that the peer is
-        // gone.
-        let (delivered, _) = oneshot::channel();
-        let mut queued = QueuedMessage { message, delivered };
-        loop {
-            let (queue, is_local) = self.queue(to);
-            if is_local {
-                // The queue only ends when the node ends.
-                let _stopping = queue.send(queued).await;
-                return;
-            }
-            match queue.try_send(queued) {
-                Ok(()) => return,
-                // The writer has just ended: the next iteration starts another one.
-                Err(mpsc::error::TrySendError::Closed(back)) => queued = back,
-                Err(mpsc::error::TrySendError::Full(_)) => return self.shared.report_lost(to),
-            }
-        }
+    /// Queues a message. This never waits, so a peer that does not read delays no other peer.
+    pub(crate) fn send(&self, to: PublicKey, message: NodeMessage) {
+        self.queue(to, OutgoingMessage::new(message, None));
     }
 
     /// Whether a node belongs to this process.
     pub fn is_local(&self, node: &PublicKey) -> bool {
-        self.shared.inboxes_of(node).is_some()
+        lock(&self.shared.local_inboxes).contains_key(node)
     }
 
-    /// The queue to a node, and whether the node belongs to this process.
-    fn queue(&self, to: PublicKey) -> (mpsc::Sender<QueuedMessage>, bool) {
-        let local = self.shared.inboxes_of(&to);
-        let is_local = local.is_some();
-        let mut queues = self
-            .shared
-            .queues
-            .lock()
-            .expect("no thread panics while it holds the lock on the queues");
-        let known = queues.get(&(self.me, to)).filter(|queue| is_local || !queue.is_closed());
-        if let Some(known) = known {
-            return (known.clone(), is_local);
+    /// Whether to drop the next message of this kind on purpose.
+    pub(crate) fn drops(&self, kind: MessageKind) -> bool {
+        (self.shared.loss)(kind)
+    }
+
+    /// Ends the pause between two attempts to reach a peer, because the peer is back.
+    pub(crate) fn retry_now(&self, peer: PublicKey) {
+        if let Some(outbox) = lock(&self.shared.outboxes).get(&(self.me, peer)) {
+            outbox.changed.notify_one();
         }
-        let (sender, receiver) = mpsc::channel(MAX_QUEUED);
-        let mut writers = self
-            .shared
-            .writers
-            .lock()
-            .expect("no thread panics while it holds the lock on the writers");
+    }
+
+    fn queue(&self, to: PublicKey, mut message: OutgoingMessage) {
+        // If the sender has just ended, the next iteration starts another one.
+        while let Some(refused) = self.outbox(to).push(message) {
+            message = refused;
+        }
+    }
+
+    fn outbox(&self, to: PublicKey) -> Arc<Outbox> {
+        let Shared { streams, outboxes, senders, loss, timeouts, .. } = &*self.shared;
+        let mut outboxes = lock(outboxes);
+        if let Some(known) = outboxes.get(&(self.me, to)).filter(|outbox| !outbox.is_closed()) {
+            return known.clone();
+        }
+        let mut senders = lock(senders);
+        // So there are never more senders and outboxes than were busy at the same time.
+        if std::iter::from_fn(|| senders.try_join_next()).count() > 0 {
+            outboxes.retain(|_, outbox| !outbox.is_closed());
+        }
+        let local = self.inboxes_of(&to);
+        let outbox = Arc::new(Outbox::new(local.is_some()));
+        outboxes.insert((self.me, to), outbox.clone());
         match local {
-            Some(inboxes) => writers.spawn(transport::deliver_locally(self.me, inboxes, receiver)),
+            Some(inboxes) => {
+                senders.spawn(sender::deliver_locally(self.me, inboxes, outbox.clone()))
+            }
             None => {
-                let (streams, lost) = (self.shared.streams.clone(), self.shared.lost.clone());
-                writers.spawn(transport::send_to_peer(
-                    to,
-                    streams,
-                    lost,
-                    receiver,
-                    self.shared.idle,
-                ))
+                let (streams, outbox, loss) = (streams.clone(), outbox.clone(), loss.clone());
+                senders.spawn(Sender { to, streams, outbox, loss, timeouts: *timeouts }.run())
             }
         };
-        // Finished writers are removed here, so there are never more than were busy at the same
-        // time.
-        while writers.try_join_next().is_some() {}
-        queues.retain(|_, queue| !queue.is_closed());
-        queues.insert((self.me, to), sender.clone());
-        (sender, is_local)
+        outbox
     }
 
-    /// Receives messages of peers until the network closes.
-    pub async fn receive(self, is_admitted: IsAdmitted) -> Result<(), StreamError> {
-        let inboxes =
-            self.shared.inboxes_of(&self.me).expect("`Messenger::new` creates these inboxes");
-        transport::receive_streams(
-            self.shared.streams.clone(),
-            inboxes,
-            is_admitted,
-            transport::READER_IDLE,
-        )
-        .await
-    }
-}
-
-impl Shared {
     fn inboxes_of(&self, node: &PublicKey) -> Option<LocalInboxes> {
-        let local_inboxes = self
-            .local_inboxes
-            .lock()
-            .expect("no thread panics while it holds the lock on the local inboxes");
-        local_inboxes.get(node).cloned()
-    }
-
-    fn report_lost(&self, peer: PublicKey) {
-        report_lost(&self.lost, peer);
-    }
-}
-
-fn report_lost(lost: &mpsc::Sender<PublicKey>, peer: PublicKey) {
-    // If too many peers wait to be reported, this one is reported at the next message that it does
-    // not take.
-    if lost.try_send(peer).is_err() {
-        tracing::debug!(
-            peer = %peer.short(),
-            "dropped the report of a peer that takes no messages: too many wait"
-        );
+        lock(&self.shared.local_inboxes).get(node).cloned()
     }
 }
 
@@ -275,203 +238,5 @@ impl LocalInboxes {
             }
         };
         is_queued.then_some(handled)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::AsyncReadExt;
-    use identity::SecretKey;
-    use objects::{Cid, Codec};
-    use protocol::{
-        JobId,
-        port::{Offence, Stream, write_frame},
-    };
-    use sim::streams::{Mesh, MeshNode};
-
-    fn key(n: u8) -> PublicKey {
-        SecretKey::from_seed([n; 32]).public()
-    }
-
-    fn close() -> ToWorker {
-        ToWorker::Close { job: JobId(Cid::of(Codec::Raw, b"job")), tasks: Vec::new() }
-    }
-
-    fn admit_all() -> IsAdmitted {
-        Arc::new(|_| true)
-    }
-
-    fn message() -> NodeMessage {
-        NodeMessage::Worker(Box::new(close()))
-    }
-
-    #[tokio::test]
-    async fn a_message_counts_as_delivered_once_it_was_handled() {
-        let mesh = Mesh::new();
-        let (sender, _) = Messenger::new(mesh.node(key(1)));
-        let (receiver, mut queues) = Messenger::new(mesh.node(key(2)));
-        let receiving = tokio::spawn(receiver.receive(admit_all()));
-        let delivery = tokio::spawn(async move { sender.deliver(key(2), message()).await });
-        let inbound = queues.for_worker.recv().await.unwrap();
-        assert_eq!((inbound.from, inbound.message), (key(1), close()));
-        assert!(!delivery.is_finished());
-        inbound.done.send(()).unwrap();
-        assert!(delivery.await.unwrap());
-        receiving.abort();
-    }
-
-    #[tokio::test]
-    async fn a_message_to_the_own_node_takes_no_stream() {
-        let mesh = Mesh::new();
-        let (messenger, mut queues) = Messenger::new(mesh.node(key(1)));
-        let delivery = tokio::spawn(async move { messenger.deliver(key(1), message()).await });
-        queues.for_worker.recv().await.unwrap().done.send(()).unwrap();
-        assert!(delivery.await.unwrap());
-        assert_eq!(mesh.opened_streams(key(1)), 0);
-    }
-
-    #[tokio::test]
-    async fn executors_of_one_process_use_their_own_keys_and_no_stream() {
-        let mesh = Mesh::new();
-        let (home, mut queues) = Messenger::new(mesh.node(key(1)));
-        let (executor, mut for_executor) = home.for_local_node(key(2));
-        let delivery = tokio::spawn(async move { home.deliver(key(2), message()).await });
-        let inbound = for_executor.recv().await.unwrap();
-        assert_eq!((inbound.from, inbound.message), (key(1), close()));
-        inbound.done.send(()).unwrap();
-        assert!(delivery.await.unwrap());
-
-        let job = JobId(Cid::of(Codec::Raw, b"job"));
-        let answer = ToHome::NoResult { job, replicas: Vec::new() };
-        executor.send(key(1), NodeMessage::Home(Box::new(answer.clone()))).await;
-        let inbound = queues.for_home.recv().await.unwrap();
-        assert_eq!((inbound.from, inbound.message), (key(2), answer));
-        assert_eq!(mesh.opened_streams(key(1)) + mesh.opened_streams(key(2)), 0);
-    }
-
-    #[tokio::test]
-    async fn a_message_to_a_peer_that_is_gone_is_dropped() {
-        let mesh = Mesh::new();
-        let (sender, _) = Messenger::new(mesh.node(key(1)));
-        mesh.node(key(2));
-        mesh.cut(key(1), key(2));
-        assert!(!sender.deliver(key(2), message()).await);
-    }
-
-    #[tokio::test]
-    async fn a_malformed_message_is_an_offence() {
-        let mesh = Mesh::new();
-        let (receiver, _queues) = Messenger::new(mesh.node(key(2)));
-        let receiving = tokio::spawn(receiver.receive(admit_all()));
-        let client = mesh.node(key(1));
-        let mut stream = loop {
-            match client.open(key(2), WORK).await {
-                Ok(stream) => break stream,
-                Err(_) => tokio::task::yield_now().await,
-            }
-        };
-        write_frame(&mut stream, b"nonsense").await.unwrap();
-        mesh.wait_for_offences(1).await;
-        assert_eq!(mesh.offences()[0].2, Offence::Malformed);
-        receiving.abort();
-    }
-
-    /// Opens a stream as soon as the other side accepts it.
-    async fn open(client: &MeshNode, to: PublicKey) -> Stream {
-        loop {
-            match client.open(to, WORK).await {
-                Ok(stream) => return stream,
-                Err(_) => tokio::task::yield_now().await,
-            }
-        }
-    }
-
-    #[tokio::test]
-    async fn idle_streams_of_strangers_do_not_block_nodes_of_the_roster() {
-        let mesh = Mesh::new();
-        let (receiver, mut queues) = Messenger::new(mesh.node(key(2)));
-        let admitted: IsAdmitted = Arc::new(|peer| *peer == key(1));
-        let receiving = tokio::spawn(receiver.receive(admitted));
-        let (sender, _) = Messenger::new(mesh.node(key(1)));
-        let mut held = Vec::new();
-        for n in 0..300_u32 {
-            let mut seed = [0xee; 32];
-            seed[..4].copy_from_slice(&n.to_be_bytes());
-            let stranger = mesh.node(SecretKey::from_seed(seed).public());
-            held.push(open(&stranger, key(2)).await);
-            // Lets the other side accept each stream.
-            tokio::task::yield_now().await;
-        }
-        let delivery = tokio::spawn(async move { sender.deliver(key(2), message()).await });
-        queues.for_worker.recv().await.unwrap().done.send(()).unwrap();
-        assert!(delivery.await.unwrap());
-        assert_eq!(mesh.offences(), []);
-        drop(held);
-        receiving.abort();
-    }
-
-    #[tokio::test]
-    async fn an_idle_stream_is_closed_and_the_next_message_arrives_all_the_same() {
-        let mesh = Mesh::new();
-        let (receiver, mut queues) = Messenger::new(mesh.node(key(2)));
-        let (inboxes, streams) = (receiver.shared.inboxes_of(&key(2)).unwrap(), mesh.node(key(2)));
-        let idle = Duration::from_millis(1);
-        let receiving =
-            tokio::spawn(transport::receive_streams(streams, inboxes, admit_all(), idle));
-        let mut silent = open(&mesh.node(key(3)), key(2)).await;
-        // The stream ends, and the peer is not penalised.
-        assert_eq!(silent.read(&mut [0]).await.unwrap(), 0);
-        let (sender, _) = Messenger::new(mesh.node(key(1)));
-        for _ in 0..3 {
-            let sender = sender.clone();
-            let delivery = tokio::spawn(async move { sender.deliver(key(2), message()).await });
-            let inbound = queues.for_worker.recv().await.unwrap();
-            // The stream of a message that is not handled yet stays open; an idle stream is closed
-            // meanwhile.
-            let mut other = open(&mesh.node(key(3)), key(2)).await;
-            assert_eq!(other.read(&mut [0]).await.unwrap(), 0);
-            inbound.done.send(()).unwrap();
-            assert!(delivery.await.unwrap());
-            assert!(queues.for_worker.try_recv().is_err(), "the message came once");
-        }
-        assert_eq!(mesh.offences(), []);
-        receiving.abort();
-    }
-
-    #[tokio::test]
-    async fn queues_of_peers_that_are_gone_end_and_a_returned_peer_gets_messages_again() {
-        let mesh = Mesh::new();
-        let (sender, _) = Messenger::with_idle_timeout(mesh.node(key(1)), Duration::from_millis(1));
-        let gone = || (10..20).map(key);
-        for peer in gone() {
-            mesh.node(peer);
-            mesh.cut(key(1), peer);
-            assert!(!sender.deliver(peer, message()).await);
-        }
-        let ended = |peer: PublicKey| {
-            let queues = sender.shared.queues.lock().unwrap();
-            queues.get(&(key(1), peer)).is_none_or(mpsc::Sender::is_closed)
-        };
-        while !gone().all(ended) {
-            tokio::task::yield_now().await;
-        }
-        let (receiver, mut queues) = Messenger::new(mesh.node(key(10)));
-        let receiving = tokio::spawn(receiver.receive(admit_all()));
-        mesh.heal(key(1), key(10));
-        let (again, to) = (sender.clone(), key(10));
-        let delivery = tokio::spawn(async move { again.deliver(to, message()).await });
-        queues.for_worker.recv().await.unwrap().done.send(()).unwrap();
-        assert!(delivery.await.unwrap());
-        assert_eq!(sender.shared.queues.lock().unwrap().len(), 1);
-        let writers = || {
-            let mut writers = sender.shared.writers.lock().unwrap();
-            while writers.try_join_next().is_some() {}
-            writers.len()
-        };
-        while writers() > 1 {
-            tokio::task::yield_now().await;
-        }
-        receiving.abort();
     }
 }

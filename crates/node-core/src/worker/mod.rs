@@ -25,18 +25,21 @@ pub use executor::{Execution, Executor, LoadedTask, describe};
 pub use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
 pub(crate) use progress::PROGRESS;
+#[cfg(test)]
+pub(crate) use statement_sender::tests::sample_order;
 pub use unrevealed_outputs::UnrevealedOutputs;
 
 use crate::{
     chain::Chain,
     messenger::{InboundMessage, Messenger, NodeMessage},
 };
+use concurrency::lock;
 use fair_queue::FairQueue;
 use identity::{Immediate, PublicKey, SecretKey, Signed};
 use protocol::{
-    Addition, Attempt, CommitBatch, Height, Job, JobId, Kind, Member, NoResult, Roster, TaskIndex,
-    TaskSource, ToHome, ToWorker, limits,
-    port::{Clock, Offence, Streams},
+    Addition, Attempt, CommitBatch, Commitment, Height, Job, JobId, Kind, Member, NoResult, Roster,
+    TaskIndex, TaskSource, ToHome, ToWorker, limits,
+    port::{Clock, Offence, Presence, Streams},
 };
 use replicas::{KnownReplica, Opening, ReplicaId, Replicas, Revealed};
 use statement_sender::StatementSender;
@@ -109,6 +112,8 @@ struct Worker {
     loading: FairQueue<Vec<Replica>>,
     waiting: FairQueue<Replica>,
     statement_sender: StatementSender,
+    /// The last order whose signature was valid. Every assignment of a job repeats its order.
+    checked_order: Mutex<Option<Signed<Job>>>,
 }
 
 /// Runs the worker until its inbound queue closes.
@@ -128,7 +133,14 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
         fault_injection,
         replicas.clone(),
     );
-    let worker = Arc::new(Worker { parts, replicas, loading, waiting, statement_sender });
+    let worker = Arc::new(Worker {
+        parts,
+        replicas,
+        loading,
+        waiting,
+        statement_sender,
+        checked_order: Mutex::default(),
+    });
     let mut tasks = JoinSet::new();
     for _ in 0..MAX_LOADING_ASSIGNMENTS {
         let worker = worker.clone();
@@ -168,7 +180,7 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
         });
     }
     while let Some(inbound) = inbound.recv().await {
-        worker.handle(inbound.from, inbound.message).await;
+        worker.handle(inbound.from, inbound.message);
         // The sender may have gone away.
         let _gone = inbound.done.send(());
     }
@@ -176,12 +188,12 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
 }
 
 impl Worker {
-    async fn handle(&self, from: PublicKey, message: ToWorker) {
+    fn handle(&self, from: PublicKey, message: ToWorker) {
         match message {
             ToWorker::Assign { order, drawn, replicas, addition } => {
-                self.assign(from, order, addition, drawn, replicas).await;
+                self.assign(from, order, addition, drawn, replicas);
             }
-            ToWorker::Sets { job, sets, commits } => self.reveal(from, job, sets, commits).await,
+            ToWorker::Sets { job, sets, commits } => self.reveal(from, job, sets, commits),
             ToWorker::Close { job, tasks } => {
                 let roster = self.roster();
                 let acts_for = |home: &PublicKey| acts_for(&roster, &from, home);
@@ -192,7 +204,7 @@ impl Worker {
     }
 
     /// Accepts replicas of an order that this node has checked itself.
-    async fn assign(
+    fn assign(
         &self,
         from: PublicKey,
         order: Signed<Job>,
@@ -214,13 +226,14 @@ impl Worker {
             // A node outside the roster gets no answer.
             if self.parts.chain.admits(&from) {
                 let refused = replicas.into_iter().map(|(t, a)| (t, a, NoResult::Refused));
-                self.decline(from, job, refused.collect()).await;
+                self.decline(from, job, refused.collect());
             }
             return;
         }
         tracing::debug!(%job, %drawn, replicas = replicas.len(), "assigned");
         let order = Arc::new(order);
         let mut new_replicas = Vec::new();
+        let mut repeated: Vec<Arc<CommitBatch>> = Vec::new();
         for (task, attempt) in replicas {
             let (order, sources) = (order.clone(), Vec::new());
             let replica =
@@ -229,8 +242,11 @@ impl Worker {
             match known {
                 // The home lost the commitment, or never received it: send it again.
                 Some(KnownReplica::Sent(batch)) => {
-                    let answer = ToHome::Committed(batch.as_ref().clone());
-                    self.parts.messenger.send(from, NodeMessage::Home(Box::new(answer))).await;
+                    if !repeated.iter().any(|other| Arc::ptr_eq(other, &batch)) {
+                        let answer = ToHome::Committed(batch.as_ref().clone());
+                        self.parts.messenger.send(from, NodeMessage::Home(Box::new(answer)));
+                        repeated.push(batch);
+                    }
                     continue;
                 }
                 Some(KnownReplica::Unsent(commitment, before)) => {
@@ -251,12 +267,12 @@ impl Worker {
             return;
         };
         if let Err(rejected) = self.loading.push(submitter, new_replicas) {
-            self.decline_busy(from, job, rejected).await;
+            self.decline_busy(from, job, rejected);
         }
     }
 
     /// Forgets these replicas and answers that the worker is busy.
-    async fn decline_busy(&self, home: PublicKey, job: JobId, replicas: Vec<Replica>) {
+    fn decline_busy(&self, home: PublicKey, job: JobId, replicas: Vec<Replica>) {
         if replicas.is_empty() {
             return;
         }
@@ -264,20 +280,15 @@ impl Worker {
             self.lock().forget(&replica.id());
             (replica.task, replica.attempt, NoResult::Busy)
         });
-        self.decline(home, job, busy.collect()).await;
+        self.decline(home, job, busy.collect());
     }
 
     /// Tells the home that these replicas have no result, in messages of at most the size that a
     /// home accepts.
-    async fn decline(
-        &self,
-        home: PublicKey,
-        job: JobId,
-        replicas: Vec<(TaskIndex, Attempt, NoResult)>,
-    ) {
+    fn decline(&self, home: PublicKey, job: JobId, replicas: Vec<(TaskIndex, Attempt, NoResult)>) {
         for share in replicas.chunks(limits::BATCH_LEAVES) {
             let answer = ToHome::NoResult { job, replicas: share.to_vec() };
-            self.parts.messenger.send(home, NodeMessage::Home(Box::new(answer))).await;
+            self.parts.messenger.send(home, NodeMessage::Home(Box::new(answer)));
         }
     }
 
@@ -299,22 +310,27 @@ impl Worker {
         }
         let mut busy = Vec::new();
         for replica in replicas {
+            let replica = Replica { home, from: from.clone(), ..replica };
             if let Err(rejected) = self.waiting.push(Job::submitter(&order), replica) {
                 busy.push(rejected);
             }
         }
-        self.decline_busy(home, job, busy).await;
+        self.decline_busy(home, job, busy);
     }
 
     /// Checks an order independently of the home that sent it.
     fn admit(&self, from: PublicKey, order: &Signed<Job>) -> Result<(), &'static str> {
         let ledger = self.parts.chain.ledger();
-        Job::check(order, self.parts.chain.network()).map_err(|error| {
-            self.parts.streams.penalise(from, Offence::BadSignature);
-            let job = order.payload.id();
-            tracing::debug!(%job, %error, "the order is invalid");
-            "its signature or content is invalid"
-        })?;
+        let mut checked_order = lock(&self.checked_order);
+        if checked_order.as_ref() != Some(order) {
+            Job::check(order, self.parts.chain.network()).map_err(|error| {
+                self.parts.streams.penalise(from, Offence::BadSignature);
+                let job = order.payload.id();
+                tracing::debug!(%job, %error, "the order is invalid");
+                "its signature or content is invalid"
+            })?;
+            *checked_order = Some(order.clone());
+        }
         let roster = ledger.roster();
         if !acts_for(roster, &from, &order.payload.home) {
             return Err("it was sent by a node of another owner than its home's");
@@ -332,7 +348,7 @@ impl Worker {
     }
 
     /// Nodes that have the objects of a job: its home, and the other members of the home's cluster.
-    /// Connected nodes come first; the others have to be dialled.
+    /// The home is dialled if necessary, and comes last only if it is known to be offline.
     fn sources(&self, home: PublicKey, order: &Job) -> Vec<PublicKey> {
         let (roster, peers) = (self.roster(), self.parts.streams.peers());
         let mut from = vec![home, order.home];
@@ -340,7 +356,7 @@ impl Worker {
         let others = peers.iter().filter(|peer| acts_for(&roster, peer, &order.home));
         let others: Vec<_> = others.filter(|peer| !from.contains(peer)).copied().collect();
         from.extend(others);
-        from.sort_by_key(|node| !peers.contains(node));
+        from.sort_by_key(|node| self.parts.streams.presence(node) == Presence::Offline);
         from.truncate(MAX_SOURCES);
         from
     }
@@ -349,7 +365,9 @@ impl Worker {
         let Some(closed) = self.lock().start(&replica.id()) else { return };
         // Another node may lead the home's cluster since the replica was assigned.
         let home = self.lock().home(&replica.id()).unwrap_or(replica.home);
-        replica.from = self.sources(home, &replica.order.payload);
+        if home != replica.home {
+            replica.from = self.sources(home, &replica.order.payload);
+        }
         if !self.parts.fault_injection.answers() {
             return;
         }
@@ -370,17 +388,25 @@ impl Worker {
                     hidden_blocks,
                 );
                 match committed {
-                    Ok((home, commitment)) => {
-                        self.statement_sender.commit(home, replica.job, commitment).await;
-                    }
+                    Ok((home, commitment)) => self.commit(home, replica, commitment),
                     Err(blocks) => self.parts.unrevealed.withdraw(&blocks),
                 }
             }
             Err(reason) => {
                 let home = self.lock().forget(&replica.id()).unwrap_or(replica.home);
                 let declined = vec![(replica.task, replica.attempt, reason)];
-                self.decline(home, replica.job, declined).await;
+                self.decline(home, replica.job, declined);
             }
+        }
+    }
+
+    /// Queues a commitment. Waiting for a home that does not read would delay other homes, so a
+    /// replica that finds the queue full is declined.
+    fn commit(&self, home: PublicKey, replica: Replica, commitment: Commitment) {
+        if !self.statement_sender.try_commit(home, replica.job, commitment) {
+            let blocks = self.lock().close(|_| true, &replica.job, &[replica.task]);
+            self.parts.unrevealed.withdraw(&blocks);
+            self.decline_busy(home, replica.job, vec![replica]);
         }
     }
 
@@ -421,7 +447,7 @@ impl Worker {
     }
 
     /// Reveals the outcomes for which the home has shown the complete set of commitments.
-    async fn reveal(
+    fn reveal(
         &self,
         from: PublicKey,
         job: JobId,
@@ -429,7 +455,8 @@ impl Worker {
         commits: Vec<CommitBatch>,
     ) {
         let network = self.parts.chain.network();
-        if commits.iter().any(|batch| batch.check(&job, network).is_err()) {
+        let mut of_others = commits.iter().filter(|batch| !self.lock().has_signed(job, batch));
+        if of_others.any(|batch| batch.check(&job, network).is_err()) {
             return self.parts.streams.penalise(from, Offence::BadSignature);
         }
         let me = self.parts.key.public();
@@ -470,7 +497,7 @@ impl Worker {
             repeated.push(revealed);
         }
         for revealed in repeated {
-            self.statement_sender.reveal(from, &revealed).await;
+            self.statement_sender.reveal(from, &revealed);
         }
     }
 

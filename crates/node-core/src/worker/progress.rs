@@ -38,6 +38,7 @@ impl Worker {
     }
 
     async fn answer_request(&self, Incoming { peer, mut stream }: Incoming) -> io::Result<()> {
+        self.parts.messenger.retry_now(peer);
         let offence = match read_frame(&mut stream, limits::PROGRESS_BYTES).await {
             Ok(None) => return Ok(()),
             Ok(Some(request)) => match canonical::decode(&request, limits::PROGRESS_BYTES) {

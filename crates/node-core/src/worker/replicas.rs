@@ -5,8 +5,8 @@ use super::{CommitmentLog, CommitmentRecord};
 use identity::{Digest, PublicKey};
 use objects::Cid;
 use protocol::{
-    Attempt, CommitBatch, Commitment, Job, JobId, Member, Outcome, ReplicaProgress, Reveal,
-    RevealBatch, Roster, Salt, TaskIndex, Time, commitment_of, set_digest,
+    Attempt, CommitBatch, Commitment, Job, JobId, Member, Outcome, OutcomeDigest, ReplicaProgress,
+    Reveal, RevealBatch, Roster, Salt, TaskIndex, Time, commitment_of, set_digest,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -48,6 +48,7 @@ struct Executed {
     required: u16,
     expires: Time,
     outcome: Outcome,
+    digest: OutcomeDigest,
     salt: Salt,
     blocks: Vec<Cid>,
     committed: Option<Arc<CommitBatch>>,
@@ -58,7 +59,7 @@ struct Executed {
 
 impl Executed {
     fn commitment(&self, me: &PublicKey, (_, task, attempt): &ReplicaId) -> Commitment {
-        let hidden = commitment_of(me, &self.salt, &self.outcome.digest());
+        let hidden = commitment_of(me, &self.salt, &self.digest);
         Commitment { task: *task, attempt: *attempt, hidden }
     }
 }
@@ -239,6 +240,7 @@ impl Replicas {
             home,
             required,
             expires,
+            digest: outcome.digest(),
             outcome,
             salt,
             blocks,
@@ -261,7 +263,7 @@ impl Replicas {
                 executed.committed = Some(batch.clone());
                 let record = CommitmentRecord {
                     attempt: leaf.attempt,
-                    outcome: executed.outcome.digest(),
+                    outcome: executed.digest,
                     salt: executed.salt,
                     expires: executed.expires,
                     commit: batch.clone(),
@@ -270,6 +272,15 @@ impl Replicas {
                 self.commitment_log.insert((job, leaf.task), record);
             }
         }
+    }
+
+    /// Whether this worker signed exactly this batch for an open replica of the job.
+    pub(super) fn has_signed(&self, job: JobId, batch: &CommitBatch) -> bool {
+        let holds = |leaf: &Commitment| match self.states.get(&(job, leaf.task, leaf.attempt)) {
+            Some(ReplicaState::Executed(executed)) => executed.committed.as_deref() == Some(batch),
+            _ => false,
+        };
+        batch.statement.by == self.me && batch.leaves.iter().any(holds)
     }
 
     /// Records the signed batch that holds the reveals.
@@ -297,7 +308,7 @@ impl Replicas {
         let Some(ReplicaState::Executed(executed)) = self.states.get(replica_id) else {
             return None;
         };
-        let outcome = executed.outcome.digest();
+        let outcome = executed.digest;
         let complete = members.len() >= usize::from(executed.required);
         if !complete
             || !acts_for(&executed.home)

@@ -69,15 +69,7 @@ impl StatementSender {
     }
 
     /// Queues a commitment. It is signed together with all others that are ready when the home can
-    /// take the next batch.
-    pub(super) async fn commit(&self, home: PublicKey, job: JobId, commitment: Commitment) {
-        let queue = self.queue(home);
-        if queue.send(PendingCommitment { job, commitment }).await.is_err() {
-            tracing::debug!(%job, "dropped a commitment: the node is stopping");
-        }
-    }
-
-    /// Queues a commitment without waiting; false if the queue of this home is full.
+    /// take the next batch. False if the queue of this home is full.
     pub(super) fn try_commit(&self, home: PublicKey, job: JobId, commitment: Commitment) -> bool {
         self.queue(home).try_send(PendingCommitment { job, commitment }).is_ok()
     }
@@ -132,15 +124,15 @@ impl StatementSender {
         batches
     }
 
-    pub(super) async fn reveal(&self, home: PublicKey, revealed: &Revealed) {
+    pub(super) fn reveal(&self, home: PublicKey, revealed: &Revealed) {
         let (batch, outcomes) = (revealed.batch.clone(), revealed.outcomes.clone());
         let message = ToHome::Revealed { batch, outcomes };
-        self.messenger.send(home, NodeMessage::Home(Box::new(message))).await;
+        self.messenger.send(home, NodeMessage::Home(Box::new(message)));
     }
 }
 
-/// Sends batches of commitments to one home, one after the other. Commitments that become ready
-/// meanwhile form the next batch.
+/// Sends batches of commitments to one home. Commitments that become ready before the home has
+/// acknowledged them form the next batches.
 async fn send_commitments(
     home: PublicKey,
     messenger: &Messenger,
@@ -155,8 +147,9 @@ async fn send_commitments(
         let Outgoing { new, repeated } = select_outgoing(home, replicas, ready.drain(..));
         for batch in repeated {
             let message = ToHome::Committed(batch.as_ref().clone());
-            messenger.send(home, NodeMessage::Home(Box::new(message))).await;
+            messenger.send(home, NodeMessage::Home(Box::new(message)));
         }
+        let mut deliveries = Vec::new();
         for (job, leaves) in new {
             let leaves = leaves.into_values().collect();
             let batch = Arc::new(CommitBatch::sign(job, leaves, network, key));
@@ -165,7 +158,11 @@ async fn send_commitments(
                 .expect("no thread panics while it holds the lock on the replicas")
                 .mark_committed(&batch);
             let message = ToHome::Committed(batch.as_ref().clone());
-            if !messenger.deliver(home, NodeMessage::Home(Box::new(message))).await {
+            let delivery = messenger.deliver(home, NodeMessage::Home(Box::new(message)));
+            deliveries.push((job, batch, delivery));
+        }
+        for (job, batch, delivery) in deliveries {
+            if !delivery.await {
                 tracing::debug!(%job, home = %home.short(), "commitments were not delivered");
             }
             replicas
@@ -174,7 +171,7 @@ async fn send_commitments(
                 .mark_delivered(&batch);
             if let Some(other) = fault_injection.commits_again(&batch.leaves) {
                 let other = CommitBatch::sign(job, other, network, key);
-                messenger.send(home, NodeMessage::Home(Box::new(ToHome::Committed(other)))).await;
+                messenger.send(home, NodeMessage::Home(Box::new(ToHome::Committed(other))));
             }
         }
     }
@@ -217,7 +214,7 @@ fn select_outgoing(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::{super::replicas::KnownReplica, *};
     use crate::worker::Honest;
     use futures::StreamExt;
@@ -234,7 +231,7 @@ mod tests {
         SecretKey::from_seed([n; 32])
     }
 
-    fn order() -> Job {
+    pub(crate) fn sample_order() -> Job {
         let cid = Cid::of(Codec::Raw, b"x");
         Job {
             network: NetworkId::FOUNDING,
@@ -266,7 +263,7 @@ mod tests {
         let mut at_dead = mesh.node(dead).accept(WORK).unwrap();
         let (messenger, mut queues) = Messenger::new(mesh.node(next));
         let receiving = tokio::spawn(messenger.receive(Arc::new(|_| true)));
-        let order = order();
+        let order = sample_order();
         let job = order.id();
         let replicas = Arc::new(Mutex::new(Replicas::new(me.public(), Arc::default())));
         let messenger = Messenger::new(mesh.node(me.public())).0;
@@ -298,7 +295,7 @@ mod tests {
             };
             let (home, commitment) = finished.expect("a home asked for it");
             assert_eq!(home, dead);
-            sender.commit(home, job, commitment).await;
+            assert!(sender.try_commit(home, job, commitment));
             // The dead home accepts the stream and never acknowledges a message.
             if stream_at_dead.is_none() {
                 stream_at_dead = at_dead.next().await;
@@ -310,7 +307,7 @@ mod tests {
             match (task, known) {
                 (0, KnownReplica::Sent(batch)) => {
                     let message = ToHome::Committed(batch.as_ref().clone());
-                    messenger.send(next, NodeMessage::Home(Box::new(message))).await;
+                    messenger.send(next, NodeMessage::Home(Box::new(message)));
                 }
                 (1, KnownReplica::Unsent(commitment, before)) => {
                     assert_eq!(before, dead);

@@ -1,7 +1,10 @@
 //! Tests of a worker with invalid or unfriendly requests.
 
 use super::*;
-use crate::clock::SystemClock;
+use crate::{
+    clock::SystemClock,
+    messenger::{MessageKind, MessageLoss},
+};
 use bytes::Bytes;
 use execution::Engine;
 use futures::{FutureExt, StreamExt};
@@ -19,7 +22,7 @@ use sim::streams::Mesh;
 use storage::{Store, exchange::Fetcher};
 use tokio::sync::{Semaphore, oneshot};
 
-const WORK: Protocol = Protocol("/polity/work/1");
+const WORK: Protocol = Protocol("/polity/work/2");
 const TASK: TaskIndex = TaskIndex(0);
 
 fn key(n: u8) -> SecretKey {
@@ -347,4 +350,53 @@ async fn a_worker_repeats_its_commitment_for_a_box_after_a_close_and_after_a_res
     assert_eq!(commitment_of_new_worker().await, first);
     outcomes().prune(job.expires.after_ms(2 * 86_400_000)).await.unwrap();
     assert_ne!(commitment_of_new_worker().await, first, "a second run gives another outcome");
+}
+
+#[tokio::test]
+async fn a_replica_ends_although_the_first_messages_of_each_kind_are_lost() {
+    let counts = Arc::new(Mutex::new(BTreeMap::<MessageKind, u32>::new()));
+    let counting = counts.clone();
+    let loss: MessageLoss = Arc::new(move |kind| {
+        *lock(&counting).entry(kind).and_modify(|n| *n += 1).or_insert(1) <= 2
+    });
+    let world = world().await;
+    let program: Bytes = wat::parse_str(PRINTS_RANDOM_BYTES).unwrap().into();
+    let task = TaskSpec { name: "a".into(), inputs: Vec::new(), stdin: None, params: Vec::new() };
+    let (table, cid) = (TaskTable::of(Vec::new(), vec![task]), Cid::of(Codec::Raw, &program));
+    let blobs = vec![(cid, program), (table.cid(), canonical::encode(&table).into())];
+    world.store.put(blobs).await.unwrap();
+    let order = world.order(cid, &table);
+    let (job, node, attempt) = (order.payload.id(), key(101).public(), Attempt(0));
+    let (home, mut at_home) =
+        Messenger::with_loss(world.mesh.node(order.payload.home), loss.clone());
+    let (messenger, at_worker) = Messenger::with_loss(world.parts.streams.clone(), loss);
+    let mut receiving = JoinSet::new();
+    for messenger in [&home, &messenger] {
+        receiving.spawn(messenger.clone().receive(Arc::new(|_| true)));
+    }
+    let working = tokio::spawn(run(Parts { messenger, ..world.parts }, at_worker.for_worker));
+    let deliver = |message| home.deliver(node, NodeMessage::Worker(Box::new(message)));
+    let mut ask = async |message| {
+        assert!(deliver(message).await);
+        let answer = at_home.for_home.recv().await.unwrap();
+        answer.done.send(()).unwrap();
+        answer.message
+    };
+    let assign = |order| {
+        let replicas = vec![(TASK, attempt)];
+        ToWorker::Assign { order, drawn: Height(0), replicas, addition: None }
+    };
+    let ToHome::Committed(batch) = ask(assign(order.clone())).await else {
+        panic!("no commitment")
+    };
+    let sets = vec![(TASK, vec![Member { node, attempt, hidden: batch.leaves[0].hidden }])];
+    let revealed = ask(ToWorker::Sets { job, sets, commits: vec![batch] }).await;
+    assert!(matches!(revealed, ToHome::Revealed { .. }), "{revealed:?}");
+    assert!(deliver(ToWorker::Close { job, tasks: vec![TASK] }).await);
+    let mut tampered = order;
+    tampered.payload.seed = Digest([9; 32]);
+    assert!(matches!(ask(assign(tampered)).await, ToHome::NoResult { .. }));
+    // The tests of the home lose the other two kinds: probes and their replies.
+    assert_eq!(lock(&counts).values().filter(|count| **count > 2).count(), 8);
+    working.abort();
 }
