@@ -95,7 +95,7 @@ impl Node {
             polity::exchange_peer_info(&startup, &parts, &own_profiles, &peer_info, &mut tasks)?;
         let home = jobs::create_home(&startup, &parts, &executor, cluster, upgrade)?;
         let (own, peers) = (own_profiles.clone(), peer_info.clone());
-        let running = home::run(home.clone(), own, peers, effects, inbound.for_home, inbound.lost);
+        let running = home::run(home.clone(), own, peers, effects, inbound.for_home);
         tasks.spawn("the queue of jobs", async move { Ok(running.await?) });
         tasks.spawn("the statistics of blocks", home.clone().count_blocks());
 

@@ -143,6 +143,17 @@ fn wrong_and_copied_outcomes_are_refuted_by_a_verdict() {
 }
 
 #[test]
+fn a_sweep_ends_without_a_sanction_while_every_node_loses_messages() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    program(dir);
+    inputs(dir, 150);
+    let nodes = start_with_liars(dir, demonstration(), &[1, 2, 3, 4, 5].map(|n| (n, "lossy")));
+    sweep(dir, &nodes[0], "2of3", "out");
+    assert!(sanctions(&nodes[0]).is_empty() && disputes(&nodes[0]).is_empty());
+}
+
+#[test]
 fn two_commitments_or_a_false_reveal_are_evidence_by_themselves() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

@@ -11,6 +11,7 @@ mod job_errors;
 mod jobs_in_progress;
 mod large_files;
 mod leader_tasks;
+mod lease;
 mod ledger_txs;
 mod mirror;
 mod missing_objects;
@@ -51,7 +52,7 @@ use protocol::{
     ToHome,
     port::{Clock, StreamError, Streams},
 };
-use std::{collections::BTreeSet, sync::Arc, time::Instant};
+use std::{sync::Arc, time::Instant};
 use storage::{Store, exchange::Fetcher};
 use tokio::{sync::mpsc, task::JoinSet};
 use work::{Effect, Input, Work};
@@ -92,10 +93,6 @@ pub struct Home {
     large_files: Arc<LargeFiles>,
 }
 
-/// How long a connected peer that takes no messages counts as disconnected: longer than `work`
-/// waits by default for a disconnected node (`grace_ms`).
-const UNRESPONSIVE_MS: u64 = 10_000;
-
 /// How long a client waits while the cluster has no leader.
 const LEADER_TIMEOUT_MS: u64 = 10_000;
 /// Pause before another try of an operation that needs a leader.
@@ -129,11 +126,9 @@ pub async fn run(
     peer_info: PeerInfoCache,
     mut effects: mpsc::Receiver<Applied<Effect>>,
     messages: mpsc::Receiver<InboundMessage<ToHome>>,
-    lost: mpsc::Receiver<PublicKey>,
 ) -> Result<(), HomeError> {
     let mut tasks: JoinSet<Result<(), HomeError>> = JoinSet::new();
     tasks.spawn(home.clone().handle_worker_messages(messages));
-    tasks.spawn(home.clone().watch_unresponsive_peers(lost));
     let mirroring = mirror::serve(home.chain.clone(), home.streams.clone(), home.fetcher.clone());
     tasks.spawn(async move { Ok(mirroring.await?) });
     tasks.spawn(home.clone().run_leader_tasks(own_profiles, peer_info));
@@ -201,44 +196,6 @@ impl Home {
     /// Whether a node runs in this process.
     pub fn is_local(&self, node: &PublicKey) -> bool {
         self.workers.messenger.is_local(node)
-    }
-
-    /// Reports a connected peer that does not take messages as disconnected, and as connected again
-    /// after a pause, so that `work` repeats all messages for it. A peer that still answers
-    /// requests is only busy; the progress check finds the messages that it missed.
-    async fn watch_unresponsive_peers(
-        self,
-        mut lost: mpsc::Receiver<PublicKey>,
-    ) -> Result<(), HomeError> {
-        let mut pauses: JoinSet<PublicKey> = JoinSet::new();
-        let mut unresponsive = BTreeSet::new();
-        loop {
-            tokio::select! {
-                next = lost.recv() => {
-                    let Some(peer) = next else { return Ok(()) };
-                    let is_ignored = !self.chain.admits(&peer) || unresponsive.contains(&peer);
-                    if is_ignored || self.workers.responds(peer).await {
-                        continue;
-                    }
-                    unresponsive.insert(peer);
-                    tracing::warn!(peer = %peer.short(),
-                        "a node is connected but accepts no messages");
-                    self.submit_input_as_leader(Input::Disconnected(peer)).await?;
-                    let pause_over = self.clock.pause(UNRESPONSIVE_MS);
-                    pauses.spawn(async move {
-                        pause_over.await;
-                        peer
-                    });
-                }
-                Some(pause_over) = pauses.join_next() => {
-                    let peer = pause_over.map_err(resume_panic)?;
-                    unresponsive.remove(&peer);
-                    if self.streams.peers().contains(&peer) {
-                        self.submit_input_as_leader(Input::Connected(peer)).await?;
-                    }
-                }
-            }
-        }
     }
 
     /// Gives `work` an input, durably, through the leader of the cluster. This waits until there is

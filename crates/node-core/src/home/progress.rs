@@ -1,16 +1,18 @@
 //! Asks workers about replicas that they have not answered, while this node leads. Messages that
 //! were lost are sent again, and a worker that still runs a replica, or prepares its program, keeps
-//! its lease.
+//! its lease. The replicas of a silent worker go to other nodes.
 
 use super::{
-    Home, HomeError, resume_panic,
+    Home, HomeError,
+    lease::{Actions, Lease},
+    resume_panic,
     workers::{ProbeReply, Replica},
 };
 use identity::PublicKey;
-use protocol::{JobId, ReplicaProgress, Time, limits};
+use protocol::{JobId, Time, limits, port::Hold};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    time::{Duration, Instant},
+    time::Instant,
 };
 use tokio::task::JoinSet;
 use work::{Input, Work};
@@ -19,96 +21,97 @@ use work::{Input, Work};
 const CHECK_MS: u64 = 500;
 /// How long a replica may go without an answer before this node asks about it.
 const UNANSWERED_MS: u64 = 1_500;
-/// Time between two heartbeats of a node in the replicated log: less than the shortest lease.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
-/// Time before the same messages are sent to a node again: it may be busy, and its answer on the
-/// way.
-const RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause before a node that did not answer is asked again. The pause doubles each time, up to the
 /// maximum.
 const RETRY_MS: u64 = 100;
 const RETRY_MAX_MS: u64 = 1_000;
+/// Pause between two probes of a node whose lease has expired: longer than `work` waits by default
+/// for a disconnected node (`grace_ms`).
+const RETURN_MS: u64 = 4_000;
 /// Pause before the members of the cluster are asked again whether they can read heartbeats.
 const MEMBERS_MS: u64 = 5_000;
-
-/// When this node last acted for another one.
-#[derive(Clone, Copy, Default)]
-struct LastSent {
-    /// When a heartbeat of the node went into the replicated log.
-    heartbeat: Option<Instant>,
-    /// When messages were sent to the node again.
-    resend: Option<Instant>,
-}
 
 impl Home {
     /// Asks nodes about the replicas that they have not answered, as long as this node leads.
     pub(super) async fn check_progress(self) -> Result<(), HomeError> {
-        let mut checks: JoinSet<Result<(PublicKey, LastSent), HomeError>> = JoinSet::new();
-        let (mut in_progress, mut sent) = (BTreeSet::new(), BTreeMap::new());
+        let mut checks: JoinSet<Result<(PublicKey, Lease), HomeError>> = JoinSet::new();
+        let (mut in_progress, mut leases) = (BTreeSet::new(), BTreeMap::new());
+        let mut holds = BTreeMap::new();
         loop {
             self.clock.pause(CHECK_MS).await;
-            let now = self.clock.now();
+            self.hold_busy_workers(&mut holds);
             while let Some(ended) = checks.try_join_next() {
-                let (node, last_sent) = ended.map_err(resume_panic)??;
+                let (node, lease) = ended.map_err(resume_panic)??;
                 in_progress.remove(&node);
-                sent.insert(node, last_sent);
+                leases.insert(node, lease);
             }
-            let until = Time(now.0.saturating_sub(UNANSWERED_MS));
+            let until = Time(self.clock.now().0.saturating_sub(UNANSWERED_MS));
             let (unanswered, _) = self.cluster.read_local(|work| work.unanswered(until));
-            sent.retain(|node, _| unanswered.contains_key(node));
+            leases.retain(|node, lease| unanswered.contains_key(node) && !lease.has_expired());
+            let now = Instant::now();
             for (node, mut replicas) in unanswered {
-                if in_progress.insert(node) {
+                let is_due = leases.get(&node).is_none_or(|lease| lease.needs_probe(now));
+                if is_due && in_progress.insert(node) {
                     replicas.truncate(limits::PROGRESS_REPLICAS);
-                    let last_sent = sent.get(&node).copied().unwrap_or_default();
-                    checks.spawn(self.clone().check_node(node, replicas, last_sent));
+                    let lease = leases.remove(&node).unwrap_or_else(|| Lease::new(now));
+                    checks.spawn(self.clone().check_node(node, replicas, lease));
                 }
             }
         }
     }
 
-    /// Asks one node for its progress. Sends messages again for replicas that it does not know, and
-    /// submits a heartbeat for those that it runs or prepares.
+    /// Stays connected to the nodes that have replicas, so that the loss of one is noticed at once.
+    fn hold_busy_workers(&self, holds: &mut BTreeMap<PublicKey, Hold>) {
+        let (busy, _) = self.cluster.read_local(Work::nodes_with_replicas);
+        holds.retain(|node, _| busy.contains(node));
+        for node in busy.into_iter().filter(|node| !self.is_local(node)) {
+            holds.entry(node).or_insert_with(|| self.streams.hold(node));
+        }
+    }
+
+    /// Asks one node for its progress, and acts on the reply.
     async fn check_node(
         self,
         node: PublicKey,
         replicas: Vec<Replica>,
-        mut last_sent: LastSent,
-    ) -> Result<(PublicKey, LastSent), HomeError> {
-        let mut preparing = None;
-        let (unknown, running) = match self.workers.request_progress(node, &replicas).await {
-            ProbeReply::Progress(all) => {
-                let (mut unknown, mut running) = (Vec::new(), Vec::new());
-                for (replica, progress) in replicas.into_iter().zip(all) {
-                    match progress {
-                        ReplicaProgress::AtWork => running.push(replica),
-                        ReplicaProgress::Preparing => preparing = Some(replica.0),
-                        ReplicaProgress::Unknown | ReplicaProgress::Done => unknown.push(replica),
-                    }
-                }
-                (unknown, running)
-            }
-            // A node of an earlier version cannot report its progress. It gets all messages again
-            // at intervals.
-            ProbeReply::Alive => (replicas.clone(), replicas),
-            ProbeReply::NoReply => (Vec::new(), Vec::new()),
+        mut lease: Lease,
+    ) -> Result<(PublicKey, Lease), HomeError> {
+        let reply = self.workers.request_progress(node, &replicas).await;
+        let Actions { resend, heartbeat, renew } = lease.update(replicas, &reply, Instant::now());
+        if !resend.is_empty() {
+            self.resend_messages(node, &resend).await;
+        }
+        if let Some(job) = renew {
+            self.submit_sign_of_life(node, job).await?;
+        }
+        if !heartbeat.is_empty() {
+            self.submit_heartbeat(node, heartbeat).await?;
+        }
+        if lease.has_expired() {
+            self.reassign_replicas(node).await?;
+        }
+        Ok((node, lease))
+    }
+
+    /// Reports a node as gone, so that its replicas go to others, and as connected once it answers.
+    /// If its connection ends first, [`Self::watch_peers`] reports its return.
+    async fn reassign_replicas(&self, node: PublicKey) -> Result<(), HomeError> {
+        tracing::warn!(node = %node.short(), "a node does not answer; its tasks go to other nodes");
+        let gone = match self.cluster.read_local(Work::reads_heartbeats).0 {
+            true => Input::Gone(node),
+            false => Input::Disconnected(node),
         };
-        let is_due =
-            |last_sent: Option<Instant>, pause| last_sent.is_none_or(|at| at.elapsed() >= pause);
-        if !unknown.is_empty() && is_due(last_sent.resend, RESEND_INTERVAL) {
-            self.resend_messages(node, &unknown).await;
-            last_sent.resend = Some(Instant::now());
-        }
-        let at_work = preparing.is_some() || !running.is_empty();
-        if at_work && is_due(last_sent.heartbeat, HEARTBEAT_INTERVAL) {
-            if let Some(job) = preparing {
-                self.submit_sign_of_life(node, job).await?;
+        self.submit_input_as_leader(gone).await?;
+        let is_back = |work: &Work| work.node(&node).is_some_and(|view| view.connected);
+        loop {
+            self.clock.pause(RETURN_MS).await;
+            if self.cluster.read_local(is_back).0 || !self.streams.connect(node).await {
+                return Ok(());
             }
-            if !running.is_empty() {
-                self.submit_heartbeat(node, running).await?;
+            if self.workers.responds(node).await {
+                return Ok(self.submit_input_as_leader(Input::Connected(node)).await?);
             }
-            last_sent.heartbeat = Some(Instant::now());
         }
-        Ok((node, last_sent))
     }
 
     /// Sends the messages about these replicas again: the node never got them, or its answer was

@@ -1,5 +1,6 @@
 //! How a home reacts to messages of peers, and to peers that connect and disconnect.
 
+mod leases;
 mod proofs;
 
 use super::*;

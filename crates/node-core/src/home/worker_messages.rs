@@ -1,16 +1,17 @@
 //! Checks the messages of workers and passes them to `work`. Messages that are invalid, or not
 //! about this home's jobs, never reach the replicated log.
 
-use super::{Home, HomeError, resume_panic};
+use super::{Home, HomeError};
 use crate::messenger::InboundMessage;
+use futures::{StreamExt, stream::FuturesUnordered};
 use identity::PublicKey;
 use protocol::{Attempt, JobId, TaskIndex, ToHome, ToWorker, limits, port::Offence};
 use std::collections::BTreeSet;
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::sync::mpsc;
 use work::{Input, Work};
 
 /// The most messages that are handled at once.
-const MESSAGES: usize = 64;
+const MESSAGES: usize = 256;
 
 /// A message with valid signatures and roots, and the replicas that it is about.
 struct CheckedMessage {
@@ -24,15 +25,15 @@ impl Home {
         self,
         mut messages: mpsc::Receiver<InboundMessage<ToHome>>,
     ) -> Result<(), HomeError> {
-        // Messages of different nodes share a write to disk. One node sends one message at a time.
-        let mut handling: JoinSet<Result<(), HomeError>> = JoinSet::new();
+        // Messages share a write to disk, whose end then wakes only this one task.
+        let mut handling = FuturesUnordered::new();
         loop {
             tokio::select! {
                 message = messages.recv(), if handling.len() < MESSAGES => {
                     let Some(message) = message else { return Ok(()) };
-                    handling.spawn(self.clone().handle_message(message));
+                    handling.push(self.clone().handle_message(message));
                 }
-                Some(handled) = handling.join_next() => handled.map_err(resume_panic)??,
+                Some(handled) = handling.next() => handled?,
             }
         }
     }

@@ -1,9 +1,10 @@
 //! The link from the home to the nodes that run its tasks.
 
 use crate::{
-    messenger::{Messenger, NodeMessage},
+    messenger::{MessageKind, Messenger, NodeMessage},
     worker::{PROGRESS, PreparingJobs},
 };
+use futures::future::{pending, select_all};
 use identity::{PublicKey, canonical};
 use protocol::{
     Attempt, JobId, ProgressReply, ProgressRequest, ReplicaProgress, TaskIndex, ToWorker, limits,
@@ -12,7 +13,10 @@ use protocol::{
 use std::{io, sync::Arc, time::Duration};
 
 /// How long a node may take to answer.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// When an unanswered probe is repeated, in milliseconds. The earlier ones stay open, because the
+/// node may only be slow.
+const REPEAT_AFTER_MS: [u64; 3] = [250, 1_000, 2_500];
 
 pub(super) type Replica = (JobId, TaskIndex, Attempt);
 
@@ -52,8 +56,10 @@ pub struct Workers {
 impl Workers {
     pub(super) async fn send(&self, to: PublicKey, message: ToWorker) {
         if let Some(message) = self.fault_injection.message_to_send(&to, message) {
-            self.messenger.send(to, NodeMessage::Worker(Box::new(message))).await;
+            self.messenger.send(to, NodeMessage::Worker(Box::new(message)));
         }
+        // Lets the senders run during a long series of messages.
+        tokio::task::coop::consume_budget().await;
     }
 
     /// Whether a node answers within [`REPLY_TIMEOUT`].
@@ -73,24 +79,17 @@ impl Workers {
             };
             return ProbeReply::Progress(replicas.iter().map(progress_of).collect());
         }
+        let repeats = REPEAT_AFTER_MS.map(|after_ms| {
+            Box::pin(async move {
+                tokio::time::sleep(Duration::from_millis(after_ms)).await;
+                self.probe(node, replicas).await
+            })
+        });
         let exchange = async {
-            let mut stream = match self.streams.open(node, PROGRESS).await {
-                Err(StreamError::Unsupported(..)) => return Ok::<_, io::Error>(ProbeReply::Alive),
-                opened => opened.map_err(io::Error::other)?,
-            };
-            let request = canonical::encode(&ProgressRequest { replicas: replicas.to_vec() });
-            write_frame(&mut stream, &request).await?;
-            let Some(reply) = read_frame(&mut stream, limits::PROGRESS_BYTES).await? else {
-                return Ok(ProbeReply::NoReply);
-            };
-            match canonical::decode(&reply, limits::PROGRESS_BYTES) {
-                Ok(ProgressReply { replicas: all }) if all.len() == replicas.len() => {
-                    Ok(ProbeReply::Progress(all))
-                }
-                _ => {
-                    self.streams.penalise(node, Offence::Malformed);
-                    Ok(ProbeReply::NoReply)
-                }
+            tokio::select! {
+                biased;
+                reply = self.probe(node, replicas) => reply,
+                (reply, ..) = select_all(repeats) => reply,
             }
         };
         match tokio::time::timeout(REPLY_TIMEOUT, exchange).await {
@@ -100,6 +99,33 @@ impl Workers {
                 ProbeReply::NoReply
             }
             Err(_) => ProbeReply::NoReply,
+        }
+    }
+
+    async fn probe(&self, node: PublicKey, replicas: &[Replica]) -> io::Result<ProbeReply> {
+        if self.messenger.drops(MessageKind::Probe) {
+            return pending().await;
+        }
+        let mut stream = match self.streams.open(node, PROGRESS).await {
+            Err(StreamError::Unsupported(..)) => return Ok(ProbeReply::Alive),
+            opened => opened.map_err(io::Error::other)?,
+        };
+        let request = canonical::encode(&ProgressRequest { replicas: replicas.to_vec() });
+        write_frame(&mut stream, &request).await?;
+        let Some(reply) = read_frame(&mut stream, limits::PROGRESS_BYTES).await? else {
+            return Ok(ProbeReply::NoReply);
+        };
+        if self.messenger.drops(MessageKind::ProbeReply) {
+            return pending().await;
+        }
+        match canonical::decode(&reply, limits::PROGRESS_BYTES) {
+            Ok(ProgressReply { replicas: all }) if all.len() == replicas.len() => {
+                Ok(ProbeReply::Progress(all))
+            }
+            _ => {
+                self.streams.penalise(node, Offence::Malformed);
+                Ok(ProbeReply::NoReply)
+            }
         }
     }
 }

@@ -10,6 +10,7 @@ mod copied;
 mod false_accuser;
 mod forfeiter;
 mod lie;
+mod lossy;
 mod selective;
 mod silent;
 mod slow;
@@ -28,6 +29,7 @@ use lie::Liar;
 use node_core::{
     chain::{Fair, Proposing},
     home::{HomeFaultInjection, HonestHome},
+    messenger::MessageLoss,
     worker::{FaultInjection, Honest, UnrevealedOutputs},
 };
 use protocol::Genesis;
@@ -69,6 +71,8 @@ pub(crate) enum Misbehaviour {
     TwoSets,
     /// As a home, shows some nodes no set, and skips them as if they were lost.
     Withholding,
+    /// Loses a random tenth of the messages between homes and workers, of every kind.
+    Lossy,
 }
 
 /// Refuses misbehaviour in a network that is no demonstration.
@@ -109,6 +113,7 @@ pub(crate) fn fault_injection(
         | Misbehaviour::Forfeiter
         | Misbehaviour::Spoiler
         | Misbehaviour::Censor
+        | Misbehaviour::Lossy
         | Misbehaviour::TwoSets
         | Misbehaviour::Withholding => Arc::new(Honest),
     }
@@ -134,5 +139,13 @@ pub(crate) fn hosting(misbehaviour: Option<Misbehaviour>) -> Arc<dyn HomeFaultIn
         Some(Misbehaviour::TwoSets) => Arc::new(two_sets::TwoSets),
         Some(Misbehaviour::Withholding) => Arc::new(withholding::Withholding),
         _ => Arc::new(HonestHome),
+    }
+}
+
+/// The messages that this node drops.
+pub(crate) fn message_loss(misbehaviour: Option<Misbehaviour>) -> MessageLoss {
+    match misbehaviour {
+        Some(Misbehaviour::Lossy) => lossy::random_loss(),
+        _ => Arc::new(|_| false),
     }
 }

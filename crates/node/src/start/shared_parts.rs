@@ -1,7 +1,7 @@
 //! Starts the protocols on which the other parts of a node build.
 
 use super::{gate, tx_routes::TxRoutes};
-use crate::{known_addresses, startup::StartupContext};
+use crate::{known_addresses, misbehave, startup::StartupContext};
 use network::Network;
 use node_core::{
     TaskSet,
@@ -53,7 +53,8 @@ impl SharedParts {
         let streams: Arc<dyn Streams> = Arc::new(network.clone());
         // A peer sends its first messages as soon as it connects to this node, and only once. These
         // messages wait in queues until the worker and the home run, however long the start takes.
-        let (messenger, inbound) = Messenger::new(streams.clone());
+        let (messenger, inbound) =
+            Messenger::with_loss(streams.clone(), misbehave::message_loss(config.misbehave));
         let receiving = messenger.clone().receive(chain.is_admitted());
         tasks.spawn("the messages of other nodes", async move { Ok(receiving.await?) });
         let (blobs, unrevealed) = (Arc::new(store.clone()), Arc::new(UnrevealedOutputs::default()));

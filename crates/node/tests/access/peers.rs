@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 26] = [
+const STREAMS: [(&str, Audience); 27] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -46,6 +46,7 @@ const STREAMS: [(&str, Audience); 26] = [
     ("/polity/keep/1", Members),
     ("/polity/catalog/1", Members),
     ("/polity/work/1", Members),
+    ("/polity/work/2", Members),
     ("/polity/progress/1", Members),
     ("/polity/compilation/1", Members),
     ("/polity/service/1", Members),

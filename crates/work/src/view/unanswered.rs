@@ -34,6 +34,12 @@ impl Work {
         unanswered
     }
 
+    /// Nodes with replicas that they have not revealed, also while the home waits for their return.
+    pub fn nodes_with_replicas(&self) -> BTreeSet<PublicKey> {
+        let busy = self.workers.nodes().filter(|(_, state)| !state.open_replicas.is_empty());
+        busy.map(|(node, _)| *node).collect()
+    }
+
     /// The last messages to a node about these replicas, if they are still open, so that the leader of
     /// this home's cluster can send them again.
     pub fn messages_to_resend(
