@@ -21,13 +21,6 @@ use work::{Input, Work};
 const CHECK_MS: u64 = 500;
 /// How long a replica may go without an answer before this node asks about it.
 const UNANSWERED_MS: u64 = 1_500;
-/// Pause before a node that did not answer is asked again. The pause doubles each time, up to the
-/// maximum.
-const RETRY_MS: u64 = 100;
-const RETRY_MAX_MS: u64 = 1_000;
-/// Pause between two probes of a node whose lease has expired: longer than `work` waits by default
-/// for a disconnected node (`grace_ms`).
-const RETURN_MS: u64 = 4_000;
 /// Pause before the members of the cluster are asked again whether they can read heartbeats.
 const MEMBERS_MS: u64 = 5_000;
 
@@ -93,25 +86,15 @@ impl Home {
         Ok((node, lease))
     }
 
-    /// Reports a node as gone, so that its replicas go to others, and as connected once it answers.
-    /// If its connection ends first, [`Self::watch_peers`] reports its return.
+    /// Reports a node as gone, so that its replicas go to others. [`Self::watch_peers`] reports it
+    /// as connected once it answers.
     async fn reassign_replicas(&self, node: PublicKey) -> Result<(), HomeError> {
         tracing::warn!(node = %node.short(), "a node does not answer; its tasks go to other nodes");
         let gone = match self.cluster.read_local(Work::reads_heartbeats).0 {
             true => Input::Gone(node),
             false => Input::Disconnected(node),
         };
-        self.submit_input_as_leader(gone).await?;
-        let is_back = |work: &Work| work.node(&node).is_some_and(|view| view.connected);
-        loop {
-            self.clock.pause(RETURN_MS).await;
-            if self.cluster.read_local(is_back).0 || !self.streams.connect(node).await {
-                return Ok(());
-            }
-            if self.workers.responds(node).await {
-                return Ok(self.submit_input_as_leader(Input::Connected(node)).await?);
-            }
-        }
+        Ok(self.submit_input_as_leader(gone).await?)
     }
 
     /// Sends the messages about these replicas again: the node never got them, or its answer was
@@ -164,13 +147,5 @@ impl Home {
         }
         // A leader's task that ends would be started again.
         std::future::pending().await
-    }
-
-    pub(super) async fn wait_until_reachable(&self, node: PublicKey) {
-        let mut pause_ms = RETRY_MS;
-        while !self.workers.responds(node).await {
-            self.clock.pause(pause_ms).await;
-            pause_ms = (2 * pause_ms).min(RETRY_MAX_MS);
-        }
     }
 }

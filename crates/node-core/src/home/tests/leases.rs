@@ -57,7 +57,7 @@ async fn a_silent_worker_loses_its_replica_and_returns_while_a_long_task_goes_on
     let (mut answering, mut checking) = (JoinSet::new(), JoinSet::new());
     answering.spawn(answer_probes(busy));
     checking.spawn(home.clone().check_progress());
-    checking.spawn(home.clone().watch_peers(None));
+    checking.spawn(home.clone().watch_peers(None, Default::default()));
     let view = |n| home.cluster.read_local(|work| work.node(&node(n)).unwrap()).0;
     let mut checks = tokio::time::interval(Duration::from_millis(20));
     while view(103).history.lost == 0 {
