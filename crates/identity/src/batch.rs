@@ -9,7 +9,7 @@
 use crate::{PublicKey, Signature};
 use ed25519_zebra as ed;
 use rand_core::{TryCryptoRng, TryRng};
-use sha2::{Digest as _, Sha512};
+use sha2::{Digest as _, Sha256};
 use std::convert::Infallible;
 
 /// Signatures that are checked together. This is several times cheaper than one by one, above all
@@ -18,7 +18,7 @@ use std::convert::Infallible;
 pub struct Batch {
     items: Vec<ed::batch::Item>,
     /// A hash of everything that was added.
-    transcript: Sha512,
+    transcript: Sha256,
 }
 
 impl Batch {
@@ -61,14 +61,14 @@ impl Batch {
 /// signatures of the batch: nobody knows them before the batch is complete, and every check of the
 /// same batch gives the same answer.
 struct BlindingRng {
-    seed: Sha512,
+    seed: Sha256,
     count: u64,
     unused: Vec<u8>,
 }
 
 impl BlindingRng {
-    fn of(transcript: Sha512) -> Self {
-        let seed = Sha512::new().chain_update(b"polity batch").chain_update(transcript.finalize());
+    fn of(transcript: Sha256) -> Self {
+        let seed = Sha256::new().chain_update(b"polity batch").chain_update(transcript.finalize());
         Self { seed, count: 0, unused: Vec::new() }
     }
 }

@@ -4,10 +4,10 @@ use crate::Error;
 use data_encoding::BASE32_NOPAD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::Digest as _;
-use std::{fmt, str::FromStr};
+use std::{borrow::Cow, cmp::Ordering, fmt, str::FromStr};
 
 /// 32 bytes of SHA-256.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Digest(
     #[cfg_attr(
@@ -37,6 +37,27 @@ impl Digest {
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
+}
+
+impl Ord for Digest {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        compare(&self.0, &other.0)
+    }
+}
+
+impl PartialOrd for Digest {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// The order of the bytes. Maps compare digests and keys all the time, and the first byte nearly
+/// always spares them a call of `memcmp`.
+#[inline]
+pub(crate) fn compare(one: &[u8; 32], other: &[u8; 32]) -> Ordering {
+    if one[0] == other[0] { one.cmp(other) } else { one[0].cmp(&other[0]) }
 }
 
 /// The incremental form of [`Digest::of`]. A clone continues from the parts that were added so far.
@@ -106,8 +127,8 @@ impl<'de> Deserialize<'de> for Digest {
         if d.is_human_readable() {
             String::deserialize(d)?.parse().map_err(D::Error::custom)
         } else {
-            let bytes = serde_bytes::ByteBuf::deserialize(d)?;
-            Self::try_from(bytes.as_slice()).map_err(D::Error::custom)
+            let bytes: Cow<'_, [u8]> = serde_bytes::deserialize(d)?;
+            Self::try_from(&bytes[..]).map_err(D::Error::custom)
         }
     }
 }

@@ -3,17 +3,17 @@
 //! The rule is ZIP-215, which is cofactored and the same for one signature and for a batch. So two
 //! validators agree even if one of them checks signatures one by one and the other in batches.
 
-use crate::Error;
+use crate::{Error, digest::compare};
 use ed25519_zebra as ed;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::{fmt, str::FromStr};
+use std::{borrow::Cow, cmp::Ordering, fmt, str::FromStr};
 use zeroize::Zeroizing;
 
 /// Multicodec prefix of an Ed25519 public key (`0xed`, as an unsigned varint).
 const MULTICODEC: [u8; 2] = [0xed, 0x01];
 
 /// A public key. Its text is the multibase of a `did:key`: `z6Mk…`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PublicKey(
     #[cfg_attr(
@@ -35,6 +35,20 @@ impl PublicKey {
     pub fn short(&self) -> String {
         let text = self.to_string();
         text[text.len() - 8..].to_string()
+    }
+}
+
+impl Ord for PublicKey {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        compare(&self.0, &other.0)
+    }
+}
+
+impl PartialOrd for PublicKey {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -78,8 +92,8 @@ impl<'de> Deserialize<'de> for PublicKey {
         if d.is_human_readable() {
             return String::deserialize(d)?.parse().map_err(D::Error::custom);
         }
-        let bytes = serde_bytes::ByteBuf::deserialize(d)?;
-        let array = <[u8; 32]>::try_from(bytes.as_slice())
+        let bytes: Cow<'_, [u8]> = serde_bytes::deserialize(d)?;
+        let array = <[u8; 32]>::try_from(&bytes[..])
             .map_err(|_| D::Error::custom(format!("a key has 32 bytes, not {}", bytes.len())))?;
         Ok(Self(array))
     }

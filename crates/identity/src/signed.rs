@@ -16,13 +16,9 @@ pub trait Sign: Serialize {
 /// The bytes that are signed for a statement:
 /// `"polity" ‖ len(domain) ‖ domain ‖ version ‖ network ‖ canonical payload`.
 pub fn signing_bytes<T: Sign>(payload: &T, network: NetworkId) -> Vec<u8> {
-    let mut bytes = b"polity".to_vec();
-    bytes.push(u8::try_from(T::DOMAIN.len()).expect("a domain has at most 255 bytes"));
-    bytes.extend(T::DOMAIN.as_bytes());
-    bytes.push(T::VERSION);
-    bytes.extend(network.0.as_bytes());
-    bytes.extend(canonical::encode(payload));
-    bytes
+    let length = u8::try_from(T::DOMAIN.len()).expect("a domain has at most 255 bytes");
+    let (domain, payload) = (T::DOMAIN.as_bytes(), canonical::encode(payload));
+    [&b"polity"[..], &[length], domain, &[T::VERSION], network.0.as_bytes(), &payload].concat()
 }
 
 /// A payload with a signature that is not checked yet.

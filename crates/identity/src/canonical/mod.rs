@@ -112,7 +112,8 @@ mod tests {
     }
 
     fn shapes() -> impl Strategy<Value = Shape> {
-        let map = |shape: BoxedStrategy<Shape>| btree_map("[a-z]{0,30}", shape, 0..30);
+        let map =
+            |shape: BoxedStrategy<Shape>| btree_map("[a-z]{0,30}|samestart[a-z]", shape, 0..30);
         let leaf = prop_oneof![
             Just(Shape::Nothing),
             any::<bool>().prop_map(Shape::Truth),

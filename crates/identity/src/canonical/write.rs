@@ -9,7 +9,11 @@ use serde::ser::{
     Error as _, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant,
     SerializeTuple, SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
-use std::fmt::{self, Display};
+use std::{
+    cell::Cell,
+    cmp::Ordering,
+    fmt::{self, Display},
+};
 
 /// How the crate `cid` marks the bytes of a CID.
 const LINK: &str = "$__private__serde__identifier__for__cid";
@@ -51,20 +55,41 @@ impl serde::ser::Error for EncodeError {
 
 type EncodeResult = Result<(), EncodeError>;
 
-/// The bytes of a value. `size_bytes` is the initial capacity of the buffer.
+/// A thread keeps the buffers of a value up to this size for the next one.
+const KEPT_BYTES: usize = 16 << 10;
+
+thread_local! {
+    /// Most values are small, and growing new buffers would take as long as writing them.
+    static IDLE_WRITER: Cell<Writer> = Cell::default();
+}
+
+/// The bytes of a value. `size_bytes` is what the caller expects of their length.
 pub(super) fn to_vec<T: Serialize>(value: &T, size_bytes: usize) -> Result<Vec<u8>, EncodeError> {
-    let mut writer = Writer { out: Vec::with_capacity(size_bytes), ..Writer::default() };
+    let mut writer = Writer::begin(size_bytes);
     value.serialize(&mut writer)?;
-    Ok(writer.out)
+    Ok(writer.finish())
 }
 
 /// An entry of a map that is being written.
 #[derive(Clone, Copy)]
 struct Entry {
+    /// The first eight bytes of the encoded key, which decide most comparisons.
+    prefix: u64,
     start: usize,
     /// Where its key ends and its value starts.
     key_end: usize,
     end: usize,
+}
+
+impl Entry {
+    /// The head grows with the length of the text. So a comparison of the bytes gives the order of
+    /// DAG-CBOR: by length, then by content.
+    fn compare_keys(&self, other: &Self, out: &[u8]) -> Ordering {
+        match self.prefix == other.prefix {
+            true => out[self.start..self.key_end].cmp(&out[other.start..other.key_end]),
+            false => self.prefix.cmp(&other.prefix),
+        }
+    }
 }
 
 #[derive(Default)]
@@ -79,6 +104,23 @@ struct Writer {
 }
 
 impl Writer {
+    fn begin(size_bytes: usize) -> Self {
+        let mut writer = IDLE_WRITER.try_with(Cell::take).unwrap_or_default();
+        // `end_key` pads a key for a moment.
+        writer.out.reserve(size_bytes + 8);
+        writer
+    }
+
+    fn finish(mut self) -> Vec<u8> {
+        if self.out.capacity() > KEPT_BYTES {
+            return self.out;
+        }
+        let bytes = self.out.clone();
+        self.out.clear();
+        let _thread_is_ending = IDLE_WRITER.try_with(|idle| idle.set(self));
+        bytes
+    }
+
     /// Writes a major type and its argument, in the shortest form.
     fn head(&mut self, major: u8, argument: u64) {
         let major = major << 5;
@@ -158,9 +200,7 @@ impl Writer {
         let (out, scratch) = (&mut self.out, &mut self.scratch);
         let entries = &mut self.entries[base..];
         let Some(start) = entries.first().map(|entry| entry.start) else { return };
-        entries.sort_unstable_by(|one, other| {
-            out[one.start..one.key_end].cmp(&out[other.start..other.key_end])
-        });
+        entries.sort_unstable_by(|one, other| one.compare_keys(other, out));
         scratch.clear();
         scratch.extend_from_slice(&out[start..]);
         out.truncate(start);
@@ -203,18 +243,30 @@ impl MapWriter<'_> {
     fn key<T: Serialize + ?Sized>(&mut self, key: &T) -> EncodeResult {
         let start = self.writer.out.len();
         key.serialize(&mut *self.writer)?;
-        let out = &self.writer.out;
-        if out.get(start).is_none_or(|byte| byte >> 5 != major::TEXT) {
+        if self.writer.out.get(start).is_none_or(|byte| byte >> 5 != major::TEXT) {
             return Err(EncodeError("a key that is not text".into()));
         }
-        // The head grows with the length of the text. So a comparison of the bytes gives the order
-        // of DAG-CBOR: by length, then by content.
-        if let Some(before) = self.writer.entries[self.base..].last() {
-            self.sorted &= out[before.start..before.key_end] < out[start..];
-        }
-        let key_end = out.len();
-        self.writer.entries.push(Entry { start, key_end, end: key_end });
+        self.end_key(start);
         Ok(())
+    }
+
+    fn field_name(&mut self, name: &str) {
+        let start = self.writer.out.len();
+        self.writer.text(name);
+        self.end_key(start);
+    }
+
+    fn end_key(&mut self, start: usize) {
+        let Writer { out, entries, .. } = &mut *self.writer;
+        let key_end = out.len();
+        out.extend_from_slice(&[0; 8]);
+        let prefix = u64::from_be_bytes(*out[start..].first_chunk().expect("it was padded"));
+        out.truncate(key_end);
+        let entry = Entry { prefix, start, key_end, end: key_end };
+        if let Some(before) = entries[self.base..].last() {
+            self.sorted &= before.compare_keys(&entry, out).is_lt();
+        }
+        entries.push(entry);
     }
 
     fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> EncodeResult {
@@ -316,7 +368,7 @@ impl SerializeStruct for MapWriter<'_> {
         name: &'static str,
         value: &T,
     ) -> EncodeResult {
-        self.key(name)?;
+        self.field_name(name);
         self.value(value)
     }
 
@@ -334,7 +386,7 @@ impl SerializeStructVariant for MapWriter<'_> {
         name: &'static str,
         value: &T,
     ) -> EncodeResult {
-        self.key(name)?;
+        self.field_name(name);
         self.value(value)
     }
 
