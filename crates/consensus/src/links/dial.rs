@@ -126,7 +126,7 @@ async fn write(clock: &impl Clock, queue: &Queue, mut stream: Stream) -> io::Err
         for frame in queue.batch().await {
             let length = u32::try_from(frame.len()).expect("the size of a frame is bounded");
             buffer.extend(length.to_be_bytes());
-            buffer.extend(frame);
+            buffer.extend_from_slice(&frame);
         }
         let written = async {
             stream.write_all(&buffer).await?;

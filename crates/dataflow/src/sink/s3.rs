@@ -109,7 +109,7 @@ impl S3Sink {
     async fn read(&self, key: &str) -> Result<Vec<u8>, Error> {
         let mut text = Vec::new();
         while let Some(piece) = self.bucket.read(key, text.len() as u64, READ_BYTES).await? {
-            text.extend(piece.bytes);
+            text.extend_from_slice(&piece.bytes);
             if piece.is_last {
                 break;
             }
