@@ -232,11 +232,19 @@ impl<V: Expires> Branch<V> {
     }
 
     fn insert(&mut self, new: Leaf<V>, depth: usize) {
+        let expires = new.value.expires();
         match &mut self.children[child_index(&new.key, depth)] {
-            Some(child) => child.insert(new, depth + 1),
+            Some(child) => {
+                let before = child.expires();
+                child.insert(new, depth + 1);
+                // Only an entry that replaces the earliest one needs a look at the other children.
+                if before == self.expires && child.expires() > before {
+                    return self.refresh();
+                }
+            }
             free => *free = Some(Node::Leaf(Arc::new(new))),
         }
-        self.refresh();
+        (self.root, self.expires) = (OnceLock::new(), self.expires.min(expires));
     }
 
     /// Updates the cached root and expiry after a change below.

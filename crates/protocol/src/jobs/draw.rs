@@ -12,7 +12,10 @@
 use crate::{JobId, Roster, TaskIndex};
 use identity::{Digest, Hasher, PublicKey};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::{
+    cmp::Reverse,
+    collections::{BTreeSet, BinaryHeap},
+};
 
 /// Why the home skipped a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -105,15 +108,17 @@ fn ranked(
         hasher.part(&key.0);
         hasher.finish()
     };
-    let of_party = |(party, nodes)| (rank(party), party, nodes);
-    let mut parties: Vec<(Digest, &PublicKey, &Vec<PublicKey>)> =
-        roster.eligible_parties().map(of_party).collect();
-    parties.sort_unstable();
-    parties.into_iter().flat_map(move |(_, party, nodes)| {
-        let mut nodes: Vec<_> = nodes.iter().map(|node| (rank(node), *node)).collect();
-        nodes.sort_unstable();
-        nodes.into_iter().map(|(_, node)| Candidate { party: *party, node })
+    let parties = roster.eligible_parties().map(|(party, nodes)| (rank(party), party, nodes));
+    ascending(parties.collect()).flat_map(move |(_, party, nodes)| {
+        let nodes = nodes.iter().map(|node| (rank(node), *node)).collect();
+        ascending(nodes).map(|(_, node)| Candidate { party: *party, node })
     })
+}
+
+/// Sorts only as far as the caller reads: most need the first few of hundreds.
+fn ascending<T: Ord>(items: Vec<T>) -> impl Iterator<Item = T> {
+    let mut heap: BinaryHeap<_> = items.into_iter().map(Reverse).collect();
+    std::iter::from_fn(move || heap.pop().map(|item| item.0))
 }
 
 /// Whether a final task is audited, which means that other nodes run it again. This happens to
