@@ -65,7 +65,7 @@ impl Rerun {
                 %job, %task,
                 "checked a task again: the result is the same"
             );
-            self.pending_txs.add(vec![(job, task)], Tx::Audit(audit));
+            self.pending_txs.add_audit(&self.parts, (job, task), Tx::Audit(audit), duty.expires);
         } else {
             tracing::warn!(
                 %job, %task,

@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 const RETRY_MS: u64 = 3_000;
 /// Pause between two rounds of submissions: transactions that become ready meanwhile share a block.
 const ROUND_MS: u64 = 250;
+/// Audits that confirm a result wait for a multiple of this on the clock, so that those of all nodes
+/// share a block.
+const AUDIT_PERIOD_MS: u64 = 2_000;
 /// Number of waiting transactions from which on only verdicts are added; other transactions can be
 /// made again later.
 const MAX_WAITING: usize = 1_024;
@@ -37,9 +40,19 @@ struct PendingTx {
 impl PendingTxs {
     /// Adds a transaction that concerns these tasks.
     pub(super) fn add(&mut self, tasks: Vec<TaskId>, tx: Tx) {
+        self.insert(tasks, tx, Time::default());
+    }
+
+    /// Adds an audit that confirms a result, and that the ledger takes until `expires`.
+    pub(super) fn add_audit(&mut self, parts: &Parts, task: TaskId, audit: Tx, expires: Time) {
+        let now = parts.clock.now();
+        let wait_ms = (AUDIT_PERIOD_MS - now.0 % AUDIT_PERIOD_MS).min(expires.since_ms(now) / 4);
+        self.insert(vec![task], audit, parts.steady.now().after_ms(wait_ms));
+    }
+
+    fn insert(&mut self, tasks: Vec<TaskId>, tx: Tx, due: Time) {
         self.number += 1;
-        self.waiting
-            .insert(self.number, PendingTx { tx, tasks, due: Time::default(), is_accepted: false });
+        self.waiting.insert(self.number, PendingTx { tx, tasks, due, is_accepted: false });
     }
 
     /// Whether only verdicts may be added now; the ledger bounds their number.
@@ -60,9 +73,9 @@ impl PendingTxs {
         }
         self.not_before = now.after_ms(ROUND_MS);
         let ledger = parts.chain.ledger();
-        let mut done: Vec<u64> = Vec::new();
+        let (mut done, mut submissions) = (Vec::new(), Vec::new());
         for (number, PendingTx { tx, tasks, due, is_accepted }) in &mut self.waiting {
-            if *due > now {
+            if *due > self.not_before {
                 continue;
             }
             let refusal = match parts.chain.check(tx) {
@@ -90,16 +103,19 @@ impl PendingTxs {
                 continue;
             }
             *due = now.after_ms(RETRY_MS);
-            match (parts.submit)(tx.clone()).await {
-                Ok(()) => *is_accepted = true,
-                Err(reason) => {
-                    for (job, task) in tasks {
-                        tracing::info!(%job, %task, reason,
+            submissions.push(async move {
+                match (parts.submit)(tx.clone()).await {
+                    Ok(()) => *is_accepted = true,
+                    Err(reason) => {
+                        for (job, task) in tasks {
+                            tracing::info!(%job, %task, reason,
                             "no validator accepted the result of this node; trying again");
+                        }
                     }
                 }
-            }
+            });
         }
+        futures::future::join_all(submissions).await;
         for number in done {
             self.waiting.remove(&number);
         }
