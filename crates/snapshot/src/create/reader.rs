@@ -32,6 +32,9 @@ use std::{
     sync::{Arc, Mutex, mpsc},
 };
 
+/// Threads beyond one for each processor, because some always wait for the disk.
+const WAITING_THREADS: usize = 4;
+
 /// The items of a snapshot, and what happened to those that are not simply in it.
 #[derive(Default)]
 pub(super) struct Scan {
@@ -138,7 +141,8 @@ fn with_workers(
                 Ok::<_, Failure>(results)
             })
         };
-        let workers: Vec<_> = std::iter::repeat_n(queue, worker_count()).map(spawn).collect();
+        let workers: Vec<_> =
+            std::iter::repeat_n(queue, worker_count() + WAITING_THREADS).map(spawn).collect();
         let fed = feed(&Feeder { jobs, seed: packer.codec.cut_seed(), progress });
         let mut all = Results::default();
         for worker in workers {
