@@ -165,8 +165,11 @@ pub struct ClusterInfo {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberInfo {
     pub node: PublicKey,
-    /// Whether it votes on log entries; the others only replicate them.
+    /// Whether it votes on log entries.
     pub votes: bool,
+    /// Whether it replicates the log only while it has clients, flows or published services.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub worker: bool,
     /// Whether it is connected to the node that answered, or is that node.
     pub connected: bool,
     /// Its labels at the time when it became a member.

@@ -1,11 +1,12 @@
 //! The settings of a node's cluster: sizes, queues and timeouts, with their defaults and checks.
 
-use crate::{Error, record::MAX_INPUT_BYTES, voters::VoterPolicy};
+use crate::{Error, MEMBERS, record::MAX_INPUT_BYTES, voters::VoterPolicy};
 use openraft::SnapshotPolicy;
 use serde::{Deserialize, Serialize};
 
 /// Longest time for sending a snapshot to a member, in milliseconds.
 const SNAPSHOT_MS: u64 = 120_000;
+pub(crate) const MAX_FOLLOW_MS: u64 = 86_400_000;
 
 /// Sizes, queues and timeouts. Members of one cluster may have different settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +42,11 @@ pub struct Config {
     pub election_ms: u64,
     /// Most members that vote: 1, 3, 5 or 7. Default 5.
     pub voters: usize,
+    /// Members that hold the log without a vote. All further members are workers. Default 2.
+    pub spares: usize,
+    /// How long a worker keeps asking for the log after it last needed it, in milliseconds. Default
+    /// 30,000.
+    pub follow_ms: u64,
     /// Labels that name failure domains, the widest first. Default `zone`, `rack`, `host`.
     pub domains: Vec<String>,
     /// How long a voter may be silent before another member replaces it, in milliseconds. Default
@@ -63,6 +69,8 @@ impl Default for Config {
             heartbeat_ms: 100,
             election_ms: 250,
             voters: 5,
+            spares: 2,
+            follow_ms: 30_000,
             domains: ["zone", "rack", "host"].map(String::from).into(),
             replace_ms: 30_000,
         }
@@ -104,6 +112,14 @@ impl Config {
             let reason = format!("must be 1, 3, 5 or 7, not {}", self.voters);
             return Err(Error::Config { field: "voters", reason });
         }
+        if !(1..=MEMBERS).contains(&self.spares) {
+            let reason = format!("must be 1 to {MEMBERS}, not {}", self.spares);
+            return Err(Error::Config { field: "spares", reason });
+        }
+        if !(100..=MAX_FOLLOW_MS).contains(&self.follow_ms) {
+            let reason = format!("must be 100 to {MAX_FOLLOW_MS}, not {}", self.follow_ms);
+            return Err(Error::Config { field: "follow_ms", reason });
+        }
         Ok(())
     }
 
@@ -111,6 +127,7 @@ impl Config {
     pub(crate) fn voter_policy(&self) -> VoterPolicy {
         VoterPolicy {
             max_voters: self.voters,
+            spares: self.spares,
             domains: self.domains.clone().into(),
             replace_ms: self.replace_ms,
             silence_ms: self.election_ms * 4,

@@ -3,6 +3,7 @@
 
 use crate::{
     Error, Replicated,
+    attachment::Attachment,
     engine::{Command, LeaderId, Member, Types},
     failure::Failure,
     log_client::propose,
@@ -28,6 +29,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Driver<M: Replicated> {
     pub(crate) engine: Engine<M>,
     pub(crate) wire: Arc<Wire>,
+    pub(crate) attachment: Arc<Attachment>,
     pub(crate) me: Member,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) state: SharedState<M>,
@@ -49,8 +51,10 @@ impl<M: Replicated> Driver<M> {
     pub(crate) async fn run(mut self) {
         let mut metrics = self.engine.server_metrics();
         let mut earliest = Time::default();
+        let mut detached = self.attachment.detached.subscribe();
         let mut may_elect = false;
         loop {
+            let is_detached = *detached.borrow_and_update();
             if !may_elect && self.wire.has_join_entry() {
                 self.engine.runtime_config().elect(true);
                 may_elect = true;
@@ -62,6 +66,7 @@ impl<M: Replicated> Driver<M> {
                 // Until the state machine has taken the input, other tasks see no leader.
                 self.set_role(Role::Follows(None));
                 self.wire.member_history.begin_to_lead();
+                self.attachment.record_leader();
                 match self.submit_input(leader, M::lead(self.me.0), true, &mut metrics).await {
                     Ok(()) => tracing::info!(term = leader.term, "this node leads its cluster"),
                     // Leadership is changing again, or the cluster is stopping, or the engine
@@ -98,7 +103,8 @@ impl<M: Replicated> Driver<M> {
                     self.tick(role, &mut metrics).await;
                 }
                 changed = metrics.changed() => if changed.is_err() { break },
-                () = tokio::time::sleep(pause) => {}
+                Ok(()) = detached.changed() => {}
+                () = tokio::time::sleep(pause), if elected || !is_detached => {}
             }
         }
         self.report_end();
@@ -120,6 +126,9 @@ impl<M: Replicated> Driver<M> {
             // Without a majority this node cannot commit anything, so it does not claim to lead.
             let has_quorum = self.has_quorum(metrics);
             return if has_quorum { Role::Leads(vote.leader_id) } else { Role::Follows(None) };
+        }
+        if self.attachment.is_detached() {
+            return Role::Follows(None);
         }
         let leader = metrics.current_leader.map(|member| member.0);
         Role::Follows(leader.filter(|leader| *leader != self.me.0 && !self.wire.has_left(leader)))
@@ -195,7 +204,7 @@ async fn due(deadline: &mut watch::Receiver<Option<Time>>, clock: &dyn Clock, ea
         };
         tokio::select! {
             biased;
-            () = come => return,
+            () = come => if *deadline.borrow() == at { return },
             // The replica is gone, so the deadline cannot change. The loop above notices the end of
             // the engine.
             changed = deadline.changed() => if changed.is_err() {

@@ -59,6 +59,10 @@ pub(crate) enum Command {
         /// True if the node is barred.
         removed: bool,
     },
+    /// Makes a spare or a new member a worker.
+    Worker { node: PublicKey, tags: Tags },
+    /// Makes a worker that follows the log a spare.
+    Spare { node: PublicKey },
 }
 
 impl fmt::Display for Command {
@@ -66,6 +70,8 @@ impl fmt::Display for Command {
         match self {
             Self::Input { at, input, .. } => write!(f, "{} bytes at {at}", input.len()),
             Self::Removed { node, removed } => write!(f, "{node} is removed: {removed}"),
+            Self::Worker { node, .. } => write!(f, "{node} is a worker"),
+            Self::Spare { node } => write!(f, "{node} is a spare"),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! [`Cluster`], the handle of a running cluster: propose inputs, read the state, change members.
 
 use crate::{
-    ClusterSnapshot, ClusterStatus, Error, MemberStatus, Replicated,
+    ClusterSnapshot, ClusterStatus, Error, Following, MemberStatus, Replicated,
     engine::Member,
     log_client::LogClient,
     membership_controller::{is_at_rest, silent_ms},
@@ -110,6 +110,7 @@ impl<M: Replicated> Cluster<M> {
     /// taken. [`Error::Unknown`]: the leader changed during the call. [`Error::Stopped`] and
     /// [`Error::Failed`]: the cluster has ended; the input may be in the log.
     pub async fn propose(&self, input: M::Input) -> Result<(), Error> {
+        let _following = self.follow();
         let index = self.inner.log_client.propose(record::encode_input(&input)).await?;
         self.inner.log_client.wait_applied(index).await
     }
@@ -120,6 +121,7 @@ impl<M: Replicated> Cluster<M> {
     /// # Errors
     /// The last error, after the timeout or when another attempt cannot succeed.
     pub async fn propose_with_retry(&self, input: M::Input, timeout_ms: u64) -> Result<(), Error> {
+        let _following = self.follow();
         let LogClient { role, clock, .. } = &self.inner.log_client;
         let (mut role, mut expired) = (role.clone(), clock.pause(timeout_ms));
         let input = record::encode_input(&input);
@@ -159,6 +161,7 @@ impl<M: Replicated> Cluster<M> {
     /// # Errors
     /// As [`Self::read`].
     pub async fn read_at<T: Send>(&self, f: impl FnOnce(u64, &M) -> T + Send) -> Result<T, Error> {
+        let _following = self.follow();
         let index = self.retry_while_leaderless(|| self.inner.log_client.read_index()).await?;
         self.inner.log_client.wait_applied(index).await?;
         let state = self.inner.state.read();
@@ -166,11 +169,64 @@ impl<M: Replicated> Cluster<M> {
     }
 
     /// Reads the local copy of the state machine, which may be out of date. It needs no other
-    /// member and cannot fail.
+    /// member and cannot fail. On a worker the copy advances only during [`Self::follow`].
     pub fn read_local<T>(&self, f: impl FnOnce(&M) -> T) -> (T, Freshness) {
         let leader = self.leader();
         let state = self.inner.state.read();
         (f(&state.machine), Freshness { applied: state.index(), leader })
+    }
+
+    /// Makes a worker follow the log. Proposals and linearizable reads do this by themselves.
+    pub fn follow(&self) -> Following {
+        self.inner.log_client.attachment.follow()
+    }
+
+    /// As [`Self::follow`], and waits until a worker's copy is as current as that of a spare.
+    /// Without a leader it gives up after several election timeouts, and the copy stays as it is.
+    pub async fn catch_up(&self) -> Following {
+        let (following, log_client) = (self.follow(), &self.inner.log_client);
+        if self.is_worker() && !log_client.attachment.has_caught_up() {
+            tokio::select! {
+                biased;
+                read = self.read(|_| ()) => match read {
+                    Ok(()) => log_client.attachment.set_caught_up(),
+                    Err(error) => tracing::info!(%error, "this machine's state may be out of date"),
+                },
+                () = log_client.clock.pause(2 * log_client.voter_policy.change_ms()) => {}
+            }
+        }
+        following
+    }
+
+    /// Whether this node follows the log only while it needs it.
+    pub fn is_worker(&self) -> bool {
+        self.inner.log_client.is_worker()
+    }
+
+    /// Whether this node is a worker that does not follow the log now.
+    pub fn is_detached(&self) -> bool {
+        self.inner.log_client.attachment.is_detached()
+    }
+
+    /// Waits until this node follows the log, without making it do so.
+    pub async fn attached(&self) {
+        let mut detached = self.inner.log_client.attachment.detached.subscribe();
+        // This cannot fail, because `self` holds the sender.
+        drop(detached.wait_for(|detached| !*detached).await);
+    }
+
+    /// The workers with their labels, whether they follow the log now or not.
+    pub fn workers(&self) -> BTreeMap<PublicKey, BTreeMap<String, String>> {
+        let mut all: BTreeMap<_, _> = self
+            .inner
+            .state
+            .read()
+            .workers
+            .iter()
+            .map(|(node, tags)| (*node, tags.0.clone()))
+            .collect();
+        all.retain(|node, _| !self.inner.log_client.wire.has_left(node));
+        all
     }
 
     /// A copy of the whole state after every input that any member acknowledged before this call,
@@ -182,6 +238,7 @@ impl<M: Replicated> Cluster<M> {
         &self,
         inspect: impl FnOnce(&M) -> T + Send + 'static,
     ) -> Result<(ClusterSnapshot, T), Error> {
+        let _following = self.follow();
         let index = self.retry_while_leaderless(|| self.inner.log_client.read_index()).await?;
         self.inner.log_client.wait_applied(index).await?;
         let (cluster_identity, origin) =
@@ -236,6 +293,7 @@ impl<M: Replicated> Cluster<M> {
     where
         F: Future<Output = Result<T, Error>>,
     {
+        let _following = self.follow();
         let LogClient { clock, voter_policy, .. } = &self.inner.log_client;
         let mut expired = clock.pause(voter_policy.change_ms());
         loop {

@@ -4,8 +4,8 @@ use crate::{
     Error,
     engine::{LogId, Vote},
     record::{self, ClusterIdentity},
-    store::{CLUSTER_IDENTITY, JOINED, LogStore, ORIGIN},
-    wire::{MemberStream, Request, RequestError, Response, Wire},
+    store::{CLUSTER_IDENTITY, DETACHED, JOINED, LogStore, ORIGIN},
+    wire::{MemberStream, OLDER_VERSION, Request, RequestError, Response, Wire},
 };
 use identity::PublicKey;
 use openraft::storage::RaftLogStorage;
@@ -35,7 +35,10 @@ pub(crate) async fn join_cluster(
     let mut pause_ms = RETRY_PAUSE_MS;
     loop {
         match ask_members(wire, &cluster_identity.seeds, labels).await {
-            Ok((cluster, name, origin, at)) => {
+            Ok(JoinAnswer { cluster, name, origin, at, worker }) => {
+                if worker {
+                    log.set(DETACHED, record::encode_flag(true)).await?;
+                }
                 if let Some(at) = at {
                     save_join_entry(at, wire, log, store).await?;
                 }
@@ -62,7 +65,13 @@ pub(crate) async fn join_cluster(
     }
 }
 
-type JoinAnswer = (crate::ClusterId, String, bytes::Bytes, Option<LogId>);
+struct JoinAnswer {
+    cluster: crate::ClusterId,
+    name: String,
+    origin: bytes::Bytes,
+    at: Option<LogId>,
+    worker: bool,
+}
 
 /// Saves the position of the entry that added this node. From then on the node follows no leader of
 /// an earlier term, and votes for no candidate that lacks the entry.
@@ -103,12 +112,13 @@ async fn ask_members(
         }
         asked.push(member);
         match request_join(wire, member, labels).await {
-            Ok(Response::Joined { cluster, name, origin, at }) => {
-                return Ok((cluster, name, origin, at.map(|at| LogId::from(*at))));
+            Ok(Response::Joined { cluster, name, origin, at, worker }) => {
+                let at = at.map(|at| LogId::from(*at));
+                return Ok(JoinAnswer { cluster, name, origin, at, worker });
             }
             Ok(Response::NotLeader { leader }) => {
                 reason = "nobody leads the cluster now".into();
-                rest.extend(leader);
+                leader.into_iter().for_each(|leader| rest.push_front(leader));
             }
             Ok(other) => reason = format!("{}: {}", member.short(), other.reason()),
             Err(error @ (RequestError::Closed | RequestError::Broken(_))) => {
@@ -128,5 +138,10 @@ async fn request_join(
     labels: &BTreeMap<String, String>,
 ) -> Result<Response, RequestError> {
     let mut member_stream = MemberStream::open(wire, member).await?;
-    member_stream.request(wire, &Request::Join { labels: labels.clone() }).await
+    match member_stream.request(wire, &Request::Enlist { labels: labels.clone() }).await? {
+        Response::Refused { reason } if reason.starts_with(OLDER_VERSION) => {
+            member_stream.request(wire, &Request::Join { labels: labels.clone() }).await
+        }
+        response => Ok(response),
+    }
 }

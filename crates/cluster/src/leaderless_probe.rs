@@ -24,6 +24,10 @@ pub(crate) async fn run<M: Replicated>(log_client: LogClient<M>, clock: Arc<dyn 
             return;
         }
         pause_ms = PAUSE_MS;
+        // A worker learns the same when it asks for the log.
+        if log_client.is_worker() {
+            continue;
+        }
         if has_answered && *log_client.role.borrow() != Role::Follows(None) {
             continue;
         }

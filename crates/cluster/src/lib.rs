@@ -15,7 +15,8 @@
 //! - After a failed write no input is acknowledged; [`Cluster::failed`] has the reason.
 //!
 //! A cluster has up to [`MEMBERS`] members. The leader chooses an odd number of voters (`voters`)
-//! and spreads them over failure domains; all other members follow. Every member takes inputs and
+//! and spreads them over failure domains; a few `spares` hold the log as well. All others are
+//! `workers`, which follow it only while they need it (`follower`). Every member takes inputs and
 //! answers reads, and forwards to the leader what only the leader can do (`log_client`, `wire`).
 //! A node that leaves the [`RosterView`] loses its membership and its lead without being asked.
 //!
@@ -25,14 +26,18 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod admission;
+mod attachment;
 mod config;
 mod driver;
 mod engine;
 mod error;
 mod failure;
+mod follower;
 mod handle;
 mod heartbeats;
 mod join;
+mod leader_search;
 mod leaderless_probe;
 mod log_client;
 mod member_history;
@@ -48,6 +53,7 @@ mod role;
 mod roster;
 mod service;
 mod snapshot;
+mod spares;
 mod store;
 mod takeover;
 #[cfg(test)]
@@ -55,12 +61,14 @@ mod tests;
 mod transfer;
 mod voters;
 mod wire;
+mod workers;
 
 #[cfg(test)]
 use tests::watch;
 #[cfg(not(test))]
 use tokio::sync::watch;
 
+pub use attachment::Following;
 pub use config::Config;
 pub use error::Error;
 pub use handle::{Cluster, Freshness, LeadershipWatch, Leading};

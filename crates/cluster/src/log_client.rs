@@ -3,6 +3,8 @@
 
 use crate::{
     Error, Replicated,
+    admission::Leases,
+    attachment::Attachment,
     engine::{Command, LeaderId},
     failure::Failure,
     replica::SharedState,
@@ -17,6 +19,7 @@ use concurrency::lock;
 use identity::PublicKey;
 use openraft::{
     ReadPolicy,
+    async_runtime::watch::WatchReceiver,
     errors::{ClientWriteError, LinearizableReadError, RaftError},
     impls::ProgressResponder,
 };
@@ -38,8 +41,10 @@ pub(crate) struct LogClient<M: Replicated> {
     pub(crate) failure: Failure,
     /// One permit for each KiB of the inputs that are in progress.
     pub(crate) queue_permits: Arc<Semaphore>,
-    /// Whoever has the permit keeps the regular check from changing the voters.
-    pub(crate) voter_change: Arc<Semaphore>,
+    /// One change of members at a time.
+    pub(crate) member_change: Arc<Semaphore>,
+    pub(crate) attachment: Arc<Attachment>,
+    pub(crate) leases: Arc<Leases>,
     pub(crate) input_bytes: usize,
     pub(crate) wire: Arc<Wire>,
     pub(crate) idle_streams: IdleStreams,
@@ -60,7 +65,9 @@ impl<M: Replicated> Clone for LogClient<M> {
             role: self.role.clone(),
             failure: self.failure.clone(),
             queue_permits: self.queue_permits.clone(),
-            voter_change: self.voter_change.clone(),
+            member_change: self.member_change.clone(),
+            attachment: self.attachment.clone(),
+            leases: self.leases.clone(),
             input_bytes: self.input_bytes,
             wire: self.wire.clone(),
             idle_streams: self.idle_streams.clone(),
@@ -78,6 +85,10 @@ impl<M: Replicated> Clone for LogClient<M> {
 pub(crate) struct IdleStreams(Arc<Mutex<BTreeMap<PublicKey, Vec<MemberStream>>>>);
 
 impl IdleStreams {
+    pub(crate) fn clear(&self) {
+        lock(&self.0).clear();
+    }
+
     fn take(&self, to: PublicKey) -> Option<MemberStream> {
         lock(&self.0).get_mut(&to)?.pop()
     }
@@ -122,6 +133,22 @@ impl<M: Replicated> LogClient<M> {
             Role::Follows(leader) => Err(Error::NotLeader { leader }),
             Role::Stopped => Err(self.failure.error()),
         }
+    }
+
+    /// Whether this node is a worker, as far as it knows.
+    pub(crate) fn is_worker(&self) -> bool {
+        let is_catching_up = self.attachment.was_worker && !self.wire.has_join_entry();
+        is_catching_up
+            || self.attachment.is_detached()
+            || self.state.read().workers.has(&self.wire.me)
+    }
+
+    /// The voters, then the spares.
+    pub(crate) fn holders(&self) -> Vec<PublicKey> {
+        let stored = self.engine.server_metrics().borrow_watched().membership_config.clone();
+        let (membership, state) = (stored.membership(), self.state.read());
+        let spares = membership.learner_ids().filter(|member| !state.workers.has(&member.0));
+        membership.voter_ids().chain(spares).map(|member| member.0).collect()
     }
 
     /// Proposes an input, through the leader if that is another member. Returns an index that is
@@ -190,6 +217,11 @@ impl<M: Replicated> LogClient<M> {
 
     pub(crate) async fn read_index_here(&self) -> Result<u64, Error> {
         self.leads()?;
+        // The only member has applied all that it acknowledged, and nobody can depose it.
+        let stored = self.engine.server_metrics().borrow_watched().membership_config.clone();
+        if stored.membership().nodes().count() == 1 && self.failure.watch().borrow().is_none() {
+            return Ok(*self.applied.borrow());
+        }
         let ready = self.engine.get_read_log_id(ReadPolicy::ReadIndex).await;
         ready.map(|(read, _)| read.index()).map_err(|error| match error {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(to)) => {

@@ -77,7 +77,7 @@ pub struct ClusterStatus {
     pub behind: Option<Superseded>,
     /// What keeps members from working together, each in a sentence with its remedy.
     pub problems: Vec<String>,
-    /// The members, sorted by key.
+    /// The members that get the log now, sorted by key. [`crate::Cluster::workers`] has the rest.
     pub members: Vec<MemberStatus>,
 }
 

@@ -23,7 +23,7 @@ use std::{
 };
 
 /// Pause between two checks of the members.
-const CHECK_INTERVAL_MS: u64 = 500;
+pub(crate) const CHECK_INTERVAL_MS: u64 = 500;
 /// A member that lacks at most this many entries counts as caught up.
 const MAX_LAG_ENTRIES: u64 = 2_000;
 
@@ -118,6 +118,9 @@ impl<M: Replicated> LogClient<M> {
     fn log_silent_members(&self, known_silent: &mut BTreeSet<PublicKey>) {
         let metrics = self.engine.metrics().borrow_watched().clone();
         for (member, _) in metrics.membership_config.membership().nodes() {
+            if self.state.read().workers.has(&member.0) {
+                continue;
+            }
             let silent = silent_ms(&self.wire.member_history, &metrics, member);
             let is_silent =
                 *member != self.me() && silent.is_none_or(|ms| ms > self.voter_policy.silence_ms);
@@ -131,7 +134,7 @@ impl<M: Replicated> LogClient<M> {
 
     /// Removes a member that has left the network, or else chooses the voters.
     async fn update_voters(&self) -> Result<(), Error> {
-        let Ok(_permit) = self.voter_change.try_acquire() else { return Ok(()) };
+        let Ok(_permit) = self.member_change.try_acquire() else { return Ok(()) };
         let metrics = self.engine.metrics().borrow_watched().clone();
         let last = &metrics.membership_config;
         // An earlier leader was cut off halfway through a change, which blocks all further ones.
@@ -168,6 +171,7 @@ impl<M: Replicated> LogClient<M> {
             candidates(&self.wire.member_history, metrics, self.me(), self.voter_policy.silence_ms);
         for candidate in &mut all {
             candidate.leaving = Some(candidate.key) == leaving || self.is_gone(&candidate.key);
+            candidate.ready &= candidate.votes || !self.state.read().workers.has(&candidate.key);
         }
         let (history, replace_ms) = (&self.wire.member_history, self.voter_policy.replace_ms);
         let is_new_leader = history.time_as_leader() <= Duration::from_millis(replace_ms);
@@ -188,7 +192,7 @@ impl<M: Replicated> LogClient<M> {
         changed.map(drop).map_err(|error| self.change_error(error))
     }
 
-    fn change_error(
+    pub(crate) fn change_error(
         &self,
         error: RaftError<crate::engine::Types, ClientWriteError<crate::engine::Types>>,
     ) -> Error {
@@ -256,9 +260,15 @@ impl<M: Replicated> LogClient<M> {
             };
             return self.request_change(leader, &Request::Remove { node }).await;
         }
+        let _permit = self.begin_change().await?;
+        let is_worker = self.state.read().workers.has(&node);
+        if is_worker {
+            self.set_removed(leader, node, true).await?;
+            self.wire.member_history.forget(&node);
+        }
         let metrics = self.engine.metrics().borrow_watched().clone();
         if metrics.membership_config.membership().get_node(&Member(node)).is_none() {
-            if self.wire.has_left(&node) {
+            if is_worker || self.wire.has_left(&node) {
                 return Ok(());
             }
             if self.state.read().is_removed(&node) {
@@ -281,11 +291,11 @@ impl<M: Replicated> LogClient<M> {
 
     /// Makes another member the leader. The only voter gives that member a vote first.
     async fn hand_over_for_good(&self) -> Result<(), Error> {
-        let _permit = self.voter_change.try_acquire().map_err(|_| Error::UnderWay)?;
+        let _permit = self.member_change.try_acquire().map_err(|_| Error::UnderWay)?;
         let metrics = self.engine.metrics().borrow_watched().clone();
         let (history, silence_ms) = (&self.wire.member_history, self.voter_policy.silence_ms);
         let mut others = candidates(history, &metrics, self.me(), silence_ms);
-        others.retain(|it| it.key != self.wire.me);
+        others.retain(|it| it.key != self.wire.me && !self.state.read().workers.has(&it.key));
         if others.iter().all(|it| !it.votes) {
             let ready: Vec<_> = others.iter().filter(|it| it.ready).map(|it| it.key).collect();
             if let Some(successor) = self.first_alive(&ready).await? {

@@ -7,6 +7,7 @@ use crate::{
     record::{self, ClusterIdentity, MAX_SNAPSHOT_BYTES, PreviousCluster, SnapshotContent},
     removed::Removed,
     store::{CLUSTER_IDENTITY, COMMITTED, ORIGIN, PURGED, SNAPSHOT, VOTE},
+    workers::Workers,
 };
 use bytes::Bytes;
 use identity::PublicKey;
@@ -107,6 +108,7 @@ impl<M: Replicated> OfflineState<M> {
                 now: Time::default(),
                 machine: Bytes::new(),
                 removed: Removed::default(),
+                workers: Workers::default(),
             },
         };
         let mut machine = match content.applied {
@@ -119,6 +121,11 @@ impl<M: Replicated> OfflineState<M> {
         let Some(applied) = content.applied else { return Ok(None) };
         let state = Self::new(applied, cluster, cluster_identity.name, content, machine, origin);
         Ok(Some(Self { last_vote_term, previous: cluster_identity.previous, ..state }))
+    }
+
+    /// Whether a node is a worker. The log of a worker ends where it last stopped following.
+    pub fn is_worker(&self, node: &PublicKey) -> bool {
+        self.content.workers.has(node)
     }
 
     /// Reads the state from a copy.
@@ -194,6 +201,7 @@ impl<M: Replicated> OfflineState<M> {
         let mut content =
             SnapshotContent { members, machine: record::encode_state(&self.mind), ..self.content };
         content.removed.set(me, false);
+        content.workers = Workers::default();
         let vote = Vote {
             leader_id: LeaderId {
                 term: self.last_vote_term.max(applied.leader_id.term),
@@ -243,20 +251,21 @@ async fn replay<M: Replicated>(
         for (index, bytes) in (next..end).zip(log.read(next..end).await?) {
             let entry = record::decode_entry(index, &bytes)?;
             content.applied = Some(entry.log_id);
+            content.workers.apply(
+                &entry.payload,
+                content.members.membership(),
+                &mut content.removed,
+            );
             match entry.payload {
-                Payload::Blank => {}
                 Payload::Membership(members) => {
-                    content.removed.change(content.members.membership(), &members);
                     content.members = StoredMembership::new(content.applied, members);
-                }
-                Payload::Normal(Command::Removed { node, removed }) => {
-                    content.removed.set(node, removed);
                 }
                 Payload::Normal(Command::Input { at, input, .. }) => {
                     content.now = content.now.max(at);
                     machine.step(content.now, record::decode_input(&input)?, &mut effects);
                     effects.clear();
                 }
+                Payload::Normal(_) | Payload::Blank => {}
             }
         }
         next = end;

@@ -6,6 +6,7 @@ use crate::{
         Command, Entry, LeaderId, LogId, Member, Membership, Payload, StoredMembership, Tags, Vote,
     },
     removed::Removed,
+    workers::Workers,
 };
 use bytes::Bytes;
 use identity::{PublicKey, canonical};
@@ -25,6 +26,8 @@ const VERSION: u8 = 1;
 const REMOVED_VERSION: u8 = 2;
 /// The version of a compressed snapshot (zstd, RFC 8878), whatever the version inside.
 const COMPRESSED_VERSION: u8 = 3;
+/// The version of records about workers.
+const WORKERS_VERSION: u8 = 4;
 /// Snapshots of at least this size are compressed. Smaller ones stay readable for all versions.
 const COMPRESSED_MIN_BYTES: usize = 1 << 20;
 /// The fastest level. It shrinks the state of a large job to a third or a fifth.
@@ -55,8 +58,10 @@ where
     T: Serialize + DeserializeOwned,
 {
     match bytes.split_first() {
-        Some((&(VERSION | REMOVED_VERSION), body)) => canonical::decode(body, limit_bytes)
-            .map_err(|e| Error::Unreadable { what, reason: e.to_string() }),
+        Some((&(VERSION | REMOVED_VERSION | WORKERS_VERSION), body)) => {
+            canonical::decode(body, limit_bytes)
+                .map_err(|e| Error::Unreadable { what, reason: e.to_string() })
+        }
         Some((&version, _)) => Err(Error::Newer { what, version }),
         None => Err(Error::Unreadable { what, reason: "it is empty".into() }),
     }
@@ -145,6 +150,10 @@ enum EntryContent {
     Members(Members),
     /// Bars a node that is no member from joining, or allows it again.
     Removed { node: PublicKey, removed: bool },
+    /// Makes a spare or a new member a worker.
+    Worker { node: PublicKey, tags: Tags },
+    /// Makes a worker a spare.
+    Spare { node: PublicKey },
 }
 
 pub(crate) fn encode_entry(entry: &Entry) -> Bytes {
@@ -155,6 +164,12 @@ pub(crate) fn encode_entry(entry: &Entry) -> Bytes {
         }
         Payload::Normal(Command::Removed { node, removed }) => {
             (REMOVED_VERSION, EntryContent::Removed { node: *node, removed: *removed })
+        }
+        Payload::Normal(Command::Worker { node, tags }) => {
+            (WORKERS_VERSION, EntryContent::Worker { node: *node, tags: tags.clone() })
+        }
+        Payload::Normal(Command::Spare { node }) => {
+            (WORKERS_VERSION, EntryContent::Spare { node: *node })
         }
         Payload::Membership(members) => (VERSION, EntryContent::Members(members.into())),
     };
@@ -177,6 +192,8 @@ pub(crate) fn decode_entry(index: u64, bytes: &[u8]) -> Result<Entry, Error> {
         EntryContent::Removed { node, removed } => {
             Payload::Normal(Command::Removed { node, removed })
         }
+        EntryContent::Worker { node, tags } => Payload::Normal(Command::Worker { node, tags }),
+        EntryContent::Spare { node } => Payload::Normal(Command::Spare { node }),
         EntryContent::Members(members) => Payload::Membership(membership_of(what, members)?),
     };
     Ok(Entry::new(record.at.into(), payload))
@@ -221,6 +238,14 @@ pub(crate) fn decode_position(bytes: &[u8]) -> Result<LogId, Error> {
     Ok(position.into())
 }
 
+pub(crate) fn encode_flag(flag: bool) -> Bytes {
+    encode_versioned(&flag)
+}
+
+pub(crate) fn decode_flag(bytes: &[u8]) -> Result<bool, Error> {
+    decode_versioned("a flag of the cluster", bytes, MAX_VALUE_BYTES)
+}
+
 /// The state of a replica after one entry.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotContent {
@@ -232,6 +257,7 @@ pub(crate) struct SnapshotContent {
     pub(crate) machine: Bytes,
     /// The nodes that may not join.
     pub(crate) removed: Removed,
+    pub(crate) workers: Workers,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -245,10 +271,18 @@ struct SnapshotRecord {
     machine: Bytes,
     #[serde(default, skip_serializing_if = "Removed::is_empty")]
     removed: Removed,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    workers: Option<Vec<(PublicKey, Tags)>>,
 }
 
 pub(crate) fn encode_snapshot(content: &SnapshotContent) -> Bytes {
-    let version = if content.removed.is_empty() { VERSION } else { REMOVED_VERSION };
+    let version = if content.workers.are_enabled() {
+        WORKERS_VERSION
+    } else if content.removed.is_empty() {
+        VERSION
+    } else {
+        REMOVED_VERSION
+    };
     let record = SnapshotRecord {
         applied: content.applied.map(Position::from),
         members: content.members.membership().into(),
@@ -256,6 +290,7 @@ pub(crate) fn encode_snapshot(content: &SnapshotContent) -> Bytes {
         now: content.now,
         machine: content.machine.clone(),
         removed: content.removed.clone(),
+        workers: content.workers.0.clone().map(Vec::from_iter),
     };
     compress(encode_with_version(version, &record))
 }
@@ -300,6 +335,7 @@ pub(crate) fn decode_snapshot(bytes: &[u8]) -> Result<SnapshotContent, Error> {
         now: record.now,
         machine: record.machine,
         removed: record.removed,
+        workers: Workers(record.workers.map(BTreeMap::from_iter)),
     })
 }
 

@@ -31,11 +31,16 @@ impl Removed {
         }
     }
 
-    /// Updates the set when the members change.
-    pub(crate) fn change(&mut self, from: &Membership, to: &Membership) {
+    /// Updates the set when the members change. A worker that stops following stays a member.
+    pub(crate) fn change(
+        &mut self,
+        from: &Membership,
+        to: &Membership,
+        is_worker: impl Fn(&PublicKey) -> bool,
+    ) {
         self.0.retain(|node| to.get_node(&Member(*node)).is_none());
         for (member, _) in from.nodes() {
-            if to.get_node(member).is_none() {
+            if to.get_node(member).is_none() && !is_worker(&member.0) {
                 self.set(member.0, true);
             }
         }
@@ -59,12 +64,12 @@ mod tests {
     #[test]
     fn a_removed_member_stays_removed_until_it_is_allowed_again() {
         let mut removed = Removed::default();
-        removed.change(&members(&[1, 2, 3]), &members(&[1, 3]));
+        removed.change(&members(&[1, 2, 3]), &members(&[1, 3]), |_| false);
         assert_eq!([1, 2, 3].map(|n| removed.has(&key(n))), [false, true, false]);
         removed.set(key(2), false);
         assert!(removed.is_empty());
-        removed.change(&members(&[1, 3]), &members(&[1]));
-        removed.change(&members(&[1]), &members(&[1, 3]));
+        removed.change(&members(&[1, 3]), &members(&[1]), |_| false);
+        removed.change(&members(&[1]), &members(&[1, 3]), |_| false);
         assert!(removed.is_empty(), "a member is not removed");
     }
 

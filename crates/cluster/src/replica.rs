@@ -10,6 +10,7 @@ use crate::{
     removed::Removed,
     snapshot::{SnapshotBuilder, SnapshotSchedule, Snapshots},
     watch,
+    workers::Workers,
 };
 use bytes::Bytes;
 use concurrency::{block_in_place, read_lock, write_lock};
@@ -35,10 +36,11 @@ pub(crate) struct State<M> {
     /// The time of the last input, by [`Time::follow`]: the clock of a new leader may be behind the
     /// last one's, and a clock may be set back.
     now: Time,
-    applied: Option<LogId>,
-    members: StoredMembership,
+    pub(crate) applied: Option<LogId>,
+    pub(crate) members: StoredMembership,
     /// The nodes that may not join.
     removed: Removed,
+    pub(crate) workers: Workers,
 }
 
 impl<M> State<M> {
@@ -74,6 +76,7 @@ impl<M> SharedState<M> {
             applied: None,
             members: StoredMembership::default(),
             removed: Removed::default(),
+            workers: Workers::default(),
         };
         Self(Arc::new(RwLock::new(state)))
     }
@@ -104,6 +107,7 @@ impl<M: Replicated> SharedState<M> {
             now: state.now,
             machine: record::encode_state(&state.machine),
             removed: state.removed.clone(),
+            workers: state.workers.clone(),
         };
         (content, inspect(&state.machine))
     }
@@ -198,13 +202,11 @@ impl<M: Replicated> Replica<M> {
         let mut effects = Vec::new();
         let mut guard = self.state.write();
         let state = &mut *guard;
+        state.workers.apply(&entry.payload, state.members.membership(), &mut state.removed);
         match entry.payload {
-            Payload::Blank => {}
             Payload::Membership(members) => {
-                state.removed.change(state.members.membership(), &members);
                 state.members = StoredMembership::new(Some(entry.log_id), members);
             }
-            Payload::Normal(Command::Removed { node, removed }) => state.removed.set(node, removed),
             Payload::Normal(Command::Input { at, leads, input }) => {
                 if leads && leader.node_id == self.me && leader.term > self.previous_run.term {
                     self.leads = Some(leader);
@@ -219,11 +221,16 @@ impl<M: Replicated> Replica<M> {
                     self.failure.fail(format!("its state broke at entry {index}: {reason}"))
                 })?;
             }
+            Payload::Normal(_) | Payload::Blank => {}
         }
         state.applied = Some(entry.log_id);
         let deadline = state.machine.next_deadline();
         drop(guard);
-        self.deadline.send_if_modified(|known| std::mem::replace(known, deadline) != deadline);
+        // Most inputs postpone the deadline. The driver sees that when it wakes at the earlier one.
+        self.deadline.send_if_modified(|known| {
+            let before = std::mem::replace(known, deadline);
+            deadline.is_some_and(|at| before.is_none_or(|before| at < before))
+        });
         if self.leads != Some(leader) {
             let is_new = self.previous_run.last.is_none_or(|last| entry.log_id.index > last);
             effects.retain(|effect| is_new && M::is_event(effect));
@@ -294,9 +301,16 @@ impl<M: Replicated> RaftStateMachine<Types> for Replica<M> {
 
     async fn install_snapshot(&mut self, meta: &Meta, snapshot: Bytes) -> Result<(), io::Error> {
         let read = || -> Result<State<M>, Error> {
-            let SnapshotContent { applied, members, now, machine, removed } =
+            let SnapshotContent { applied, members, now, machine, removed, workers } =
                 record::decode_snapshot(&snapshot)?;
-            Ok(State { machine: record::decode_state(&machine)?, now, applied, members, removed })
+            Ok(State {
+                machine: record::decode_state(&machine)?,
+                now,
+                applied,
+                members,
+                removed,
+                workers,
+            })
         };
         let state = block_in_place(read).map_err(|e| self.failure.fail(e))?;
         self.snapshots.keep(meta, snapshot).await?;

@@ -2,9 +2,11 @@
 
 use crate::{
     Admits, Applied, Cluster, ClusterId, Config, Error, Replicated, RosterView,
+    attachment::Attachment,
     driver::Driver,
     engine::{Member, Tags, Types},
     failure::Failure,
+    follower,
     handle::Inner,
     heartbeats, join, leaderless_probe,
     log_client::{IdleStreams, LogClient},
@@ -13,7 +15,8 @@ use crate::{
     replica::{PreviousRun, Replica, ReplicaHandles},
     role::Role,
     snapshot::Snapshots,
-    store::{self, CLUSTER_IDENTITY, JOINED, ORIGIN},
+    spares,
+    store::{self, CLUSTER_IDENTITY, DETACHED, JOINED, ORIGIN},
     takeover, watch,
     wire::{LeaderConfirmations, Peers, Server, Wire},
 };
@@ -113,9 +116,11 @@ pub async fn start<M: Replicated>(
     // The driver allows elections once this node has the entry that added it.
     engine_config.enable_elect = wire.has_join_entry();
     let (machine, origin) = load_origin(&*log, initial).await?;
+    let detached = log.value(DETACHED).await?.map(|flag| record::decode_flag(&flag)).transpose()?;
+    let attachment = Arc::new(Attachment::new(Duration::from_millis(config.follow_ms), detached));
 
     let write_barrier = opened.writes.write_barrier();
-    let snapshots = Snapshots { log, writes: opened.writes, failure: failure.clone() };
+    let snapshots = Snapshots { log: log.clone(), writes: opened.writes, failure: failure.clone() };
     let stop = watch::Sender::new(false);
     let previous_run = PreviousRun { term: opened.term, last: opened.last };
     let (replica, ReplicaHandles { state, effects, deadline, applied }) = Replica::new(
@@ -137,7 +142,9 @@ pub async fn start<M: Replicated>(
         role: role.clone(),
         failure: failure.clone(),
         queue_permits: Arc::new(Semaphore::new(config.queue_kib())),
-        voter_change: Arc::new(Semaphore::new(1)),
+        member_change: Arc::new(Semaphore::new(1)),
+        attachment: attachment.clone(),
+        leases: Arc::default(),
         input_bytes: config.input_bytes,
         wire,
         idle_streams: IdleStreams::default(),
@@ -150,6 +157,7 @@ pub async fn start<M: Replicated>(
     let founds = matches!(begin, Begin::Found { .. });
     let alone = initialize(&log_client, founds, labels).await?;
     let driver = Driver {
+        attachment,
         engine,
         wire: log_client.wire.clone(),
         me: Member(me),
@@ -164,9 +172,11 @@ pub async fn start<M: Replicated>(
     };
     let taking_over = takeover::run(log_client.clone());
     let probing = leaderless_probe::run(log_client.clone(), clock.clone());
+    let following = follower::run(log_client.clone(), log);
+    tasks.spawn(spares::run(log_client.clone()));
     tasks.spawn(async move {
         let probing = async {
-            probing.await;
+            futures::future::join(probing, following).await;
             std::future::pending::<()>().await;
         };
         tokio::select! {
@@ -303,7 +313,9 @@ async fn initialize<M: Replicated>(
     let voters: Vec<Member> = engine.voter_ids().collect();
     let learners = engine.learner_ids().count();
     match voters[..] {
-        [owner] if owner.0 != me && learners == 0 => Err(Error::Foreign { owner: owner.0, me }),
+        [owner] if owner.0 != me && learners == 0 && !log_client.attachment.was_worker => {
+            Err(Error::Foreign { owner: owner.0, me })
+        }
         [only] if only.0 == me => {
             // No other member can be elected, so there is no need to wait for a leader's silence.
             engine.trigger().elect(false).await.map_err(|fatal| start_error(failure, fatal))?;

@@ -4,6 +4,8 @@
 //! Raft cannot elect a leader then. The ledger stands in for the missing votes: once every other node
 //! of the owner confirms that it ignores those voters, no log can grow. The member with the newest
 //! log has every entry that any of them applied, and makes itself the only voter.
+//!
+//! A worker competes only when a holder of the log asks it and turns out to have no more entries.
 
 use crate::{
     Error, Replicated,
@@ -17,6 +19,7 @@ use identity::PublicKey;
 use openraft::{async_runtime::watch::WatchReceiver, raft::AppendEntriesRequest};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::atomic::Ordering,
     time::Duration,
 };
 use tokio::time::sleep;
@@ -54,12 +57,16 @@ fn has_quorum_without(membership: &Membership, is_absent: impl Fn(&PublicKey) ->
 impl<M: Replicated> LogClient<M> {
     async fn take_over_if_needed(&self, previous: &mut Option<Standings>) -> Result<(), Error> {
         let (wire, before) = (&self.wire, previous.take());
+        if self.is_worker() && !wire.is_contender.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         let stored = self.engine.server_metrics().borrow_watched().membership_config.clone();
         let membership = stored.membership();
         let voters = membership.voter_ids().map(|voter| voter.0);
         let gone: Vec<_> = voters.filter(|voter| wire.has_left(voter)).collect();
         if gone.is_empty() || has_quorum_without(membership, |voter| gone.contains(voter)) {
             wire.problems.clear(wire.me, None);
+            wire.is_contender.store(false, Ordering::Relaxed);
             return Ok(());
         }
         if wire.has_left(&wire.me) || wire.superseded().is_some() {
@@ -96,6 +103,8 @@ impl<M: Replicated> LogClient<M> {
                 return Ok(None);
             }
             let failed = |reason: String| Error::Unreachable { member, reason };
+            // A dial may take longer than a member has for its answer. `open` reports a failure.
+            wire.streams.connect(member).await;
             let mut stream = match MemberStream::open(wire, member).await {
                 Err(RequestError::Refused(why)) if !is_member && why.ends_with(OTHER_CLUSTER) => {
                     return Ok(None);
@@ -123,15 +132,27 @@ impl<M: Replicated> LogClient<M> {
     }
 
     /// Tells `peer` where this node's log ends, if no leader can be elected without `peer`.
-    pub(crate) fn confirm_takeover(&self, peer: PublicKey, gone: &[PublicKey]) -> Response {
+    pub(crate) fn confirm_takeover(
+        &self,
+        peer: PublicKey,
+        its: &Standing,
+        gone: &[PublicKey],
+    ) -> Response {
+        let is_behind = self.wire.standing().last.map(LogId::from) < its.last.map(LogId::from);
+        // The voters that such a worker knows may have been replaced long ago.
+        let is_stale = is_behind && self.is_worker();
         let stored = self.engine.server_metrics().borrow_watched().membership_config.clone();
         let is_absent = |voter: &PublicKey| *voter == peer || self.wire.has_left(voter);
         let has_voters = stored.membership().voter_ids().next().is_some();
         let reason = if !gone.iter().all(|voter| self.wire.has_left(voter)) {
             "its ledger does not have the removal yet"
-        } else if has_voters && has_quorum_without(stored.membership(), is_absent) {
+        } else if has_voters && !is_stale && has_quorum_without(stored.membership(), is_absent) {
             "it knows enough other voters for an election"
         } else {
+            let is_holder = !self.state.read().workers.has(&peer);
+            if is_behind || is_holder {
+                self.wire.is_contender.store(!is_behind, Ordering::Relaxed);
+            }
             return Response::Standing(self.wire.standing());
         };
         Response::Refused { reason: reason.into() }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub(crate) struct VoterPolicy {
     pub(crate) max_voters: usize,
+    pub(crate) spares: usize,
     /// Labels that name failure domains, the widest first.
     pub(crate) domains: Arc<[String]>,
     /// How long a voter may be silent before another member replaces it.
@@ -20,6 +21,11 @@ pub(crate) struct VoterPolicy {
 }
 
 impl VoterPolicy {
+    /// How many members hold the log.
+    pub(crate) fn holders(&self) -> usize {
+        self.max_voters + self.spares
+    }
+
     /// How long a caller waits for a change of the leader or the members: several elections.
     pub(crate) fn change_ms(&self) -> u64 {
         self.election_ms * 20
@@ -67,7 +73,7 @@ pub(crate) fn choose(
     while chosen.len() < wanted {
         let rest = eligible.iter().filter(|one| !chosen.iter().any(|other| other.key == one.key));
         let best = rest.min_by_key(|candidate| {
-            (shared_domains(candidate, &chosen, domains), !candidate.votes, candidate.key)
+            (shared_domains(&candidate.labels, &chosen, domains), !candidate.votes, candidate.key)
         });
         let Some(best) = best else { break };
         chosen.push(best);
@@ -76,13 +82,13 @@ pub(crate) fn choose(
 }
 
 /// How many chosen voters share each failure domain with a candidate, the widest domain first.
-fn shared_domains(
-    candidate: &VoterCandidate,
+pub(crate) fn shared_domains(
+    labels: &BTreeMap<String, String>,
     chosen: &[&VoterCandidate],
     domains: &[String],
 ) -> Vec<usize> {
     let sharing = |domain: &String| {
-        let Some(mine) = candidate.labels.get(domain) else { return 0 };
+        let Some(mine) = labels.get(domain) else { return 0 };
         chosen.iter().filter(|other| other.labels.get(domain) == Some(mine)).count()
     };
     domains.iter().map(sharing).collect()

@@ -3,12 +3,17 @@
 use anyhow::ensure;
 use api::{
     ApiError, NodeApi, Reply,
+    path::{CLUSTER_PATH, FLOWS_PATH, JOBS_PATH, NODES_PATH, SERVICES_PATH},
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestVisitor, unsupported, visit_requests,
     },
 };
 use futures::FutureExt;
 use std::{collections::HashMap, future::ready, sync::Arc};
+
+/// Handlers below these paths may use the local copy of the cluster's state. A worker brings it up
+/// to date for them; for other handlers only a proposal or a linearizable read does that.
+const CLUSTER_PATHS: [&str; 5] = [CLUSTER_PATH, FLOWS_PATH, JOBS_PATH, NODES_PATH, SERVICES_PATH];
 
 /// What a handler gets besides its request.
 #[derive(Clone)]
@@ -52,6 +57,13 @@ impl Routes {
         Ok(())
     }
 
+    /// Whether a worker must follow the log of its cluster while it answers this request.
+    pub fn is_about_cluster(&self, request: &AnyRequest) -> bool {
+        self.handlers
+            .get(request.name())
+            .is_some_and(|handler| CLUSTER_PATHS.contains(&handler.base_path()))
+    }
+
     pub fn answer<'a>(&'a self, request: AnyRequest, call: Call<'a>) -> Reply<'a, AnyAnswer> {
         match self.handlers.get(request.name()) {
             Some(handler) => handler.answer(request, call),
@@ -89,10 +101,16 @@ enum Function<S, R: Request> {
 
 /// Erases the types of a function's state and request.
 trait Handler: Send + Sync {
+    fn base_path(&self) -> &'static str;
+
     fn answer<'a>(&'a self, request: AnyRequest, call: Call<'a>) -> Reply<'a, AnyAnswer>;
 }
 
 impl<S: Send + Sync, R: Request> Handler for (Arc<S>, Function<S, R>) {
+    fn base_path(&self) -> &'static str {
+        R::PATH[0]
+    }
+
     fn answer<'a>(&'a self, request: AnyRequest, call: Call<'a>) -> Reply<'a, AnyAnswer> {
         let (state, function) = self;
         let request = R::from_any(request).expect("a handler is stored under its request's name");

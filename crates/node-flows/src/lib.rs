@@ -89,7 +89,7 @@ impl Capability for Flows {
     }
 
     fn metrics(&self) -> String {
-        let (flows, _) = self.home().cluster.read_local(|work| self.describe_all(work));
+        let flows = self.home().cluster.read_if_attached(|work| self.describe_all(work));
         metrics::render(&flows)
     }
 }

@@ -27,6 +27,8 @@ impl FlowHandle {
             let due = self.read_with_jobs(|flow, work| self.due_terms(flow, work))?;
             // A machine without the key leaves the orders to others. If none has it, the notices say so.
             match due.filter(|_| !matches!(self.flows.context.data.owner_key(), Ok(None))) {
+                // Another machine has probably renewed the order.
+                Some(_) if self.home().cluster.is_detached() => self.catch_up().await?,
                 Some(terms) => {
                     self.flows.stop_revoked().await?;
                     if self.read(|flow| flow.state != RunState::Stopped)? {

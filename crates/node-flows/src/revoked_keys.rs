@@ -64,6 +64,9 @@ impl Flows {
     async fn stop_suspects(&self) -> Result<(), ApiError> {
         let (me, cluster) = (self.context.me(), &self.home().cluster);
         let has_key = !matches!(self.context.data.owner_key(), Ok(None));
+        if !has_key && cluster.is_detached() {
+            return Ok(());
+        }
         let ledger = self.home().chain.ledger();
         // This machine may be late, and the owner may have resumed a flow on another one.
         let is_resumed = |flow: &Flow, work: &Work| {

@@ -74,8 +74,13 @@ impl Flows {
         let (me, cluster) = (self.home().key.public(), &self.home().cluster);
         let (mut leadership, mut changes) = (cluster.watch_leadership(), self.home().watch_flows());
         let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<TaskKey, AbortHandle>::new());
+        let mut following = None;
         let mut known_ids = BTreeSet::new();
         loop {
+            // The machine that started a flow runs its local sources and sinks, and renews its orders.
+            let (has_flow, _) =
+                cluster.read_local(|work| work.flows().any(|(_, it)| it.machine == me));
+            following = has_flow.then(|| following.take().unwrap_or_else(|| cluster.follow()));
             let leads = matches!(leadership.now(), Leading::Yes(_));
             let wanted = |work: &Work| {
                 let of_flow = |(name, flow): (&String, &Flow)| {

@@ -21,6 +21,7 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 impl Services {
     /// An empty `slot` is `http`, or the first.
     pub async fn connect(&self, name: &str, slot: &str) -> Result<Stream, ApiError> {
+        let _following = self.home().cluster.catch_up().await;
         self.connect_caller(name, slot, None).await
     }
 

@@ -97,6 +97,7 @@ impl Services {
     }
 
     async fn listen(self, (name, listener): (String, Listener)) {
+        let _following = self.home().cluster.follow();
         let mut pause_ms = FIRST_RETRY_MS;
         let (socket, tls) = loop {
             match self.bind(&listener).await {

@@ -210,6 +210,10 @@ impl Services {
         if (is_young && is_current) || !may_renew() {
             return Ok(());
         }
+        // Another machine may have renewed the order since this one last followed the log.
+        if self.home().cluster.is_detached() && self.record(name).await?.current.order != old {
+            return Ok(());
+        }
         // Any machine of the cluster can write a record, also one without the owner's key.
         let is_genuine = Job::check(&old, ledger.network()).is_ok()
             && ledger.principal(&old.by) == self.context.owner_key()?.0

@@ -59,8 +59,16 @@ pub async fn recover(
     // From here on the journal's lock keeps other processes out.
     let log = Journal::open(&dir)?;
     let Some(held) = OfflineState::<Work>::read(&log, node.me).await? else {
-        bail!("this machine was not let into a cluster yet; join with: polity up --join -");
+        bail!(
+            "this machine was not let into a cluster yet, or has never held its log; recover on \
+             another one, or join with: polity up --join -"
+        );
     };
+    ensure!(
+        !held.is_worker(&node.me),
+        "this machine is a worker, so its log is out of date; recover on a voter or a spare, or go \
+         on from a copy: polity cluster restore COPY"
+    );
     ensure!(
         held.members.contains_key(&node.me),
         "this machine was removed from the cluster; it joins with an empty directory once a member \
@@ -153,7 +161,7 @@ impl StoppedNode {
         let Some(held) = OfflineState::<Work>::read(log, self.me).await? else { return Ok(()) };
         let jobs = held.mind.jobs().count() + held.mind.finished().count();
         ensure!(
-            held.members.len() <= 1 && jobs == 0,
+            held.is_worker(&self.me) || (held.members.len() <= 1 && jobs == 0),
             "this machine has a cluster's log of its own (cluster {}, {} members, {jobs} jobs): use \
              a machine that has none, or go on with that one: polity cluster recover",
             held.cluster,

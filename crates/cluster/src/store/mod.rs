@@ -10,10 +10,11 @@ pub(crate) use writer::{WriteBarrier, WriteQueue, Writer};
 
 use crate::{
     Config, Error,
-    engine::{Command, Entry, LogId, Membership, Payload, Types, Vote},
+    engine::{Entry, LogId, Membership, Payload, Types, Vote},
     failure::Failure,
     record::{self, SnapshotContent},
     removed::Removed,
+    workers::Workers,
 };
 use concurrency::lock;
 use openraft::{
@@ -37,6 +38,8 @@ pub(crate) const ORIGIN: &str = "origin";
 pub(crate) const CLUSTER_IDENTITY: &str = "belongs";
 /// The position of the entry that added this node to the cluster.
 pub(crate) const JOINED: &str = "joined";
+/// Whether this node is a worker that does not follow the log now.
+pub(crate) const DETACHED: &str = "detached";
 /// Entries that are read at a time when a log is opened.
 const CHUNK: u64 = 64;
 
@@ -144,20 +147,19 @@ async fn removed_nodes(log: &dyn Log, snapshot: Option<SnapshotContent>) -> Resu
     let range = log.range();
     let mut next = range.start;
     let (mut removed, mut members) = (Removed::default(), Membership::default());
+    let mut workers = Workers::default();
     if let Some(content) = snapshot {
+        workers = content.workers;
         next = next.max(content.applied.map_or(0, |at| at.index + 1));
         (removed, members) = (content.removed, content.members.membership().clone());
     }
     while next < range.end {
         let end = range.end.min(next + CHUNK);
         for (index, bytes) in (next..end).zip(log.read(next..end).await?) {
-            match record::decode_entry(index, &bytes)?.payload {
-                Payload::Membership(changed) => {
-                    removed.change(&members, &changed);
-                    members = changed;
-                }
-                Payload::Normal(Command::Removed { node, removed: is }) => removed.set(node, is),
-                Payload::Normal(Command::Input { .. }) | Payload::Blank => {}
+            let payload = record::decode_entry(index, &bytes)?.payload;
+            workers.apply(&payload, &members, &mut removed);
+            if let Payload::Membership(changed) = payload {
+                members = changed;
             }
         }
         next = end;

@@ -78,7 +78,7 @@ impl Reader {
 fn size_of(entry: &Entry) -> usize {
     match &entry.payload {
         Payload::Normal(Command::Input { input, .. }) => input.len(),
-        Payload::Normal(Command::Removed { .. }) | Payload::Blank | Payload::Membership(_) => 0,
+        Payload::Normal(_) | Payload::Blank | Payload::Membership(_) => 0,
     }
 }
 

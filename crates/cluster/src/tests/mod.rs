@@ -12,6 +12,7 @@ mod records;
 mod recovery;
 mod roster;
 pub(crate) mod runtime;
+mod scale;
 mod slow_link;
 mod store;
 mod test_cluster;
@@ -21,6 +22,7 @@ mod ticks;
 mod transfer;
 mod untrusted_peers;
 pub(crate) mod watch;
+mod workers;
 
 use crate::Applied;
 use crate::{Begin, Cluster, Config, Parts, engine::Member, start};

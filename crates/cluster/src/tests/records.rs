@@ -8,6 +8,7 @@ use crate::{
     },
     record::{self, SnapshotContent},
     removed::Removed,
+    workers::Workers,
 };
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
@@ -76,6 +77,7 @@ fn every_record_is_decoded_to_the_encoded_value() {
         now: Time(7),
         machine: Bytes::from_static(b"anything"),
         removed: Removed::default(),
+        workers: Workers::default(),
     };
     let mut removed = content.clone();
     removed.removed.set(key(5), true);
@@ -100,6 +102,7 @@ fn a_large_state_is_compressed_and_read_again() {
         now: Time(7),
         machine: machine.into(),
         removed: Removed::default(),
+        workers: Workers::default(),
     };
     let bytes = record::encode_snapshot(&content);
     assert_eq!(bytes[0], 3);

@@ -122,6 +122,16 @@ impl TestCluster {
         }
     }
 
+    /// The parts of a new member with any key. Key 1 founds the cluster.
+    pub(super) fn parts_of(&self, streams: Arc<dyn Streams>) -> Parts<TestMachine> {
+        let me = streams.me();
+        let begin = match me == key(1) {
+            true => Begin::Found { name: "home".into() },
+            false => Begin::Join { seeds: vec![key(1)] },
+        };
+        Parts { me, roster: self.admit(me), ..self.parts(streams, 1, begin, &TestLog::new()) }
+    }
+
     pub(super) async fn start(&self, n: u8, begin: Begin, log: Arc<TestLog>) -> Member {
         self.start_over(self.mesh.node(key(n)), n, begin, log).await
     }

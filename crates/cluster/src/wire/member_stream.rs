@@ -79,6 +79,19 @@ impl MemberStream {
         in_time(wire.response_timeout(0), opening).await
     }
 
+    /// Sends one request to a node that may have to be dialled first, and closes the stream.
+    pub(crate) async fn ask_once(
+        wire: &Wire,
+        to: PublicKey,
+        request: &Request,
+    ) -> Result<Response, RequestError> {
+        check_present(wire, to)?;
+        if !wire.streams.connect(to).await {
+            return Err(StreamError::Unreachable(to).into());
+        }
+        Self::open(wire, to).await?.request(wire, request).await
+    }
+
     /// Sends a request and waits for its response, up to a timeout.
     pub(crate) async fn request(
         &mut self,

@@ -71,6 +71,12 @@ pub(crate) enum Request {
     LetIn { node: PublicKey },
     /// Asks for the log state of a member that has no quorum since these voters left the network.
     TakeOver { gone: Vec<PublicKey> },
+    /// As `Join`, from a version that knows workers.
+    Enlist { labels: BTreeMap<String, String> },
+    /// Asks the leader to send the log for this long.
+    Follow { lease_ms: u64 },
+    /// Asks whether the member runs a version that knows workers.
+    Probe,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -137,6 +143,12 @@ pub(crate) enum Response {
         /// The entry that added the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         at: Option<Box<Position>>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        worker: bool,
+    },
+    /// The leader does not count the sender of `Follow` as a member.
+    Dismissed {
+        reason: String,
     },
     /// The change of members or of the leader is done.
     Managed,

@@ -27,12 +27,15 @@ use concurrency::{read_lock, write_lock};
 use identity::PublicKey;
 use protocol::{Time, port::Streams};
 use std::{
-    sync::{Arc, OnceLock, RwLock},
+    sync::{Arc, OnceLock, RwLock, atomic::AtomicBool},
     time::Duration,
 };
 
 /// How every version ends its refusal of a node of another cluster.
 pub(crate) const OTHER_CLUSTER: &str = "a node is a member of one cluster";
+
+/// How every version begins its refusal of an unknown request.
+pub(crate) const OLDER_VERSION: &str = "this machine has an older polity";
 
 /// What the client and the server side of the protocol share on this node.
 pub(crate) struct Wire {
@@ -49,6 +52,8 @@ pub(crate) struct Wire {
     pub(crate) member_history: MemberHistory,
     pub(crate) problems: Problems,
     pub(crate) roster: RosterView,
+    /// Whether this node competes in a takeover even if it is a worker.
+    pub(crate) is_contender: AtomicBool,
     /// Set when a member reports that the cluster was recovered without this node.
     superseded: watch::Sender<Option<Superseded>>,
     /// The base of all timeouts for other members.
@@ -82,6 +87,7 @@ impl Wire {
             member_history,
             problems: Problems::default(),
             roster: RosterView::default(),
+            is_contender: AtomicBool::new(false),
             superseded,
             election_timeout,
         }

@@ -1,7 +1,7 @@
 //! The server for other members: it checks each peer and answers its requests.
 
 use super::{
-    LeaderConfirmations, OTHER_CLUSTER, Request, Response, Wire,
+    LeaderConfirmations, OLDER_VERSION, OTHER_CLUSTER, Request, Response, Wire,
     message::{
         Append, Ballot, CLUSTER, HELLO_BYTES, Hello, REQUEST_BYTES, SMALL_REQUEST_BYTES, decode,
         encode, is_dag_cbor,
@@ -10,9 +10,9 @@ use super::{
 };
 use crate::{
     Error, Replicated,
+    admission::Admitted,
     engine::{LogId, Member, Tags, Types, Vote},
     log_client::LogClient,
-    members::MEMBERS,
     record::{self, PreviousCluster},
     removed::Removed,
     watch,
@@ -176,9 +176,11 @@ impl<M: Replicated> Server<M> {
         match decode(bytes, limit_bytes) {
             Ok(message) => Some(Ok(message)),
             Err(_) if is_dag_cbor(bytes) => {
-                let reason = "this machine has an older polity, which does not know the request; \
-                              use the newer one on all machines";
-                Some(Err(Response::Refused { reason: reason.into() }))
+                let reason = format!(
+                    "{OLDER_VERSION}, which does not know the request; use the newer one on all \
+                     machines"
+                );
+                Some(Err(Response::Refused { reason }))
             }
             Err(_) => {
                 self.wire().streams.penalise(peer, Offence::Malformed);
@@ -217,7 +219,8 @@ impl<M: Replicated> Server<M> {
     async fn respond(&self, peer: PublicKey, hello: &Hello, request: Request) -> Response {
         match request {
             Request::Standing => Response::Standing(self.wire().standing()),
-            Request::Join { labels } => self.join(peer, labels).await,
+            Request::Join { labels } => self.join(peer, labels, false).await,
+            Request::Enlist { labels } => self.join(peer, labels, true).await,
             // A node that has not joined can do nothing else.
             _ if hello.cluster.is_none() || self.wire().cluster().is_none() => {
                 Response::Refused { reason: "it was not let into this cluster".into() }
@@ -228,7 +231,11 @@ impl<M: Replicated> Server<M> {
                 let superseded = self.wire().superseded().map(|by| by.to_string());
                 Response::Refused { reason: superseded.unwrap_or_default() }
             }
-            Request::TakeOver { gone } => self.log_client.confirm_takeover(peer, &gone),
+            Request::TakeOver { gone } => {
+                self.log_client.confirm_takeover(peer, &hello.standing, &gone)
+            }
+            Request::Probe => Response::Managed,
+            Request::Follow { lease_ms } => self.follow(peer, lease_ms).await,
             Request::Vote(ballot) => self.vote(peer, ballot, true).await,
             Request::PreVote(ballot) => self.vote(peer, ballot, false).await,
             Request::Snapshot { vote, snapshot } => match self.may_lead(peer, vote.into()).await {
@@ -243,7 +250,7 @@ impl<M: Replicated> Server<M> {
                 Err(refused) => refused,
             },
             _ if self.is_removed(&peer) => removed(peer),
-            _ if !self.is_member(&peer) => Response::Refused {
+            _ if !self.is_member(&peer) && !self.is_worker(&peer) => Response::Refused {
                 reason: format!("{peer} is no member of this cluster: polity cluster add"),
             },
             Request::Propose { input } => self.propose(peer, input).await,
@@ -346,6 +353,7 @@ impl<M: Replicated> Server<M> {
         append: Append,
     ) -> Result<AppendEntriesRequest<Types>, Response> {
         self.may_lead(peer, append.vote()).await?;
+        self.log_client.attachment.record_leader();
         append.request().map_err(|error| {
             // A leader with a later version may write entries that this one cannot read.
             if !matches!(error, Error::Newer { .. }) {
@@ -401,10 +409,35 @@ impl<M: Replicated> Server<M> {
         }
     }
 
-    async fn join(&self, peer: PublicKey, labels: BTreeMap<String, String>) -> Response {
+    async fn follow(&self, peer: PublicKey, lease_ms: u64) -> Response {
+        if self.log_client.attachment.is_detached() {
+            return Response::Refused { reason: "it does not follow the log".into() };
+        }
+        if self.log_client.leads().is_ok() && !self.is_member(&peer) && !self.is_worker(&peer) {
+            return Response::Dismissed { reason: removed(peer).reason() };
+        }
+        match self.log_client.lend_log(peer, lease_ms).await {
+            // The peer asks this node again, and searches no further.
+            Err(Error::UnderWay) => Response::NotLeader { leader: None },
+            done => managed(done),
+        }
+    }
+
+    async fn join(
+        &self,
+        peer: PublicKey,
+        labels: BTreeMap<String, String>,
+        knows_workers: bool,
+    ) -> Response {
+        // A worker can name the leader when the peer asks again.
+        let _following = self.log_client.attachment.follow();
         if let Err(error) = self.log_client.leads() {
             return failed(error);
         }
+        let _permit = match self.log_client.begin_change().await {
+            Ok(permit) => permit,
+            Err(error) => return failed(error),
+        };
         if self.is_removed(&peer) {
             return removed(peer);
         }
@@ -412,19 +445,12 @@ impl<M: Replicated> Server<M> {
         let Some(cluster) = cluster_identity.cluster else {
             return Response::Refused { reason: "this node is in no cluster itself".into() };
         };
-        let members = self.log_client.engine.voter_ids().count()
-            + self.log_client.engine.learner_ids().count();
-        if members >= MEMBERS {
-            let reason = format!("the cluster has {members} members, at most {MEMBERS} are taken");
-            return Response::Refused { reason };
-        }
         let origin = self.log_client.origin.clone();
-        let tags = Tags(labels);
-        match self.log_client.engine.add_learner(Member(peer), tags, false).await {
-            Ok(written) => {
+        match self.log_client.admit(peer, Tags(labels), knows_workers).await {
+            Ok(Admitted { at, is_worker: worker }) => {
                 tracing::info!(member = %peer.short(), "a node joined the cluster");
-                let at = Some(Box::new(written.log_id.into()));
-                Response::Joined { cluster, name: cluster_identity.name, origin, at }
+                let at = at.map(|at| Box::new(at.into()));
+                Response::Joined { cluster, name: cluster_identity.name, origin, at, worker }
             }
             Err(error) => Response::Refused { reason: error.to_string() },
         }

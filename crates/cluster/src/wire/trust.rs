@@ -42,6 +42,10 @@ impl<M: Replicated> Server<M> {
         engine.voter_ids().chain(engine.learner_ids()).any(|member| member.0 == *peer)
     }
 
+    pub(super) fn is_worker(&self, peer: &PublicKey) -> bool {
+        self.log_client.state.read().workers.has(peer)
+    }
+
     /// Whether a peer was removed, as far as this node knows.
     pub(super) fn is_removed(&self, peer: &PublicKey) -> bool {
         if self.is_member(peer) {
@@ -114,7 +118,8 @@ impl<M: Replicated> Server<M> {
             return true;
         }
         // The entries that a new member has so far may describe members of long ago.
-        let is_new = !self.wire().has_join_entry();
+        // But all contacts of a worker may be gone before it first gets the log.
+        let is_new = !self.wire().has_join_entry() && !self.log_client.attachment.was_worker;
         if is_new && self.wire().initial_contacts().contains(&peer) {
             return true;
         }

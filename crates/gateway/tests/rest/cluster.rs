@@ -42,6 +42,7 @@ fn info() -> ClusterInfo {
         members: vec![MemberInfo {
             node,
             votes: true,
+            worker: false,
             connected: true,
             labels: [("zone".to_string(), "north".to_string())].into(),
             has: Some(9),

@@ -152,7 +152,8 @@ impl Home {
         let members = self.cluster.status().members;
         let others = members.iter().map(|member| member.node).filter(|node| *node != me);
         let behind: Vec<_> = others.filter(|node| !self.upgrade.is_updated(node)).collect();
-        if behind.is_empty() {
+        // A cluster has workers only once all its members are updated.
+        if behind.is_empty() || !self.cluster.workers().is_empty() {
             return Ok(());
         }
         let names: Vec<_> =

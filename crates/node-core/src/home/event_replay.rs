@@ -67,6 +67,7 @@ impl Home {
     /// because only then the state is certain.
     pub(super) async fn read_past_events(self) -> Result<PastEvents, HomeError> {
         loop {
+            self.cluster.attached().await;
             let read = self.cluster.read_at(|index, work| (index, events_of_live_jobs(work))).await;
             match read {
                 Ok((index, jobs)) => return Ok(PastEvents { index, jobs }),

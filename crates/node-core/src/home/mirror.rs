@@ -62,6 +62,10 @@ pub(super) async fn copy_to_majority(
     cluster: &Cluster<Work>,
     streams: &dyn Streams,
 ) -> Result<(), String> {
+    // A worker may know the voters of long ago, or none.
+    if cluster.is_worker() {
+        cluster.read(|_| ()).await.map_err(|error| error.to_string())?;
+    }
     let (others, votes) = other_voters(cluster, streams.me());
     let needed = (others.len() + usize::from(votes)) / 2 + 1;
     let mut copies = usize::from(votes);

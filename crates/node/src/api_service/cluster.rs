@@ -81,11 +81,13 @@ impl ApiService {
         let voters = status.members.iter().filter(|member| member.votes);
         let connected_voters = voters.clone().filter(|voter| connected.contains(&voter.node));
         let has_majority = connected_voters.count() > voters.count() / 2;
+        let workers = self.home().cluster.workers();
         let mut member = |member: cluster::MemberStatus| {
             let load = loads.remove(&member.node).unwrap_or_default();
             MemberInfo {
                 node: member.node,
                 votes: member.votes,
+                worker: workers.contains_key(&member.node),
                 connected: connected.contains(&member.node),
                 labels: member.labels,
                 has: member.has,
@@ -95,7 +97,14 @@ impl ApiService {
                 windows: load.windows,
             }
         };
-        let members = status.members.into_iter().map(&mut member).collect();
+        let mut members: BTreeMap<_, _> =
+            status.members.into_iter().map(|member| (member.node, member)).collect();
+        for (node, labels) in workers.clone() {
+            let detached =
+                cluster::MemberStatus { node, votes: false, labels, has: None, silent_ms: None };
+            members.entry(node).or_insert(detached);
+        }
+        let members = members.into_values().map(&mut member).collect();
         let cordons = loads.into_iter().filter_map(|(node, load)| Some((node, load.cordon?)));
         ClusterInfo {
             id: status.cluster.map(|id| id.to_string()).unwrap_or_default(),

@@ -6,11 +6,12 @@ use api::{
     MaintenanceEvents, MaintenanceTask, NodeApi, Received, Reply, StorageApi, Submission,
     request::{AnyAnswer, AnyRequest, Caller, RequestHandler},
 };
-use futures::FutureExt;
+use cluster::Following;
+use futures::{FutureExt, StreamExt};
 use node_core::{Call, Routes};
 use protocol::{
     JobId,
-    port::{Answer, Stream},
+    port::{Answer, Events, Stream},
 };
 use std::{future::ready, sync::Arc};
 
@@ -32,29 +33,55 @@ impl Router {
         routes.check()?;
         Ok(Self { routes, service })
     }
+
+    async fn catch_up(&self) -> Following {
+        self.service.home().cluster.catch_up().await
+    }
+}
+
+/// Makes a worker follow the log for as long as a client listens.
+fn while_following<T: 'static>(events: Events<T>, following: Following) -> Events<T> {
+    events
+        .inspect(move |_| {
+            let _kept = &following;
+        })
+        .boxed()
 }
 
 impl RequestHandler for Router {
     fn answer(&self, caller: Caller, request: AnyRequest) -> Reply<'_, AnyAnswer> {
-        self.routes.answer(request, Call { caller, node: self })
+        if !self.routes.is_about_cluster(&request) {
+            return self.routes.answer(request, Call { caller, node: self });
+        }
+        async move {
+            let _following = self.catch_up().await;
+            self.routes.answer(request, Call { caller, node: self }).await
+        }
+        .boxed()
     }
 }
 
 impl NodeApi for Router {
     fn submit(&self, submission: Submission) -> Reply<'_, JobEvents> {
         async move {
+            let following = self.catch_up().await;
             let job = self.service.admit_and_log(submission).await?;
-            self.service.follow_job(job).await
+            Ok(while_following(self.service.follow_job(job).await?, following))
         }
         .boxed()
     }
 
     fn events(&self, job: JobId) -> Reply<'_, JobEvents> {
-        self.service.follow_job(job).boxed()
+        async move {
+            let following = self.catch_up().await;
+            Ok(while_following(self.service.follow_job(job).await?, following))
+        }
+        .boxed()
     }
 
     fn changes(&self) -> Reply<'_, ChangeEvents> {
-        ready(Ok(self.service.follow_changes())).boxed()
+        let following = self.service.home().cluster.follow();
+        ready(Ok(while_following(self.service.follow_changes(), following))).boxed()
     }
 
     fn connect_service(&self, service: String, slot: Option<String>) -> Reply<'_, Stream> {

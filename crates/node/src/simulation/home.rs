@@ -124,6 +124,7 @@ impl SimulatedHome {
             members: vec![MemberInfo {
                 node,
                 votes: true,
+                worker: false,
                 connected: true,
                 labels: BTreeMap::new(),
                 has: Some(applied),

@@ -10,3 +10,4 @@ mod recovery;
 mod removal;
 mod standing_order;
 pub(crate) mod test_cluster;
+mod workers;

@@ -155,7 +155,7 @@ impl TestCluster {
         (0..self.machines.len()).filter(|n| self.machines[*n].is_some()).collect()
     }
 
-    fn key(&self, n: usize) -> String {
+    pub(crate) fn key(&self, n: usize) -> String {
         self.key_in(&self.machines[n].as_ref().expect("the machine runs").data)
     }
 

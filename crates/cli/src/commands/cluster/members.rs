@@ -23,6 +23,7 @@ fn row(cluster: &ClusterInfo, member: &MemberInfo) -> Vec<String> {
     let role = match (cluster.leader == Some(member.node), member.votes) {
         (true, _) => "leads",
         (false, true) => "votes",
+        (false, false) if member.worker => "works",
         (false, false) => "follows",
     };
     // A follower does not know how many entries the leader has.
@@ -34,7 +35,14 @@ fn row(cluster: &ClusterInfo, member: &MemberInfo) -> Vec<String> {
     vec![
         text::short_id(member.node),
         role.into(),
-        if member.connected { "yes" } else { "no" }.into(),
+        if member.connected {
+            "yes"
+        } else if member.worker {
+            "-"
+        } else {
+            "no"
+        }
+        .into(),
         lags,
         member.running.to_string(),
         takes,

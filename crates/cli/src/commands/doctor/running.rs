@@ -316,6 +316,7 @@ mod tests {
         let member = |n: u8| MemberInfo {
             node: key(n),
             votes: true,
+            worker: false,
             connected: n < connected,
             labels: Default::default(),
             has: None,

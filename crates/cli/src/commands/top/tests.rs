@@ -102,6 +102,7 @@ fn answer(at: u64, settled: u32) -> Answer {
     let member = |n: u8| MemberInfo {
         node: key(n),
         votes: true,
+        worker: false,
         connected: n != 3,
         labels: BTreeMap::new(),
         has: Some(9),

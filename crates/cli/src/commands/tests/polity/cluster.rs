@@ -75,6 +75,7 @@ impl FakePolity {
         let member = |node: &PublicKey| MemberInfo {
             node: *node,
             votes: true,
+            worker: false,
             connected: true,
             labels: [("zone".to_string(), "north".to_string())].into(),
             has: Some(1_200),

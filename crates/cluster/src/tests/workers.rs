@@ -1,0 +1,200 @@
+//! Members that follow the log only while they need it.
+
+use super::{
+    key,
+    test_cluster::{Member, TestCluster},
+    test_log::TestLog,
+    test_machine::{Input, TestMachine},
+};
+use crate::{
+    Begin, Config, OfflineState,
+    member_history::Standing,
+    wire::{Request, Response, raw},
+};
+use protocol::port::{Streams, read_frame, write_frame};
+use std::{collections::BTreeMap, time::Duration};
+
+/// Polls on the paused clock, because detaching changes nothing in the engine.
+pub(super) async fn eventually(what: &str, holds: impl Fn() -> bool) {
+    for _ in 0..1_000 {
+        if holds() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    panic!("never true: {what}");
+}
+
+fn config(voters: usize) -> Config {
+    let small = Config { snapshot_entries: 20, keep_entries: 5, ..Config::default() };
+    Config { voters, spares: 1, follow_ms: 1_000, replace_ms: 2_000, ..small }
+}
+
+/// The first members are the voters and one spare.
+async fn start(voters: usize, count: u8) -> (TestCluster, Vec<Member>) {
+    let test_cluster = TestCluster::with(config(voters));
+    let mut members = vec![test_cluster.found().await];
+    for n in 2..=count {
+        members.push(test_cluster.join(n).await);
+    }
+    eventually("all voters vote", || members[0].voters() == voters).await;
+    members[1].add(10).await;
+    (test_cluster, members)
+}
+
+async fn detach(member: &Member) {
+    eventually("the worker detaches", || member.cluster.is_detached()).await;
+}
+
+async fn restart(test_cluster: &TestCluster, member: Member) -> Member {
+    member.cluster.shutdown().await.unwrap();
+    test_cluster.start(member.key.0[0], Begin::Join { seeds: vec![] }, member.log.fork()).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_follows_only_while_it_needs_the_log_also_after_restarts() {
+    let (test_cluster, mut members) = start(1, 3).await;
+    let worker = members.pop().unwrap();
+    assert_eq!(worker.added(), [1]);
+    let following = worker.cluster.catch_up().await;
+    assert_eq!(worker.added(), [1, 10]);
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    members[0].add(11).await;
+    eventually("it gets the entry", || worker.added().contains(&11)).await;
+    drop(following);
+    detach(&worker).await;
+    let stored = OfflineState::<TestMachine>::read(&*worker.log.fork(), key(3)).await;
+    assert!(stored.unwrap().unwrap().is_worker(&key(3)));
+
+    for number in 100..160 {
+        members[0].add(number).await;
+    }
+    let leader = restart(&test_cluster, members.remove(0)).await;
+    let worker = restart(&test_cluster, worker).await;
+    assert!(worker.cluster.is_detached());
+    worker.add(12).await;
+    assert_eq!(worker.added(), leader.added());
+    assert_eq!(Vec::from_iter(leader.cluster.workers().into_keys()), [key(3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn workers_find_the_cluster_after_all_holders_were_replaced() {
+    let (test_cluster, members) = start(3, 10).await;
+    // Member 9 knows the first holders, and member 10 only its seed.
+    members[8].add(11).await;
+    detach(&members[8]).await;
+    let all = Vec::from_iter(1..=10);
+    for lost in 1..=4 {
+        test_cluster.part(&[lost], &all);
+        eventually("a worker replaces it", || {
+            members[4].cluster.workers().contains_key(&key(lost))
+        })
+        .await;
+        assert_eq!(members[4].voters(), 3);
+    }
+    for (worker, number) in [(&members[8], 12), (&members[9], 13)] {
+        assert!(worker.cluster.is_detached());
+        assert!(worker.cluster.read(|it| it.added.contains(&11)).await.unwrap());
+        worker.add(number).await;
+    }
+    // The former voters return, and learn that they are workers.
+    eventually("only holders get the log", || members[4].cluster.status().members.len() == 4).await;
+    test_cluster.heal(&all, &all);
+    for member in &members[..4] {
+        detach(member).await;
+        assert_eq!(member.added(), [1, 10, 11, 12, 13]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_worker_gets_nothing_whether_it_follows_or_not() {
+    let (test_cluster, members) = start(1, 5).await;
+    let _following = members[2].cluster.catch_up().await;
+    for worker in &members[2..4] {
+        members[1].cluster.remove(worker.key).await.unwrap();
+        members[0].add(11).await;
+        assert!(worker.cluster.propose_with_retry(Input::Add(666), 5_000).await.is_err());
+        assert!(!worker.added().contains(&11));
+        assert!(worker.cluster.status().problems.concat().contains("was removed"));
+    }
+    test_cluster.remove_from_network(5);
+    assert!(members[4].cluster.read(|_| ()).await.is_err());
+    assert!(members[0].cluster.workers().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stale_worker_neither_wins_nor_blocks_a_takeover() {
+    for spare_remains in [true, false] {
+        let (test_cluster, members) = start(1, 4).await;
+        members[3].add(11).await;
+        detach(&members[3]).await;
+        members[1].add(12).await;
+        test_cluster.remove_from_network(1);
+        if spare_remains {
+            members[3].add(13).await;
+            assert_eq!(members[3].added(), [1, 10, 11, 12, 13]);
+        } else {
+            test_cluster.remove_from_network(2);
+            assert!(members[3].cluster.propose_with_retry(Input::Add(13), 30_000).await.is_err());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_with_the_newest_log_takes_over() {
+    let (test_cluster, members) = start(1, 3).await;
+    test_cluster.part(&[1], &[2]);
+    members[2].add(11).await;
+    test_cluster.remove_from_network(1);
+    members[1].add(12).await;
+    assert_eq!(members[1].added(), [1, 10, 11, 12]);
+    eventually("it holds the log", || !members[2].cluster.is_worker()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_joins_through_a_worker() {
+    let (test_cluster, _members) = start(1, 3).await;
+    test_cluster.start(4, Begin::Join { seeds: vec![key(3)] }, TestLog::new()).await.add(11).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn workers_of_other_zones_become_voters() {
+    let test_cluster = TestCluster::with(config(3));
+    let mut members = Vec::new();
+    for (n, zone) in (1..).zip(["a", "a", "a", "a", "a", "b", "c"]) {
+        let mut parts = test_cluster.parts_of(test_cluster.mesh.node(key(n)));
+        parts.labels.insert("zone".into(), zone.into());
+        members.push(crate::start(parts).await.unwrap());
+    }
+    eventually("each zone has a voter", || {
+        let all = members[0].0.status().members;
+        let voters = all.iter().filter(|it| it.votes).map(|it| it.node);
+        all.len() == 4 && voters.eq([1, 6, 7].map(key))
+    })
+    .await;
+}
+
+/// Asks to join as a version does that knows no workers.
+async fn join_as_released(test_cluster: &TestCluster, n: u8) -> Response {
+    let mut stream = test_cluster.mesh.node(key(n)).open(key(1), raw::CLUSTER).await.unwrap();
+    let hello = raw::Hello { cluster: None, standing: Standing { life: 1, term: 0, last: None } };
+    for frame in [raw::encode(&hello), raw::encode(&Request::Join { labels: BTreeMap::new() })] {
+        write_frame(&mut stream, &frame).await.unwrap();
+    }
+    let frame = read_frame(&mut stream, raw::RESPONSE_BYTES).await.unwrap().unwrap();
+    raw::decode(&frame, raw::RESPONSE_BYTES).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_members_hold_the_log_until_all_know_workers() {
+    let (test_cluster, members) = start(1, 2).await;
+    let joined = join_as_released(&test_cluster, 3).await;
+    assert!(matches!(joined, Response::Joined { worker: false, .. }), "{joined:?}");
+    let _fourth = test_cluster.join(4).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert!(members[0].cluster.workers().is_empty());
+
+    let _updated = test_cluster.join(3).await;
+    eventually("two become workers", || members[0].cluster.workers().len() == 2).await;
+    assert!(join_as_released(&test_cluster, 5).await.reason().contains("update this machine"));
+}

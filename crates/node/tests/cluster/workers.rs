@@ -1,0 +1,83 @@
+//! A cluster with more machines than hold its log.
+
+use super::{
+    test_cluster::{Location, TestCluster},
+    test_network::{api::metrics, polity, until},
+};
+use std::{fs, io::Write, net::TcpStream};
+
+const SETTINGS: &str = "[cluster]\nvoters = 3\nspares = 1\nfollow_ms = 300\nreplace_ms = 2000\n";
+const FLOW: &str = "[source.lines]\nfrom = 'in.txt'\n[sink.copy]\nin = 'lines'\nto = 'out.txt'\n";
+const WORKER: usize = 4;
+
+/// Waits until the worker has detached once more, while health checks and metrics go on.
+fn wait_until_detached(cluster: &mut TestCluster) {
+    let worker = cluster.node(WORKER);
+    let times = |log: String| log.matches("again when it needs to").count();
+    let before = times(worker.log());
+    worker.polity(&["job", "list"]).ok();
+    until("the worker to detach", || {
+        worker.status()?;
+        metrics(&worker.data);
+        (times(worker.log()) > before).then_some(())
+    });
+}
+
+fn workers(cluster: &mut TestCluster, asked: usize) -> Vec<String> {
+    let status = cluster.status(asked);
+    let members = status["members"].as_array().unwrap();
+    assert_eq!(members.len(), 5, "{status}");
+    let workers = members.iter().filter(|it| it["worker"] == true);
+    workers.map(|it| it["node"].as_str().unwrap().to_string()).collect()
+}
+
+#[test]
+fn a_worker_serves_every_client_and_becomes_the_next_spare() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    for name in ["owner-2", "machine-1", "machine-2", "machine-3", "machine-4"] {
+        fs::create_dir(dir.join(name)).unwrap();
+        fs::write(dir.join(name).join("config.toml"), SETTINGS).unwrap();
+    }
+    let mut cluster = TestCluster::with_newest_rules(dir);
+    cluster.add(Location::local());
+    cluster.add(Location::local());
+    let job = cluster.submit(WORKER, 5);
+    cluster.fetch(WORKER, &job, 5);
+    assert_eq!(workers(&mut cluster, WORKER), [cluster.key(WORKER)]);
+    wait_until_detached(&mut cluster);
+
+    // It knows what happened meanwhile, but its log is no base for a recovery.
+    let missed = cluster.submit(0, 3);
+    let data = cluster.stop(WORKER);
+    let refused = polity(dir, &["cluster", "recover", "--yes", "--data", "machine-4"]);
+    assert!(refused.err.contains("is a worker"), "{}", refused.err);
+    cluster.start(WORKER, &data);
+    cluster.node(WORKER).polity(&["storage", "gc", "--grace", "0s"]).ok();
+    cluster.wait_for_settled(WORKER, &job, 5);
+    cluster.fetch(WORKER, &missed, 3);
+
+    fs::write(dir.join("in.txt"), "one\n").unwrap();
+    fs::write(dir.join("copy.toml"), FLOW).unwrap();
+    let worker = cluster.node(WORKER);
+    worker.polity(&["stream", "run", "copy.toml", "--detach"]).ok();
+    worker.polity(&["service", "run", "nothing.wasm"]).ok();
+    worker.polity(&["service", "call", "nothing"]).ok();
+    let publish = ["service", "publish", "nothing", "--listen", "127.0.0.1:0", "--json"];
+    let address = worker.polity(&publish).ok().json()[0]["address"].clone();
+
+    // Its flow and its address return after a restart, without a client.
+    cluster.stop(WORKER);
+    let mut input = fs::File::options().append(true).open(dir.join("in.txt")).unwrap();
+    input.write_all(b"two\n").unwrap();
+    cluster.start(WORKER, &data);
+    until("both lines", || {
+        fs::read_to_string(dir.join("out.txt")).ok().filter(|it| it == "one\ntwo\n")
+    });
+    until("the address", || TcpStream::connect(address.as_str().unwrap()).ok());
+
+    let lost = [cluster.key(1)];
+    cluster.kill(1);
+    until("the lost voter to be replaced", || (workers(&mut cluster, 0) == lost).then_some(()));
+    cluster.wait_for_voters(3);
+}
