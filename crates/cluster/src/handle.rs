@@ -176,6 +176,12 @@ impl<M: Replicated> Cluster<M> {
         (f(&state.machine), Freshness { applied: state.index(), leader })
     }
 
+    /// Reads the local copy for status and metrics. Gives the default on a detached worker, whose
+    /// copy would show long-finished work as running.
+    pub fn read_if_attached<T: Default>(&self, f: impl FnOnce(&M) -> T) -> T {
+        if self.is_detached() { T::default() } else { self.read_local(f).0 }
+    }
+
     /// Makes a worker follow the log. Proposals and linearizable reads do this by themselves.
     pub fn follow(&self) -> Following {
         self.inner.log_client.attachment.follow()

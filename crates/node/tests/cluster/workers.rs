@@ -2,7 +2,7 @@
 
 use super::{
     test_cluster::{Location, TestCluster},
-    test_network::{api::metrics, polity, until},
+    test_network::{api_client::metrics, polity, until},
 };
 use std::{fs, io::Write, net::TcpStream};
 
