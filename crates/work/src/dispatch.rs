@@ -119,7 +119,7 @@ impl Work {
         let entry = &queue.entries()[at];
         let record = self.jobs.get(&entry.job)?;
         let wants = entry.scored && entry.tasks_to_start > 0 && self.is_eligible(record, node);
-        self.task_for(entry.job, node).filter(|_| wants)
+        self.task_for(entry.job, node).filter(|_| wants && !self.prefers_to_dial(record, node))
     }
 
     /// Whether a job may run one more task. Tasks that wait for reassignment count as running
@@ -216,7 +216,9 @@ impl Work {
     ) -> Option<Assignment> {
         while let Some((_, Reverse(node))) = ranked_nodes.nodes.pop() {
             let record = self.jobs.get(&job)?;
-            if self.readiness_of(record, &node) != Readiness::Free {
+            if self.readiness_of(record, &node) != Readiness::Free
+                || self.prefers_to_dial(record, &node)
+            {
                 continue;
             }
             let assignment = match self.task_for(job, &node) {

@@ -58,10 +58,22 @@ impl Work {
         if !kind.may_run(owner == Some(record.submitter())) {
             return Some(Ineligible::Owner);
         }
-        roster
-            .and_then(|roster| self.wrong_owner(needs, &record.submitter(), roster, node))
-            .or_else(|| self.too_far(needs, node))
-            .or_else(|| self.missing_resource(record, node))
+        let wrong_owner =
+            roster.and_then(|roster| self.wrong_owner(needs, &record.submitter(), roster, node));
+        // The profile of an unconnected node is missing or may be outdated. A dial fetches it.
+        if wrong_owner.is_some() || self.workers.is_unconnected(node) {
+            return wrong_owner;
+        }
+        self.unmet_by_profile(record, node)
+    }
+
+    pub(crate) fn unmet_by_profile(
+        &self,
+        record: &JobRecord,
+        node: &PublicKey,
+    ) -> Option<Ineligible> {
+        let needs = &record.order.payload.terms.needs;
+        self.too_far(needs, node).or_else(|| self.missing_resource(record, node))
     }
 
     fn too_far(&self, needs: &NodeRequirements, node: &PublicKey) -> Option<Ineligible> {

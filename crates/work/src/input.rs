@@ -84,6 +84,9 @@ pub enum Input {
     /// A node does not answer although others do, so the home does not wait for it. The leader
     /// submits this input under the same condition as [`Self::Heartbeat`].
     Gone(PublicKey),
+    /// The leader has no connection to these nodes, and dials them when a task needs them. Earlier
+    /// versions cannot read this.
+    Unconnected(Vec<PublicKey>),
     /// The ledger accepted a transaction of the outbox.
     Included {
         job: JobId,

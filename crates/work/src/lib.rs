@@ -57,6 +57,7 @@ pub mod service;
 mod settle;
 mod state;
 mod step;
+mod unconnected;
 mod view;
 
 pub use config::Config;
@@ -275,6 +276,7 @@ impl Machine for Work {
                 self.on_no_result(node, job, &replicas, &mut step);
             }
             Input::Heartbeat { node, replicas } => self.on_heartbeat(node, &replicas, &step),
+            Input::Unconnected(nodes) => self.on_unconnected(nodes),
             Input::Gone(node) => self.on_gone(node, &mut step),
             Input::Included { job, tx, height, .. } => self.on_included(job, tx, height, &mut step),
             Input::Found { agreements, height } => self.on_found(*agreements, height, &mut step),

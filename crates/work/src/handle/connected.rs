@@ -6,6 +6,7 @@ use protocol::{JobId, TaskIndex};
 
 impl Work {
     pub(crate) fn on_connected(&mut self, node: PublicKey, step: &mut StepContext<'_>) {
+        let was_unconnected = self.end_dial(&node, step);
         let Some(waited) = self.workers.connect(node, step.now) else {
             self.counts.over_bounds += 1;
             return;
@@ -14,6 +15,10 @@ impl Work {
             self.timers.remove(until, Timer::Away(node));
         }
         self.resend_all(&node, step);
+        if was_unconnected {
+            // Its profile counts from now on.
+            self.eligibility_changed(node, step);
+        }
         step.free_nodes.insert(node);
         let tasks: Vec<_> = self.tasks_lacking_candidates.iter().copied().collect();
         for (job, task) in tasks {

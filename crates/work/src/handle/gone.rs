@@ -10,6 +10,7 @@ impl Work {
         if node == self.me {
             return;
         }
+        self.end_dial(&node, step);
         let until = step.now;
         if let Some(before) = self.workers.leave(&node, until) {
             self.timers.remove(before, Timer::Away(node));

@@ -14,6 +14,9 @@ impl Work {
         if by != self.me {
             self.me = by;
             self.workers.set_own_node(by);
+            if self.end_dial(&by, step) {
+                self.eligibility_changed(by, step);
+            }
         }
         self.on_lead(step);
         step.free_nodes.insert(by);

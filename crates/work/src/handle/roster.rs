@@ -15,6 +15,7 @@ impl Work {
         let party = |node: &PublicKey| roster.party_of_node(node);
         let is_barred = |node: &PublicKey| party(node).is_some_and(|p| parties.contains(&p));
         let barred: BTreeSet<_> = roster.nodes().map(|(node, _)| *node).filter(is_barred).collect();
+        self.update_unconnected(&roster);
         self.rosters.insert(root, roster);
         self.roster = Some((height, root));
         self.drop_rosters();

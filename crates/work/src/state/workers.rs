@@ -14,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) enum Readiness {
     /// Now.
     Free,
-    /// After it finishes something or reconnects. The home waits for it if it is its turn.
+    /// After it finishes something or connects. The home waits for it if it is its turn.
     Wait,
     /// The node let a lease expire and has sent nothing since, so the home skips it.
     Stalled,
-    /// The node is not connected, so the home skips it.
+    /// The node cannot be reached, so the home skips it.
     Offline,
 }
 
@@ -34,15 +34,22 @@ pub(crate) struct Workers {
     peers: usize,
     #[serde(rename = "stations", with = "pairs")]
     nodes: BTreeMap<PublicKey, NodeState>,
+    /// Nodes that are dialled when a task needs them; `None` before [`crate::Input::Unconnected`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unconnected: Option<BTreeSet<PublicKey>>,
 }
 
 impl Workers {
     pub(crate) fn new(me: PublicKey, slots: u32, peers: usize) -> Self {
-        Self { me, slots, peers, nodes: own(me) }
+        Self { me, slots, peers, nodes: own(me), unconnected: None }
     }
 
     pub(crate) fn is_up(&self, node: &PublicKey) -> bool {
         self.nodes.get(node).is_some_and(|state| state.link == Link::Up)
+    }
+
+    pub(crate) fn is_unconnected(&self, node: &PublicKey) -> bool {
+        self.unconnected.as_ref().is_some_and(|all| all.contains(node))
     }
 
     pub(crate) fn readiness(&self, node: &PublicKey) -> Readiness {
@@ -52,6 +59,7 @@ impl Workers {
                 Readiness::Free
             }
             Some(NodeState { link: Link::Up | Link::Returning(_), .. }) => Readiness::Wait,
+            _ if self.is_unconnected(node) => Readiness::Wait,
             _ => Readiness::Offline,
         }
     }

@@ -5,7 +5,7 @@ use crate::{
     state::{Link, NodeState},
 };
 use identity::PublicKey;
-use protocol::NodeLoad;
+use protocol::{NodeLoad, Profile};
 use std::collections::BTreeSet;
 
 /// The state of a node.
@@ -33,6 +33,11 @@ impl Work {
     /// The history of a node, if the home knows it.
     pub fn history(&self, node: &PublicKey) -> Option<&NodeHistory> {
         self.workers.history(node)
+    }
+
+    /// The last profile of a node in the log.
+    pub fn profile(&self, node: &PublicKey) -> Option<&Profile> {
+        self.workers.profile(node)
     }
 
     fn view_of(&self, node: &PublicKey, state: &NodeState) -> NodeView {

@@ -83,6 +83,9 @@ impl Work {
         match self.readiness_of(record, node) {
             Readiness::Free => None,
             Readiness::Wait if self.workers.is_up(node) => Some(Ineligible::Busy),
+            Readiness::Wait if self.workers.is_unconnected(node) => {
+                self.unmet_by_profile(record, node)
+            }
             Readiness::Wait => Some(Ineligible::Returning),
             Readiness::Stalled => Some(Ineligible::Silent),
             Readiness::Offline => Some(Ineligible::Offline),

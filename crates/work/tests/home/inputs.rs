@@ -106,7 +106,7 @@ fn inputs() -> Vec<Input> {
         from: Some(2),
         record: None,
     })])
-    .chain([Input::StrictClasses])
+    .chain([Input::StrictClasses, Input::Unconnected(vec![node])])
     .collect()
 }
 
@@ -151,6 +151,7 @@ fn name(input: &Input) -> &'static str {
         Input::Lead => "lead",
         Input::Led { .. } => "led",
         Input::Tick => "tick",
+        Input::Unconnected(_) => "unconnected",
         Input::StrictClasses => "strict_classes",
     }
 }

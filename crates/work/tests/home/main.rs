@@ -26,5 +26,6 @@ mod sealed;
 mod services;
 mod standing;
 mod task_view;
+mod unconnected;
 mod worker;
 mod world;
