@@ -12,7 +12,7 @@ pub struct Candidate {
     pub owner: PublicKey,
     /// The space that it still lends.
     pub free_bytes: u64,
-    /// Whether there is a connection to it.
+    /// Whether it can be reached, as far as is known.
     pub is_connected: bool,
 }
 

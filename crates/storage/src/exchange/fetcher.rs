@@ -17,6 +17,7 @@ use std::{
     collections::HashMap,
     fmt,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 use tokio::{
     runtime::Handle,
@@ -28,6 +29,8 @@ use tokio::{
 const MAX_COUNTED_PEERS: usize = 1024;
 /// Most streams that stay open while no fetch uses them.
 const MAX_IDLE_STREAMS: usize = 256;
+/// How long such a stream stays open.
+const IDLE_STREAM_LIFETIME: Duration = Duration::from_secs(2);
 
 /// Why a peer did not give a blob.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -97,6 +100,12 @@ impl fmt::Display for Tried<'_> {
     }
 }
 
+/// A stream that no session uses. A timer closes it, because it keeps its connection open.
+struct IdleStream {
+    stream: Stream,
+    _timer: JoinSet<()>,
+}
+
 type Transfer = BoxFuture<'static, Result<Bytes, FetchError>>;
 
 /// Fetches blobs from peers into the store. Clones share their limits.
@@ -116,7 +125,7 @@ pub(super) struct Inner {
     permits: Mutex<HashMap<PublicKey, Arc<Semaphore>>>,
     /// Streams that no session uses now. At most one for each peer, so that the limit of its server
     /// is not reached.
-    idle: Mutex<HashMap<PublicKey, Stream>>,
+    idle: Mutex<HashMap<PublicKey, IdleStream>>,
     /// Blobs that are being fetched now.
     transfers: Mutex<HashMap<Cid, WeakShared<Transfer>>>,
     /// Peers that were asked first and answered later than another, each with the time until which
@@ -212,14 +221,23 @@ impl Inner {
 
     /// Takes the unused stream to a peer, if there is one.
     pub(super) fn take_idle(&self, peer: PublicKey) -> Option<Stream> {
-        lock(&self.idle).remove(&peer)
+        lock(&self.idle).remove(&peer).map(|idle| idle.stream)
     }
 
     /// Keeps a stream for the next session, unless there is one already.
-    pub(super) fn store_idle(&self, peer: PublicKey, stream: Stream) {
+    pub(super) fn store_idle(self: &Arc<Self>, peer: PublicKey, stream: Stream) {
+        let Ok(runtime) = Handle::try_current() else { return };
         let mut idle = lock(&self.idle);
         if idle.len() < MAX_IDLE_STREAMS {
-            idle.entry(peer).or_insert(stream);
+            idle.entry(peer).or_insert_with(|| {
+                let (fetcher, mut timer) = (Arc::downgrade(self), JoinSet::new());
+                let close = async move {
+                    tokio::time::sleep(IDLE_STREAM_LIFETIME).await;
+                    drop(fetcher.upgrade().and_then(|fetcher| fetcher.take_idle(peer)));
+                };
+                timer.spawn_on(close, &runtime);
+                IdleStream { stream, _timer: timer }
+            });
         }
     }
 

@@ -39,9 +39,9 @@ pub enum Input {
     },
     /// This node does not hold shards of the object any more.
     Unwatch(Cid),
-    /// A node connected.
+    /// A node is online, as far as is known.
     Up(PublicKey),
-    /// A node disconnected.
+    /// A node cannot be reached.
     Down(PublicKey),
     /// A node is going to leave. Its slots get new holders at once, which copy from it while it is
     /// still there.
