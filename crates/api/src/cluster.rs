@@ -170,7 +170,7 @@ pub struct MemberInfo {
     /// Whether it replicates the log only while it has clients, flows or published services.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub worker: bool,
-    /// Whether it is connected to the node that answered, or is that node.
+    /// Whether the node that answered reaches it, or is that node.
     pub connected: bool,
     /// Its labels at the time when it became a member.
     pub labels: BTreeMap<String, String>,

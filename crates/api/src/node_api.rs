@@ -118,7 +118,7 @@ pub trait NodeApi: StorageApi + ClusterApi {
     }
 
     fn nodes(&self) -> Reply<'_, Vec<NodeInfo>> {
-        call(self, ListNodes {})
+        call(self, ListNodes { dial: None })
     }
 
     fn head(&self) -> Reply<'_, Header> {

@@ -35,7 +35,7 @@ pub struct Status {
     pub clock: Time,
     /// Number of connected nodes.
     pub peers: u32,
-    /// Number of different parties with a connected node, including this one.
+    /// Number of different parties with a node that is known to be online, including this one.
     pub parties: u32,
     /// Fingerprint of its execution engine: version and configuration.
     pub fingerprint: Digest,
@@ -202,7 +202,7 @@ pub struct NodeInfo {
     /// The rights that its owner has lost at the moment.
     pub lost: Vec<LostRight>,
     pub validator: bool,
-    /// Whether it is connected to the node that answered. A node counts as connected to itself.
+    /// Whether the node that answered reaches it, or is that node.
     pub connected: bool,
     /// Its known addresses, as multiaddr texts.
     pub addresses: Vec<String>,

@@ -31,7 +31,7 @@ pub struct ValidatorInfo {
     /// The key of its owner; `None` if the ledger no longer has the node.
     pub owner: Option<PublicKey>,
     pub owner_name: String,
-    /// Whether it is connected to the node that answered, or is that node.
+    /// Whether the node that answered reaches it, or is that node.
     pub connected: bool,
 }
 

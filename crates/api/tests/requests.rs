@@ -85,7 +85,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         (FindResults { keys: vec![TaskKey(digest)] }.into_any(), "POST /v1/known", r#"["DIGEST"]"#),
         (GetStatus {}.into_any(), "GET /v1/status", ""),
         (GetMetrics {}.into_any(), "GET /metrics", ""),
-        (ListNodes {}.into_any(), "GET /v1/nodes", ""),
+        (ListNodes { dial: None }.into_any(), "GET /v1/nodes", ""),
         (GetHead {}.into_any(), "GET /v1/ledger/head", ""),
         (GetFinalBlock { height: Height(9) }.into_any(), "GET /v1/ledger/blocks/9", ""),
         (GetTx { digest }.into_any(), "GET /v1/ledger/txs/DIGEST", ""),

@@ -22,6 +22,7 @@ pub mod local_time;
 pub mod machine;
 pub mod names;
 pub mod node;
+pub mod nodes;
 pub mod owner_key;
 pub mod page;
 pub mod pins;

@@ -1,14 +1,17 @@
 //! Connects `storage::erasure`, which keeps content available when machines are lost, with this
 //! node's store, peers and ledger.
 
-use crate::chain::Chain;
+use crate::{
+    chain::Chain,
+    peer_info_cache::{PATIENCE, PeerInfoCache},
+};
 use anyhow::Context;
 use futures::{FutureExt, future::try_join_all};
 use identity::PublicKey;
 use objects::Cid;
 use protocol::{
-    durability::Candidate,
-    port::{Answer, BlobError, Clock, Streams},
+    durability::{Candidate, fill_slots},
+    port::{Answer, BlobError, Clock, Presence, Streams},
 };
 use std::{collections::BTreeMap, sync::Arc};
 use storage::{
@@ -135,6 +138,23 @@ pub struct Members {
 }
 
 impl Members {
+    /// The candidates for an object with this many slots. Dials those that would get one.
+    pub async fn dial_candidates(&self, slots: usize, peer_info: &PeerInfoCache) -> Vec<Candidate> {
+        let (streams, mut candidates) = (self.peers.as_ref(), self.candidates());
+        let empty = vec![None; slots];
+        // Every round rules out a candidate or is the last one.
+        while let Some(mut chosen) = fill_slots(&empty, &candidates, 0) {
+            chosen.retain(|node| streams.presence(node) != Presence::Online);
+            peer_info.survey(streams, chosen.clone(), PATIENCE).await;
+            chosen.retain(|node| peer_info.presence(streams, node) != Presence::Online);
+            if chosen.is_empty() {
+                break;
+            }
+            candidates.iter_mut().for_each(|it| it.is_connected &= !chosen.contains(&it.node));
+        }
+        candidates
+    }
+
     /// The party of a node: nodes of one party fail together.
     pub fn owner_of(&self, node: &PublicKey) -> PublicKey {
         self.chain.ledger().roster().party_of_node(node).unwrap_or(*node)
@@ -145,12 +165,13 @@ impl Neighbours for Members {
     fn candidates(&self) -> Vec<Candidate> {
         let ledger = self.chain.ledger();
         let (roster, me) = (ledger.roster(), self.peers.me());
-        let connected = self.peers.peers();
+        let is_alone = self.peers.peers().is_empty();
         let candidate = |node: &PublicKey| Candidate {
             node: *node,
             owner: roster.party_of_node(node).unwrap_or(*node),
             free_bytes: self.lend_bytes,
-            is_connected: *node == me || connected.contains(node),
+            is_connected: *node == me
+                || (!is_alone && self.peers.presence(node) != Presence::Offline),
         };
         roster.nodes().map(|(node, _)| candidate(node)).collect()
     }

@@ -1,23 +1,62 @@
-//! The last information that each connected peer gave about itself.
+//! What other nodes last said about themselves, and whether they answered. Nodes are asked on use.
 
 use api::PeerStatusInfo;
+use concurrency::lock;
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use identity::PublicKey;
-use protocol::Profile;
+use protocol::{
+    Profile,
+    port::{Presence, Streams},
+};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
 };
-use tokio::sync::watch;
+use tokio::{
+    sync::{mpsc, watch},
+    time::{Instant, timeout},
+};
 
-/// The last information of each peer, for as long as the peer is connected.
+/// How long a survey normally waits for the next answer.
+pub const PATIENCE: Duration = Duration::from_secs(3);
+/// How long a caller waits for a node that was offline the last time.
+pub const OFFLINE_PATIENCE: Duration = Duration::from_millis(300);
+/// The shortest time between two dials of one node for surveys.
+const MIN_INTERVAL: Duration = Duration::from_secs(5);
+/// That time grows with the network, so that a live view costs at most 20 dials a second.
+const INTERVAL_PER_NODE: Duration = Duration::from_millis(50);
+/// The age at which a survey renews the description of a connected node.
+const DESCRIPTION_LIFETIME: Duration = Duration::from_secs(90);
+/// The age at which a contact says nothing about the presence of a node.
+const CONTACT_LIFETIME: Duration = Duration::from_secs(300);
+
+/// The last information of each node, until the node is found offline. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct PeerInfoCache(Arc<Inner>);
 
 #[derive(Default)]
 struct Inner {
     peers: Mutex<BTreeMap<PublicKey, CachedPeerInfo>>,
+    contacts: Mutex<BTreeMap<PublicKey, Contact>>,
+    /// The last request for each node. Only one is open at a time, which bounds the queue.
+    requests: Mutex<BTreeMap<PublicKey, watch::Receiver<()>>>,
+    queue: Mutex<Option<mpsc::UnboundedSender<InfoRequest>>>,
     /// Notified of every new profile.
     updates: watch::Sender<()>,
+}
+
+/// The last time that a node answered or failed.
+#[derive(Clone, Copy)]
+struct Contact {
+    has_answered: bool,
+    at: Instant,
+}
+
+/// A node to ask. Dropping the request wakes the callers that wait for it.
+pub struct InfoRequest {
+    pub node: PublicKey,
+    _done: watch::Sender<()>,
 }
 
 /// The information that a peer gave about itself.
@@ -41,16 +80,115 @@ impl PeerInfoCache {
         self.0.peers.lock().expect("no thread panics while it holds the lock on the cache")
     }
 
+    /// The requests, for the one task that asks nodes. Without that task they fail at once.
+    pub fn take_requests(&self) -> mpsc::UnboundedReceiver<InfoRequest> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        *lock(&self.0.queue) = Some(sender);
+        receiver
+    }
+
+    /// Has a node asked in the background. The channel closes when it has answered or failed.
+    pub fn request(&self, node: PublicKey) -> watch::Receiver<()> {
+        let mut requests = lock(&self.0.requests);
+        if let Some(open) = requests.get(&node).filter(|last| last.has_changed().is_ok()) {
+            return open.clone();
+        }
+        let (_done, request) = watch::channel(());
+        if let Some(queue) = &*lock(&self.0.queue)
+            && queue.send(InfoRequest { node, _done }).is_ok()
+        {
+            requests.insert(node, request.clone());
+        }
+        request
+    }
+
+    /// Dials the nodes and fetches their descriptions. Returns when all have answered or failed.
+    pub async fn refresh(&self, nodes: Vec<PublicKey>) {
+        join_all(nodes.into_iter().map(|node| closed(self.request(node)))).await;
+    }
+
+    /// As [`Self::refresh`], for a user who waits: skips nodes that were asked lately, and returns
+    /// once no answer has come for `patience`. The remaining requests go on.
+    pub async fn survey(&self, streams: &dyn Streams, nodes: Vec<PublicKey>, patience: Duration) {
+        let (mut likely, mut unlikely) = (FuturesUnordered::new(), Vec::new());
+        for node in nodes {
+            let has_failed = self.has_failed(&node);
+            let is_known = streams.presence(&node) == Presence::Online && self.of(&node).is_some();
+            match self.request_if_due(streams, node) {
+                Some(request) if has_failed || is_known => unlikely.push(closed(request)),
+                Some(request) => likely.push(closed(request)),
+                None => {}
+            }
+        }
+        let likely = async { while let Ok(Some(())) = timeout(patience, likely.next()).await {} };
+        let ((), _late) = tokio::join!(likely, timeout(OFFLINE_PATIENCE, join_all(unlikely)));
+    }
+
+    /// As [`Self::request`], unless the last contact is recent enough.
+    pub fn request_if_due(
+        &self,
+        streams: &dyn Streams,
+        node: PublicKey,
+    ) -> Option<watch::Receiver<()>> {
+        let known = u32::try_from(lock(&self.0.contacts).len()).unwrap_or(u32::MAX);
+        let interval = match streams.presence(&node) {
+            Presence::Offline => return None,
+            Presence::Online if self.is_measured(&node) => DESCRIPTION_LIFETIME,
+            Presence::Online | Presence::Unknown => MIN_INTERVAL.max(INTERVAL_PER_NODE * known),
+        };
+        let is_due = self.contact(&node).is_none_or(|last| last.at.elapsed() >= interval);
+        (is_due && node != streams.me()).then(|| self.request(node))
+    }
+
+    /// The presence of a node by its connection, or else by a recent contact.
+    pub fn presence(&self, streams: &dyn Streams, node: &PublicKey) -> Presence {
+        let recent = self.contact(node).filter(|last| last.at.elapsed() < CONTACT_LIFETIME);
+        match (streams.presence(node), recent) {
+            _ if *node == streams.me() => Presence::Online,
+            (Presence::Unknown, Some(last)) if last.has_answered => Presence::Online,
+            (Presence::Unknown, Some(_)) => Presence::Offline,
+            (presence, _) => presence,
+        }
+    }
+
+    /// Whether the last contact with a node failed, however long ago.
+    pub fn has_failed(&self, node: &PublicKey) -> bool {
+        self.contact(node).is_some_and(|last| !last.has_answered)
+    }
+
+    fn contact(&self, node: &PublicKey) -> Option<Contact> {
+        lock(&self.0.contacts).get(node).copied()
+    }
+
+    /// Notes a new connection. The node may have started again, so the next survey asks it.
+    pub fn mark_connected(&self, node: &PublicKey) {
+        lock(&self.0.contacts).remove(node);
+    }
+
+    /// Notes that a dial failed or a connection broke.
+    pub fn mark_offline(&self, node: PublicKey) {
+        self.lock().remove(&node);
+        lock(&self.0.contacts).insert(node, Contact { has_answered: false, at: Instant::now() });
+    }
+
+    /// Wakes the receivers of [`Self::updates`].
+    pub(crate) fn notify(&self) {
+        self.0.updates.send_replace(());
+    }
+
     /// Replaces the information of a peer.
     pub fn insert(&self, peer: PublicKey, info: CachedPeerInfo) {
+        lock(&self.0.contacts).insert(peer, Contact { has_answered: true, at: Instant::now() });
         let before = self.lock().insert(peer, info.clone());
         if info.profile.is_some() && before.is_none_or(|before| before.profile != info.profile) {
-            self.0.updates.send_replace(());
+            self.notify();
         }
     }
 
     pub fn remove(&self, peer: &PublicKey) {
         self.lock().remove(peer);
+        lock(&self.0.contacts).remove(peer);
+        lock(&self.0.requests).remove(peer);
     }
 
     /// Whether the information of a peer includes measurements.
@@ -75,4 +213,8 @@ impl PeerInfoCache {
     pub fn updates(&self) -> watch::Receiver<()> {
         self.0.updates.subscribe()
     }
+}
+
+async fn closed(mut request: watch::Receiver<()>) {
+    while request.changed().await.is_ok() {}
 }

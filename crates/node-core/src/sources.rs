@@ -1,11 +1,12 @@
-//! Chooses the peers that are asked for content: connected nodes of the roster, in a random order
+//! Chooses the peers that are asked for content: nodes of the roster, in a random order
 //! that no node can influence by its key.
 
 use crate::chain::Chain;
 use identity::{Digest, PublicKey};
+use std::collections::BTreeSet;
 
-/// At most `limit` of the connected peers: those in `first`, then nodes of this node's owner, then
-/// other nodes in random order.
+/// At most `limit` nodes: those in `first`, which a request dials if necessary, then connected nodes
+/// of this node's owner, then other connected nodes in random order.
 pub fn sources(
     chain: &Chain,
     me: PublicKey,
@@ -23,13 +24,22 @@ pub fn sources(
     let ledger = chain.ledger();
     let owner = |node: &PublicKey| ledger.roster().node(node).map(|record| record.owner);
     let own_owner = owner(&me);
+    let unconnected: BTreeSet<_> =
+        first.iter().copied().filter(|node| !connected.contains(node)).collect();
     let mut ranked: Vec<_> = connected
         .into_iter()
+        .chain(unconnected.iter().copied())
         .filter(|peer| *peer != me)
         .filter_map(|peer| {
             let is_others = Some(owner(&peer)?) != own_owner;
             let random_rank = Digest::of("polity sources", &[&nonce, &peer.0]);
-            Some((!first.contains(&peer), is_others, random_rank, peer))
+            Some((
+                !first.contains(&peer),
+                unconnected.contains(&peer),
+                is_others,
+                random_rank,
+                peer,
+            ))
         })
         .collect();
     ranked.sort();
@@ -41,7 +51,6 @@ mod tests {
     use super::*;
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{Founder, Genesis, Params, Time};
-    use std::collections::BTreeSet;
 
     fn key(n: u8) -> SecretKey {
         SecretKey::from_seed([n; 32])
@@ -71,6 +80,7 @@ mod tests {
         let all: BTreeSet<_> = ask(&[], 100).into_iter().collect();
         assert_eq!(all, (102..=107).map(node).collect());
         assert_eq!(ask(&[node(105), node(200)], 1), [node(105)]);
+        assert_eq!(ask(&[node(108), node(105)], 2), [node(105), node(108)]);
         // In a thousand draws of one of six nodes each node appears, unless the order is not
         // random.
         let drawn: BTreeSet<_> = (0..1_000).flat_map(|_| ask(&[], 1)).collect();

@@ -37,7 +37,7 @@ use objects::Cid;
 use protocol::{
     Job, JobId, Time,
     fleet::{CommandStatus, DeviceInfo, Labels},
-    port::Streams,
+    port::{Presence, Streams},
 };
 use std::{
     collections::BTreeSet,
@@ -129,29 +129,29 @@ impl Fleet {
         &self.context.home
     }
 
-    /// Connected peers that may have a file, `first` before all others.
+    /// Nodes that may have a file, `first` before all others.
     pub(crate) fn sources(&self, first: PublicKey) -> Vec<PublicKey> {
+        let first = Some(first).filter(|node| {
+            !self.home().is_local(node) && self.home().streams.presence(node) != Presence::Offline
+        });
         sources(
             &self.home().chain,
             self.home().key.public(),
             self.context.network.peers(),
-            &[first],
+            first.as_slice(),
             MAX_SOURCES,
         )
     }
 
     /// Whether this node is in touch with each device. It cannot know that of another node's edge
-    /// devices, of a node whose address it has never learned, or of more nodes than it dials.
+    /// devices, of a node whose address it has never learned, or of one that it is still dialling.
     pub(crate) fn presence(&self) -> impl Fn(&DeviceInfo) -> Option<bool> + use<'_> {
         let me = self.home().key.public();
-        let connected: BTreeSet<_> = self.home().streams.peers().into_iter().chain([me]).collect();
         let edges = lock(&self.edges_online).clone();
-        let dials_all = self.context.network.dials_all_peers();
-        let of_node = move |node: &PublicKey| match connected.contains(node) {
-            true => Some(true),
-            false => {
-                (dials_all && !self.context.network.addresses_of(node).is_empty()).then_some(false)
-            }
+        let of_node = move |node: &PublicKey| match self.context.poll_presence(node) {
+            Presence::Online => Some(true),
+            Presence::Offline if !self.context.network.addresses_of(node).is_empty() => Some(false),
+            Presence::Offline | Presence::Unknown => None,
         };
         move |info| match info.via {
             None => of_node(&info.device),

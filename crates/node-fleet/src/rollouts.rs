@@ -3,7 +3,10 @@
 use crate::{Fleet, has_ended, resender::Resender};
 use identity::{SecretKey, Signed};
 use ledger::{Ledger, LedgerCommand};
-use protocol::fleet::{Action, Control, FleetTx};
+use protocol::{
+    fleet::{Action, Control, FleetTx},
+    port::Presence,
+};
 use std::time::{Duration, Instant};
 
 /// How often the node looks whether it has waited long enough for a device.
@@ -42,13 +45,13 @@ impl Fleet {
         is_connecting: bool,
     ) -> Option<FleetTx> {
         let home = record.order.payload.home;
+        let key = self.control_key(ledger, record)?;
         // Another machine with the owner's key stands in while the home is away.
         if home != self.home().key.public()
-            && (is_connecting || self.home().streams.peers().contains(&home))
+            && (is_connecting || self.context.poll_presence(&home) != Presence::Offline)
         {
             return None;
         }
-        let key = self.control_key(ledger, record)?;
         let time = ledger.next_time(self.home().clock.now());
         let mut status = self.status(ledger, record, time);
         if is_connecting {

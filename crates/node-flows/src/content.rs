@@ -76,8 +76,15 @@ impl Flows {
 
     fn peers(&self, first: &[PublicKey]) -> Vec<PublicKey> {
         let home = self.home();
+        let mut first = first.to_vec();
+        if first.is_empty() {
+            // A majority of the voters has every file of the cluster.
+            let members = home.cluster.status().members;
+            first.extend(members.iter().filter(|it| it.votes).map(|it| it.node));
+        }
         // Executors of this process share this node's store.
-        sources(&home.chain, home.key.public(), self.context.peers(), first, PEERS)
+        first.retain(|node| !home.is_local(node));
+        sources(&home.chain, home.key.public(), self.context.peers(), &first, PEERS)
     }
 }
 

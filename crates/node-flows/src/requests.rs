@@ -61,6 +61,8 @@ impl Flows {
         if running.is_none() && !spec.stages.is_empty() {
             self.context.owner_key()?;
         }
+        let strictest = spec.stages.values().filter_map(|stage| stage.verify).max_by_key(|it| it.k);
+        self.context.survey_for(strictest).await;
         let status = node.status().await?;
         for (stage_name, stage) in &mut spec.stages {
             self.check_stage_files(&stage.code).await?;

@@ -14,6 +14,7 @@ use concurrency::lock;
 use futures::future::try_join_all;
 use identity::{Digest, PublicKey, canonical};
 use node_core::errors::unavailable;
+use protocol::port::Presence;
 use protocol::service::{
     InstancePath, ServiceRecord,
     message::{Assignments, HostReply, HostRequest, Poll, Report, ReportAck},
@@ -284,7 +285,7 @@ impl Leader {
     fn link_hosts<'a>(&mut self, records: impl Iterator<Item = &'a ServiceRecord>) {
         let services = &self.services;
         let me = self.services.me();
-        let mut peers = services.context.peers();
+        let mut peers = services.context.remote_nodes();
         let rtt_ms =
             |peer: &PublicKey| services.peer_info.of(peer).map_or(u64::MAX, |info| info.rtt_ms);
         peers.sort_by_cached_key(|peer| {
@@ -294,7 +295,10 @@ impl Leader {
                 rtt_ms(peer),
             )
         });
-        let mut wanted: BTreeSet<_> = peers.into_iter().take(CANDIDATES).chain([me]).collect();
+        let may_answer =
+            |peer: &PublicKey| services.context.poll_presence(peer) != Presence::Offline;
+        let mut wanted: BTreeSet<_> =
+            peers.into_iter().filter(may_answer).take(CANDIDATES).chain([me]).collect();
         for deployment in records.flat_map(ServiceRecord::deployments) {
             wanted.extend(deployment.instances.values().filter_map(|it| Some(it.host?.node)));
             wanted.extend(&deployment.order.payload.terms.needs.nodes);

@@ -151,8 +151,9 @@ impl Services {
         let home = self.home();
         let unavailable = |reason| ApiError::new(Code::ObjectUnavailable, reason);
         if !home.store.has(vec![cid]).await.map_err(blob_error)?[0] {
-            home.fetcher
-                .fetch_all(&[cid], &self.context.peers())
+            self.context
+                .objects
+                .block(cid)
                 .await
                 .map_err(|error| unavailable(error.to_string()))?;
         }

@@ -8,19 +8,19 @@ use identity::{Digest, PublicKey, canonical};
 use node_core::{
     chain::Chain,
     measure::OwnProfiles,
-    peer_info_cache::{CachedPeerInfo, PeerInfoCache},
+    peer_info_cache::{CachedPeerInfo, InfoRequest, PeerInfoCache},
     rules_upgrade::{RulesAnswer, RulesUpgrade},
 };
 use protocol::{
     PeerInfo, PeerReport, PeerStatus, Profile, RULES, Time, limits,
     port::{
-        Clock, Events, Incoming, Offence, PeerEvent, Protocol, StreamError, Streams, read_frame,
-        write_frame,
+        Clock, Events, Incoming, Offence, PeerEvent, Presence, Protocol, StreamError, Streams,
+        read_frame, write_frame,
     },
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::{sync::Arc, time::Duration};
-use tokio::{sync::Semaphore, task::JoinSet};
+use tokio::{sync::mpsc, task::JoinSet};
 
 /// Protocol of requests for a [`PeerReport`]: the request is an empty frame.
 const REPORT: Protocol = Protocol("/polity/about/3");
@@ -30,13 +30,16 @@ const INFO: Protocol = Protocol("/polity/about/2");
 const STATUS: Protocol = Protocol("/polity/about/1");
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 32, strangers: 16, per_peer: 8 };
 /// Peers that are asked at the same time.
-const MAX_ASKED: usize = 16;
+const MAX_ASKED: usize = 256;
 /// How long one exchange with a peer may take.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-const REFRESH_MS: u64 = 60_000;
+/// Pause before the next neighbour in turn is asked.
+const TURN_MS: u64 = 15_000;
 /// First pause before peers without a measured profile are asked again: some nodes have only just
 /// started.
 const FIRST_RETRY_MS: u64 = 500;
+/// That pause doubles, and the retries end when it exceeds this.
+const LAST_RETRY_MS: u64 = 32_000;
 
 /// Answers the requests of peers and collects their answers. Cheap to clone.
 #[derive(Clone)]
@@ -55,7 +58,16 @@ pub(crate) struct PeerInfoProtocol {
 
 impl PeerInfoProtocol {
     /// Answers peers and asks them for their information until the network closes.
-    pub(crate) async fn run(self) -> Result<(), StreamError> {
+    pub(crate) fn run(self) -> impl Future<Output = Result<(), StreamError>> {
+        // Requests wait from now on, even if the task starts later.
+        let requests = self.peer_info.take_requests();
+        self.serve(requests)
+    }
+
+    async fn serve(
+        self,
+        requests: mpsc::UnboundedReceiver<InfoRequest>,
+    ) -> Result<(), StreamError> {
         let tag = |protocol| move |next: Incoming| (protocol, next);
         let accept = |protocol| Ok(self.streams.accept(protocol)?.map(tag(protocol)).boxed());
         let incoming: Result<Vec<_>, StreamError> =
@@ -63,7 +75,8 @@ impl PeerInfoProtocol {
         let incoming = stream::select_all(incoming?).boxed();
         tokio::select! {
             () = self.answer_all(incoming) => {}
-            () = self.ask_all() => {}
+            () = self.ask_requested(requests) => {}
+            () = self.watch_neighbours() => {}
         }
         Ok(())
     }
@@ -120,15 +133,47 @@ impl PeerInfoProtocol {
         let _finished = tokio::time::timeout(EXCHANGE_TIMEOUT, exchange).await;
     }
 
-    /// Asks each peer when it connects or is admitted, all peers at long intervals, and peers without
-    /// a measured profile more often at first.
-    async fn ask_all(&self) {
-        let mut events = self.streams.events();
-        let permits = Arc::new(Semaphore::new(MAX_ASKED));
+    async fn ask_requested(&self, mut requests: mpsc::UnboundedReceiver<InfoRequest>) {
         let mut asking = JoinSet::new();
+        loop {
+            tokio::select! {
+                Some(request) = requests.recv(), if asking.len() < MAX_ASKED => {
+                    asking.spawn(self.clone().dial_and_ask(request));
+                }
+                Some(_) = asking.join_next() => {}
+                else => return,
+            }
+        }
+    }
+
+    async fn dial_and_ask(self, request: InfoRequest) {
+        if request.node == self.me {
+            return;
+        }
+        if self.streams.connect(request.node).await {
+            self.ask(request.node).await;
+        } else {
+            self.record_loss(request.node, Presence::Offline);
+        }
+    }
+
+    /// Notes that there is no connection to a peer. Only members are remembered.
+    fn record_loss(&self, peer: PublicKey, presence: Presence) {
+        match presence {
+            _ if !self.chain.admits(&peer) => self.peer_info.remove(&peer),
+            Presence::Offline => self.peer_info.mark_offline(peer),
+            Presence::Online => self.peer_info.remove(&peer),
+            Presence::Unknown => {}
+        }
+    }
+
+    /// Asks each neighbour when it connects or is admitted, those without a measured profile again
+    /// at first, and then one at a time in turn.
+    async fn watch_neighbours(&self) {
+        let mut events = self.streams.events();
         let after = |ms| self.clock.pause(ms);
-        let (mut refresh, mut pause_ms) = (after(REFRESH_MS), FIRST_RETRY_MS);
-        let mut retry = after(pause_ms);
+        let (mut turn, mut last_in_turn) = (after(TURN_MS), self.me);
+        let (mut retry, mut pause_ms) = (after(FIRST_RETRY_MS), FIRST_RETRY_MS);
         let mut head = self.chain.head();
         let mut ledger = self.chain.ledger();
         loop {
@@ -136,13 +181,17 @@ impl PeerInfoProtocol {
                 next = events.next() => match next {
                     None => return,
                     Some(PeerEvent::Up(peer)) => {
+                        self.peer_info.mark_connected(&peer);
                         if pause_ms > FIRST_RETRY_MS {
                             (retry, pause_ms) = (after(FIRST_RETRY_MS), FIRST_RETRY_MS);
                         }
-                        vec![peer]
+                        // The machines of a cluster must know each other's versions.
+                        let is_needed = self.chain.has_same_owner(&peer, &self.me)
+                            || self.streams.neighbours().contains(&peer);
+                        Vec::from_iter(is_needed.then_some(peer))
                     }
                     Some(PeerEvent::Down(peer)) => {
-                        self.peer_info.remove(&peer);
+                        self.record_loss(peer, self.streams.presence(&peer));
                         continue;
                     }
                 },
@@ -158,26 +207,33 @@ impl PeerInfoProtocol {
                     }
                     peers
                 }
-                () = &mut refresh => {
-                    refresh = after(REFRESH_MS);
-                    self.streams.peers()
+                () = &mut turn => {
+                    turn = after(TURN_MS);
+                    let neighbours = self.streams.neighbours().into_iter();
+                    let next = neighbours.min_by_key(|peer| (*peer <= last_in_turn, *peer));
+                    last_in_turn = next.unwrap_or(last_in_turn);
+                    Vec::from_iter(next)
                 }
-                () = &mut retry => {
-                    pause_ms = (2 * pause_ms).min(REFRESH_MS);
+                () = &mut retry, if pause_ms <= LAST_RETRY_MS => {
+                    pause_ms *= 2;
                     retry = after(pause_ms);
-                    let is_unmeasured = |peer: &PublicKey| !self.peer_info.is_measured(peer);
-                    self.streams.peers().into_iter().filter(is_unmeasured).collect()
+                    self.peers_to_ask_again()
                 }
-                Some(_) = asking.join_next() => continue,
             };
             for peer in peers {
-                let (protocol, permits) = (self.clone(), permits.clone());
-                asking.spawn(async move {
-                    let Ok(_permit) = permits.acquire().await else { return };
-                    protocol.ask(peer).await;
-                });
+                self.peer_info.request(peer);
             }
         }
+    }
+
+    /// Neighbours without measurements, and other peers that answered before they had any profile.
+    fn peers_to_ask_again(&self) -> Vec<PublicKey> {
+        let (neighbours, mut peers) = (self.streams.neighbours(), self.streams.peers());
+        peers.retain(|peer| match neighbours.contains(peer) {
+            true => !self.peer_info.is_measured(peer),
+            false => self.peer_info.of(peer).is_some_and(|info| info.profile.is_none()),
+        });
+        peers
     }
 
     async fn ask(&self, peer: PublicKey) {
@@ -213,7 +269,7 @@ impl PeerInfoProtocol {
             };
         match self.read(peer, protocol, &answer) {
             // The peer may have disconnected meanwhile.
-            Some((about, profile, rules)) if self.streams.peers().contains(&peer) => {
+            Some((about, profile, rules)) if self.streams.presence(&peer) != Presence::Offline => {
                 self.upgrade.record_answer(peer, rules);
                 let rtt_ms = received_at.since_ms(sent_at);
                 let about = about_info(about, sent_at, received_at);

@@ -27,7 +27,6 @@ use ledger_role::RunningEngine;
 use network::Network;
 use node_core::{
     Capability, NodeContext, TaskSet, chain::Chain, engine_settings::with_packaged_programs, home,
-    peer_info_cache::PeerInfoCache,
 };
 use node_services::OpenBoxes;
 use protocol::port::{Log, Streams};
@@ -90,7 +89,7 @@ impl Node {
         let executor = jobs::create_executor(&startup, &parts, engine.clone(), boxes.boxes.clone());
         jobs::start_executors(&startup, &parts, &executor, inbound.for_worker, &mut tasks);
         let own_profiles = jobs::start_measuring(&startup, &parts, engine.clone(), &mut tasks);
-        let peer_info = PeerInfoCache::default();
+        let peer_info = objects.peer_info.clone();
         let upgrade =
             polity::exchange_peer_info(&startup, &parts, &own_profiles, &peer_info, &mut tasks)?;
         let home = jobs::create_home(&startup, &parts, &executor, cluster, upgrade)?;

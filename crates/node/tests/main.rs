@@ -30,4 +30,5 @@ mod storage;
 mod streams;
 mod systemd_unit;
 mod test_network;
+mod unconnected_nodes;
 mod validators;

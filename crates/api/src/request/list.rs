@@ -157,8 +157,12 @@ requests! {
     /// Gets the metrics of the node in the text format of Prometheus.
     GetMetrics {} -> String as Text, Read, "GET", METRICS_PATH "";
 
-    /// Lists every admitted node, with what this node knows about it.
-    ListNodes {} -> Vec<NodeInfo> as Json, Read, "GET", NODES_PATH "";
+    /// Lists every admitted node, with what this node knows about it. It first dials the nodes
+    /// that it has not heard from lately, unless `dial` is false.
+    ListNodes {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        dial: Option<bool>
+    } -> Vec<NodeInfo> as Json, Read, "GET", NODES_PATH "";
 
     /// Gets the header of the last final block.
     GetHead {} -> Header as DagCbor, Read, "GET", HEAD_PATH "";

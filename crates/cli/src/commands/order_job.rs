@@ -166,7 +166,8 @@ async fn run_request(
         check_box(execution, &session.node).await?;
     }
     let asked = execution.verify.or(plan.box_arch.as_ref().map(|_| Verification::SINGLE));
-    let found = order::verification(asked, home.status.parties, home.status.distinct);
+    let parties = client::nodes::parties_online(node, &home.status, asked).await?;
+    let found = order::verification(asked, parties, home.status.distinct);
     let (verification, how, refusal) = match (found, execution.verify) {
         (Ok((verification, how)), _) => (verification, how, None),
         (Err(refusal), Some(asked)) => (asked, format!("{asked}, as you asked"), Some(refusal)),
@@ -274,7 +275,7 @@ async fn check_box(execution: &ExecutionOptions, node: &impl NodeApi) -> Result<
         .next("leave out --verify"));
     }
     // Another node of the owner may run boxes although this one does not.
-    let (me, nodes) = (node.status().await?, node.nodes().await?);
+    let (me, nodes) = (node.status().await?, client::nodes::admitted(node).await?);
     let has_others = me.distinct != protocol::Distinct::Nodes
         && nodes.iter().any(|it| it.owner == me.owner && it.node != me.node);
     match api::request::call(node, api::request::list::GetBoxes {}).await {

@@ -287,7 +287,7 @@ impl RequestHandler for FakeNode {
             Any::FindResults(FindResults { keys }) => FindResults::reply(self.known(keys)),
             Any::GetStatus(GetStatus {}) => GetStatus::reply(self.status()),
             Any::GetMetrics(GetMetrics {}) => GetMetrics::reply(self.metrics()),
-            Any::ListNodes(ListNodes {}) => ListNodes::reply(self.nodes()),
+            Any::ListNodes(_) => ListNodes::reply(self.nodes()),
             Any::GetHead(GetHead {}) => GetHead::reply(self.head()),
             Any::GetFinalBlock(GetFinalBlock { height }) => {
                 GetFinalBlock::reply(self.block(height))

@@ -1,6 +1,7 @@
 //! The parts of a node that its capabilities use.
 
 mod final_tx;
+mod presence;
 mod programs;
 mod revocations;
 

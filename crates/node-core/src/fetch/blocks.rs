@@ -56,16 +56,19 @@ impl ObjectFetcher {
             return Ok(());
         };
         if let Some(root) = whole.take() {
-            self.recover_object(root).await?;
+            let is_here = self.store.has(cids.to_vec()).await?;
+            let missing = is_here.iter().position(|is_here| !is_here).map(|at| cids[at]);
+            self.recover_object(root, missing).await?;
         }
         self.fetch_one_by_one(cids, refusals).await
     }
 
-    /// Brings back as much of a protected object as its shards allow.
-    async fn recover_object(&self, root: Cid) -> Result<(), FetchError> {
+    /// Brings back as much of a protected object as its shards allow. The search for shards
+    /// ends at a node that has the `missing` block.
+    async fn recover_object(&self, root: Cid, missing: Option<Cid>) -> Result<(), FetchError> {
         let (shards, peers) = (&self.shard_manager, self.peers());
         let recovered = async {
-            for object in shards.find(root, &peers).await? {
+            for object in self.find_shards(root, missing).await? {
                 shards.recover(object.manifest, Wanted::All, &peers).await?;
             }
             Ok(())
@@ -116,7 +119,12 @@ impl ObjectFetcher {
         if let [cid] = *cids {
             // The block itself may be here, and only a block below it missing.
             let is_here = self.store.has(vec![cid]).await? == [true];
-            let found = is_here || self.recover_block(cid, &self.peers()).await?.is_some();
+            let asked: Vec<_> = refusals
+                .iter()
+                .map(|(peer, _)| *peer)
+                .filter(|peer| self.chain.admits(peer))
+                .collect();
+            let found = is_here || self.recover_or_search(cid, &asked).await?.is_some();
             return if found { Ok(()) } else { Err(FetchError::NotFound { cid, tried: refusals }) };
         }
         let fetch_single = |cid: Cid| {

@@ -2,17 +2,21 @@
 
 mod blocks;
 mod graph;
+mod search;
 
 pub use blocks::FetchOptions;
 pub use graph::ObjectError;
 
-use crate::{chain::Chain, errors::blob_error, ipfs::Ipfs, sources::sources};
+use crate::{
+    chain::Chain, errors::blob_error, ipfs::Ipfs, peer_info_cache::PeerInfoCache, sources::sources,
+};
 use api::ApiError;
 use bytes::Bytes;
+use concurrency::lock;
 use identity::PublicKey;
 use objects::Cid;
 use protocol::port::{Blobs, Streams};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use storage::{
     Store,
     erasure::{self, ShardManager, Wanted},
@@ -36,6 +40,9 @@ pub struct ObjectFetcher {
     pub ipfs: Option<Ipfs>,
     /// Keeps the shards of protected objects.
     pub shard_manager: ShardManager,
+    pub peer_info: PeerInfoCache,
+    /// The nodes at which the last searches succeeded.
+    pub found_at: Arc<Mutex<Vec<PublicKey>>>,
 }
 
 impl ObjectFetcher {
@@ -58,11 +65,28 @@ impl ObjectFetcher {
             fetched = ipfs.fetch(cid).await;
         }
         match &fetched {
-            Err(FetchError::NotFound { .. }) => match self.recover_block(cid, &peers).await? {
+            Err(FetchError::NotFound { .. }) => match self.recover_or_search(cid, &peers).await? {
                 Some(block) => Ok(block),
                 None => fetched,
             },
             _ => fetched,
+        }
+    }
+
+    /// Gets a block that `peers` lack: from shards, or from any other member.
+    async fn recover_or_search(
+        &self,
+        cid: Cid,
+        peers: &[PublicKey],
+    ) -> Result<Option<Bytes>, FetchError> {
+        let recovered = self.recover_block(cid, peers).await?;
+        if recovered.is_some() || !self.search(cid, Some(cid), peers).await? {
+            return Ok(recovered);
+        }
+        let peers = self.peers();
+        match self.exchange.fetch(cid, &peers).await {
+            Err(FetchError::NotFound { .. }) => self.recover_block(cid, &peers).await,
+            fetched => fetched.map(Some),
         }
     }
 
@@ -93,8 +117,10 @@ impl ObjectFetcher {
         Ok(None)
     }
 
-    /// The members to ask for blocks.
+    /// The connected members to ask for blocks.
     fn peers(&self) -> Vec<PublicKey> {
-        sources(&self.chain, self.streams.me(), self.streams.peers(), &[], MAX_SOURCES)
+        let (connected, mut first) = (self.streams.peers(), lock(&self.found_at).clone());
+        first.retain(|node| connected.contains(node));
+        sources(&self.chain, self.streams.me(), connected, &first, MAX_SOURCES)
     }
 }

@@ -93,7 +93,8 @@ impl Home {
         let present = self.store.has(roots.clone()).await.map_err(|error| error.to_string())?;
         // Executors of this process share this node's store.
         let connected = self.streams.peers().into_iter().filter(|peer| !self.is_local(peer));
-        let preferred: Vec<_> = job_objects.executors.iter().copied().collect();
+        let preferred: Vec<_> =
+            job_objects.executors.iter().copied().filter(|node| !self.is_local(node)).collect();
         let from =
             sources(&self.chain, self.key.public(), connected.collect(), &preferred, MAX_PEERS);
         for root in roots.iter().zip(present).filter(|(_, present)| !present).map(|(root, _)| *root)

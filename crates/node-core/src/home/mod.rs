@@ -16,6 +16,7 @@ mod ledger_txs;
 mod mirror;
 mod missing_objects;
 mod outputs;
+mod peer_watcher;
 mod progress;
 mod receipt;
 mod reports;

@@ -206,7 +206,7 @@ async fn an_oversized_message_is_an_offence_and_the_home_continues() {
 #[tokio::test]
 async fn nodes_are_reported_as_connected_only_once_they_are_admitted() {
     let world = world(cluster::Config::default().input_bytes).await;
-    let watching = tokio::spawn(world.home.clone().watch_peers(None));
+    let watching = tokio::spawn(world.home.clone().watch_peers(None, PeerInfoCache::default()));
     let knows = |n: u8| world.home.cluster.read_local(|work| work.node(&node(n)).is_some()).0;
     let connect = async |n: u8| {
         world.mesh.node(node(n));

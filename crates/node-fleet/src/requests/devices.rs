@@ -18,7 +18,7 @@ use protocol::{
 const VOUCHERS_AT_ONCE: usize = 256;
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, Fleet>) {
-    routes.on_sync(|fleet, ListDevices {}, _| Ok(fleet.list_devices()));
+    routes.on(|fleet, ListDevices {}, _| fleet.list_devices().map(Ok).boxed());
     routes.on(|fleet, AddEdgeDevices { devices, labels }, _| {
         fleet.add_edge_devices(devices, labels).boxed()
     });
@@ -26,7 +26,8 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, Fleet>) {
 }
 
 impl Fleet {
-    fn list_devices(&self) -> Vec<DeviceInfo> {
+    async fn list_devices(&self) -> Vec<DeviceInfo> {
+        self.context.survey(self.context.remote_nodes()).await;
         let is_online = self.presence();
         let with_presence = |info: DeviceInfo| DeviceInfo { online: is_online(&info), ..info };
         self.home().chain.ledger().devices().map(with_presence).collect()

@@ -7,6 +7,7 @@ use catalog::{CheckedRecord, EntryKey};
 use futures::{StreamExt, stream};
 use identity::PublicKey;
 use node_catalog::PendingWrite;
+use protocol::port::Presence;
 use protocol::{
     catalog::{Entry, EntryType},
     service::{
@@ -142,11 +143,11 @@ impl PreparedInstance {
 
     async fn living_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
         let services = &self.services;
-        let connected = self.services.context.peers();
         let mut named = services.named_peers(network)?;
         named.retain(|it| {
             it.instance != self.hosted.id
-                && (it.node == services.me() || connected.contains(&it.node))
+                && services.home().chain.admits(&it.node)
+                && services.context.poll_presence(&it.node) != Presence::Offline
         });
         let probe = |peer: Peer| async move {
             let opened =

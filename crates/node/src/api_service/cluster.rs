@@ -53,6 +53,8 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 
 impl ApiService {
     async fn describe_cluster(&self, current: bool) -> Result<ClusterInfo, ApiError> {
+        let members = self.home().cluster.status().members;
+        self.context.survey(members.iter().map(|member| member.node).collect()).await;
         if !current {
             return Ok(self.cluster_info(self.home().cluster.read_local(QueueState::of).0, false));
         }

@@ -17,11 +17,7 @@ use node_core::{
 use objects::Cid;
 use protocol::Durability;
 use std::collections::BTreeSet;
-use storage::{
-    Pin,
-    erasure::{self, repair::Neighbours},
-    exchange::DagLimits,
-};
+use storage::{Pin, erasure, exchange::DagLimits};
 use tokio::sync::mpsc;
 
 /// The most blocks of one protected object.
@@ -195,7 +191,8 @@ async fn protect(
         .await
         .map_err(erasure_error)?;
     progress.send(made.blocks, made.bytes, None);
-    let candidates = maintenance.members.candidates();
+    let peer_info = &maintenance.objects.peer_info;
+    let candidates = maintenance.members.dial_candidates(durability.total(), peer_info).await;
     let placed = maintenance.objects.shard_manager.distribute(made.manifest, &candidates).await;
     let placed = placed.map_err(erasure_error)?;
     let nodes: BTreeSet<_> = placed.placement.payload.slots.iter().collect();

@@ -100,8 +100,6 @@ impl ApiService {
     }
 
     fn connected_nodes(&self) -> BTreeSet<PublicKey> {
-        let mut connected: BTreeSet<_> = self.home().streams.peers().into_iter().collect();
-        connected.insert(self.me());
-        connected
+        self.context.online_nodes()
     }
 }

@@ -105,11 +105,11 @@ impl ApiService {
     }
 
     async fn locate_object(&self, object: Cid) -> Result<Vec<ProtectedObjectInfo>, ApiError> {
-        let ObjectFetcher { shard_manager, streams, .. } = &self.context.objects;
+        let ObjectFetcher { shard_manager, .. } = &self.context.objects;
         let members = &self.maintenance.members;
-        let found = shard_manager.find(object, &streams.peers()).await.map_err(erasure_error)?;
+        let found = self.context.objects.find_shards(object, None).await.map_err(erasure_error)?;
         if found.is_empty() {
-            let message = format!("nobody who is connected knows of shards of {object}");
+            let message = format!("no node that is online knows of shards of {object}");
             return Err(ApiError::new(Code::NotFound, message)
                 .next(format!("spread it with: polity storage protect {object} 4+2")));
         }

@@ -41,6 +41,7 @@ impl ApiService {
         let sizes = self.input_sizes(&order.inputs, tasks).await?;
         let table = order.table(|cid| sizes[cid])?;
         let table_block = table_block(&table)?;
+        self.context.survey_for(order.verify).await;
         let (job, verify_reason) =
             self.complete(&order, program, &table, table_block.cid, nonce)?;
         let job = Job { owner: (owner != key.public()).then_some(owner), ..job };

@@ -97,6 +97,8 @@ impl ApiService {
             )));
         }
         if !chosen.has_enough_signatures() && ledger.validators().contains(&self.me()) {
+            let nodes = [ledger.validators(), &chosen.recovery.validators[..]].concat();
+            self.context.confirm_presence(nodes).await;
             self.check_quorum_is_lost(&ledger, open)?;
             self.check_quorum_of(&chosen.recovery.validators)?;
             if let Some((_, None)) = self.home().chain.block(tip).await.map_err(internal)? {

@@ -11,17 +11,20 @@ use node_core::{RoutesTo, engine_settings::engine_fingerprint};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    routes.on_sync(|api, GetStatus {}, _| {
-        // This reads the local state, because a node has a status also while its cluster has no
-        // leader.
-        let (totals, _) = api.home().cluster.read_local(work::Work::totals);
-        Ok(api.current_status(totals))
-    });
+    routes.on(|api, GetStatus {}, _| api.survey_status().map(Ok).boxed());
     routes.on(|api, GetMetrics {}, _| api.render_metrics().map(Ok).boxed());
-    routes.on_sync(|api, ListNodes {}, _| Ok(api.list_nodes()));
+    routes.on(|api, ListNodes { dial }, _| api.list_nodes(dial.unwrap_or(true)).map(Ok).boxed());
 }
 
 impl ApiService {
+    async fn survey_status(&self) -> Status {
+        self.context.survey_parties().await;
+        // This reads the local state, because a node has a status also while its cluster has no
+        // leader.
+        let (totals, _) = self.home().cluster.read_local(work::Work::totals);
+        self.current_status(totals)
+    }
+
     pub(super) fn current_status(&self, totals: Totals) -> Status {
         let ledger = self.home().chain.ledger();
         let roster = ledger.roster();
@@ -52,7 +55,7 @@ impl ApiService {
             height: ledger.tip().height,
             head_time: ledger.tip().time,
             clock: self.home().clock.now(),
-            peers: u32::try_from(connected.len() - 1).unwrap_or(u32::MAX),
+            peers: u32::try_from(self.home().streams.peers().len()).unwrap_or(u32::MAX),
             parties: u32::try_from(parties.len()).unwrap_or(u32::MAX),
             fingerprint: engine_fingerprint(),
             job_lifetime_ms: ledger.params().job_lifetime_ms,
@@ -75,7 +78,10 @@ impl ApiService {
         self.home().render_metrics().await + &of_capabilities
     }
 
-    fn list_nodes(&self) -> Vec<NodeInfo> {
+    async fn list_nodes(&self, dial: bool) -> Vec<NodeInfo> {
+        if dial {
+            self.context.survey_all().await;
+        }
         let (ledger, connected) = (self.home().chain.ledger(), self.connected_nodes());
         let (nodes, _) =
             self.home().cluster.read_local(|work| admitted_nodes(&ledger, work, &connected));

@@ -16,14 +16,16 @@ fn count(len: usize) -> u32 {
 }
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    routes.on_sync(|api, GetValidators {}, _| Ok(api.list_validators()));
+    routes.on(|api, GetValidators {}, _| api.list_validators().map(Ok).boxed());
     routes.on(|api, ElectValidators { add, remove }, _| {
         api.vote_for_validators(ValidatorChange { add, remove }).boxed()
     });
 }
 
 impl ApiService {
-    fn list_validators(&self) -> ValidatorsInfo {
+    async fn list_validators(&self) -> ValidatorsInfo {
+        let validators = self.home().chain.ledger().validators().to_vec();
+        self.context.survey(validators).await;
         let (ledger, connected) = (self.home().chain.ledger(), self.connected_nodes());
         let roster = ledger.roster();
         let info = |node: &PublicKey| {
@@ -68,6 +70,7 @@ impl ApiService {
         }
         let after = change.apply(ledger.validators());
         let after = after.map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
+        self.context.confirm_presence([ledger.validators(), &after[..]].concat()).await;
         let (connected, all) = (self.connected_nodes(), ledger.validators());
         let there = all.iter().filter(|node| connected.contains(node)).count();
         let (all, needed) = (all.len(), Certificate::quorum(all.len()));

@@ -113,15 +113,19 @@ pub(super) async fn join_polity(
     }
     tracing::info!(node = %me.short(), "this node has joined the network {}", startup.genesis.name);
     if startup.options.returns {
-        warn_of_separate_cluster(chain, streams.as_ref(), me);
+        warn_of_separate_cluster(chain, streams.as_ref(), me).await;
     }
     Ok(())
 }
 
 /// Warns about a machine that returned with the owner's key while another machine of the same owner
 /// runs: the two are not in one cluster.
-fn warn_of_separate_cluster(chain: &Chain, streams: &dyn Streams, me: PublicKey) {
-    if let Some(other) = streams.peers().iter().find(|peer| chain.has_same_owner(peer, &me)) {
+async fn warn_of_separate_cluster(chain: &Chain, streams: &dyn Streams, me: PublicKey) {
+    const MAX_DIALS: usize = 16;
+    let mut own: Vec<_> = chain.ledger().roster().nodes().map(|(node, _)| *node).collect();
+    own.retain(|node| *node != me && chain.has_same_owner(node, &me));
+    own.truncate(MAX_DIALS);
+    if let Some(other) = protocol::port::reachable(streams, own).await.first() {
         tracing::warn!(
             other = %other.short(),
             "another machine of yours is running, but shares no jobs with this one. To change \
@@ -179,6 +183,7 @@ pub(super) fn exchange_peer_info(
         peer_info: peer_info.clone(),
         upgrade: upgrade.clone(),
     };
-    tasks.spawn("the exchange of node descriptions", async move { Ok(protocol.run().await?) });
+    let running = protocol.run();
+    tasks.spawn("the exchange of node descriptions", async move { Ok(running.await?) });
     Ok(upgrade)
 }

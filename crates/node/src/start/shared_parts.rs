@@ -124,6 +124,8 @@ impl SharedParts {
             streams: self.streams.clone(),
             ipfs: self.ipfs.clone(),
             shard_manager,
+            peer_info: Default::default(),
+            found_at: Default::default(),
         };
         Ok((objects, members))
     }

@@ -38,7 +38,7 @@ fn show_status(status: &Status) -> String {
     let age = Duration::from_millis(status.clock.since_ms(status.head_time));
     let parties = match status.distinct {
         Distinct::Owners => {
-            ("owners", format!("{} with a node that is connected now", status.parties))
+            ("owners", format!("{} with a node that is known to be online", status.parties))
         }
         Distinct::Nodes => ("nodes", format!("{} of one owner, in one process", status.parties)),
     };

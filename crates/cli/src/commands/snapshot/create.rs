@@ -97,7 +97,8 @@ async fn print_protection(node: &Node, summary: &Summary, out: Out) -> Result<()
             "Only your node has it. To survive the loss of its disk, add --durability.".into()
         }
     });
-    let nodes = if summary.encrypted { Vec::new() } else { node.nodes().await? };
+    let nodes =
+        if summary.encrypted { Vec::new() } else { client::nodes::admitted(node.as_ref()).await? };
     if nodes.windows(2).any(|pair| pair[0].owner != pair[1].owner) {
         out.print_message(
             "The other owners can read it. To prevent that, add --recipient or --passphrase-file.",

@@ -12,7 +12,7 @@ pub struct OwnerNames(BTreeMap<PublicKey, (PublicKey, String)>);
 impl OwnerNames {
     /// Reads the names from the node's view of the ledger.
     pub async fn fetch(node: &impl NodeApi) -> Result<Self, Failure> {
-        let nodes = node.nodes().await?;
+        let nodes = crate::nodes::admitted(node).await?;
         Ok(nodes.into_iter().map(|info| (info.node, (info.owner, info.owner_name))).collect())
     }
 
