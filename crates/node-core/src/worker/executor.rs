@@ -148,9 +148,10 @@ impl Executor {
 
     async fn outcome_of(&self, replica: &Replica) -> Result<Execution, NoResult> {
         let TaskSource { id, order, index } = replica.source().ok_or(NoResult::Refused)?;
+        let outputs = self.output_writer.expect_outputs();
         let done = self.run(id, &order, index, &replica.from).await?;
         let (outcome, blocks) = describe(replica.job, replica.task, &done, order.engine);
-        match self.output_writer.store_all(blocks).await {
+        match outputs.store_all(blocks).await {
             Ok(hidden_blocks) => Ok(Execution { outcome, hidden_blocks }),
             Err(error) => {
                 tracing::error!(%error, "the outputs cannot be stored");

@@ -5,17 +5,23 @@ use super::UnrevealedOutputs;
 use bytes::Bytes;
 use objects::{Block, Cid};
 use protocol::port::{BlobError, Blobs};
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 use storage::Store;
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::{mpsc, oneshot, watch},
     task::JoinSet,
+    time::timeout,
 };
 
 /// Tasks whose outputs wait to be written.
 const MAX_WAITING: usize = 256;
 /// Tasks whose outputs are written together, at most.
 const MAX_BATCH: usize = 64;
+/// With so many tasks in progress, outputs wait for theirs. Tasks that are written together also share
+/// signatures, messages and entries in the log of their home.
+const MANY_TASKS: usize = 4;
+/// The longest such wait.
+const MAX_WAIT: Duration = Duration::from_millis(10);
 
 type WriteResult = Result<Vec<Cid>, BlobError>;
 
@@ -28,31 +34,61 @@ struct WriteRequest {
 /// A handle to the background writer. The writer ends when the handle is dropped.
 pub(super) struct OutputWriter {
     requests: mpsc::Sender<WriteRequest>,
+    in_progress: watch::Sender<usize>,
     _writer: JoinSet<()>,
+}
+
+/// Counts a task as in progress until it is dropped.
+pub(super) struct ExpectedOutputs<'a>(&'a OutputWriter);
+
+impl Drop for ExpectedOutputs<'_> {
+    fn drop(&mut self) {
+        self.0.in_progress.send_if_modified(|count| {
+            *count -= 1;
+            *count == 0
+        });
+    }
 }
 
 impl OutputWriter {
     pub(super) fn start(store: Store, unrevealed: Arc<UnrevealedOutputs>) -> Self {
         let (sender, mut requests) = mpsc::channel(MAX_WAITING);
+        let (in_progress, mut count) = watch::channel(0);
         let mut writer = JoinSet::new();
         writer.spawn(async move {
             let mut batch = Vec::new();
             while requests.recv_many(&mut batch, MAX_BATCH).await > 0 {
+                if batch.len() < MAX_BATCH && batch.len() + *count.borrow() >= MANY_TASKS {
+                    drop(timeout(MAX_WAIT, count.wait_for(|count| *count == 0)).await);
+                    let room = MAX_BATCH - batch.len();
+                    batch.extend(std::iter::from_fn(|| requests.try_recv().ok()).take(room));
+                }
                 write(&store, &unrevealed, std::mem::take(&mut batch)).await;
             }
         });
-        Self { requests: sender, _writer: writer }
+        Self { requests: sender, in_progress, _writer: writer }
     }
 
+    pub(super) fn expect_outputs(&self) -> ExpectedOutputs<'_> {
+        self.in_progress.send_if_modified(|count| {
+            *count += 1;
+            false
+        });
+        ExpectedOutputs(self)
+    }
+}
+
+impl ExpectedOutputs<'_> {
     /// Stores blocks durably and returns those that were not in the store before. Peers cannot
     /// fetch the returned blocks yet.
     ///
     /// # Errors
     /// If the store fails. Then no block is held back.
-    pub(super) async fn store_all(&self, blocks: Vec<Block>) -> WriteResult {
+    pub(super) async fn store_all(self, blocks: Vec<Block>) -> WriteResult {
         let stopping = || BlobError::Io("the node is stopping".into());
         let (result, written) = oneshot::channel();
-        let sent = self.requests.send(WriteRequest { blocks, result }).await;
+        let sent = self.0.requests.send(WriteRequest { blocks, result }).await;
+        drop(self);
         sent.map_err(|_| stopping())?;
         written.await.map_err(|_| stopping())?
     }

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 const RETRY_MS: u64 = 3_000;
 /// Pause between two rounds of submissions: transactions that become ready meanwhile share a block.
 const ROUND_MS: u64 = 250;
-/// Audits that confirm a result wait for a multiple of this on the clock, so that those of all nodes
-/// share a block.
+/// While many tasks are audited, the audits that confirm a result wait for a multiple of this on the
+/// clock, so that those of all nodes share a block.
 const AUDIT_PERIOD_MS: u64 = 2_000;
 /// Number of waiting transactions from which on only verdicts are added; other transactions can be
 /// made again later.
@@ -45,6 +45,9 @@ impl PendingTxs {
 
     /// Adds an audit that confirms a result, and that the ledger takes until `expires`.
     pub(super) fn add_audit(&mut self, parts: &Parts, task: TaskId, audit: Tx, expires: Time) {
+        if self.waiting.is_empty() && parts.chain.ledger().pending_audits().nth(1).is_none() {
+            return self.add(vec![task], audit);
+        }
         let now = parts.clock.now();
         let wait_ms = (AUDIT_PERIOD_MS - now.0 % AUDIT_PERIOD_MS).min(expires.since_ms(now) / 4);
         self.insert(vec![task], audit, parts.steady.now().after_ms(wait_ms));
