@@ -1,7 +1,7 @@
 //! Transactions whose signatures and proofs have been checked.
 
 use crate::effort;
-use identity::{Batch, Digest, Immediate, NetworkId, SignatureVerifier};
+use identity::{Batch, Digest, Immediate, NetworkId, Sign, SignatureVerifier, Signed};
 use protocol::{
     Admission, Cause, Claimed, Dispute, Error, HashedTx, Job, JobId, KeyChange, Settled, Tx,
     ValidatorsVote, Verdicts, catalog::Attestation, merkle,
@@ -30,6 +30,8 @@ pub(crate) enum CheckResult {
     Ordered(JobId),
     /// The job and its settled tasks.
     Settled(JobId, Vec<Settled>),
+    /// The same, where a certificate covers the signatures and the draw.
+    Certified(JobId, Vec<Settled>),
     /// The claims of a dispute.
     Claimed(Claimed),
     /// What an accusation proves; `None` if it proves nothing.
@@ -43,6 +45,24 @@ impl CheckedTx {
     /// The first check that fails.
     pub fn new(tx: Tx, network: NetworkId) -> Result<Self, Error> {
         Self::check(Arc::new(HashedTx::new(tx)), network, &mut Immediate)
+    }
+
+    /// As [`Self::new`], for a transaction of a block whose certificate the caller has checked. In
+    /// agreements it verifies only the signature of the order, and relies on the validators for those
+    /// of the home and the executors, and for the draw.
+    ///
+    /// # Errors
+    /// The first check that fails.
+    pub fn certified(tx: Arc<HashedTx>, network: NetworkId) -> Result<Self, Error> {
+        let Tx::Agree(agreements) = tx.tx() else {
+            return Self::check(tx, network, &mut Immediate);
+        };
+        agreements.order.check(network)?;
+        let mut checked = Self::check(tx, network, &mut Certified)?;
+        if let CheckResult::Settled(job, tasks) = checked.result {
+            checked.result = CheckResult::Certified(job, tasks);
+        }
+        Ok(checked)
     }
 
     /// Checks many transactions, and verifies the signatures of all of them together. The results
@@ -141,6 +161,15 @@ impl CheckedTx {
     /// What the checks have computed.
     pub(crate) fn result(&self) -> &CheckResult {
         &self.result
+    }
+}
+
+/// Accepts signatures that a quorum of validators has verified.
+struct Certified;
+
+impl SignatureVerifier for Certified {
+    fn see<T: Sign>(&mut self, _: &Signed<T>, _: NetworkId) -> Result<(), identity::Error> {
+        Ok(())
     }
 }
 

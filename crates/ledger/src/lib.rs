@@ -25,6 +25,7 @@ mod orders;
 mod owner_names;
 mod quota;
 mod recovery;
+pub mod relay;
 mod roster_history;
 mod rules;
 mod standing;

@@ -9,12 +9,20 @@ use protocol::{
 };
 use std::sync::Arc;
 
+/// Whether validators have checked the draw already. That takes a hash for each task and party.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Draw {
+    Unchecked,
+    Certified,
+}
+
 pub(crate) fn apply(
     ledger: &mut Ledger,
     at: TxStamp,
     id: &JobId,
     agreements: &Agreements,
     settled: &[Settled],
+    draw: Draw,
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let TxStamp { tx, height, time } = at;
@@ -41,6 +49,9 @@ pub(crate) fn apply(
         }
         check_dispute(ledger, task)?;
         check_owners(&roster, &agreements.order, task)?;
+        if draw == Draw::Certified {
+            continue;
+        }
         let named = task.executors.iter().copied().chain(task.skipped.iter().map(|s| s.node));
         let candidates = draw::first_candidates(beacon, (id, task.task), &roster, named);
         check_draw(ledger, drawn, task, &candidates)?;

@@ -46,7 +46,10 @@ pub(crate) fn tx(
         (Tx::Validators(vote), _) => elect::apply(ledger, height, time, vote, effects),
         (Tx::Verdict(verdicts), _) => verdict::apply(ledger, at, verdicts, effects),
         (Tx::Agree(agreements), CheckResult::Settled(id, settled)) => {
-            agree::apply(ledger, at, id, agreements, settled, effects)
+            agree::apply(ledger, at, id, agreements, settled, agree::Draw::Unchecked, effects)
+        }
+        (Tx::Agree(agreements), CheckResult::Certified(id, settled)) => {
+            agree::apply(ledger, at, id, agreements, settled, agree::Draw::Certified, effects)
         }
         (Tx::Dispute(dispute), CheckResult::Claimed(claimed)) => {
             dispute::apply(ledger, at, dispute, claimed, effects)

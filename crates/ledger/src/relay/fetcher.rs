@@ -1,0 +1,98 @@
+//! Decides which peer a node asks for the blocks that it lacks.
+
+use identity::PublicKey;
+use protocol::{Height, Time};
+
+/// Requests at the same time. At most one of them goes to a peer outside the roster.
+const MAX_REQUESTS: usize = 4;
+const MAX_OFFERS: usize = 32;
+/// How long the open requests may bring no block before the next peer is asked too.
+const STALL_MS: u64 = 500;
+
+/// Asks the first peer that has new blocks, and another one only if that does not help.
+#[derive(Debug, Default)]
+pub struct Fetcher {
+    head: Height,
+    /// Those of members first, then by arrival.
+    offers: Vec<Offer>,
+    requests: Vec<Offer>,
+    /// When the head last grew or a request last began.
+    last_progress: Time,
+}
+
+/// The height that a peer claims to have.
+#[derive(Clone, Copy, Debug)]
+struct Offer {
+    peer: PublicKey,
+    height: Height,
+    is_member: bool,
+}
+
+impl Fetcher {
+    /// Records that a peer claims to have the blocks up to `height`.
+    pub fn hear(&mut self, peer: PublicKey, height: Height, is_member: bool) {
+        let offer = Offer { peer, height, is_member };
+        match self.offers.iter_mut().find(|earlier| earlier.peer == peer) {
+            Some(earlier) => *earlier = offer,
+            None => self.offers.push(offer),
+        }
+        self.offers.sort_by_key(|offer| !offer.is_member);
+        self.offers.truncate(MAX_OFFERS);
+    }
+
+    /// Records that the request to a peer has ended, with or without blocks.
+    pub fn finish(&mut self, peer: PublicKey) {
+        self.requests.retain(|request| request.peer != peer);
+    }
+
+    /// The peer to ask for the blocks after `head`. Call it after each change, and at
+    /// [`Self::wake_at`].
+    pub fn poll(&mut self, now: Time, head: Height) -> Option<PublicKey> {
+        if head > self.head {
+            (self.head, self.last_progress) = (head, now);
+        }
+        self.offers.retain(|offer| offer.height > head);
+        if !self.requests.is_empty() && now.since_ms(self.last_progress) < STALL_MS {
+            return None;
+        }
+        let offer = self.offers.remove(self.next_offer()?);
+        self.requests.push(offer);
+        self.last_progress = now;
+        Some(offer.peer)
+    }
+
+    pub fn wake_at(&self) -> Option<Time> {
+        self.next_offer().map(|_| self.last_progress.after_ms(STALL_MS))
+    }
+
+    fn next_offer(&self) -> Option<usize> {
+        let may_ask = |offer: &Offer| {
+            let allows =
+                |open: &Offer| open.peer != offer.peer && (open.is_member || offer.is_member);
+            self.requests.len() < MAX_REQUESTS && self.requests.iter().all(allows)
+        };
+        self.offers.iter().position(may_ask)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_member_is_asked_and_the_next_one_only_after_silence_or_failure() {
+        let (mut fetcher, peer) = (Fetcher::default(), |n| PublicKey([n; 32]));
+        (100..200).for_each(|n| fetcher.hear(peer(n), Height(u64::MAX), false));
+        (1..=4).for_each(|n| fetcher.hear(peer(n), Height(1), true));
+        assert_eq!(fetcher.poll(Time(0), Height(0)), Some(peer(1)));
+        fetcher.finish(peer(1));
+        assert_eq!(fetcher.poll(Time(0), Height(0)), Some(peer(2)));
+        assert_eq!(fetcher.poll(Time(499), Height(0)), None);
+        assert_eq!(fetcher.wake_at(), Some(Time(500)));
+        assert_eq!(fetcher.poll(Time(500), Height(0)), Some(peer(3)));
+        (2..=3).for_each(|n| fetcher.finish(peer(n)));
+        assert_eq!(fetcher.poll(Time(600), Height(1)), Some(peer(100)));
+        assert_eq!(fetcher.poll(Time(9_000), Height(1)), None, "one stranger at a time");
+        assert_eq!(fetcher.wake_at(), None);
+    }
+}
