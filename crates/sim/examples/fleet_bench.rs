@@ -6,7 +6,7 @@
 //! | --- | --- |
 //! | `blocks` | from the order to the last record; each node hears of each |
 //! | `submissions_per_device` | transactions sent to the validators, with repeats and the order |
-//! | `messages_per_device` | these and the announcements of blocks; not consensus, relays or files |
+//! | `messages_per_device` | these, and what a node sends to announce, fetch and serve the blocks; not consensus, relays or files |
 //! | `ledger_bytes_per_device` | these blocks, which every node that follows the ledger fetches |
 //! | `state_bytes_per_device` | the command in the state, encoded |
 //! | `receipt_bytes_per_device` | the receipt file, with the admissions of the devices |
@@ -14,7 +14,10 @@
 //! | `clock` | `processor` where the system counts a thread's time, otherwise `wall` |
 
 use identity::canonical;
-use sim::fleet::{Setting, Simulation};
+use sim::{
+    fleet::{Setting, Simulation},
+    spread::{self, Topology},
+};
 use std::{
     error::Error,
     fs,
@@ -56,16 +59,19 @@ fn measure(devices: usize) -> Result<(), Box<dyn Error>> {
     };
 
     let ledger_bytes: usize = chain.blocks().iter().map(|block| block.encode().len()).sum();
+    let blocks = chain.blocks().len() as u64;
+    let setting = spread::Setting { blocks, are_urgent: true, loss_percent: 0 };
+    let cost = Topology::settle(chain.tip().roster().nodes().count(), 0).spread(setting, 0);
     let figures = [
         ("submissions", counts["submissions"] as f64),
-        ("messages", (counts["submissions"] + counts["announcements"]) as f64),
+        ("messages", counts["submissions"] as f64 + cost.mean * blocks as f64 * devices as f64),
         ("ledger_bytes", ledger_bytes as f64),
         ("state_bytes", canonical::encode(command).len() as f64),
         ("receipt_bytes", chain.receipt(job).encode().len() as f64),
         ("ledger_us", time.as_secs_f64() * 1e6 / rounds as f64),
     ];
     let field = |(name, total)| format!(r#""{name}_per_device":{:.1}"#, total / devices as f64);
-    let (figures, blocks) = (figures.map(field).join(","), chain.blocks().len());
+    let figures = figures.map(field).join(",");
     println!(r#"{{"devices":{devices},"blocks":{blocks},{figures},"clock":"{clock}"}}"#);
     Ok(())
 }

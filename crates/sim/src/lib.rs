@@ -10,6 +10,7 @@ pub mod liars;
 pub mod log;
 mod random;
 pub mod runtime;
+pub mod spread;
 pub mod streams;
 pub mod world;
 

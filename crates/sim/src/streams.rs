@@ -8,8 +8,8 @@ use futures::{
 };
 use identity::PublicKey;
 use protocol::port::{
-    Answer, Events, Gossip, GossipError, Incoming, Message, Offence, PeerEvent, Protocol, Stream,
-    StreamError, Streams, Topic,
+    Answer, Events, Gossip, GossipError, Incoming, Message, Offence, PeerEvent, Presence, Protocol,
+    Stream, StreamError, Streams, Topic,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -36,13 +36,16 @@ const EVENT_QUEUE: usize = 1024;
 /// Maximum size of a gossip message.
 const GOSSIP_BYTES: usize = 64 << 10;
 
-/// A set of nodes that are all connected, except for cut links.
+/// A set of nodes that can all reach each other, except for cut links.
 #[derive(Clone, Default)]
 pub struct Mesh(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
     nodes: BTreeMap<PublicKey, Node>,
+    /// In a sparse mesh, the pairs that are connected without a dial.
+    neighbours: Option<BTreeSet<(PublicKey, PublicKey)>>,
+    dialled: BTreeSet<(PublicKey, PublicKey)>,
     /// Pairs without a link, the smaller key first.
     cut: BTreeSet<(PublicKey, PublicKey)>,
     /// Cancels the streams of a pair when its link is cut.
@@ -72,6 +75,13 @@ pub struct MeshNode {
 impl Mesh {
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// A mesh in which only these pairs are neighbours. Others connect when one dials the other.
+    pub fn sparse(neighbours: impl IntoIterator<Item = (PublicKey, PublicKey)>) -> Self {
+        let mesh = Self::new();
+        mesh.state().neighbours = Some(neighbours.into_iter().map(|(a, b)| pair(a, b)).collect());
+        mesh
     }
 
     /// The node with this key, which joins the mesh if it is new.
@@ -158,18 +168,38 @@ impl State {
         a != b && self.nodes.contains_key(&b) && !self.cut.contains(&pair(a, b))
     }
 
+    fn are_neighbours(&self, a: PublicKey, b: PublicKey) -> bool {
+        self.neighbours.as_ref().is_none_or(|pairs| pairs.contains(&pair(a, b)))
+    }
+
+    fn needs_dial(&self, a: PublicKey, b: PublicKey) -> bool {
+        !self.are_neighbours(a, b) && !self.dialled.contains(&pair(a, b))
+    }
+
+    fn connect(&mut self, from: PublicKey, to: PublicKey) -> bool {
+        if self.is_linked(from, to) && self.needs_dial(from, to) {
+            self.dialled.insert(pair(from, to));
+            self.notify_pair(from, to, PeerEvent::Up);
+        }
+        self.is_linked(from, to)
+    }
+
     fn direction(&mut self, from: PublicKey, to: PublicKey) -> CancellationToken {
         self.directions.entry((from, to)).or_default().clone()
     }
 
     fn peers(&self, of: PublicKey) -> Vec<PublicKey> {
-        self.nodes.keys().copied().filter(|peer| self.is_linked(of, *peer)).collect()
+        self.nodes
+            .keys()
+            .copied()
+            .filter(|peer| self.is_linked(of, *peer) && !self.needs_dial(of, *peer))
+            .collect()
     }
 
     /// Sends an event about `key` to all nodes that are linked to it.
     fn notify(&self, key: PublicKey, event: fn(PublicKey) -> PeerEvent) {
         for (peer, node) in &self.nodes {
-            if !self.cut.contains(&pair(key, *peer)) {
+            if !self.cut.contains(&pair(key, *peer)) && !self.needs_dial(key, *peer) {
                 // Sending fails only if there is no subscriber.
                 drop(node.events.send(event(key)));
             }
@@ -177,6 +207,9 @@ impl State {
     }
 
     fn notify_pair(&self, a: PublicKey, b: PublicKey, event: fn(PublicKey) -> PeerEvent) {
+        if self.needs_dial(a, b) {
+            return;
+        }
         for (to, about) in [(a, b), (b, a)] {
             if let Some(node) = self.nodes.get(&to) {
                 drop(node.events.send(event(about)));
@@ -194,7 +227,7 @@ impl State {
         to: PublicKey,
         protocol: Protocol,
     ) -> Result<Stream, StreamError> {
-        if !self.is_linked(from, to) || self.cut_directions.contains(&(from, to)) {
+        if !self.connect(from, to) || self.cut_directions.contains(&(from, to)) {
             return Err(StreamError::Unreachable(to));
         }
         let link = self.links.entry(pair(from, to)).or_default().clone();
@@ -244,6 +277,28 @@ impl Streams for MeshNode {
 
     fn peers(&self) -> Vec<PublicKey> {
         self.mesh.state().peers(self.me)
+    }
+
+    fn neighbours(&self) -> Vec<PublicKey> {
+        let state = self.mesh.state();
+        let mut peers = state.peers(self.me);
+        peers.retain(|peer| state.are_neighbours(self.me, *peer));
+        peers
+    }
+
+    fn presence(&self, peer: &PublicKey) -> Presence {
+        let state = self.mesh.state();
+        if state.needs_dial(self.me, *peer) {
+            Presence::Unknown
+        } else if state.is_linked(self.me, *peer) {
+            Presence::Online
+        } else {
+            Presence::Offline
+        }
+    }
+
+    fn connect(&self, peer: PublicKey) -> Answer<'static, bool> {
+        future::ready(self.mesh.state().connect(self.me, peer)).boxed()
     }
 
     fn events(&self) -> Events<PeerEvent> {

@@ -6,4 +6,5 @@ mod contracts;
 mod endless;
 mod fleet;
 mod hostile;
+mod spread;
 mod world;

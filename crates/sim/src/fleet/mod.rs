@@ -73,7 +73,7 @@ enum Event {
     /// A transaction reaches the validators.
     Submitted(Box<Tx>),
     MakeBlock,
-    /// A device hears that a block is final.
+    /// A final block reaches a device. [`crate::spread`] counts the messages that this takes.
     Announced(usize, Height),
     /// A device looks for its next step.
     Wake(usize),
@@ -213,7 +213,6 @@ impl Simulation {
             self.count(text.split(['(', '{']).next().unwrap_or_default().trim_end());
         }
         for device in 0..self.devices.len() {
-            self.count("announcements");
             self.send(Event::Announced(device, self.chain.tip().tip().height));
         }
     }
