@@ -1,10 +1,13 @@
 //! Introduces new rules of the ledger once every node can follow them.
 //!
-//! Each validator remembers which nodes told it that they cannot follow the new rules. While it
-//! heard one of them in the last day, it does not vote. Votes travel with what peers tell about
-//! themselves, and a validator that has those of a quorum puts them on the ledger.
+//! A validator asks every node of the roster before it votes, and remembers those that cannot follow
+//! the new rules. While it heard one of them in the last day, it does not vote. Votes travel with what
+//! peers tell about themselves, and a validator that has those of a quorum puts them on the ledger.
 
-use crate::chain::{Chain, Submit};
+use crate::{
+    chain::{Chain, Submit},
+    peer_info_cache::PeerInfoCache,
+};
 use anyhow::{Context, bail};
 use disk::{Disk, RealDisk};
 use identity::{PublicKey, SecretKey, Signed, canonical};
@@ -23,6 +26,10 @@ const SILENCE_MS: u64 = 86_400_000;
 const SETTLE_MS: u64 = 60_000;
 /// Pause between two looks at the votes.
 const LOOK_MS: u64 = 5_000;
+/// How long it counts for a vote that a node has been asked.
+const ASKED_MS: u64 = 600_000;
+/// Pause before a node that holds the vote up is asked again.
+const ASK_AGAIN_MS: u64 = 60_000;
 /// How old the stored time of an outdated node's last answer may become.
 const STORE_MS: u64 = 3_600_000;
 /// How long a polity of one machine may take to adopt rules.
@@ -54,6 +61,10 @@ struct State {
     votes: BTreeMap<PublicKey, Signed<RulesVote>>,
     /// Validators that follow rules which this version does not know.
     ahead: BTreeSet<PublicKey>,
+    /// Whether any peer has claimed such rules since the last look.
+    has_heard_of_newer: bool,
+    /// When each node last answered, or failed to.
+    asked: BTreeMap<PublicKey, Time>,
 }
 
 /// What a peer tells about rules.
@@ -111,6 +122,8 @@ impl RulesUpgrade {
         let RulesAnswer { rules, in_force, vote } = answer;
         let at = self.0.clock.now();
         let mut state = self.lock();
+        state.asked.insert(peer, at);
+        state.has_heard_of_newer |= in_force > RULES;
         if in_force > RULES && self.0.chain.ledger().validators().contains(&peer) {
             state.ahead.insert(peer);
         }
@@ -161,13 +174,59 @@ impl RulesUpgrade {
         state.outdated.iter().filter(holds_up).map(|(node, _)| *node).collect()
     }
 
+    /// Whether this node is a validator of a ledger with older rules, and has listened long enough.
+    fn is_due(&self) -> bool {
+        let ledger = self.0.chain.ledger();
+        let adopted = ledger.next_rules().map_or(ledger.rules(), |(rules, _)| rules);
+        adopted < RULES
+            && ledger.validators().contains(&self.0.key.public())
+            && self.0.clock.now().since_ms(self.0.started) >= SETTLE_MS
+    }
+
+    /// The other nodes among `nodes` that have not been asked within this time.
+    fn unasked(&self, mut nodes: Vec<PublicKey>, within_ms: u64) -> Vec<PublicKey> {
+        let (me, now, state) = (self.0.key.public(), self.0.clock.now(), self.lock());
+        let is_old = |at: &Time| now.since_ms(*at) >= within_ms;
+        nodes.retain(|node| *node != me && state.asked.get(node).is_none_or(is_old));
+        nodes
+    }
+
+    fn unasked_members(&self) -> Vec<PublicKey> {
+        let members = self.0.chain.ledger().roster().nodes().map(|(node, _)| *node).collect();
+        self.unasked(members, ASKED_MS)
+    }
+
+    /// The nodes whose answers this node needs next. Few of them are its neighbours.
+    fn nodes_to_ask(&self) -> Vec<PublicKey> {
+        let validators = self.0.chain.ledger().validators().to_vec();
+        let has_heard_of_newer = std::mem::take(&mut self.lock().has_heard_of_newer);
+        let mut nodes = BTreeSet::new();
+        if self.is_due() {
+            let outdated = self.outdated(RULES);
+            if outdated.is_empty() {
+                nodes.extend(self.unasked_members());
+                // Their answers bring their votes.
+                nodes.extend(self.unasked(validators.clone(), LOOK_MS));
+            }
+            nodes.extend(self.unasked(outdated, ASK_AGAIN_MS));
+        }
+        if has_heard_of_newer {
+            nodes.extend(self.unasked(validators, LOOK_MS));
+        }
+        nodes.into_iter().collect()
+    }
+
+    fn record_asked(&self, nodes: Vec<PublicKey>) {
+        let now = self.0.clock.now();
+        self.lock().asked.extend(nodes.into_iter().map(|node| (node, now)));
+    }
+
     /// This validator's vote for the newest rules, if it is time for them.
     pub fn vote(&self) -> Option<Signed<RulesVote>> {
         let (now, ledger) = (self.0.clock.now(), self.0.chain.ledger());
         let (me, validators) = (self.0.key.public(), ledger.validators());
-        let adopted = ledger.next_rules().map_or(ledger.rules(), |(rules, _)| rules);
-        let is_due = adopted < RULES && validators.contains(&me);
-        if !is_due || now.since_ms(self.0.started) < SETTLE_MS || !self.outdated(RULES).is_empty() {
+        if !self.is_due() || !self.unasked_members().is_empty() || !self.outdated(RULES).is_empty()
+        {
             return None;
         }
         let state = self.lock();
@@ -226,13 +285,18 @@ impl RulesUpgrade {
         ahead > Certificate::tolerated_faults(validators.len())
     }
 
-    /// Puts the votes of a quorum on the ledger.
+    /// Asks the nodes, and puts the votes of a quorum on the ledger.
     ///
     /// # Errors
     /// If the ledger follows rules that this version does not know.
-    pub async fn run(self, submit: Submit) -> anyhow::Result<()> {
+    pub async fn run(self, submit: Submit, peer_info: PeerInfoCache) -> anyhow::Result<()> {
         loop {
             self.0.clock.pause(LOOK_MS).await;
+            let nodes = self.nodes_to_ask();
+            if !nodes.is_empty() {
+                peer_info.refresh(nodes.clone()).await;
+                self.record_asked(nodes);
+            }
             // So many validators cannot all be lying.
             if self.is_outdated() {
                 bail!(
@@ -300,8 +364,10 @@ mod tests {
             RulesUpgrade::open(dir.path(), key(101), chain, clock.clone()).unwrap()
         }
 
+        /// Time passes, and the nodes that the validator then asks stay silent.
         fn pass(&self, ms: u64) {
             self.clock.0.fetch_add(ms, Ordering::SeqCst);
+            self.upgrade.record_asked(self.upgrade.nodes_to_ask());
         }
 
         /// A peer of this or of the first version answers.
@@ -313,6 +379,34 @@ mod tests {
             let answer = if is_new { new } else { RulesAnswer::FIRST };
             self.upgrade.record_answer(key(peer).public(), answer);
         }
+    }
+
+    #[tokio::test]
+    async fn a_validator_asks_every_node_of_the_roster_before_it_votes() {
+        let validator = Validator::start().await;
+        let (upgrade, follower) = (&validator.upgrade, key(105).public());
+        validator.clock.0.fetch_add(SETTLE_MS, Ordering::SeqCst);
+        (102..=104).for_each(|peer| validator.answer(peer, true));
+        assert!(upgrade.vote().is_none(), "the follower has never been connected");
+        assert_eq!(upgrade.nodes_to_ask(), [follower]);
+        validator.answer(105, false);
+        assert!(upgrade.vote().is_none() && upgrade.nodes_to_ask().is_empty());
+        validator.clock.0.fetch_add(ASK_AGAIN_MS, Ordering::SeqCst);
+        assert_eq!(upgrade.nodes_to_ask(), [follower]);
+        validator.answer(105, true);
+        assert!(upgrade.vote().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_neighbour_with_unknown_rules_makes_a_node_ask_the_validators() {
+        let Validator { upgrade, .. } = &Validator::start().await;
+        let newer = RulesAnswer { rules: RULES + 1, in_force: RULES + 1, vote: None };
+        upgrade.record_answer(key(105).public(), newer.clone());
+        assert!(!upgrade.is_outdated());
+        for node in upgrade.nodes_to_ask() {
+            upgrade.record_answer(node, newer.clone());
+        }
+        assert!(upgrade.is_outdated());
     }
 
     #[tokio::test]

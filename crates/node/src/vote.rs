@@ -75,11 +75,13 @@ async fn ask_others(
 ) -> anyhow::Result<()> {
     let (epoch, validators) = (chain.ledger().epoch(), chain.ledger().validators().to_vec());
     let required = Certificate::quorum(validators.len()) - 1;
+    let others = validators.iter().filter(|node| **node != me);
+    let _holds: Vec<_> = others.map(|node| streams.hold(*node)).collect();
     let mut answered = BTreeSet::new();
     let mut events = streams.events();
     let mut again = tokio::time::interval(RETRY_PAUSE);
     again.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut last_logged = None;
+    let (mut last_logged, mut round) = (None, 0_usize);
     while answered.len() < required {
         // Peers connect and disconnect often: only a new count is logged.
         if last_logged.replace(answered.len()) != Some(answered.len()) {
@@ -94,9 +96,12 @@ async fn ask_others(
             event = events.next() => if event.is_none() { bail!("the network closed") },
             _ = again.tick() => {}
         }
-        let mut others = streams.peers();
-        others.retain(|peer| *peer != me && !answered.contains(peer));
-        for peer in others {
+        let (mut asked, followers): (Vec<_>, Vec<_>) =
+            streams.peers().into_iter().partition(|peer| validators.contains(peer));
+        asked.retain(|peer| *peer != me && !answered.contains(peer));
+        round = round.wrapping_add(1);
+        asked.extend(followers.get(round % followers.len().max(1)).copied());
+        for peer in asked {
             // Any node may know that the epoch is over, but only validators count.
             if answered.len() < required
                 && catch_up(chain, streams.as_ref(), peer).await?

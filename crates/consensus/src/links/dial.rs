@@ -41,6 +41,7 @@ pub(super) async fn watch_connections(table: Arc<PeerTable>) {
 
 /// Keeps streams open to one validator until it is blocked.
 pub(super) async fn keep_connected(clock: impl Clock, table: Arc<PeerTable>, peer: Arc<Peer>) {
+    let _hold = table.streams.hold(peer.name);
     let mut blocked = peer.blocked.subscribe();
     select! {
         _ = blocked.wait_for(|blocked| *blocked) => {},

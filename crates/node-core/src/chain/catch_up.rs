@@ -1,12 +1,15 @@
 //! Fetches what the ledger lacks from a peer: blocks with their certificates, or a checkpoint.
 
-use super::{Chain, ChainError, ask, checkpoint_exchange::Offer, run_to_end};
+use super::{
+    Chain, ChainError, ask, checkpoint_exchange::Offer, network_height, peers::ASKED_PEERS,
+    run_to_end,
+};
 use futures::future::join_all;
 use identity::PublicKey;
 use ledger::Ledger;
 use protocol::{
     Block, Certificate, ChainReply, ChainRequest, CheckpointRequest, HashedBlock, Height,
-    port::{Offence, Streams},
+    port::{Offence, Streams, reachable},
 };
 use std::time::{Duration, Instant};
 
@@ -16,6 +19,8 @@ pub(super) const WRITE_BLOCKS: usize = 256;
 const MAX_LATE_REPLIES: usize = 4;
 /// Shortest time between two attempts to get past blocks that peers have deleted.
 const GAP_INTERVAL: Duration = Duration::from_secs(10);
+/// How long fetched blocks wait for the validators to report their heights.
+const HEIGHT_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// How far a peer has brought this node.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -75,22 +80,21 @@ async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainEr
     *last_attempt = Some(Instant::now());
     let (tip, peers) = (*chain.head().borrow(), chain.best_peers(streams));
     let mut lacking = Vec::new();
-    for peer in peers {
-        if fetch_blocks(chain, streams, peer).await? == Fetched::Gap {
-            lacking.push(peer);
-        }
-        if *chain.head().borrow() > tip {
-            return Ok(true);
-        }
+    if fetch_from_any(chain, streams, &peers, &mut lacking).await? {
+        return Ok(true);
     }
-    let ask_all = |request| {
-        join_all(
-            lacking
-                .iter()
-                .map(|peer| Offer::ask(chain, streams, *peer, request))
-                .collect::<Vec<_>>(),
-        )
-    };
+    // The present validators, and the nodes that keep all blocks, may not be connected.
+    let latest = ask_for_offers(chain, streams, &lacking, CheckpointRequest::Latest).await;
+    let newest = latest.into_iter().max_by_key(|offer| offer.header().height);
+    let mut others = newest.map(|offer| offer.validators).unwrap_or_default();
+    others.extend(chain.ledger().roster().nodes().map(|(node, _)| *node));
+    others.retain(|node| *node != streams.me() && !peers.contains(node));
+    others.truncate(ASKED_PEERS);
+    let others = Vec::from_iter(reachable(streams, others).await);
+    if fetch_from_any(chain, streams, &others, &mut lacking).await? || *chain.head().borrow() > tip
+    {
+        return Ok(true);
+    }
     // A checkpoint costs this node all its blocks, so an honest validator must lack the next one too.
     // The validators of the oldest checkpoint may all be gone. A sole validator has no other to ask.
     let is_confirmed = |Offer { validators, .. }: &Offer| {
@@ -100,8 +104,12 @@ async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainEr
             || *validators == [streams.me()]
     };
     let mut offers = Vec::new();
-    if ask_all(CheckpointRequest::Latest).await.iter().flatten().any(is_confirmed) {
-        offers.extend(ask_all(CheckpointRequest::Oldest).await.into_iter().flatten());
+    if ask_for_offers(chain, streams, &lacking, CheckpointRequest::Latest)
+        .await
+        .iter()
+        .any(is_confirmed)
+    {
+        offers = ask_for_offers(chain, streams, &lacking, CheckpointRequest::Oldest).await;
     }
     if !offers.is_empty() && tip > Height(0) && chain.0.retention_ms.is_none() {
         tracing::warn!(
@@ -121,12 +129,43 @@ async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainEr
     Ok(false)
 }
 
+/// Asks one peer after the other until the ledger grows, and tells whether it has. Adds the peers that
+/// have deleted the next block to `lacking`.
+async fn fetch_from_any(
+    chain: &Chain,
+    streams: &dyn Streams,
+    peers: &[PublicKey],
+    lacking: &mut Vec<PublicKey>,
+) -> Result<bool, ChainError> {
+    let tip = *chain.head().borrow();
+    for peer in peers {
+        if fetch_blocks(chain, streams, *peer).await? == Fetched::Gap {
+            lacking.push(*peer);
+        }
+        if *chain.head().borrow() > tip {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn ask_for_offers(
+    chain: &Chain,
+    streams: &dyn Streams,
+    peers: &[PublicKey],
+    request: CheckpointRequest,
+) -> Vec<Offer> {
+    let asked: Vec<_> =
+        peers.iter().map(|peer| Offer::ask(chain, streams, *peer, request)).collect();
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
 async fn fetch_blocks(
     chain: &Chain,
     streams: &dyn Streams,
     peer: PublicKey,
 ) -> Result<Fetched, ChainError> {
-    let mut late_replies = 0;
+    let (mut late_replies, mut has_asked_validators) = (0, false);
     while late_replies < MAX_LATE_REPLIES {
         let from = chain.head().borrow().next();
         let (head, blocks) = match ask(streams, peer, &ChainRequest::Blocks { from }).await {
@@ -170,7 +209,16 @@ async fn fetch_blocks(
             return Ok(Fetched::Failed);
         }
         late_replies = 0;
-        write(chain, blocks).await?;
+        let last = Height(ledger.tip().height.0 + blocks.len() as u64);
+        chain.peer_heights().report_certified(last);
+        // A device must know that it is behind before it acts on these blocks, and only the word of
+        // validators counts for that.
+        if head > last && chain.peer_heights().tip() <= last && !has_asked_validators {
+            has_asked_validators = true;
+            let _answered =
+                tokio::time::timeout(HEIGHT_TIMEOUT, network_height(chain, streams)).await;
+        }
+        write(chain, streams.me(), blocks).await?;
         if *chain.head().borrow() >= head {
             return Ok(Fetched::All);
         }
@@ -179,14 +227,18 @@ async fn fetch_blocks(
 }
 
 /// Applies blocks in groups.
-async fn write(chain: &Chain, blocks: Vec<(Block, Option<Certificate>)>) -> Result<(), ChainError> {
+async fn write(
+    chain: &Chain,
+    me: PublicKey,
+    blocks: Vec<(Block, Option<Certificate>)>,
+) -> Result<(), ChainError> {
     let chain = chain.clone();
     run_to_end(async move {
         let blocks = blocks.into_iter().map(|(block, proof)| (HashedBlock::new(block), proof));
         let blocks: Vec<_> = blocks.collect();
         for group in blocks.chunks(WRITE_BLOCKS) {
             let group: Vec<_> = group.iter().map(|(block, proof)| (block, proof.clone())).collect();
-            chain.extend_all(&group).await?;
+            chain.extend_all(&group, Some(me)).await?;
         }
         Ok(())
     })

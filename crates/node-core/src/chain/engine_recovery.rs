@@ -4,7 +4,7 @@
 
 use super::{
     Chain,
-    follow::{BlockSync, Request},
+    block_sync::{BlockSync, Request},
 };
 use anyhow::bail;
 use api::LedgerSync;
@@ -42,21 +42,22 @@ pub async fn unblock_engine(
     let mut sync = BlockSync::new(chain.clone(), streams);
     let mut engine =
         EngineMonitor { chain, progress, advance, last_heights: None, is_warned: false };
-    let mut round = 0_usize;
+    let (mut round, mut far_round) = (0_usize, 0_usize);
     loop {
         tokio::select! {
             _ = check.tick() => {
                 round = round.wrapping_add(1);
                 // If the validators of this epoch are gone, other nodes know what came after it.
-                match engine.check().await? || round.is_multiple_of(FAR_CHECKS) {
-                    true => sync.ask_next_peers(round),
-                    false => {
-                        sync.ask_next_validator(round, Request::Head);
-                        sync.ask_next_stranger(round);
-                    }
+                if engine.check().await? || round.is_multiple_of(FAR_CHECKS) {
+                    far_round = far_round.wrapping_add(1);
+                    sync.ask_next_validator(round, Request::Blocks);
+                    sync.ask_next_neighbour(far_round);
+                } else {
+                    sync.ask_next_validator(round, Request::Head);
                 }
+                sync.ask_next_stranger(round);
             }
-            Some(done) = sync.tasks.join_next() => sync.finish(done)?,
+            advanced = sync.advance() => advanced?,
         }
     }
 }

@@ -1,49 +1,26 @@
 //! Follows the chain without voting: decides when to ask which peer for blocks.
 
-use super::{Chain, ChainError, ask, catch_up};
-use bytes::Bytes;
-use futures::StreamExt;
-use identity::PublicKey;
+use super::{
+    Chain, ChainError,
+    announce::HEADS_TOPIC,
+    block_sync::{BlockSync, Request},
+    peers::first_turn,
+};
+use futures::{StreamExt, future::OptionFuture};
 use protocol::{
-    ChainReply, ChainRequest, Height,
-    port::{Gossip, PeerEvent, Streams, Topic},
+    Height,
+    port::{Events, Gossip, Message, PeerEvent, Presence, Streams},
 };
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
-use tokio::task::{JoinError, JoinSet};
+use std::{sync::Arc, time::Duration};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// Topic on which nodes announce the height of their last final block.
-const HEADS: Topic = Topic("polity/heads/1");
-/// How often a follower asks for blocks even if no peer announced one.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_millis(ledger::relay::CHECK_MS);
 /// A node gets no announcements before its admission, so it asks this often at first.
 const JOINING_INTERVAL: Duration = Duration::from_millis(200);
 const JOINING_CHECKS: usize = 150;
-/// Requests to peers at the same time.
-const MAX_REQUESTS: usize = 4;
-/// Requests to peers that are not in the roster, out of [`MAX_REQUESTS`].
-const MAX_STRANGER_REQUESTS: usize = 1;
-/// How long the current requests may bring no block before the next peer with a new block is asked
-/// too.
-const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Announces every new head to peers until the chain closes.
-pub async fn announce(chain: Chain, gossip: Arc<dyn Gossip>) {
-    let mut head = chain.head();
-    while head.changed().await.is_ok() {
-        let height = *head.borrow_and_update();
-        // No peer is subscribed, or the gossip queue is full: followers also ask without an
-        // announcement.
-        if let Err(error) = gossip.publish(HEADS, Bytes::copy_from_slice(&height.0.to_be_bytes())) {
-            tracing::trace!(%error, %height, "head not announced");
-        }
-    }
-}
-
-/// Fetches final blocks from peers until the journal fails.
+/// Fetches final blocks from peers until the journal fails. It hears of them through
+/// [`super::announce()`].
 ///
 /// # Errors
 /// A [`ChainError`] that stops the node.
@@ -52,208 +29,86 @@ pub async fn follow(
     streams: Arc<dyn Streams>,
     gossip: Arc<dyn Gossip>,
 ) -> Result<(), ChainError> {
-    let mut heads = gossip.subscribe(HEADS);
+    let mut heard = chain.0.announcements.heard.subscribe();
+    let mut older_peers = chain.0.announcements.older_peers.subscribe();
+    let mut topic: Option<Events<Message>> = None;
     let mut peers = streams.events();
-    let mut check = tokio::time::interval(CHECK_INTERVAL);
-    let mut joining = tokio::time::interval(JOINING_INTERVAL);
-    let (mut round, mut joining_round) = (0_usize, 0);
-    let mut sync = BlockSync::new(chain, streams.clone());
+    let (mut check, mut joining) = (interval(CHECK_INTERVAL), interval(JOINING_INTERVAL));
+    check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    joining.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut round, mut joining_round) = (first_turn(streams.me()), 0);
+    let (mut dials, mut last_block) = (round, (Height(0), Instant::now()));
+    let mut sync = BlockSync::new(chain.clone(), streams.clone());
     loop {
-        let is_joining = joining_round < JOINING_CHECKS && !sync.chain.admits(&streams.me());
+        topic = needs_topic(&chain, streams.as_ref())
+            .then(|| topic.unwrap_or_else(|| gossip.subscribe(HEADS_TOPIC)));
+        let is_joining = joining_round < JOINING_CHECKS && !chain.admits(&streams.me());
         tokio::select! {
             _ = joining.tick(), if is_joining => {
                 joining_round += 1;
-                if sync.requests.is_empty() {
-                    sync.ask_next_validator(joining_round, Request::Blocks);
+                if !sync.ask_next_validator(joining_round, Request::Blocks) {
+                    sync.ask_next_neighbour(joining_round);
                 }
             }
-            message = heads.next() => match message {
-                Some(message) => if let Some(height) = height_of(&message.bytes) {
-                    sync.on_new_height(message.source, height);
-                },
-                None => return Ok(()),
+            // The only error is that older announcements were missed.
+            announced = heard.recv() => if let Ok((peer, height)) = announced {
+                sync.hear(peer, height);
             },
+            _ = older_peers.changed() => {}
+            Some(message) = OptionFuture::from(topic.as_mut().map(StreamExt::next)) => {
+                let Some(Message { source, bytes }) = message else { return Ok(()) };
+                if let Ok(height) = bytes[..].try_into()
+                    && streams.presence(&source) == Presence::Online
+                {
+                    sync.hear(source, Height(u64::from_be_bytes(height)));
+                }
+            }
             event = peers.next() => match event {
-                Some(PeerEvent::Up(peer)) => sync.on_new_height(peer, Height(u64::MAX)),
+                Some(PeerEvent::Up(peer)) => {
+                    let neighbours = streams.neighbours();
+                    if neighbours.is_empty() || neighbours.contains(&peer) || !chain.admits(&peer) {
+                        sync.ask(peer, Request::Blocks);
+                    }
+                }
                 Some(PeerEvent::Down(_)) => {}
                 None => return Ok(()),
             },
             _ = check.tick() => {
                 round = round.wrapping_add(1);
-                sync.ask_next_peers(round);
-            }
-            Some(done) = sync.tasks.join_next() => sync.finish(done)?,
-        }
-    }
-}
-
-fn height_of(bytes: &[u8]) -> Option<Height> {
-    bytes.try_into().ok().map(u64::from_be_bytes).map(Height)
-}
-
-/// A request to a peer.
-#[derive(Clone, Copy)]
-pub(super) enum Request {
-    /// All blocks that the peer has and this node lacks.
-    Blocks,
-    /// The height of the peer's last final block.
-    Head,
-}
-
-/// Sends requests to several peers at the same time, one for each peer.
-pub(super) struct BlockSync {
-    chain: Chain,
-    streams: Arc<dyn Streams>,
-    pub(super) tasks: JoinSet<(PublicKey, Result<bool, ChainError>)>,
-    /// The peers with a request, and whether each one is outside the roster.
-    requests: BTreeMap<PublicKey, bool>,
-    /// The head, and when it last grew or a request last began.
-    last_progress: (Height, Instant),
-    /// A peer that announced a new block while others were asked.
-    next_peer: Option<(PublicKey, Height)>,
-}
-
-impl BlockSync {
-    pub(super) fn new(chain: Chain, streams: Arc<dyn Streams>) -> Self {
-        let last_progress = (*chain.head().borrow(), Instant::now());
-        let (tasks, requests) = (JoinSet::new(), BTreeMap::new());
-        Self { chain, streams, tasks, requests, last_progress, next_peer: None }
-    }
-
-    fn head(&self) -> Height {
-        *self.chain.head().borrow()
-    }
-
-    /// Whether no request is open, or the open ones have brought no block for a while.
-    fn is_idle_or_stalled(&mut self) -> bool {
-        let head = self.head();
-        if head > self.last_progress.0 {
-            self.last_progress = (head, Instant::now());
-        }
-        self.requests.is_empty() || self.last_progress.1.elapsed() > STALL_TIMEOUT
-    }
-
-    /// Handles the news that a peer has blocks up to `height`. Many peers announce the same block
-    /// and one request is enough if it is answered; the next peer is asked only if that did not
-    /// help.
-    fn on_new_height(&mut self, peer: PublicKey, height: Height) {
-        if height <= self.head() || (self.is_idle_or_stalled() && self.start(peer, Request::Blocks))
-        {
-            return;
-        }
-        // An announcement of a stranger does not replace one of a node of the roster.
-        if self.next_peer.is_none() || self.chain.admits(&peer) {
-            self.next_peer = Some((peer, height));
-        }
-    }
-
-    /// Starts a request to a peer unless the limits are reached. Most requests are reserved for
-    /// nodes of the roster.
-    fn start(&mut self, peer: PublicKey, request: Request) -> bool {
-        let is_stranger = !self.chain.admits(&peer);
-        let strangers = self.requests.values().filter(|stranger| **stranger).count();
-        let is_full = self.requests.len() >= MAX_REQUESTS
-            || (is_stranger && strangers >= MAX_STRANGER_REQUESTS);
-        if is_full || self.requests.contains_key(&peer) {
-            return false;
-        }
-        self.requests.insert(peer, is_stranger);
-        self.last_progress = (self.head(), Instant::now());
-        let (chain, streams) = (self.chain.clone(), self.streams.clone());
-        self.tasks.spawn(async move {
-            let answered = match request {
-                Request::Blocks => catch_up(&chain, streams.as_ref(), peer).await,
-                Request::Head => Ok(ask_head(&chain, streams.as_ref(), peer).await),
-            };
-            (peer, answered)
-        });
-        true
-    }
-
-    /// Asks one validator, one other node of the roster and one stranger for blocks; each round
-    /// asks others.
-    pub(super) fn ask_next_peers(&mut self, round: usize) {
-        let ledger = self.chain.ledger();
-        let (mut ranks, peers) = ([Vec::new(), Vec::new(), Vec::new()], self.streams.peers());
-        for peer in peers {
-            let rank = match () {
-                () if ledger.validators().contains(&peer) => 0,
-                () if ledger.roster().node(&peer).is_some() => 1,
-                () => 2,
-            };
-            ranks[rank].push(peer);
-        }
-        for rank in ranks {
-            if let Some(peer) = rank.get(round % rank.len().max(1)) {
-                self.start(*peer, Request::Blocks);
-            }
-        }
-    }
-
-    /// Sends a request to one validator; each round asks another one.
-    pub(super) fn ask_next_validator(&mut self, round: usize, request: Request) {
-        let ledger = self.chain.ledger();
-        let mut peers = self.streams.peers();
-        peers.retain(|peer| ledger.validators().contains(peer));
-        if let Some(peer) = peers.get(round % peers.len().max(1)) {
-            self.start(*peer, request);
-        }
-    }
-
-    /// Asks one peer outside the roster for blocks; each round asks another one. The peer may be a
-    /// member, or even a validator, by blocks that this node lacks.
-    pub(super) fn ask_next_stranger(&mut self, round: usize) {
-        let mut peers = self.streams.peers();
-        peers.retain(|peer| !self.chain.admits(peer));
-        if let Some(peer) = peers.get(round % peers.len().max(1)) {
-            self.start(*peer, Request::Blocks);
-        }
-    }
-
-    /// Ends a request. If a peer announced a new block meanwhile, it may be asked now.
-    pub(super) fn finish(
-        &mut self,
-        done: Result<(PublicKey, Result<bool, ChainError>), JoinError>,
-    ) -> Result<(), ChainError> {
-        match done {
-            Ok((peer, caught_up)) => {
-                self.requests.remove(&peer);
-                caught_up?;
-                if let Some((peer, height)) = self.next_peer.take() {
-                    self.on_new_height(peer, height);
+                sync.ask_next_neighbour(round);
+                sync.ask_next_stranger(round);
+                let ledger = chain.ledger();
+                let heartbeat = Duration::from_millis(ledger.params().heartbeat_ms);
+                if ledger.tip().height > last_block.0 {
+                    last_block = (ledger.tip().height, Instant::now());
+                } else if last_block.1.elapsed() / 2 > heartbeat && chain.is_turn_to_dial(round) {
+                    // All neighbours may withhold blocks, or wait for their owners after a recovery.
+                    dials = dials.wrapping_add(1);
+                    sync.ask_next_validator(dials, Request::Blocks);
+                    sync.dial_next_validator(dials);
                 }
-                Ok(())
             }
-            Err(error) => match error.try_into_panic() {
-                Ok(panic) => std::panic::resume_unwind(panic),
-                // The task was cancelled: the node is stopping.
-                Err(_) => Ok(()),
-            },
+            advanced = sync.advance() => advanced?,
         }
     }
 }
 
-/// Asks a peer for the height of its last block. True if it answered.
-async fn ask_head(chain: &Chain, streams: &dyn Streams, peer: PublicKey) -> bool {
-    // No such block exists, so the answer is short.
-    let from = Height(u64::MAX);
-    match ask(streams, peer, &ChainRequest::Blocks { from }).await {
-        Ok(ChainReply::Blocks { head, .. }) => {
-            chain.peer_heights().report(peer, head);
-            true
-        }
-        _ => false,
-    }
+/// Whether this node depends on peers that announce by gossip only: a validator, or all neighbours.
+fn needs_topic(chain: &Chain, streams: &dyn Streams) -> bool {
+    let older = chain.0.announcements.older_peers.borrow().clone();
+    !older.is_empty()
+        && (chain.ledger().validators().iter().any(|node| older.contains(node))
+            || streams.neighbours().iter().all(|peer| older.contains(peer)))
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::chain::{Config, SNAPSHOT, catch_up::WRITE_BLOCKS, serve};
+    use crate::chain::{Config, SNAPSHOT, catch_up, catch_up::WRITE_BLOCKS, serve};
     use futures::AsyncReadExt;
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{
-        Block, Certificate, Founder, Genesis, HashedBlock, Params, Time, limits,
+        Block, Certificate, ChainReply, Founder, Genesis, HashedBlock, Params, Time, limits,
         port::{Log, Offence, Protocol, read_frame, write_frame},
     };
     use sim::{log::MemoryLog, streams::Mesh};
@@ -333,7 +188,7 @@ pub(super) mod tests {
             blocks.push((HashedBlock::new(block), certificate));
         }
         let with_a_gap = [0, 2].map(|at| (&blocks[at].0, blocks[at].1.clone()));
-        let refused = ours.extend_all(&with_a_gap).await;
+        let refused = ours.extend_all(&with_a_gap, None).await;
         assert!(matches!(refused, Err(ChainError::Gap { .. })), "{refused:?}");
         assert_eq!(ours.ledger().tip().height, Height(0));
     }

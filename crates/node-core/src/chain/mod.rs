@@ -1,8 +1,11 @@
 //! The chain on this node: the journal of final blocks, the state after the last one, and proofs
 //! that transactions are final.
 
+mod announce;
 mod application;
+mod block_sync;
 mod catch_up;
+mod certified_block;
 mod checked_txs;
 mod checkpoint;
 mod checkpoint_exchange;
@@ -18,38 +21,45 @@ mod member_proofs;
 mod network_height;
 mod peer_heights;
 mod peer_tx;
+mod peers;
+mod recent_blocks;
 mod recovery;
 mod recovery_exchange;
 mod serve;
+mod stopwatch;
 #[cfg(test)]
 mod tests;
 mod throttle;
 
+pub use announce::announce;
 pub use application::{Fair, Proposer, Proposing};
 pub use catch_up::catch_up;
 pub use checkpoint_exchange::{CHECKPOINTS, serve_checkpoints};
 pub use config::Config;
 pub use engine_events::handle_engine_events;
 pub use engine_recovery::unblock_engine;
-pub use follow::{announce, follow};
+pub use follow::follow;
 pub use member_proofs::MemberProofs;
 pub(crate) use network_height::network_height;
+pub use peers::any_online;
 pub use recovery_exchange::{OpenRecovery, RECOVERIES, RecoveryExchange};
 pub(crate) use serve::ask;
 pub use serve::{CHAIN, Submit, serve, submit_to_validators};
 
+use announce::Announcements;
 use bytes::Bytes;
 use checked_txs::CheckedTxCache;
 use concurrency::IsAdmitted;
 use history::History;
 use identity::{Digest, NetworkId, PublicKey, canonical};
-use ledger::{CheckedTx, Ledger};
+use ledger::{CheckedTx, Ledger, relay::Head};
 use peer_heights::PeerHeights;
 use protocol::{
     Block, Certificate, Finality, Genesis, HashedBlock, HashedTx, Header, Height, Tx, limits,
     merkle::Inclusion,
-    port::{Log, LogError, Streams},
+    port::{Log, LogError},
 };
+use recent_blocks::RecentBlocks;
 use recovery::RecoveryState;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -70,8 +80,6 @@ const SNAPSHOT: &str = "state";
 const START: &str = "start";
 /// Key of the [`History`] in the journal.
 const HISTORY: &str = "history";
-/// The most peers that are asked when the answer of every node matters.
-const ASKED_PEERS: usize = 256;
 /// Transactions whose height is cached; for others the journal is searched.
 const MAX_TX_HEIGHTS: usize = 100_000;
 
@@ -124,6 +132,7 @@ struct Inner {
     fetching_checkpoint: tokio::sync::Mutex<()>,
     recovery: watch::Sender<RecoveryState>,
     throttle: Throttle,
+    announcements: Announcements,
 }
 
 /// What some consecutive blocks change.
@@ -141,6 +150,9 @@ struct State {
     checked: CheckedTxCache,
     tx_heights: HashMap<Digest, Height>,
     history: Arc<History>,
+    recent: RecentBlocks,
+    /// See [`Head::last_urgent`].
+    last_urgent: Height,
 }
 
 impl Chain {
@@ -178,6 +190,8 @@ impl Chain {
             checked: CheckedTxCache::default(),
             tx_heights: HashMap::new(),
             history: Arc::new(history),
+            recent: RecentBlocks::default(),
+            last_urgent: height,
         };
         let chain = Self(Arc::new(Inner {
             peer_heights,
@@ -193,6 +207,7 @@ impl Chain {
             fetching_checkpoint: tokio::sync::Mutex::new(()),
             recovery: watch::Sender::new(RecoveryState::new(agreed)),
             throttle: Throttle::default(),
+            announcements: Announcements::new(),
         }));
         chain.replay().await?;
         Ok(chain)
@@ -257,15 +272,6 @@ impl Chain {
         &self.0.peer_heights
     }
 
-    /// The connected peers, within a bound: validators first, then other members, then strangers.
-    fn best_peers(&self, streams: &dyn Streams) -> Vec<PublicKey> {
-        let (ledger, mut peers) = (self.ledger(), streams.peers());
-        let is_stranger = |peer: &PublicKey| ledger.roster().node(peer).is_none();
-        peers.sort_by_key(|peer| (is_stranger(peer), !ledger.validators().contains(peer)));
-        peers.truncate(ASKED_PEERS);
-        peers
-    }
-
     /// Lets this node begin at the latest checkpoint if it has no blocks. Otherwise it takes all
     /// blocks that its peers have.
     pub fn allow_checkpoints(&self) {
@@ -290,39 +296,55 @@ impl Chain {
         block: &HashedBlock,
         certificate: Option<Certificate>,
     ) -> Result<(), ChainError> {
-        self.extend_all(&[(block, certificate)]).await
+        self.extend_all(&[(block, certificate)], None).await
     }
 
     /// Applies final blocks that follow each other, with one write to disk for all of them. The
-    /// caller must wait for the end: journal and state would differ.
+    /// caller must wait for the end: journal and state would differ. `fetched_by` is this node, if it
+    /// has the blocks from a peer and has checked their certificates.
     ///
     /// # Errors
     /// As [`Self::extend`]. If one of them does not apply, none is taken.
     pub(crate) async fn extend_all(
         &self,
         blocks: &[(&HashedBlock, Option<Certificate>)],
+        fetched_by: Option<PublicKey>,
     ) -> Result<(), ChainError> {
         let _writing = self.0.writing.lock().await;
         let before = self.ledger();
         let tip = before.tip().height;
         let mut written = WrittenBlocks { after: before, checkpoint: None, txs: Vec::new() };
-        let mut entries = Vec::new();
+        let (mut entries, mut recent, mut last_urgent) = (Vec::new(), Vec::new(), None);
         for (block, certificate) in blocks.iter().filter(|(block, _)| block.header.height > tip) {
             let (tip, got) = (written.after.tip().height, block.header.height);
             if got != tip.next() {
                 return Err(ChainError::Gap { tip, got });
             }
-            written.after = self.after(&written.after, block)?;
+            let after = match fetched_by {
+                Some(me) => self.after_certified(&written.after, block, me)?,
+                None => self.after(&written.after, block)?,
+            };
+            if Head::is_urgent(&written.after, block, &after) {
+                last_urgent = Some(got);
+            }
+            written.after = after;
             if written.after.is_checkpoint() {
                 written.checkpoint = Some(written.after.clone());
             }
             written.txs.push((got, block.tx_digests().to_vec()));
-            entries.push(Bytes::from(canonical::encode(&(&***block, certificate))));
+            let entry = Bytes::from(canonical::encode(&(&***block, certificate)));
+            recent.push((Block::clone(block), certificate.clone(), entry.len()));
+            entries.push(entry);
         }
         if entries.is_empty() {
             return Ok(());
         }
         self.0.log.append(tip.next().0, entries).await?;
+        {
+            let mut state = self.state();
+            recent.into_iter().for_each(|entry| state.recent.push(entry));
+            state.last_urgent = last_urgent.unwrap_or(state.last_urgent);
+        }
         self.advance(written).await
     }
 
@@ -392,6 +414,10 @@ impl Chain {
     ) -> Result<Option<(Block, Option<Certificate>, usize)>, ChainError> {
         if !self.0.log.range().contains(&height.0) {
             return Ok(None);
+        }
+        let recent = self.state().recent.get(height);
+        if let Some(entry) = recent {
+            return Ok(Some(Arc::unwrap_or_clone(entry)));
         }
         match read_entry(self.0.log.as_ref(), height).await {
             // The block was deleted in this moment.

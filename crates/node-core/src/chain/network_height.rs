@@ -1,31 +1,49 @@
-//! Asks the connected validators for the height of the chain, without fetching blocks.
+//! Asks the validators for the height of the chain, without fetching blocks.
 
 use super::{Chain, ask};
 use futures::future::join_all;
-use protocol::{Certificate, ChainReply, ChainRequest, Height, port::Streams};
+use identity::PublicKey;
+use protocol::{
+    Certificate, ChainReply, ChainRequest, Height,
+    port::{Presence, Streams},
+};
 
 /// A height that no chain reaches, so the answer to a request for blocks from there has none.
 const BEYOND_ANY_CHAIN: Height = Height(1 << 53);
 
-/// The height that the connected validators agree on, apart from the faulty ones. `None` if too few
+/// The height that the validators agree on, apart from the faulty ones. `None` if too few
 /// of them answer to tell: a single liar could make this node wait for ever, or give up too early.
 pub(crate) async fn network_height(chain: &Chain, streams: &dyn Streams) -> Option<Height> {
-    let ledger = chain.ledger();
-    let validators = ledger.validators();
-    let request = ChainRequest::Blocks { from: BEYOND_ANY_CHAIN };
-    let peers = streams.peers().into_iter().filter(|peer| validators.contains(peer));
-    let answers = join_all(peers.map(|peer| ask(streams, peer, &request))).await;
-    let mut heads: Vec<_> = answers
-        .into_iter()
-        .filter_map(|answer| match answer {
-            Ok(ChainReply::Blocks { head, .. }) => Some(head),
-            _ => None,
-        })
-        .collect();
-    heads.sort_unstable_by(|one, other| other.cmp(one));
+    let mut validators = chain.ledger().validators().to_vec();
     // At most `faults` reports are too high, and as many too low.
     let faults = Certificate::tolerated_faults(validators.len());
-    heads.get(faults).copied().filter(|_| heads.len() > 2 * faults)
+    validators.retain(|node| *node != streams.me());
+    let (connected, others): (Vec<_>, Vec<_>) =
+        validators.into_iter().partition(|node| streams.presence(node) == Presence::Online);
+    let mut heads = Vec::new();
+    for group in [connected, others] {
+        let answers = group.into_iter().map(|peer| async move {
+            if streams.connect(peer).await { ask_head(chain, streams, peer).await } else { None }
+        });
+        heads.extend(join_all(answers).await.into_iter().flatten());
+        if heads.len() > 2 * faults {
+            heads.sort_unstable();
+            return heads.into_iter().nth_back(faults);
+        }
+    }
+    None
+}
+
+/// Asks a peer for the height of its last block, and records the answer.
+pub(super) async fn ask_head(
+    chain: &Chain,
+    streams: &dyn Streams,
+    peer: PublicKey,
+) -> Option<Height> {
+    let answer = ask(streams, peer, &ChainRequest::Blocks { from: BEYOND_ANY_CHAIN }).await;
+    let Ok(ChainReply::Blocks { head, .. }) = answer else { return None };
+    chain.peer_heights().report(peer, head);
+    Some(head)
 }
 
 #[cfg(test)]

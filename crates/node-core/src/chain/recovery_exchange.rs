@@ -1,7 +1,7 @@
 //! Exchanges recoveries of the ledger with peers, and completes the one that the owner has agreed to
 //! once enough validators have signed it.
 
-use super::{Chain, ChainError, catch_up, run_to_end};
+use super::{Chain, ChainError, catch_up, peers::first_turn, run_to_end};
 use api::RecoveryInfo;
 use concurrency::{StreamLimits, StreamPermits};
 use futures::{AsyncWriteExt, future::join_all};
@@ -18,7 +18,9 @@ pub const RECOVERIES: Protocol = Protocol("/polity/recovery/1");
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 64, strangers: 8, per_peer: 4 };
 /// How long a peer may take for its report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often a node whose ledger stands asks its peers.
+/// Neighbours that a periodic survey asks beside the validators.
+const SURVEYED_NEIGHBOURS: usize = 12;
+/// How often a validator asks its peers while the ledger has stalled.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A recovery that the ledger of this node has not gone through.
@@ -68,15 +70,16 @@ impl RecoveryExchange {
         }
     }
 
-    /// The open recoveries, those with most signatures first. This first fetches the blocks of all
-    /// peers, because a recovery must follow the last block that any of them has.
+    /// The open recoveries, those with most signatures first. This first fetches the blocks of the
+    /// validators and all connected peers, because a recovery must follow the last one of them.
     ///
     /// # Errors
     /// If the journal fails.
     pub async fn list(&self) -> Result<Vec<OpenRecovery>, ChainError> {
+        self.chain.reach_validators(self.streams.as_ref()).await;
         let _surveying = self.survey_lock.lock().await;
         self.fetch_blocks().await?;
-        Ok(self.survey().await)
+        Ok(self.survey(self.chain.best_peers(self.streams.as_ref())).await)
     }
 
     /// Agrees to a recovery, and goes through it if it has enough signatures. Returns it with the
@@ -87,7 +90,7 @@ impl RecoveryExchange {
     pub async fn agree(&self, open: OpenRecovery) -> Result<OpenRecovery, ChainError> {
         let _surveying = self.survey_lock.lock().await;
         self.chain.store_agreement(open.recovery.clone()).await?;
-        let now_open = self.survey().await;
+        let now_open = self.survey(self.chain.best_peers(self.streams.as_ref())).await;
         self.complete(&now_open).await?;
         self.fetch_blocks().await?;
         Ok(now_open.into_iter().find(|other| other.recovery == open.recovery).unwrap_or(open))
@@ -118,18 +121,29 @@ impl RecoveryExchange {
 
     /// Runs until the journal fails.
     async fn watch(&self, clock: &dyn Clock) -> ChainError {
-        let mut logged = None;
+        let (mut logged, mut round) = (None, first_turn(self.key.public()));
         loop {
             tokio::time::sleep(SURVEY_INTERVAL).await;
-            let _surveying = self.survey_lock.lock().await;
+            round = round.wrapping_add(1);
             let ledger = self.chain.ledger();
             let is_stalled =
                 clock.now().since_ms(ledger.tip().time) / 2 > ledger.params().heartbeat_ms;
             let needs_survey = self.chain.0.recovery.borrow().needs_survey;
-            if !is_stalled && !needs_survey && self.chain.recovery_to_report().is_none() {
+            let is_known = self.chain.recovery_to_report().is_some();
+            let is_turn = || {
+                ledger.validators().contains(&self.key.public())
+                    || self.chain.is_turn_to_dial(round)
+            };
+            let peers = if needs_survey && !is_known {
+                // The peer that has sent the recovery may not be a neighbour.
+                self.chain.best_peers(self.streams.as_ref())
+            } else if (is_stalled || is_known) && is_turn() {
+                self.validators_and_neighbours().await
+            } else {
                 continue;
-            }
-            let open = self.survey().await;
+            };
+            let _surveying = self.survey_lock.lock().await;
+            let open = self.survey(peers).await;
             let id = open.first().map(|open| open.recovery.id());
             if let Some(id) = id.filter(|id| logged != Some(*id) && !self.chain.has_agreed_to(*id))
             {
@@ -144,6 +158,17 @@ impl RecoveryExchange {
                 return error;
             }
         }
+    }
+
+    async fn validators_and_neighbours(&self) -> Vec<PublicKey> {
+        let mut peers = self.chain.reach_validators(self.streams.as_ref()).await;
+        peers.remove(&self.key.public());
+        // Strangers may be members by blocks that follow the recovery. A newcomer has no neighbours.
+        let (mut others, mut connected) = (self.streams.neighbours(), self.streams.peers());
+        connected.retain(|peer| others.is_empty() || !self.chain.admits(peer));
+        others.extend(connected);
+        peers.extend(others.into_iter().take(SURVEYED_NEIGHBOURS));
+        peers.into_iter().collect()
     }
 
     /// Appends the block of the recovery that this validator has signed, if enough others have too.
@@ -184,10 +209,9 @@ impl RecoveryExchange {
         Some((recovery, Recovery::sign(&block.header, &self.key)))
     }
 
-    /// Asks all peers. No signature is kept from one survey to the next, because its validator may
+    /// Asks peers. No signature is kept from one survey to the next, because its validator may
     /// agree to another recovery meanwhile.
-    async fn survey(&self) -> Vec<OpenRecovery> {
-        let peers = self.chain.best_peers(self.streams.as_ref());
+    async fn survey(&self, peers: Vec<PublicKey>) -> Vec<OpenRecovery> {
         let reports = join_all(peers.iter().map(|peer| self.ask(*peer))).await;
         let own = RecoveryReport { hand_overs: Vec::new(), signed: self.own_signature() };
         let ledger = self.chain.ledger();

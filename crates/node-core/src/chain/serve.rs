@@ -1,12 +1,12 @@
 //! Answers requests for blocks and submitted transactions, and sends such requests to peers.
 
 use super::{
-    Chain, ChainError,
+    Chain, ChainError, any_online,
     peer_tx::PeerTx,
     throttle::{Account, cost_of_reading, cost_of_sending},
 };
 use concurrency::{StreamLimits, StreamPermits};
-use futures::{AsyncWriteExt, future::join_all, io::BufReader};
+use futures::{AsyncWriteExt, StreamExt, future::join_all, io::BufReader};
 use identity::{PublicKey, canonical};
 use protocol::{
     Block, Certificate, ChainReply, ChainRequest, Height, Tx, limits,
@@ -22,9 +22,11 @@ use tokio::sync::Semaphore;
 pub const CHAIN: Protocol = Protocol("/polity/chain/1");
 /// Streams that are answered at the same time. An honest node has [`MAX_SUBMISSIONS`] and a few
 /// more.
-const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 64, strangers: 32, per_peer: 16 };
+const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 256, strangers: 32, per_peer: 16 };
 /// Transactions that this node submits to validators at the same time.
 const MAX_SUBMISSIONS: usize = 8;
+/// How long a refused transaction waits for a connection to another validator.
+const SECOND_OPINION_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a peer may take for a request or an answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of requests that are read before the previous ones are answered.
@@ -181,7 +183,12 @@ async fn answer(
         }
         PaidRequest::Refused(reason) => ChainReply::Refused(reason),
         PaidRequest::Submit(tx) => match tx.submit(chain, streams, account, submit).await {
-            Ok(()) => ChainReply::Taken,
+            Ok(()) => {
+                if !account.is_stranger {
+                    chain.0.announcements.add_submitter(account.peer);
+                }
+                ChainReply::Taken
+            }
             Err(reason) => ChainReply::Refused(reason),
         },
     })
@@ -228,7 +235,8 @@ pub(crate) enum AskError {
     Malformed(PublicKey),
 }
 
-/// Submits the transactions of a node that does not vote: to any validator that accepts them.
+/// Submits the transactions of a node that does not vote: to any validator that accepts them. That
+/// validator then tells this node of each block.
 pub fn submit_to_validators(chain: &Chain, streams: &Arc<dyn Streams>) -> Submit {
     let (chain, streams) = (chain.clone(), streams.clone());
     let permits = Arc::new(Semaphore::new(MAX_SUBMISSIONS));
@@ -237,14 +245,19 @@ pub fn submit_to_validators(chain: &Chain, streams: &Arc<dyn Streams>) -> Submit
         let permits = permits.clone();
         Box::pin(async move {
             let Ok(_permit) = permits.acquire().await else { return Err("it stops".into()) };
-            let mut reason = "no validator is connected".to_string();
+            let mut reason = "no validator can be reached".to_string();
             let request = ChainRequest::Submit(Box::new(tx));
-            for peer in
-                streams.peers().into_iter().filter(|peer| ledger.validators().contains(peer))
-            {
+            let mut validators = any_online(streams.as_ref(), ledger.validators().to_vec());
+            let mut patience = REQUEST_TIMEOUT;
+            while let Ok(Some(peer)) = tokio::time::timeout(patience, validators.next()).await {
+                // The hold ends the request early if the validator is lost.
+                let _hold = streams.hold(peer);
                 match ask(streams.as_ref(), peer, &request).await {
                     Ok(ChainReply::Taken) => return Ok(()),
-                    Ok(ChainReply::Refused(why)) => reason = printable(&why, MAX_REASON_CHARS),
+                    Ok(ChainReply::Refused(why)) => {
+                        reason = printable(&why, MAX_REASON_CHARS);
+                        patience = SECOND_OPINION_TIMEOUT;
+                    }
                     Ok(_) => streams.penalise(peer, Offence::Malformed),
                     Err(error) => reason = error.to_string(),
                 }
@@ -270,7 +283,8 @@ pub(crate) async fn ask(
     let bytes = tokio::time::timeout(REQUEST_TIMEOUT, exchange)
         .await
         .map_err(|_| AskError::Timeout(peer))??;
-    canonical::decode(&bytes, limits::MESSAGE_BYTES).map_err(|_| {
+    // Blocks are hashed and stored as this node encodes them, so the form of the reply is irrelevant.
+    canonical::parse(&bytes, limits::MESSAGE_BYTES).map_err(|_| {
         streams.penalise(peer, Offence::Malformed);
         AskError::Malformed(peer)
     })

@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod recoveries;
+mod sparse;
 
 use super::{Chain, Config};
 use futures::FutureExt;

@@ -6,7 +6,7 @@ use api::{ApiError, Code};
 use client::stall::Stall;
 use ledger::{Ledger, Refusal};
 use protocol::Tx;
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 /// How long a transaction may take to become final.
 const FINALITY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -24,15 +24,17 @@ impl NodeContext {
         is_done: impl Fn(&Ledger) -> bool,
     ) -> Result<(), ApiError> {
         let done = tokio::time::timeout(FINALITY_TIMEOUT, self.repeat_until_done(tx, is_done));
-        done.await.map_err(|_| self.timeout_error())?
+        match done.await {
+            Ok(done) => done,
+            Err(_) => Err(self.timeout_error().await),
+        }
     }
 
-    fn timeout_error(&self) -> ApiError {
+    async fn timeout_error(&self) -> ApiError {
         let (chain, ledger) = (&self.home.chain, self.home.chain.ledger());
-        let nodes: BTreeSet<_> = self.peers().into_iter().chain([self.me()]).collect();
+        let nodes = chain.reach_validators(self.home.streams.as_ref()).await;
         let message = if chain.peer_heights().sync_status(&nodes).block_is_overdue() {
-            let connected = ledger.validators().iter().filter(|it| nodes.contains(it)).count();
-            let stall = Stall::of_validators(connected, ledger.validators().len());
+            let stall = Stall::of_validators(nodes.len(), ledger.validators().len());
             stall.unwrap_or(Stall::NoBlock).cause()
         } else {
             "the validators did not order it in time".into()

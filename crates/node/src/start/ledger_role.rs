@@ -36,10 +36,11 @@ pub(super) async fn start(
     tasks.spawn("the recovery of the ledger", recovery.clone().run(startup.clock.clone()));
     let roles = LedgerRoles::new(startup, parts);
     let (engine, gossip) = (roles.engine.clone(), roles.gossip.clone());
+    let announcing =
+        polity::announce(chain.clone(), streams.clone(), gossip, startup.clock.clone());
+    tasks.spawn("the announcement of blocks", announcing);
     let role = roles.begin().await?;
     tasks.spawn("consensus", roles.run(role));
-    let announcing = polity::announce(chain.clone(), gossip, startup.clock.clone());
-    tasks.spawn("the announcement of blocks", announcing);
     Ok((recovery, engine))
 }
 

@@ -55,6 +55,7 @@ pub(super) fn remind_of_keys(startup: &StartupContext, ledger: &Ledger) {
 /// Announces new blocks to peers. Warns this machine's owner if the clock is behind the last block.
 pub(super) async fn announce(
     chain: Chain,
+    streams: Arc<dyn Streams>,
     gossip: Arc<dyn Gossip>,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<()> {
@@ -71,8 +72,10 @@ pub(super) async fn announce(
             }
         }
     };
-    tokio::join!(chain::announce(chain, gossip), watch);
-    Ok(())
+    tokio::select! {
+        announced = chain::announce(chain, streams, gossip) => Ok(announced?),
+        () = watch => Ok(()),
+    }
 }
 
 /// Joins the polity with the invitation that was given, or with the owner's key. Without either,
@@ -171,8 +174,8 @@ pub(super) fn exchange_peer_info(
     let StartupContext { key, clock, .. } = startup;
     let root = startup.options.data.root();
     let upgrade = RulesUpgrade::open(root, key.clone(), parts.chain.clone(), clock.clone())?;
-    let (adopting, submit) = (upgrade.clone(), parts.submit.clone());
-    tasks.spawn("the update of the ledger's rules", async move { adopting.run(submit).await });
+    let adopting = upgrade.clone().run(parts.submit.clone(), peer_info.clone());
+    tasks.spawn("the update of the ledger's rules", adopting);
     let protocol = PeerInfoProtocol {
         me: key.public(),
         own: own.clone(),

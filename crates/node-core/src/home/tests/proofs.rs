@@ -6,8 +6,9 @@ use identity::{Digest, Signed};
 use objects::{Cid, Codec};
 use protocol::{
     ADOPTION_BLOCKS, Agreed, Agreements, Attempt, Certificate, CommitBatch, Commitment,
-    HashedBlock, Height, InvitationKind, Job, Member, OutcomeDigest, PROOF_RULES, Removal, Reveal,
-    RevealBatch, RulesAdoption, RulesVote, Salt, Tx, Verification, commitment_of, set_digest,
+    HashedBlock, HashedTx, Height, InvitationKind, Job, Member, OutcomeDigest, PROOF_RULES,
+    Removal, Reveal, RevealBatch, RulesAdoption, RulesVote, Salt, Tx, Verification, commitment_of,
+    set_digest,
 };
 use std::sync::{Arc, mpsc};
 
@@ -123,4 +124,28 @@ async fn members_need_a_further_block_only_if_the_last_one_of_the_file_does_not_
     assert_eq!(form(104, &old).await, (0, Some(true)));
     assert_eq!(form(104, &new).await, (0, Some(false)));
     assert_eq!(form(105, &new).await, (0, Some(true)));
+}
+
+#[tokio::test]
+async fn only_followers_of_other_owners_leave_an_agreement_to_the_certificate() {
+    let world = world(cluster::Config::default().input_bytes).await;
+    world.block(&[world.admission(104)]).await;
+    let chain = &world.home.chain;
+    let certified = |agreements: &Agreements| {
+        let tx = HashedTx::new(Tx::Agree(Box::new(agreements.clone())));
+        ledger::CheckedTx::certified(Arc::new(tx), chain.network())
+    };
+    let mut forged = world.agreements();
+    forged.reveals[0].statement.signature = key(102).sign(b"something else");
+    let checked = certified(&forged).unwrap();
+    let block =
+        HashedBlock::new(chain.ledger().propose(&key(101), world.home.clock.now(), [&checked]).0);
+    // The validator, another machine of the home's owner, and a node of another owner.
+    for (me, is_taken) in [(101, false), (104, false), (103, true)] {
+        let taken = chain.extend_all(&[(&block, None)], Some(node(me))).await;
+        assert_eq!(taken.is_ok(), is_taken, "node {me}");
+    }
+    assert!(chain.check(&block.txs[0]).is_err(), "the cache does not vouch for it");
+    forged.order.signature = key(1).sign(b"something else");
+    assert!(certified(&forged).is_err());
 }

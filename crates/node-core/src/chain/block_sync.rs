@@ -1,0 +1,142 @@
+//! Asks peers for their heights, and fetches blocks from one that is ahead.
+
+use super::{Chain, ChainError, catch_up, network_height::ask_head, stopwatch::Stopwatch};
+use identity::PublicKey;
+use ledger::relay::Fetcher;
+use protocol::{
+    Height,
+    port::{Presence, Streams},
+};
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::task::JoinSet;
+
+/// Members that are asked for their heights at the same time, and as many strangers.
+const MAX_PROBES: usize = 8;
+
+/// What this node wants from a peer.
+#[derive(Clone, Copy)]
+pub(super) enum Request {
+    /// Its height, and then the blocks that this node lacks.
+    Blocks,
+    /// Only its height.
+    Head,
+}
+
+enum Done {
+    /// With the height up to which to fetch.
+    Probe(Option<Height>),
+    Fetch(Result<bool, ChainError>),
+}
+
+/// Runs the requests. Each `ask_next_…` method asks another peer in each round.
+pub(super) struct BlockSync {
+    chain: Chain,
+    streams: Arc<dyn Streams>,
+    fetcher: Fetcher,
+    stopwatch: Stopwatch,
+    tasks: JoinSet<(PublicKey, Done)>,
+    /// The peers that are being asked for their heights, and whether each is in the roster.
+    probes: BTreeMap<PublicKey, bool>,
+}
+
+impl BlockSync {
+    pub(super) fn new(chain: Chain, streams: Arc<dyn Streams>) -> Self {
+        let (fetcher, tasks, probes) = Default::default();
+        Self { chain, streams, fetcher, stopwatch: Stopwatch::start(), tasks, probes }
+    }
+
+    /// Records that a peer claims to have the blocks up to `height`.
+    pub(super) fn hear(&mut self, peer: PublicKey, height: Height) {
+        self.fetcher.hear(peer, height, self.chain.admits(&peer));
+        self.fetch();
+    }
+
+    /// Waits until a request ends or stalls, and starts the next one. Safe to cancel.
+    pub(super) async fn advance(&mut self) -> Result<(), ChainError> {
+        tokio::select! {
+            () = self.stopwatch.until(self.fetcher.wake_at()) => {}
+            Some(done) = self.tasks.join_next() => match done {
+                Ok((peer, Done::Probe(height))) => {
+                    self.probes.remove(&peer);
+                    if let Some(height) = height {
+                        self.hear(peer, height);
+                    }
+                }
+                Ok((peer, Done::Fetch(fetched))) => {
+                    self.fetcher.finish(peer);
+                    fetched?;
+                }
+                // Otherwise the task was cancelled, because the node is stopping.
+                Err(error) => if let Ok(panic) = error.try_into_panic() {
+                    std::panic::resume_unwind(panic)
+                },
+            },
+        }
+        self.fetch();
+        Ok(())
+    }
+
+    fn fetch(&mut self) {
+        let head = *self.chain.head().borrow();
+        let Some(peer) = self.fetcher.poll(self.stopwatch.now(), head) else { return };
+        let (chain, streams) = (self.chain.clone(), self.streams.clone());
+        self.tasks.spawn(async move {
+            (peer, Done::Fetch(catch_up(&chain, streams.as_ref(), peer).await))
+        });
+    }
+
+    /// Starts a request unless the limits are reached.
+    pub(super) fn ask(&mut self, peer: PublicKey, request: Request) {
+        let is_member = self.chain.admits(&peer);
+        let alike = self.probes.values().filter(|other| **other == is_member).count();
+        if alike >= MAX_PROBES || self.probes.insert(peer, is_member).is_some() {
+            return;
+        }
+        let (chain, streams) = (self.chain.clone(), self.streams.clone());
+        self.tasks.spawn(async move {
+            let height = ask_head(&chain, streams.as_ref(), peer).await;
+            (peer, Done::Probe(height.filter(|_| matches!(request, Request::Blocks))))
+        });
+    }
+
+    /// Returns false if there is no peer to ask.
+    fn ask_one_of(&mut self, peers: &[PublicKey], round: usize, request: Request) -> bool {
+        let Some(peer) = peers.get(round % peers.len().max(1)) else { return false };
+        self.ask(*peer, request);
+        true
+    }
+
+    /// Asks a neighbour of the roster, or any connected member if there is none.
+    pub(super) fn ask_next_neighbour(&mut self, round: usize) {
+        for mut peers in [self.streams.neighbours(), self.streams.peers()] {
+            peers.retain(|peer| self.chain.admits(peer));
+            if self.ask_one_of(&peers, round, Request::Blocks) {
+                return;
+            }
+        }
+    }
+
+    /// Asks a connected validator. Returns false if there is none.
+    pub(super) fn ask_next_validator(&mut self, round: usize, request: Request) -> bool {
+        self.ask_one_of(&self.validators(Presence::Online), round, request)
+    }
+
+    /// Asks a validator that has no connection, and may be online.
+    pub(super) fn dial_next_validator(&mut self, round: usize) {
+        self.ask_one_of(&self.validators(Presence::Unknown), round, Request::Blocks);
+    }
+
+    fn validators(&self, presence: Presence) -> Vec<PublicKey> {
+        let (me, mut validators) = (self.streams.me(), self.chain.ledger().validators().to_vec());
+        validators.retain(|node| *node != me && self.streams.presence(node) == presence);
+        validators
+    }
+
+    /// Asks a peer outside the roster. It may be a member, or even a validator, by blocks that this
+    /// node lacks.
+    pub(super) fn ask_next_stranger(&mut self, round: usize) {
+        let mut peers = self.streams.peers();
+        peers.retain(|peer| !self.chain.admits(peer));
+        self.ask_one_of(&peers, round, Request::Blocks);
+    }
+}
