@@ -47,6 +47,8 @@ pub struct Shared {
     to_publish: mpsc::Sender<Bytes>,
     /// Signals that gossip has lost a record of this node.
     unpublished: Notify,
+    /// Signals that a reconciliation has brought records, which other neighbours may lack too.
+    repaired: Notify,
     /// Signals a record that releases a protected object.
     released: Notify,
     config: Config,
@@ -101,6 +103,7 @@ impl CatalogReplica {
             peers: Peers::default(),
             to_publish,
             unpublished: Notify::new(),
+            repaired: Notify::new(),
             released: Notify::new(),
             config,
             context,

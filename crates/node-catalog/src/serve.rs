@@ -47,7 +47,7 @@ impl CatalogReplica {
                 SyncRequest::Put(records) => {
                     ensure!(records.len() <= REQUEST_ITEMS, "it sent too many records at once");
                     let results = self.merge_all(records, |_| true).await?;
-                    results.iter().for_each(|merged| self.note_merged(peer, merged));
+                    self.note_reconciled(peer, &results);
                     SyncReply::Merged(results.iter().filter(|it| **it == Ok(true)).count() as u32)
                 }
                 request => self.lock().answer(&request, self.home().clock.now())?,

@@ -1,6 +1,6 @@
-//! Reconciles this replica with those of peers: when they connect, on a timer, and on demand.
+//! Reconciles this replica with those of neighbours: when they are new, on a timer, and on demand.
 
-use crate::{CatalogReplica, run_to_end};
+use crate::{CatalogReplica, Merged, run_to_end};
 use anyhow::{Context, bail};
 use api::{ApiError, ReplicaAgreement};
 use catalog::{Next, Reconciliation};
@@ -8,10 +8,10 @@ use futures::{StreamExt, stream};
 use identity::{PublicKey, canonical};
 use protocol::{
     catalog::sync::{MESSAGE_BYTES, SyncReply, SyncRequest},
-    port::{PeerEvent, Protocol, Stream, Streams, read_frame, write_frame},
+    port::{Protocol, Stream, Streams, read_frame, write_frame},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use std::{future::ready, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 
 pub(crate) const CATALOG: Protocol = Protocol("/polity/catalog/1");
@@ -20,6 +20,11 @@ const MESSAGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a peer may take in all. The next reconciliation begins with what this one has brought.
 pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_secs(300);
 const PEERS_AT_ONCE: usize = 4;
+/// The maximum number of peers in one round of reconciliations.
+const ROUND_PEERS: usize = 16;
+/// The pause after a round that passes on repairs. During many writes each round finds records that
+/// gossip is about to bring.
+const PASS_ON_PAUSE_MS: u64 = 5_000;
 /// The pause before peers get the records that gossip could not take.
 const OVERFLOW_PAUSE_MS: u64 = 200;
 /// The pause before a peer that has just connected is asked again. It may still be starting, or its
@@ -54,21 +59,36 @@ impl Connection {
 
 impl CatalogReplica {
     pub(crate) async fn reconcile_regularly(self) -> anyhow::Result<()> {
-        let connected = self.context.objects.streams.events().filter_map(|event| match event {
-            PeerEvent::Up(peer) => ready(Some(peer)),
-            PeerEvent::Down(_) => ready(None),
+        let (chain, streams) = (&self.home().chain, &self.context.objects.streams);
+        let mut greeted = BTreeSet::new();
+        let new = chain.member_neighbours(streams.clone()).flat_map(move |neighbours| {
+            let new = &neighbours - &greeted;
+            greeted = neighbours;
+            stream::iter(new)
         });
-        let greeting = connected.for_each_concurrent(PEERS_AT_ONCE, |peer| self.greet(peer));
+        let greeting = new.for_each_concurrent(PEERS_AT_ONCE, |peer| self.greet(peer));
+        let passing_on = async {
+            loop {
+                self.repaired.notified().await;
+                // In a full mesh the source of the records reaches all nodes itself.
+                if chain.ledger().roster().nodes().count() > streams.neighbours().len() + 1 {
+                    self.home().clock.pause(OVERFLOW_PAUSE_MS).await;
+                    self.reconcile_with_neighbours().await;
+                    self.home().clock.pause(PASS_ON_PAUSE_MS).await;
+                }
+            }
+        };
         let catching_up = async {
             loop {
                 self.unpublished.notified().await;
                 self.home().clock.pause(OVERFLOW_PAUSE_MS).await;
-                self.reconcile_with_all().await;
+                self.reconcile_with_neighbours().await;
             }
         };
         tokio::select! {
             () = greeting => bail!("the network has closed"),
             () = catching_up => Ok(()),
+            () = passing_on => Ok(()),
             failed = self.reconcile_in_turn() => Ok(failed?),
         }
     }
@@ -80,34 +100,82 @@ impl CatalogReplica {
                 return;
             }
             self.home().clock.pause(RETRY_MS << attempt).await;
+            if !self.context.objects.streams.neighbours().contains(&peer) {
+                return;
+            }
         }
     }
 
-    /// Reconciles with one peer after the other, and cleans up in between.
+    /// Reconciles with one neighbour after the other, and cleans up in between.
     async fn reconcile_in_turn(&self) -> Result<(), ApiError> {
         // Nodes begin with different peers.
         let mut last = self.home().key.public();
+        let mut last_member = last;
         loop {
             self.home().clock.pause(self.config.reconcile_ms.max(1)).await;
-            let peers = self.context.objects.streams.peers();
+            let peers = self.context.objects.streams.neighbours();
             let next = peers.iter().filter(|peer| **peer > last).min().or(peers.iter().min());
             if let Some(peer) = next {
                 last = *peer;
                 self.reconcile(last).await;
             }
+            // If all nodes were away, it takes most of the roster to confirm this replica.
+            let is_outdated = self.lock().is_outdated(self.home().clock.now());
+            if is_outdated {
+                let members = self.members_after(last_member);
+                last_member = members.last().copied().unwrap_or(last_member);
+                self.reconcile_with(members).await;
+            }
             self.clean_up(&[]).await?;
         }
     }
 
+    /// One round of the other nodes of the roster, as a ring.
+    fn members_after(&self, last: PublicKey) -> Vec<PublicKey> {
+        let (me, ledger) = (self.home().key.public(), self.home().chain.ledger());
+        let mut members: Vec<_> = ledger.roster().nodes().map(|(node, _)| *node).collect();
+        members.retain(|node| *node != me);
+        members.sort_by_key(|node| (*node <= last, *node));
+        members.truncate(ROUND_PEERS);
+        members
+    }
+
+    async fn reconcile_with_neighbours(&self) {
+        let mut neighbours = self.context.objects.streams.neighbours();
+        // All nodes of older versions are neighbours. Each node chooses others among them.
+        let me = self.home().key.public();
+        neighbours.sort_by_key(|node| (*node <= me, *node));
+        neighbours.truncate(ROUND_PEERS);
+        self.reconcile_with(neighbours).await;
+    }
+
+    /// Reconciles with all connected peers, because a user asks for it.
     pub(crate) async fn reconcile_with_all(&self) {
         self.reconcile_with_some(usize::MAX).await;
     }
 
+    /// Reconciles with this many connected peers, neighbours first.
     pub async fn reconcile_with_some(&self, count: usize) {
-        let each = stream::iter(self.context.objects.streams.peers())
-            .take(count)
-            .map(|peer| self.reconcile(peer));
+        let streams = &self.context.objects.streams;
+        let (mut peers, neighbours) = (streams.peers(), streams.neighbours());
+        peers.sort_by_key(|peer| !neighbours.contains(peer));
+        peers.truncate(count);
+        self.reconcile_with(peers).await;
+    }
+
+    async fn reconcile_with(&self, peers: Vec<PublicKey>) {
+        let each = stream::iter(peers).map(|peer| self.reconcile(peer));
         each.buffer_unordered(PEERS_AT_ONCE).count().await;
+    }
+
+    /// Notes what became of the records that a reconciliation has brought.
+    pub(crate) fn note_reconciled(&self, peer: PublicKey, results: &[Merged]) {
+        for merged in results {
+            self.note_merged(peer, merged);
+        }
+        if results.contains(&Ok(true)) {
+            self.repaired.notify_one();
+        }
     }
 
     /// Reconciles with a peer, and notes the result.
@@ -164,7 +232,7 @@ impl CatalogReplica {
             let records = reconciliation.receive(&mut self.lock(), request, reply)?;
             if !records.is_empty() {
                 let results = self.merge_all(records, |it| reconciliation.wants(it)).await?;
-                results.iter().for_each(|merged| self.note_merged(peer, merged));
+                self.note_reconciled(peer, &results);
             }
         }
     }

@@ -4,7 +4,9 @@ use crate::{CatalogReplica, refused, sync::Connection};
 use api::{ApiError, Code};
 use bytes::Bytes;
 use catalog::{CheckedRecord, EntryKey};
+use futures::StreamExt;
 use identity::PublicKey;
+use node_core::chain::any_online;
 use protocol::{
     catalog::{
         Entry, Record,
@@ -91,10 +93,11 @@ impl CatalogReplica {
         let write = ForwardedWrite { grant, name, version, entry, only_if_absent };
         let request = SyncRequest::Write(Box::new(write));
         let ledger = self.home().chain.ledger();
-        let mut nodes = self.context.objects.streams.peers();
-        nodes.retain(|node| ledger.roster().node(node).is_some_and(|it| it.owner == key.owner));
-        let mut problem = "none is connected".to_string();
-        for node in nodes.into_iter().take(FORWARD_ATTEMPTS) {
+        let of_owner = ledger.roster().nodes().filter(|(_, record)| record.owner == key.owner);
+        let nodes = of_owner.map(|(node, _)| *node).collect();
+        let mut nodes = any_online(&*self.context.objects.streams, nodes).take(FORWARD_ATTEMPTS);
+        let mut problem = "none can be reached".to_string();
+        while let Some(node) = nodes.next().await {
             let asked = async {
                 Connection::open(&*self.context.objects.streams, node).await?.ask(&request).await
             };

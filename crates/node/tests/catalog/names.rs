@@ -100,3 +100,24 @@ fn a_replica_that_diverges_is_shown() {
     assert!(there.code == Some(123) && there.out.contains("diverges"), "{there:?}");
     assert!(here.json()["peers"][0]["problem"].as_str().unwrap().ends_with("is full"), "{here:?}");
 }
+
+#[test]
+fn grants_and_writes_of_names_reach_owners_that_are_not_neighbours() {
+    let sparse = |_| "[network]\nneighbours = 2\nidle_connection_ms = 500\n".into();
+    let mut network = TestNetwork::up(6, sparse);
+    let holder = owner_of(network.node(5));
+    fs::write(network.path("result.txt"), "42").unwrap();
+    for at in 0..5 {
+        let grant = network.polity(at, &["grant", &holder, "--may", "write:results", "--json"]);
+        fs::write(network.path("grant"), grant.ok().json()["line"].as_str().unwrap()).unwrap();
+        network.polity(5, &["grant", "accept", "grant"]).ok();
+    }
+    // The holder has at most three neighbours.
+    for at in 0..5 {
+        let name = format!("{}/results/ben", owner_of(network.node(at)));
+        network.polity(5, &["name", "set", &name, "result.txt"]).ok();
+        for reader in 0..5 {
+            assert_eq!(known(network.node(reader), &name)["entry"]["holder"], holder.as_str());
+        }
+    }
+}
