@@ -26,10 +26,12 @@ pub struct Head {
 }
 
 impl Head {
-    /// Whether all nodes should get a block at once. Only its submitter waits for an agreement.
+    /// Whether all nodes should get a block at once. Only its submitter waits for an agreement, and
+    /// nobody for an audit that confirms one.
     pub fn is_urgent(before: &Ledger, block: &Block, after: &Ledger) -> bool {
         let terms = |ledger: &Ledger| (ledger.epoch(), ledger.rules(), ledger.roster_since());
-        block.txs.iter().any(|tx| !matches!(tx, Tx::Agree(_))) || terms(before) != terms(after)
+        block.txs.iter().any(|tx| !matches!(tx, Tx::Agree(_) | Tx::Audit(_)))
+            || terms(before) != terms(after)
     }
 }
 

@@ -45,6 +45,10 @@ impl PeerTx {
         submit: &Submit,
     ) -> Result<(), String> {
         let (ledger, digest) = (chain.ledger(), self.tx.digest());
+        // Auditors do not wait for their blocks, and during a sweep every node is one.
+        if !account.is_stranger && !matches!(*self.tx, Tx::Audit(_)) {
+            chain.0.announcements.add_submitter(account.peer);
+        }
         if self.screening.must_apply_now {
             let checked = chain.check(&self.tx).map_err(|error| {
                 // This is invalid in every state of the ledger. A member may only have passed it on.

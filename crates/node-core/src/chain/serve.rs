@@ -183,12 +183,7 @@ async fn answer(
         }
         PaidRequest::Refused(reason) => ChainReply::Refused(reason),
         PaidRequest::Submit(tx) => match tx.submit(chain, streams, account, submit).await {
-            Ok(()) => {
-                if !account.is_stranger {
-                    chain.0.announcements.add_submitter(account.peer);
-                }
-                ChainReply::Taken
-            }
+            Ok(()) => ChainReply::Taken,
             Err(reason) => ChainReply::Refused(reason),
         },
     })
