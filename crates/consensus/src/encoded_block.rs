@@ -14,13 +14,13 @@ use std::sync::Arc;
 pub(crate) struct EncodedBlock {
     block: Arc<HashedBlock>,
     digest: sha256::Digest,
-    bytes: Bytes,
 }
 
 impl EncodedBlock {
     /// Encodes a block. Fails if it is larger than a block may be.
     pub(crate) fn new(block: Block) -> Result<Digested<Self>, protocol::Error> {
-        let bytes = Bytes::from(block.encode());
+        let block = Arc::new(HashedBlock::new(block));
+        let bytes = block.bytes();
         if bytes.len() > limits::BLOCK_BYTES {
             return Err(protocol::Error::Invalid {
                 noun: "block",
@@ -28,8 +28,7 @@ impl EncodedBlock {
             });
         }
         let digest = convert::digest(block.header.digest());
-        let block = Arc::new(HashedBlock::new(block));
-        Ok(Digested::precomputed(Self { block, digest, bytes }, digest))
+        Ok(Digested::precomputed(Self { block, digest }, digest))
     }
 
     pub(crate) fn block(&self) -> &Arc<HashedBlock> {
@@ -66,13 +65,13 @@ impl BoundedBlock for EncodedBlock {
 
 impl Write for EncodedBlock {
     fn write(&self, buffer: &mut impl BufMut) {
-        self.bytes.write(buffer);
+        self.block.bytes().write(buffer);
     }
 }
 
 impl EncodeSize for EncodedBlock {
     fn encode_size(&self) -> usize {
-        self.bytes.encode_size()
+        self.block.bytes().encode_size()
     }
 }
 
@@ -84,7 +83,7 @@ impl Read for EncodedBlock {
         let block =
             HashedBlock::decode(&bytes).map_err(|e| Error::Wrapped("block", Box::new(e)))?;
         let digest = convert::digest(block.header.digest());
-        Ok(Self { block: Arc::new(block), digest, bytes })
+        Ok(Self { block: Arc::new(block), digest })
     }
 }
 

@@ -49,6 +49,9 @@ impl Batch {
 
     /// Whether every signature is valid.
     pub fn holds(self) -> bool {
+        if self.items.len() < 2 {
+            return self.items.into_iter().all(|item| item.verify_single().is_ok());
+        }
         let mut verifier = ed::batch::Verifier::new();
         for item in self.items {
             verifier.queue(item);

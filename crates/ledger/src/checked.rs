@@ -1,7 +1,7 @@
 //! Transactions whose signatures and proofs have been checked.
 
 use crate::effort;
-use identity::{Batch, Digest, Immediate, NetworkId, Sign, SignatureVerifier, Signed};
+use identity::{Batch, Digest, Immediate, NetworkId, SignatureVerifier};
 use protocol::{
     Admission, Cause, Claimed, Dispute, Error, HashedTx, Job, JobId, KeyChange, Settled, Tx,
     ValidatorsVote, Verdicts, catalog::Attestation, merkle,
@@ -57,12 +57,11 @@ impl CheckedTx {
         let Tx::Agree(agreements) = tx.tx() else {
             return Self::check(tx, network, &mut Immediate);
         };
-        agreements.order.check(network)?;
-        let mut checked = Self::check(tx, network, &mut Certified)?;
-        if let CheckResult::Settled(job, tasks) = checked.result {
-            checked.result = CheckResult::Certified(job, tasks);
-        }
-        Ok(checked)
+        Job::check(&agreements.order, network)?;
+        let job = agreements.order.payload.id();
+        let result = CheckResult::Certified(job, agreements.settled(&job)?);
+        let (leaf, effort) = (merkle::leaf(tx.bytes()), effort::within_block(tx.tx())?);
+        Ok(Self { named: tx, leaf, effort, result })
     }
 
     /// Checks many transactions, and verifies the signatures of all of them together. The results
@@ -161,15 +160,6 @@ impl CheckedTx {
     /// What the checks have computed.
     pub(crate) fn result(&self) -> &CheckResult {
         &self.result
-    }
-}
-
-/// Accepts signatures that a quorum of validators has verified.
-struct Certified;
-
-impl SignatureVerifier for Certified {
-    fn see<T: Sign>(&mut self, _: &Signed<T>, _: NetworkId) -> Result<(), identity::Error> {
-        Ok(())
     }
 }
 

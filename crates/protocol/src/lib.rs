@@ -43,10 +43,11 @@ mod time;
 pub mod transient;
 
 pub use chain::beacon;
-pub use chain::block::{Block, Finality, HashedBlock, HashedTx, Header, Tx, validators_digest};
+pub use chain::block::{Block, Finality, HashedTx, Header, Tx, validators_digest};
 pub use chain::budgets::Budgets;
 pub use chain::certificate::{Certificate, CertificateError};
 pub use chain::genesis::{Distinct, Founder, Genesis, Params};
+pub use chain::hashed_block::HashedBlock;
 pub use chain::recovery::{Recovery, RecoveryReport};
 pub use chain::rules::{ADOPTION_BLOCKS, PROOF_RULES, RULES, RulesAdoption, RulesVote};
 pub use chain::tx_pool::{PoolSize, TxPool, TxTicket};

@@ -204,6 +204,8 @@ async fn fetch_blocks(
             chain.0.recovery.send_modify(|state| state.needs_survey = true);
             return Ok(Fetched::Failed);
         }
+        let blocks = blocks.into_iter().map(|(block, proof)| (HashedBlock::new(block), proof));
+        let blocks: Vec<_> = blocks.collect();
         if let Err(offence) = check(&ledger, &blocks) {
             streams.penalise(peer, offence);
             return Ok(Fetched::Failed);
@@ -230,12 +232,10 @@ async fn fetch_blocks(
 async fn write(
     chain: &Chain,
     me: PublicKey,
-    blocks: Vec<(Block, Option<Certificate>)>,
+    blocks: Vec<(HashedBlock, Option<Certificate>)>,
 ) -> Result<(), ChainError> {
     let chain = chain.clone();
     run_to_end(async move {
-        let blocks = blocks.into_iter().map(|(block, proof)| (HashedBlock::new(block), proof));
-        let blocks: Vec<_> = blocks.collect();
         for group in blocks.chunks(WRITE_BLOCKS) {
             let group: Vec<_> = group.iter().map(|(block, proof)| (block, proof.clone())).collect();
             chain.extend_all(&group, Some(me)).await?;
@@ -257,7 +257,7 @@ fn until_hand_over(
 
 /// Checks that the blocks continue this node's chain and that the last one has a certificate. That
 /// certificate also covers the blocks before; certificates in between must be valid too.
-fn check(ledger: &Ledger, blocks: &[(Block, Option<Certificate>)]) -> Result<(), Offence> {
+fn check(ledger: &Ledger, blocks: &[(HashedBlock, Option<Certificate>)]) -> Result<(), Offence> {
     let mut parent = ledger.tip().digest();
     let mut is_parent_certified = true;
     for (block, certificate) in blocks {

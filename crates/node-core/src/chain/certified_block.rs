@@ -4,7 +4,7 @@
 use super::{Chain, ChainError};
 use identity::PublicKey;
 use ledger::{CheckedTx, Ledger};
-use protocol::{HashedBlock, HashedTx, Tx};
+use protocol::{HashedBlock, Tx};
 use std::sync::Arc;
 
 impl Chain {
@@ -24,12 +24,12 @@ impl Chain {
         if tip.validators().contains(&me) || !block.txs.iter().any(is_foreign) {
             return self.after(tip, block);
         }
-        let hashed = |tx: &Tx| Arc::new(HashedTx::new(tx.clone()));
-        let others: Vec<_> = block.txs.iter().filter(|tx| !is_foreign(tx)).map(hashed).collect();
+        let txs: Vec<_> = block.hashed_txs().map(Arc::new).collect();
+        let others: Vec<_> = txs.iter().filter(|tx| !is_foreign(tx.tx())).cloned().collect();
         let mut others = self.check_all(&others).into_iter();
         // Only transactions that were checked in full enter the cache.
-        let checked = block.txs.iter().map(|tx| match is_foreign(tx) {
-            true => CheckedTx::certified(hashed(tx), self.network()).map(Arc::new),
+        let checked = txs.into_iter().map(|tx| match is_foreign(tx.tx()) {
+            true => CheckedTx::certified(tx, self.network()).map(Arc::new),
             false => others.next().expect("`check_all` returns one result for each transaction"),
         });
         let broken = |reason: String| ChainError::Broken { height: block.header.height, reason };

@@ -59,7 +59,7 @@ use protocol::{
     merkle::Inclusion,
     port::{Log, LogError},
 };
-use recent_blocks::RecentBlocks;
+use recent_blocks::{Entry, RecentBlocks};
 use recovery::RecoveryState;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -217,9 +217,10 @@ impl Chain {
     async fn replay(&self) -> Result<(), ChainError> {
         for height in (self.ledger().tip().height.next().0..self.0.log.range().end).map(Height) {
             let damaged = |reason: String| ChainError::Damaged { height, reason };
-            let (block, _) =
-                self.block(height).await?.ok_or_else(|| damaged("the entry is missing".into()))?;
-            let block = HashedBlock::new(block);
+            let block = self
+                .hashed_block(height)
+                .await?
+                .ok_or_else(|| damaged("the entry is missing".into()))?;
             let after = self.after(&self.ledger(), &block).map_err(|error| match error {
                 ChainError::Broken { reason, .. } => damaged(reason),
                 other => other,
@@ -332,8 +333,8 @@ impl Chain {
                 written.checkpoint = Some(written.after.clone());
             }
             written.txs.push((got, block.tx_digests().to_vec()));
-            let entry = Bytes::from(canonical::encode(&(&***block, certificate)));
-            recent.push((Block::clone(block), certificate.clone(), entry.len()));
+            let entry = Bytes::from(block.encode_with(certificate.as_ref()));
+            recent.push((HashedBlock::clone(block), certificate.clone(), entry.len()));
             entries.push(entry);
         }
         if entries.is_empty() {
@@ -404,20 +405,28 @@ impl Chain {
         &self,
         height: Height,
     ) -> Result<Option<(Block, Option<Certificate>)>, ChainError> {
-        Ok(self.entry(height).await?.map(|(block, certificate, _)| (block, certificate)))
+        Ok(self
+            .entry(height)
+            .await?
+            .map(|(block, certificate, _)| (block.into_block(), certificate)))
+    }
+
+    /// As [`Self::block`], without the cost of a copy.
+    ///
+    /// # Errors
+    /// If the journal fails.
+    pub async fn hashed_block(&self, height: Height) -> Result<Option<HashedBlock>, ChainError> {
+        Ok(self.entry(height).await?.map(|(block, ..)| block))
     }
 
     /// As [`Self::block`], and the size of the stored entry in bytes.
-    async fn entry(
-        &self,
-        height: Height,
-    ) -> Result<Option<(Block, Option<Certificate>, usize)>, ChainError> {
+    async fn entry(&self, height: Height) -> Result<Option<Entry>, ChainError> {
         if !self.0.log.range().contains(&height.0) {
             return Ok(None);
         }
         let recent = self.state().recent.get(height);
         if let Some(entry) = recent {
-            return Ok(Some(Arc::unwrap_or_clone(entry)));
+            return Ok(Some(entry));
         }
         match read_entry(self.0.log.as_ref(), height).await {
             // The block was deleted in this moment.
@@ -431,15 +440,15 @@ impl Chain {
     ///
     /// # Errors
     /// If the journal fails.
-    pub async fn find(&self, tx: &Digest) -> Result<Option<(Block, usize)>, ChainError> {
+    pub async fn find(&self, tx: &Digest) -> Result<Option<(HashedBlock, usize)>, ChainError> {
         let known = self.state().tx_heights.get(tx).copied();
         let heights = match known {
             Some(height) => height.0..height.0 + 1,
             None => self.0.log.range(),
         };
         for height in heights.rev() {
-            let Some((block, _)) = self.block(Height(height)).await? else { break };
-            if let Some(index) = block.txs.iter().position(|other| other.digest() == *tx) {
+            let Some(block) = self.hashed_block(Height(height)).await? else { break };
+            if let Some(index) = block.tx_digests().iter().position(|other| other == tx) {
                 return Ok(Some((block, index)));
             }
         }
@@ -470,9 +479,9 @@ impl Chain {
         let mut above: Vec<Header> = Vec::new();
         let mut height = block;
         loop {
-            let Some((found, certificate)) = self.block(height).await? else { return Ok(None) };
+            let Some((found, certificate, _)) = self.entry(height).await? else { return Ok(None) };
             if height > block {
-                above.push(found.header);
+                above.push(found.header.clone());
             }
             if let Some(certificate) = certificate {
                 return Ok(Some(Finality { above, certificate }));
@@ -522,7 +531,7 @@ impl Chain {
         if let Some(known) = known {
             return Ok(known);
         }
-        let txs: Vec<_> = block.txs.iter().cloned().map(HashedTx::new).map(Arc::new).collect();
+        let txs: Vec<_> = block.hashed_txs().map(Arc::new).collect();
         self.check_all(&txs).into_iter().collect()
     }
 
@@ -568,14 +577,16 @@ async fn read_value<T: Serialize + DeserializeOwned>(
     })
 }
 
-async fn read_entry(
-    log: &dyn Log,
-    height: Height,
-) -> Result<(Block, Option<Certificate>, usize), ChainError> {
+async fn read_entry(log: &dyn Log, height: Height) -> Result<Entry, ChainError> {
     let damaged = |reason: String| ChainError::Damaged { height, reason };
     let entries = log.read(height.0..height.0 + 1).await?;
     let bytes = entries.first().ok_or_else(|| damaged("the entry is missing".into()))?;
     let limit = limits::BLOCK_BYTES + (64 << 10);
-    let entry = canonical::decode(bytes, limit).map_err(|error| damaged(error.to_string()));
-    entry.map(|(block, certificate)| (block, certificate, bytes.len()))
+    let (block, certificate): (_, Option<Certificate>) =
+        canonical::parse(bytes, limit).map_err(|error| damaged(error.to_string()))?;
+    let block = HashedBlock::new(block);
+    if block.encode_with(certificate.as_ref()) != *bytes {
+        return Err(damaged(identity::Error::NotCanonical.to_string()));
+    }
+    Ok((block, certificate, bytes.len()))
 }

@@ -9,7 +9,7 @@ use concurrency::{StreamLimits, StreamPermits};
 use futures::{AsyncWriteExt, StreamExt, future::join_all, io::BufReader};
 use identity::{PublicKey, canonical};
 use protocol::{
-    Block, Certificate, ChainReply, ChainRequest, Height, Tx, limits,
+    Certificate, ChainReply, ChainRequest, HashedBlock, Height, Tx, limits,
     port::{
         Answer, Incoming, Offence, Protocol, Stream, StreamError, Streams, read_frame, write_frame,
     },
@@ -91,7 +91,7 @@ async fn answer_peer(chain: &Chain, streams: &dyn Streams, submit: &Submit, inco
         let mut replies = Vec::new();
         for reply in join_all(answers).await {
             let reply = match reply {
-                Ok(reply) => canonical::encode(&reply),
+                Ok(reply) => reply,
                 Err(error) => {
                     return tracing::error!(%error, "the stored ledger cannot be read");
                 }
@@ -175,18 +175,19 @@ async fn answer(
     account: Account<'_>,
     submit: &Submit,
     request: PaidRequest,
-) -> Result<ChainReply, ChainError> {
-    Ok(match request {
+) -> Result<Vec<u8>, ChainError> {
+    let reply = match request {
         PaidRequest::Blocks { from } => {
             let head = chain.ledger().tip().height;
-            ChainReply::Blocks { head, blocks: blocks(chain, from, ENOUGH_BYTES).await? }
+            return Ok(ChainReply::encode_blocks(head, &blocks(chain, from, ENOUGH_BYTES).await?));
         }
         PaidRequest::Refused(reason) => ChainReply::Refused(reason),
         PaidRequest::Submit(tx) => match tx.submit(chain, streams, account, submit).await {
             Ok(()) => ChainReply::Taken,
             Err(reason) => ChainReply::Refused(reason),
         },
-    })
+    };
+    Ok(canonical::encode(&reply))
 }
 
 /// Blocks from `from` on. They end at the first block with a certificate of its own at which they
@@ -195,7 +196,7 @@ async fn blocks(
     chain: &Chain,
     from: Height,
     enough_bytes: usize,
-) -> Result<Vec<(Block, Option<Certificate>)>, ChainError> {
+) -> Result<Vec<(HashedBlock, Option<Certificate>)>, ChainError> {
     let mut found = Vec::new();
     let mut size_bytes = 0;
     let mut height = from;
@@ -290,7 +291,7 @@ mod tests {
     use super::*;
     use crate::chain::follow::tests::grow;
     use identity::{NetworkId, SecretKey, Signed};
-    use protocol::{Endorsement, Founder, Genesis, HashedBlock, Params, Time};
+    use protocol::{Endorsement, Founder, Genesis, Params, Time};
     use sim::streams::Mesh;
 
     fn key(n: u8) -> SecretKey {

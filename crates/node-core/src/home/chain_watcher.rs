@@ -23,7 +23,7 @@ impl Home {
             self.enable_strict_classes().await?;
             next = next.max(self.chain.first_block());
             while next <= last {
-                let Some((block, _)) = self.chain.block(next).await? else { break };
+                let Some(block) = self.chain.hashed_block(next).await? else { break };
                 self.read_block(&block).await?;
                 next = next.next();
             }

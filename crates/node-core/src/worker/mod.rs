@@ -456,7 +456,10 @@ impl Worker {
     ) {
         let network = self.parts.chain.network();
         let mut of_others = commits.iter().filter(|batch| !self.lock().has_signed(job, batch));
-        if of_others.any(|batch| batch.check(&job, network).is_err()) {
+        let mut signatures = identity::Batch::default();
+        if of_others.any(|batch| batch.check_by(&job, network, &mut signatures).is_err())
+            || !signatures.holds()
+        {
             return self.parts.streams.penalise(from, Offence::BadSignature);
         }
         let me = self.parts.key.public();

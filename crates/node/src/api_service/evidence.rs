@@ -80,7 +80,7 @@ impl ApiService {
     async fn contradiction(&self, tx: Digest) -> Result<(Proof, BTreeSet<PublicKey>), ApiError> {
         let found = self.home().chain.find(&tx).await.map_err(internal)?;
         let (block, index) = found.ok_or_else(|| self.pruned("the block of this accusation"))?;
-        let tx = block.txs.into_iter().nth(index);
+        let tx = block.txs.get(index).cloned();
         let Some(Tx::Accuse(accusation)) = tx else { return Err(internal("it accuses nobody")) };
         let named = BTreeSet::from([accusation.payload.against]);
         Ok((Proof::Contradiction(Box::new(accusation.payload.contradiction)), named))

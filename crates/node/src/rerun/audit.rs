@@ -38,7 +38,7 @@ impl Rerun {
     async fn audit_one(&mut self, duty: PendingAudit) -> Result<(), ChainError> {
         let (job, task) = (duty.job, duty.task);
         let found = self.parts.chain.find(&duty.tx).await?;
-        let tx = found.and_then(|(block, index)| block.txs.into_iter().nth(index));
+        let tx = found.as_ref().and_then(|(block, index)| block.txs.get(*index));
         let Some(Tx::Agree(agreements)) = tx else {
             tracing::error!(%job, %task, "the result to check is not stored here");
             self.postpone((job, task));
@@ -71,7 +71,7 @@ impl Rerun {
                 %job, %task,
                 "checked a task again: the result differs from the one that nodes agreed on"
             );
-            let dispute = self.dispute_tx(*agreements, audit);
+            let dispute = self.dispute_tx(Agreements::clone(agreements), audit);
             self.pending_txs.add(vec![(job, task)], dispute);
         }
         Ok(())

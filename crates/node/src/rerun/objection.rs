@@ -11,10 +11,10 @@ impl Rerun {
         let last = self.parts.chain.ledger().tip().height;
         while self.checked_height < last && !self.pending_txs.is_full() {
             let next = self.checked_height.next().max(self.parts.chain.first_block());
-            let Some((block, _)) = self.parts.chain.block(next).await? else { break };
-            for tx in block.txs {
+            let Some(block) = self.parts.chain.hashed_block(next).await? else { break };
+            for tx in &block.txs {
                 if let Tx::Agree(agreements) = tx {
-                    self.check_agreements(&agreements);
+                    self.check_agreements(agreements);
                 }
             }
             self.parts.commitment_log.prune(block.header.time);

@@ -8,9 +8,8 @@ use crate::{
 use bytes::Bytes;
 use identity::{Batch, Digest, NetworkId, PublicKey, Signed, canonical};
 use serde::{Deserialize, Serialize};
-use std::ops::Deref;
 
-const TXS_MISMATCH: &str = "the transactions are not those of the header";
+pub(super) const TXS_MISMATCH: &str = "the transactions are not those of the header";
 
 /// One entry of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -211,9 +210,9 @@ impl Block {
 /// A transaction with its canonical bytes and its digest, which are expensive to compute again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HashedTx {
-    tx: Tx,
-    bytes: Bytes,
-    digest: Digest,
+    pub(super) tx: Tx,
+    pub(super) bytes: Bytes,
+    pub(super) digest: Digest,
 }
 
 impl HashedTx {
@@ -246,87 +245,6 @@ impl HashedTx {
     pub fn digest(&self) -> Digest {
         self.digest
     }
-}
-
-/// A block with the digests of its transactions, which are expensive to compute again.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HashedBlock {
-    block: Block,
-    tx_digests: Vec<Digest>,
-}
-
-impl HashedBlock {
-    /// Hashes the transactions of a block.
-    pub fn new(block: Block) -> Self {
-        let tx_digests = block.txs.iter().map(Tx::digest).collect();
-        Self { block, tx_digests }
-    }
-
-    /// Reads a block as [`Block::decode`] does, and hashes its transactions.
-    ///
-    /// # Errors
-    /// If it is too large, not canonical, or the root differs.
-    pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
-        let block: Block = canonical::parse(bytes, limits::BLOCK_BYTES)?;
-        // Each transaction is encoded once, for its digest, its leaf and the check of the canonical
-        // form.
-        let txs: Vec<_> = block.txs.iter().map(Tx::encode).collect();
-        if assemble(&block.header, &txs) != bytes {
-            return Err(identity::Error::NotCanonical.into());
-        }
-        if merkle::root(&txs) != block.header.tx_root {
-            return Err(Error::invalid("block", TXS_MISMATCH));
-        }
-        let tx_digests = txs.iter().map(|bytes| Tx::digest_of(bytes)).collect();
-        Ok(Self { block, tx_digests })
-    }
-
-    /// The digests of the transactions, in order.
-    pub fn tx_digests(&self) -> &[Digest] {
-        &self.tx_digests
-    }
-
-    /// The earlier name of [`Self::tx_digests`].
-    #[deprecated(note = "use `tx_digests`")]
-    pub fn names(&self) -> &[Digest] {
-        self.tx_digests()
-    }
-
-    /// The block without the digests.
-    pub fn into_block(self) -> Block {
-        self.block
-    }
-}
-
-impl Deref for HashedBlock {
-    type Target = Block;
-    fn deref(&self) -> &Block {
-        &self.block
-    }
-}
-
-/// The canonical bytes of a block whose transactions are already encoded: a map with two entries
-/// (RFC 8949, section 3), the shorter key first.
-fn assemble(header: &Header, txs: &[Vec<u8>]) -> Vec<u8> {
-    let header = canonical::encode(header);
-    let size = txs.iter().map(Vec::len).sum::<usize>() + header.len() + 32;
-    let mut bytes = Vec::with_capacity(size);
-    bytes.extend(b"\xa2\x63txs");
-    let count = txs.len() as u64;
-    let width: u32 = match count {
-        0..24 => 0,
-        24..0x100 => 1,
-        0x100..0x1_0000 => 2,
-        0x1_0000..0x1_0000_0000 => 4,
-        _ => 8,
-    };
-    let short = if width == 0 { count as u8 } else { 24 + width.ilog2() as u8 };
-    bytes.push(0x80 | short);
-    bytes.extend(&count.to_be_bytes()[8 - width as usize..]);
-    txs.iter().for_each(|tx| bytes.extend(tx));
-    bytes.extend(b"\x66header");
-    bytes.extend(header);
-    bytes
 }
 
 /// The proof that a header is final: a chain of headers that follow it, the last one certified.
@@ -405,6 +323,7 @@ fn check_header(header: &Header, network: NetworkId, validators: Digest) -> Resu
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{ChainReply, HashedBlock};
     use crate::{Endorsement, Params, Time};
     use identity::SecretKey;
 
@@ -443,8 +362,11 @@ mod tests {
             let block = block(count);
             let bytes = block.encode();
             let hashed = HashedBlock::decode(&bytes).expect("a block");
-            let txs: Vec<_> = block.txs.iter().map(Tx::encode).collect();
-            assert_eq!(assemble(&block.header, &txs), bytes, "{count}");
+            assert_eq!(hashed.bytes(), &bytes, "{count}");
+            assert!(hashed.hashed_txs().eq(block.txs.iter().cloned().map(HashedTx::new)));
+            let (head, blocks) = (Height(300), vec![(block.clone(), None); 2]);
+            let reply = ChainReply::encode_blocks(head, &vec![(hashed.clone(), None); 2]);
+            assert_eq!(reply, canonical::encode(&ChainReply::Blocks { head, blocks }));
             assert_eq!(hashed, HashedBlock::new(block.clone()));
             assert_eq!(*hashed, block);
             let digests: Vec<_> = block.txs.iter().map(Tx::digest).collect();

@@ -5,6 +5,7 @@ pub(crate) mod block;
 pub(crate) mod budgets;
 pub(crate) mod certificate;
 pub(crate) mod genesis;
+pub(crate) mod hashed_block;
 pub(crate) mod recovery;
 pub(crate) mod rules;
 pub(crate) mod tx_pool;

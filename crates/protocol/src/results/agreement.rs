@@ -166,7 +166,10 @@ impl CommitBatch {
     }
 
     /// As [`Self::check`], but `verifier` checks the signature.
-    pub(crate) fn check_by(
+    ///
+    /// # Errors
+    /// As [`Self::check`].
+    pub fn check_by(
         &self,
         job: &JobId,
         network: NetworkId,
@@ -356,8 +359,11 @@ impl Agreements {
         if surplus { Err(AgreementError::Additions.into()) } else { Ok(ids) }
     }
 
-    /// As [`Self::check`], for an order and batches that were already checked.
-    pub(crate) fn settled(&self, id: &JobId) -> Result<Vec<Settled>, Error> {
+    /// As [`Self::check`], for an order and batches that were already checked. `id` is that of the order.
+    ///
+    /// # Errors
+    /// The first check that fails.
+    pub fn settled(&self, id: &JobId) -> Result<Vec<Settled>, Error> {
         let ids = self.checked_ids(id)?;
         let statements = self.collect()?;
         let sorted = self.tasks.windows(2).all(|pair| pair[0].task < pair[1].task);
