@@ -26,7 +26,7 @@ pub struct NodeOptions {
     pub listen: Vec<String>,
     /// Further addresses under which others reach this node: multiaddr texts.
     pub announce: Vec<String>,
-    /// Peers to stay connected to: multiaddr texts that end in `/p2p/…`.
+    /// Peers to dial at the start: multiaddr texts that end in `/p2p/…`.
     pub bootstrap: Vec<String>,
     /// Where the local API listens. If `None`, the settings decide.
     pub api: Option<SocketAddr>,

@@ -7,12 +7,14 @@ use crate::{
 use identity::PublicKey;
 use libp2p::Multiaddr;
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     time::{Duration, Instant},
 };
 
 /// How often a peer that others reach is dialled in vain before this node asks a relay for help.
 const UNREACHED_FAILURES: u32 = 2;
+/// Ends a dial during which new addresses keep arriving. A peer has four lists of addresses.
+const MAX_TRIED: usize = 4 * MAX_ADDRESSES;
 
 /// A peer and the addresses where it listens.
 pub(crate) type PeerAddresses = (PublicKey, Vec<Multiaddr>);
@@ -31,6 +33,9 @@ enum Attempt {
 impl Attempt {
     /// In this order, each after the one before it has failed.
     const ALL: [Self; 3] = [Self::Quic, Self::Others, Self::Relayed];
+    /// The order for dials on demand. A peer with relays is probably behind a router, and the caller
+    /// cannot wait for two timeouts.
+    const RELAYS_EARLY: [Self; 3] = [Self::Quic, Self::Relayed, Self::Others];
 
     fn of(address: &Multiaddr) -> Self {
         if is_relayed(address) {
@@ -43,9 +48,36 @@ impl Attempt {
     }
 }
 
+/// A peer that is connected or has an address.
+pub(crate) struct Candidate {
+    pub(crate) peer: PublicKey,
+    pub(crate) is_member: bool,
+    pub(crate) is_wanted: bool,
+    pub(crate) is_legacy: bool,
+    pub(crate) is_connected: bool,
+    pub(crate) is_dialling: bool,
+    /// Whether the last dial failed, or the peer declined to be a neighbour.
+    pub(crate) has_failed: bool,
+    /// The end of the pause after that.
+    pub(crate) next: Instant,
+}
+
+impl Candidate {
+    pub(crate) fn is_missing(&self) -> bool {
+        !self.is_connected && !self.is_dialling
+    }
+}
+
 struct Entry {
     /// Whether this node requested the peer. Such a peer is never forgotten.
     wanted: bool,
+    /// Whether the peer was a member at the last review. Such a peer is not forgotten either.
+    is_member: bool,
+    /// Whether the peer had no control stream when it was last connected.
+    is_legacy: bool,
+    has_declined: bool,
+    /// The addresses in the peer's record in the directory.
+    signed: Vec<Multiaddr>,
     /// Addresses that this node was given.
     given: Vec<Multiaddr>,
     /// Addresses that the peer itself reported when it was last connected.
@@ -59,6 +91,9 @@ struct Entry {
     version: u64,
     /// The dial that is under way.
     attempt: Option<Attempt>,
+    /// The addresses that this dial has tried, and those of them at which another node answered.
+    tried: Vec<Multiaddr>,
+    wrong: Vec<Multiaddr>,
     /// How often all addresses failed since the last connection.
     failures: u32,
     next: Instant,
@@ -75,6 +110,12 @@ pub(crate) struct AddressBook {
     forget: Duration,
     version: u64,
     entries: HashMap<PublicKey, Entry>,
+    /// The connected peers without a control stream.
+    legacy: HashSet<PublicKey>,
+    neighbours: usize,
+    /// The number of other members at the last review.
+    members: usize,
+    reviews: u64,
 }
 
 impl AddressBook {
@@ -87,10 +128,14 @@ impl AddressBook {
             forget: Duration::from_millis(config.forget_ms),
             version: 0,
             entries: HashMap::new(),
+            legacy: HashSet::new(),
+            neighbours: config.neighbours,
+            members: 0,
+            reviews: 0,
         }
     }
 
-    /// Adds addresses of a peer that this node wants to be connected to. Returns false if the book
+    /// Adds addresses of a peer that this node must not forget. Returns false if the book
     /// is full.
     pub(crate) fn know(&mut self, peer: PublicKey, given: Vec<Multiaddr>, now: Instant) -> bool {
         let Some(entry) = self.entry(peer, now) else { return false };
@@ -129,6 +174,33 @@ impl AddressBook {
         }
     }
 
+    /// Sets the addresses from a new record of a member, which is worth a dial at once.
+    pub(crate) fn set_signed(&mut self, peer: PublicKey, signed: Vec<Multiaddr>, now: Instant) {
+        let interval = self.interval;
+        let Some(entry) = self.entry(peer, now) else { return };
+        entry.signed = signed;
+        entry.is_member = true;
+        entry.has_declined = false;
+        entry.tried.clear();
+        (entry.failures, entry.next, entry.pause) = (0, now, interval);
+    }
+
+    /// Records whether a connected peer lacks the control stream.
+    pub(crate) fn set_legacy(&mut self, peer: PublicKey, is_legacy: bool) {
+        if let Some(entry) = self.entries.get_mut(&peer) {
+            entry.is_legacy = is_legacy;
+        }
+        if is_legacy {
+            self.legacy.insert(peer);
+        } else {
+            self.legacy.remove(&peer);
+        }
+    }
+
+    pub(crate) fn legacy_peers(&self) -> impl Iterator<Item = &PublicKey> {
+        self.legacy.iter()
+    }
+
     /// Records that a peer is connected, with its own addresses. Returns true if other peers should
     /// learn of it.
     pub(crate) fn arrived(
@@ -156,45 +228,107 @@ impl AddressBook {
         changed
     }
 
-    /// Records that a peer is disconnected. It is dialled again at once.
+    /// Records that a peer is disconnected. It may be dialled again at once.
     pub(crate) fn left(&mut self, peer: &PublicKey, now: Instant) {
+        self.legacy.remove(peer);
         let Some(entry) = self.entries.get_mut(peer) else { return };
         entry.connected = false;
         entry.missing_since = now;
         entry.next = now;
-        if !entry.wanted && entry.own.is_empty() {
+        if !entry.wanted && entry.addresses().next().is_none() {
             self.entries.remove(peer);
         }
     }
 
-    /// The peers to dial now, at most `limit`. Peers that this node did not request are included
-    /// only if there is `room` for more connections.
-    pub(crate) fn due(&self, now: Instant, room: bool, limit: usize) -> Vec<PublicKey> {
-        let missing = self.entries.iter().filter(|(_, entry)| {
-            !entry.connected
-                && entry.attempt.is_none()
-                && entry.next <= now
-                && (entry.wanted || room)
-                && entry.addresses().next().is_some()
+    /// Notes who is a member, forgets strangers that are long gone, and lists the candidates.
+    pub(crate) fn review(
+        &mut self,
+        now: Instant,
+        is_member: impl Fn(&PublicKey) -> bool,
+    ) -> Vec<Candidate> {
+        for (peer, entry) in &mut self.entries {
+            entry.is_member = is_member(peer);
+        }
+        self.forget(now);
+        self.members = self.entries.values().filter(|entry| entry.is_member).count();
+        self.reviews += 1;
+        let usable =
+            self.entries.iter().filter(|(_, it)| it.connected || it.addresses().next().is_some());
+        let candidates = usable.map(|(peer, entry)| Candidate {
+            peer: *peer,
+            is_member: entry.is_member,
+            is_wanted: entry.wanted,
+            is_legacy: entry.is_legacy,
+            is_connected: entry.connected,
+            is_dialling: entry.attempt.is_some(),
+            has_failed: entry.failures > 0 || entry.has_declined,
+            next: entry.next,
         });
-        missing.map(|(peer, _)| *peer).take(limit).collect()
+        candidates.collect()
+    }
+
+    /// The number of reviews. One follows every change of addresses or members.
+    pub(crate) fn reviews(&self) -> u64 {
+        self.reviews
+    }
+
+    /// Whether there are too many members to have all as neighbours.
+    pub(crate) fn is_sparse(&self) -> bool {
+        self.members > self.neighbours
+    }
+
+    /// Whether a peer is missing, and the pause after its last dial is over.
+    pub(crate) fn is_due(&self, peer: &PublicKey, now: Instant) -> bool {
+        self.entries
+            .get(peer)
+            .is_some_and(|it| !it.connected && it.attempt.is_none() && it.next <= now)
+    }
+
+    pub(crate) fn is_wanted(&self, peer: &PublicKey) -> bool {
+        self.entries.get(peer).is_some_and(|entry| entry.wanted)
+    }
+
+    /// Whether a peer with relays has failed only once. The connection to its relay may not have been
+    /// ready, or this node has let the peer go first.
+    pub(crate) fn deserves_retry(&self, peer: &PublicKey) -> bool {
+        self.entries.get(peer).is_some_and(|it| it.failures == 1 && it.addresses().any(is_relayed))
     }
 
     /// Starts a dial and returns the addresses to try; `None` if none is known.
     pub(crate) fn begin(&mut self, peer: &PublicKey) -> Option<Vec<Multiaddr>> {
-        self.entries.get_mut(peer)?.attempt_after(None)
+        let is_sparse = self.is_sparse();
+        let entry = self.entries.get_mut(peer)?;
+        entry.tried.clear();
+        entry.wrong.clear();
+        entry.next_attempt(is_sparse)
+    }
+
+    /// Records that another node answered at an address, which cut the other attempts short.
+    pub(crate) fn misdialled(&mut self, peer: &PublicKey, address: Multiaddr) {
+        if let Some(entry) = self.entries.get_mut(peer)
+            && entry.tried.contains(&address)
+        {
+            entry.tried.retain(|tried| Attempt::of(tried) != Attempt::of(&address));
+            entry.wrong.push(address);
+        }
     }
 
     /// Records a failed dial. Returns the addresses to try next, or `None` if the peer has to wait.
     pub(crate) fn failed(&mut self, peer: &PublicKey, now: Instant) -> Option<Vec<Multiaddr>> {
         let (longest, is_lower) = (self.longest_pause, self.me < *peer);
+        let is_sparse = self.is_sparse();
         let entry = self.entries.get_mut(peer)?;
-        if let Some(last) = entry.attempt.take()
-            && let Some(addresses) = entry.attempt_after(Some(last))
+        if entry.attempt.take().is_some()
+            && let Some(addresses) = entry.next_attempt(is_sparse)
         {
             // If both took the way over a relay at once, both would also begin to make a hole, and
-            // two such attempts disturb each other. So the peer with the lower key is first.
-            if entry.attempt != Some(Attempt::Relayed) || is_lower || entry.failures > 0 {
+            // two such attempts disturb each other. So the peer with the lower key is first. In a
+            // sparse network usually only one of them dials.
+            if entry.attempt != Some(Attempt::Relayed)
+                || is_lower
+                || is_sparse
+                || entry.failures > 0
+            {
                 return Some(addresses);
             }
         }
@@ -226,10 +360,12 @@ impl AddressBook {
         self.entries.values().any(|entry| !entry.connected && entry.missing_since + time <= now)
     }
 
-    /// The addresses of the peers that were connected, as they reported them.
+    /// The addresses of peers, as they reported them themselves.
     pub(crate) fn reached(&self) -> Vec<PeerAddresses> {
-        let reached = self.entries.iter().filter(|(_, entry)| !entry.own.is_empty());
-        reached.map(|(peer, entry)| (*peer, entry.own.clone())).collect()
+        let newest = self.entries.iter().map(|(peer, entry)| {
+            (*peer, if entry.signed.is_empty() { &entry.own } else { &entry.signed }.clone())
+        });
+        newest.filter(|(_, addresses)| !addresses.is_empty()).collect()
     }
 
     /// The known addresses of a peer.
@@ -251,17 +387,24 @@ impl AddressBook {
     /// Records that a connection was of no use, because the peer belongs to another network or does
     /// not identify itself.
     pub(crate) fn refused(&mut self, peer: &PublicKey, now: Instant) {
+        self.connected(peer);
+        self.declined(peer, now);
+    }
+
+    /// Records that a peer does not want to be a neighbour now.
+    pub(crate) fn declined(&mut self, peer: &PublicKey, now: Instant) {
         if let Some(entry) = self.entries.get_mut(peer) {
-            entry.attempt = None;
+            entry.has_declined = true;
             entry.next = now + self.longest_pause;
         }
     }
 
-    /// Removes peers that this node did not request and that were not connected for a long time.
-    pub(crate) fn forget(&mut self, now: Instant) {
+    /// Removes strangers that this node did not request and that were not connected for a long time.
+    fn forget(&mut self, now: Instant) {
         let forget = self.forget;
         self.entries.retain(|_, entry| {
             entry.wanted
+                || entry.is_member
                 || entry.connected
                 || entry.attempt.is_some()
                 || now.saturating_duration_since(entry.missing_since) < forget
@@ -274,29 +417,40 @@ impl AddressBook {
     }
 
     /// The connected peers that have addresses and changed after version `since`.
-    pub(crate) fn changes_since(&self, since: u64) -> Vec<PeerAddresses> {
-        let changed = self
-            .entries
-            .iter()
+    /// In a sparse network, a `receiver` that has the directory gets only the older nodes.
+    pub(crate) fn changes_since(&self, since: u64, receiver: &PublicKey) -> Vec<PeerAddresses> {
+        let entries: Vec<_> = if self.is_sparse() && !self.legacy.contains(receiver) {
+            self.legacy.iter().filter_map(|peer| self.entries.get_key_value(peer)).collect()
+        } else {
+            self.entries.iter().collect()
+        };
+        let changed = entries
+            .into_iter()
             .filter(|(_, entry)| entry.connected && entry.version > since && !entry.own.is_empty());
         changed.map(|(peer, entry)| (*peer, entry.own.clone())).collect()
     }
 
     /// The entry of a peer. If the book is full, a new entry replaces the unrequested peer that was
-    /// missing for the longest time.
+    /// missing for the longest time, a stranger if possible.
     fn entry(&mut self, peer: PublicKey, now: Instant) -> Option<&mut Entry> {
         if peer == self.me {
             return None;
         }
         if !self.entries.contains_key(&peer) && self.entries.len() >= self.capacity {
             let strangers = self.entries.iter().filter(|(_, e)| !e.wanted && !e.connected);
-            let longest_missing = strangers.min_by_key(|(_, e)| e.missing_since)?;
+            let longest_missing = strangers.min_by_key(|(_, e)| (e.is_member, e.missing_since))?;
             let longest_missing = *longest_missing.0;
             self.entries.remove(&longest_missing);
         }
         let pause = self.interval;
         Some(self.entries.entry(peer).or_insert_with(|| Entry {
             wanted: false,
+            is_member: false,
+            is_legacy: false,
+            has_declined: false,
+            signed: Vec::new(),
+            tried: Vec::new(),
+            wrong: Vec::new(),
             given: Vec::new(),
             own: Vec::new(),
             reported: Vec::new(),
@@ -313,19 +467,24 @@ impl AddressBook {
 }
 
 impl Entry {
-    /// Begins the next attempt for which there are addresses, and returns them.
-    fn attempt_after(&mut self, last: Option<Attempt>) -> Option<Vec<Multiaddr>> {
-        let skipped = last.map_or(0, |last| last as usize + 1);
-        let next = Attempt::ALL.into_iter().skip(skipped).find_map(|attempt| {
+    /// Begins the next attempt for which there are untried addresses, and returns them.
+    fn next_attempt(&mut self, is_sparse: bool) -> Option<Vec<Multiaddr>> {
+        if self.tried.len() + self.wrong.len() >= MAX_TRIED {
+            return None;
+        }
+        let order = if is_sparse { Attempt::RELAYS_EARLY } else { Attempt::ALL };
+        let next = order.into_iter().find_map(|attempt| {
             let addresses: Vec<_> = self
                 .addresses()
                 .filter(|address| Attempt::of(address) == attempt)
+                .filter(|address| !self.tried.contains(address) && !self.wrong.contains(address))
                 .cloned()
                 .collect();
             (!addresses.is_empty()).then_some((attempt, addresses))
         });
         let (attempt, addresses) = next?;
         self.attempt = Some(attempt);
+        self.tried.extend_from_slice(&addresses);
         Some(addresses)
     }
 
@@ -334,7 +493,8 @@ impl Entry {
         let own = self.own.iter().filter(|address| !self.given.contains(address));
         let reported = self.reported.iter();
         let reported = reported.filter(|a| !self.given.contains(a) && !self.own.contains(a));
-        self.given.iter().chain(own).chain(reported)
+        let others = self.given.iter().chain(own).chain(reported);
+        self.signed.iter().chain(others.filter(|address| !self.signed.contains(address)))
     }
 }
 
@@ -378,16 +538,31 @@ mod tests {
         AddressBook::new(ME, &config)
     }
 
+    fn due(book: &AddressBook, now: Instant) -> Vec<PublicKey> {
+        book.entries.keys().filter(|peer| book.is_due(peer, now)).copied().collect()
+    }
+
+    #[test]
+    fn a_dial_goes_on_without_an_address_that_another_node_has_taken() {
+        let (mut book, now) = (book(), Instant::now());
+        book.know(peer(1), vec![tcp(1)], now);
+        book.set_signed(peer(1), vec![tcp(2)], now);
+        assert_eq!(book.begin(&peer(1)), Some(vec![tcp(2), tcp(1)]));
+        book.misdialled(&peer(1), tcp(1));
+        assert_eq!(book.failed(&peer(1), now), Some(vec![tcp(2)]));
+        assert_eq!(book.failed(&peer(1), now), None);
+    }
+
     #[test]
     fn quic_addresses_are_tried_first() {
         let (mut book, now) = (book(), Instant::now());
         let quic = at("/ip4/10.0.0.1/udp/1/quic-v1");
         book.know(peer(1), vec![tcp(1), quic.clone()], now);
         assert_eq!(book.begin(&peer(1)), Some(vec![quic]));
-        assert!(book.due(now, true, 9).is_empty(), "a dial is under way");
+        assert!(due(&book, now).is_empty(), "a dial is under way");
         assert_eq!(book.failed(&peer(1), now), Some(vec![tcp(1)]));
         assert_eq!(book.failed(&peer(1), now), None);
-        assert!(book.due(now, true, 9).is_empty(), "a pause");
+        assert!(due(&book, now).is_empty(), "a pause");
         assert_eq!(book.begin(&peer(2)), None);
     }
 
@@ -396,18 +571,18 @@ mod tests {
         let (mut book, mut now) = (book(), Instant::now());
         book.know(peer(1), vec![tcp(1)], now);
         for pause_ms in [100, 200, 300, 300] {
-            assert_eq!(book.due(now, false, 9), [peer(1)]);
+            assert_eq!(due(&book, now), [peer(1)]);
             book.begin(&peer(1));
             book.failed(&peer(1), now);
-            assert!(book.due(now + Duration::from_millis(pause_ms - 1), true, 9).is_empty());
+            assert!(due(&book, now + Duration::from_millis(pause_ms - 1)).is_empty());
             now += Duration::from_millis(pause_ms);
         }
         book.arrived(peer(1), vec![], now);
-        assert!(book.due(now, true, 9).is_empty());
+        assert!(due(&book, now).is_empty());
         book.left(&peer(1), now);
-        assert_eq!(book.due(now, false, 9), [peer(1)]);
+        assert_eq!(due(&book, now), [peer(1)]);
         book.failed(&peer(1), now);
-        assert_eq!(book.due(now + Duration::from_millis(100), false, 9), [peer(1)]);
+        assert_eq!(due(&book, now + Duration::from_millis(100)), [peer(1)]);
     }
 
     #[test]
@@ -415,8 +590,7 @@ mod tests {
         let (mut book, now) = (book(), Instant::now());
         book.add_reported(peer(1), vec![tcp(1)], now);
         book.add_reported(ME, vec![tcp(1)], now);
-        assert_eq!(book.due(now, true, 9), [peer(1)]);
-        assert!(book.due(now, false, 9).is_empty(), "no room for strangers");
+        assert_eq!(due(&book, now), [peer(1)]);
         book.arrived(peer(1), vec![tcp(2)], now);
         book.add_reported(peer(1), vec![tcp(3)], now);
         book.left(&peer(1), now);
@@ -442,12 +616,15 @@ mod tests {
         assert!(book.arrived(peer(1), vec![tcp(1)], now));
         assert!(!book.arrived(peer(1), vec![tcp(1)], now), "nothing new");
         let first = book.version();
-        assert_eq!(book.changes_since(0), [(peer(1), vec![tcp(1)])]);
-        assert!(book.changes_since(first).is_empty());
+        assert_eq!(book.changes_since(0, &ME), [(peer(1), vec![tcp(1)])]);
+        assert!(book.changes_since(first, &ME).is_empty());
         assert!(book.arrived(peer(2), vec![tcp(2)], now));
-        assert_eq!(book.changes_since(first), [(peer(2), vec![tcp(2)])]);
+        assert_eq!(book.changes_since(first, &ME), [(peer(2), vec![tcp(2)])]);
         book.left(&peer(2), now);
-        assert!(book.changes_since(first).is_empty(), "disconnected before the change was listed");
+        assert!(
+            book.changes_since(first, &ME).is_empty(),
+            "disconnected before the change was listed"
+        );
     }
 
     #[test]
@@ -459,15 +636,15 @@ mod tests {
         for n in 4..=9 {
             book.add_reported(peer(n), vec![tcp(1)], now);
         }
-        assert_eq!(book.due(now, true, 9).len(), 4);
+        assert_eq!(due(&book, now).len(), 4);
         assert!(book.know(peer(10), vec![tcp(1)], now));
         assert!(!book.know(peer(11), vec![tcp(1)], now), "full of wanted peers");
         book.forget(now + Duration::from_secs(60));
-        assert_eq!(book.due(now, true, 9).len(), 4);
+        assert_eq!(due(&book, now).len(), 4);
         let mut other = self::book();
         other.add_reported(peer(1), vec![tcp(1)], now);
         other.forget(now + Duration::from_millis(1_000));
-        assert!(other.due(now, true, 9).is_empty());
+        assert!(due(&other, now).is_empty());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use crate::{
     Config, Error,
+    control::{self, MESH},
     gate::Gate,
     gated_gossip::GatedGossip,
     gossip,
@@ -25,8 +26,8 @@ use std::{
 };
 
 /// The behaviours, in the order in which libp2p asks them about a new connection. Those that may
-/// refuse it come first. `streams` comes last, because it keeps state for each connection that it
-/// accepted.
+/// refuse it come first. `streams` and `control` come last, because they keep state for each
+/// connection that they accepted.
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
     pub(crate) limits: connection_limits::Behaviour,
@@ -42,10 +43,11 @@ pub(crate) struct Behaviour {
     /// Replaces relayed connections by direct ones.
     pub(crate) holes: dcutr::Behaviour,
     /// Finds known peers on the local network. Off until this node needs it.
-    pub(crate) neighbours: Toggle<mdns::tokio::Behaviour>,
+    pub(crate) mdns: Toggle<mdns::tokio::Behaviour>,
     /// Asks the router to forward ports. Off until this node needs it.
     pub(crate) ports: Toggle<upnp::tokio::Behaviour>,
     pub(crate) streams: streams::Behaviour,
+    pub(crate) control: control::Behaviour,
 }
 
 impl Behaviour {
@@ -78,14 +80,15 @@ impl Behaviour {
         Ok(Self {
             limits: connection_limits::Behaviour::new(limits),
             banned: allow_block_list::Behaviour::default(),
-            ping: pings::Behaviour::new(ping),
+            ping: pings::Behaviour::new(ping, names.protocol(MESH)),
+            control: control::Behaviour::new(names.protocol(MESH)),
             identify: identify::Behaviour::new(identify),
             gossip,
             providers,
             relay: relay::server(&config.relay, me, gate).into(),
             relay_client,
             holes: dcutr::Behaviour::new(me),
-            neighbours: None.into(),
+            mdns: None.into(),
             ports: None.into(),
             streams: streams::Behaviour::new(
                 acceptors,

@@ -22,20 +22,24 @@ pub struct Config {
     /// Whether this node looks for known peers on the local network (mDNS), if its own address has
     /// changed and it misses them. Default: true.
     pub search_locally: bool,
-    /// Peers to stay connected to. They report all other peers. Default: none.
+    /// Peers to dial at the start. They report all other peers. Default: none.
     pub bootstrap: Vec<Address>,
 
-    /// Most connections to all peers together. Default: 256.
+    /// Minimum number of members to stay connected to. The maximum is half as many again. Default: 8.
+    pub neighbours: usize,
+    /// Any other connection closes after this time without a stream, in milliseconds. Default: 60000.
+    pub idle_connection_ms: u64,
+    /// Most connections to all peers together. Default: 4096.
     pub max_connections: u32,
     /// Most connections to one peer. There are two for a moment when both sides dial. Default: 4.
     pub max_connections_per_peer: u32,
-    /// Most handshakes at the same time, for each direction. Default: 64.
+    /// Most handshakes at the same time, for each direction. Default: 256.
     pub max_pending_connections: u32,
     /// Most open streams with one peer, for each direction. Default: 512.
     pub max_streams_per_peer: u32,
     /// Most streams of one protocol that wait to be accepted. Default: 64.
     pub accept_queue: usize,
-    /// Most peers whose addresses are remembered. Default: 1024.
+    /// Most peers whose addresses are remembered. Default: 16384.
     pub max_known_peers: usize,
 
     /// Timeout for opening a stream, and for a new connection to identify its network, in
@@ -49,17 +53,18 @@ pub struct Config {
     /// Longest pause between two dials of one peer, in milliseconds. The pause doubles up to this.
     /// Default: 5000.
     pub dial_backoff_max_ms: u64,
-    /// A peer that only other peers reported is forgotten after this time without a connection, in
+    /// A peer that is not a member is forgotten after this time without a connection, in
     /// milliseconds. Default: 600000.
     pub forget_ms: u64,
 
-    /// Pause between two pings on an idle connection, in milliseconds. Default: 2000.
+    /// Pause between two pings to a guest or an older node, in milliseconds. Default: 2000.
     pub ping_interval_ms: u64,
     /// Timeout of a ping, in milliseconds. Two failures close the connection. Default: 5000.
     pub ping_timeout_ms: u64,
-    /// A QUIC connection ends after this much silence, in milliseconds. Default: 3000.
+    /// A connection ends after this much silence, in milliseconds. With more than four peers, this
+    /// time and the next grow for those that are not held. Default: 3000.
     pub quic_idle_ms: u32,
-    /// QUIC sends a keep-alive after this much silence, in milliseconds. Default: 1000.
+    /// A peer gets a ping after this much silence, in milliseconds. Default: 1000.
     pub quic_keep_alive_ms: u64,
     /// Most unread bytes of one QUIC stream. Default: 4194304.
     pub quic_stream_window_bytes: u32,
@@ -112,12 +117,14 @@ impl Default for Config {
             map_ports: true,
             search_locally: true,
             bootstrap: Vec::new(),
-            max_connections: 256,
+            neighbours: 8,
+            idle_connection_ms: 60_000,
+            max_connections: 4_096,
             max_connections_per_peer: 4,
-            max_pending_connections: 64,
+            max_pending_connections: 256,
             max_streams_per_peer: 512,
             accept_queue: 64,
-            max_known_peers: 1024,
+            max_known_peers: 16_384,
             open_timeout_ms: 5_000,
             dial_timeout_ms: 2_000,
             dial_interval_ms: 250,
@@ -200,6 +207,8 @@ impl Config {
 
     fn check_positive(&self) -> Result<(), Error> {
         let fields = [
+            ("neighbours", self.neighbours as u64),
+            ("idle_connection_ms", self.idle_connection_ms),
             ("max_connections", u64::from(self.max_connections)),
             ("max_pending_connections", u64::from(self.max_pending_connections)),
             ("max_streams_per_peer", u64::from(self.max_streams_per_peer)),
@@ -246,6 +255,10 @@ impl Config {
             }
             None => Ok(()),
         }
+    }
+
+    pub(crate) fn idle_connection(&self) -> Duration {
+        Duration::from_millis(self.idle_connection_ms)
     }
 
     pub(crate) fn open_timeout(&self) -> Duration {

@@ -66,6 +66,8 @@ pub(crate) fn behaviour(config: &Config, names: &Names, key: &Keypair) -> Result
         .max_transmit_size(config.gossip_max_bytes + ENVELOPE_BYTES + READ_AHEAD_BYTES)
         .duplicate_cache_time(Duration::from_millis(config.gossip_duplicate_ms))
         .connection_handler_queue_len(config.gossip_queue)
+        // Recent messages are offered to a fixed number of peers, not to a share of them.
+        .gossip_factor(0.0)
         .heartbeat_initial_delay(Duration::from_millis(200))
         .build()
         .map_err(|e| Error::Start(e.to_string()))?;

@@ -12,6 +12,7 @@ use crate::{
     guests::Guests,
     names::Names,
     offences::Offences,
+    outages::Outages,
     providers::ProviderRequest,
     sessions::{self, Sessions},
     streams::{AcceptError, Acceptors, OpenError, Opened},
@@ -23,8 +24,8 @@ use identity::PublicKey;
 use libp2p::{Multiaddr, StreamProtocol};
 use objects::Cid;
 use protocol::port::{
-    Answer, Events, Gossip, GossipError, Incoming, Message, Offence, PeerEvent, Protocol,
-    ProvideError, Providers, Stream, StreamError, Streams, Topic,
+    Answer, Events, Gossip, GossipError, Hold, Incoming, Message, Offence, PeerEvent, Presence,
+    Protocol, ProvideError, Providers, Stream, StreamError, Streams, Topic,
 };
 use std::{
     collections::{BTreeSet, HashMap},
@@ -56,6 +57,13 @@ pub(crate) struct Shared {
     pub(crate) refused: Mutex<RefusedConnections>,
     pub(crate) guests: Mutex<Guests>,
     pub(crate) gate: Arc<Gate>,
+    pub(crate) neighbours: Mutex<BTreeSet<PublicKey>>,
+    pub(crate) outages: Mutex<Outages>,
+    /// The number of holds of each held peer.
+    pub(crate) held: Mutex<HashMap<PublicKey, usize>>,
+    /// Changes that the thread has not seen yet.
+    pub(crate) members_changed: AtomicBool,
+    pub(crate) book_changed: AtomicBool,
     /// The protocols that each connected peer has announced.
     pub(crate) protocols: Mutex<HashMap<PublicKey, Vec<StreamProtocol>>>,
     /// Whether an address of the last run is gone.
@@ -65,6 +73,11 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    fn note_new_addresses(&self) {
+        self.book_changed.store(true, Ordering::Release);
+        self.changed.notify_one();
+    }
+
     /// Counts an offence, and bans the peer if there were too many.
     pub(crate) fn penalise(&self, peer: PublicKey, offence: Offence) {
         let banned = lock(&self.offences).count(peer, offence, Instant::now());
@@ -77,10 +90,26 @@ impl Shared {
     }
 }
 
+/// Ends one hold when it is dropped.
+struct Release {
+    shared: Arc<Shared>,
+    peer: PublicKey,
+}
+
+impl Drop for Release {
+    fn drop(&mut self) {
+        let mut held = lock(&self.shared.held);
+        if let Some(holds @ 2..) = held.remove(&self.peer) {
+            held.insert(self.peer, holds - 1);
+        }
+    }
+}
+
 /// A request to open a stream.
 pub(crate) struct OpenRequest {
     pub(crate) peer: PublicKey,
-    pub(crate) protocol: StreamProtocol,
+    /// `None` asks only for a connection. The thread drops the reply once there is one.
+    pub(crate) protocol: Option<StreamProtocol>,
     pub(crate) reply: oneshot::Sender<Opened>,
 }
 
@@ -150,6 +179,7 @@ impl Network {
     /// Applies a change of the members: new ones are let in, and former ones lose their connections.
     pub fn check_members(&self) {
         self.shared.gate.notify();
+        self.shared.members_changed.store(true, Ordering::Release);
         self.shared.changed.notify_one();
     }
 
@@ -186,6 +216,11 @@ impl Network {
         KnownAddresses { own, peers: peers.collect() }
     }
 
+    /// A number that changes whenever [`Self::known_addresses`] or the members may have changed.
+    pub fn addresses_version(&self) -> u64 {
+        lock(&self.shared.book).reviews()
+    }
+
     /// Uses what this node knew before a restart.
     pub fn recall(&self, known: KnownAddresses) {
         let parse = |text: &String| text.parse::<Multiaddr>().ok();
@@ -198,7 +233,7 @@ impl Network {
             book.recall(peer, at.iter().filter_map(parse).take(MAX_ADDRESSES).collect(), now);
         }
         drop(book);
-        self.shared.changed.notify_one();
+        self.shared.note_new_addresses();
     }
 
     /// How this node reaches a peer; `None` if the peer is not connected.
@@ -221,12 +256,6 @@ impl Network {
         let at = multiaddr(&address.at)?;
         lock(&self.shared.guests).know(address, at);
         Ok(())
-    }
-
-    /// Whether the node dials every peer that it knows. Otherwise a peer without a connection may be
-    /// there all the same.
-    pub fn dials_all_peers(&self) -> bool {
-        self.sessions.borrow().len() < self.shared.config.dialed_connections()
     }
 
     /// The connected guests. [`Streams::peers`] does not include them.
@@ -255,8 +284,8 @@ impl Network {
     }
 
     /// The connected peers whose addresses changed after version `since`.
-    pub(crate) fn changed_peers(&self, since: u64) -> Vec<PeerAddresses> {
-        lock(&self.shared.book).changes_since(since)
+    pub(crate) fn changed_peers(&self, since: u64, receiver: &PublicKey) -> Vec<PeerAddresses> {
+        lock(&self.shared.book).changes_since(since, receiver)
     }
 
     /// Adds the peers that `reporter` reported.
@@ -268,10 +297,14 @@ impl Network {
             book.add_reported(peer, plausible_addresses(at, is_local), now);
         }
         drop(book);
-        self.shared.changed.notify_one();
+        self.shared.note_new_addresses();
     }
 
-    async fn try_open(&self, peer: PublicKey, name: StreamProtocol) -> Result<Opened, StreamError> {
+    async fn try_open(
+        &self,
+        peer: PublicKey,
+        name: Option<StreamProtocol>,
+    ) -> Result<Opened, StreamError> {
         let (reply, answer) = oneshot::channel();
         let open = OpenRequest { peer, protocol: name, reply };
         self.open_requests.send(open).await.map_err(|_| StreamError::Closed)?;
@@ -316,7 +349,7 @@ impl Streams for Network {
                 if !is_allowed() {
                     return Err(StreamError::NotAMember(peer));
                 }
-                return match network.try_open(peer, name.clone()).await? {
+                return match network.try_open(peer, Some(name.clone())).await? {
                     Ok(stream) if is_allowed() => Ok(stream),
                     // The peer was removed while it was dialled.
                     Ok(_) => Err(StreamError::NotAMember(peer)),
@@ -348,6 +381,47 @@ impl Streams for Network {
         self.sessions.borrow().keys().copied().collect()
     }
 
+    fn neighbours(&self) -> Vec<PublicKey> {
+        let sessions = self.sessions.borrow();
+        lock(&self.shared.neighbours)
+            .iter()
+            .filter(|peer| sessions.contains_key(peer))
+            .copied()
+            .collect()
+    }
+
+    fn presence(&self, peer: &PublicKey) -> Presence {
+        if self.sessions.borrow().contains_key(peer) {
+            Presence::Online
+        } else if lock(&self.shared.outages).includes(peer, Instant::now()) {
+            Presence::Offline
+        } else {
+            Presence::Unknown
+        }
+    }
+
+    fn connect(&self, peer: PublicKey) -> Answer<'static, bool> {
+        let network = self.clone();
+        async move {
+            match network.presence(&peer) {
+                Presence::Unknown => {
+                    network.try_open(peer, None).await.is_ok()
+                        && network.presence(&peer) == Presence::Online
+                }
+                known => known == Presence::Online,
+            }
+        }
+        .boxed()
+    }
+
+    fn hold(&self, peer: PublicKey) -> Hold {
+        *lock(&self.shared.held).entry(peer).or_default() += 1;
+        if self.presence(&peer) != Presence::Online {
+            self.shared.changed.notify_one();
+        }
+        Hold::new(Release { shared: self.shared.clone(), peer })
+    }
+
     fn events(&self) -> Events<PeerEvent> {
         sessions::events(self.sessions.clone())
     }
@@ -360,6 +434,7 @@ impl Streams for Network {
                 None
             }
         });
+        lock(&self.shared.outages).end(&peer);
         let parsed = parsed.collect();
         if !lock(&self.shared.book).know(peer, parsed, Instant::now()) {
             tracing::warn!(
@@ -367,7 +442,7 @@ impl Streams for Network {
                 "no room for one more peer to know; raise network.max_known_peers in config.toml"
             );
         }
-        self.shared.changed.notify_one();
+        self.shared.note_new_addresses();
     }
 
     fn penalise(&self, peer: PublicKey, offence: Offence) {

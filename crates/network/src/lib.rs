@@ -9,6 +9,8 @@
 //! belong to no polity may stay as guests if the settings allow it ([`GuestConfig`]). A protocol
 //! whose name does not begin with `/polity` keeps its name, and both members and guests can use it.
 //!
+//! A node stays connected to a few neighbours, and dials other members on demand (decision 57).
+//!
 //! One gate keeps streams and gossip among the members ([`Config::for_strangers`]).
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -19,6 +21,8 @@ mod behaviour;
 mod config;
 #[cfg(feature = "contract")]
 pub mod contract;
+mod control;
+mod directory;
 mod error;
 mod gate;
 mod gated_gossip;
@@ -26,8 +30,10 @@ mod gossip;
 mod guests;
 mod handle;
 mod links;
+mod liveness;
 mod names;
 mod offences;
+mod outages;
 mod peer_exchange;
 mod pings;
 mod providers;
@@ -39,6 +45,7 @@ mod relayed_transport;
 mod service;
 mod sessions;
 mod streams;
+mod traffic;
 mod transport;
 
 pub use address::Address;

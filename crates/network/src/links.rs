@@ -13,10 +13,12 @@ use crate::{
     address::{is_loopback, is_quic, relay_of, without_peer},
     reach::Reach,
 };
+use identity::PublicKey;
 use libp2p::{Multiaddr, PeerId, core::ConnectedPoint, swarm::ConnectionId};
 use std::{
     collections::HashMap,
     net::IpAddr,
+    sync::{Arc, atomic::AtomicUsize},
     time::{Duration, Instant},
 };
 
@@ -26,9 +28,11 @@ pub(crate) struct Link {
     pub(crate) id: ConnectionId,
     pub(crate) endpoint: ConnectedPoint,
     since: Instant,
-    admitted: bool,
+    pub(crate) admitted: bool,
     /// The process of the peer at the other end, as the peer reports it.
-    process: String,
+    pub(crate) process: String,
+    /// The bytes that have arrived since the last tick.
+    pub(crate) received: Arc<AtomicUsize>,
     /// When the peer reported that it belongs to another network.
     pub(crate) foreign: Option<Instant>,
     /// Whether this node has sent its own network to the peer.
@@ -55,6 +59,7 @@ impl Link {
             since,
             admitted: false,
             process,
+            received: Arc::default(),
             foreign: None,
             identify_sent: false,
             guest: None,
@@ -153,18 +158,41 @@ pub(crate) struct Links {
     /// Dials from both sides within this time count as simultaneous.
     simultaneous: Duration,
     peers: HashMap<PeerId, Vec<Link>>,
+    /// The relay of each relayed connection.
+    circuits: HashMap<ConnectionId, PublicKey>,
+    has_met_loopback: bool,
 }
 
 impl Links {
     pub(crate) fn new(me: PeerId, simultaneous: Duration) -> Self {
-        Self { me, simultaneous, peers: HashMap::new() }
+        Self {
+            me,
+            simultaneous,
+            peers: HashMap::new(),
+            circuits: HashMap::new(),
+            has_met_loopback: false,
+        }
     }
 
     pub(crate) fn add(&mut self, peer: PeerId, mut link: Link) {
         let links = self.peers.entry(peer).or_default();
         link.punched =
             !link.is_relayed() && links.iter().any(|link| link.is_relayed() || link.punched);
+        if let Reach::Relay(Some(relay)) = link.reach() {
+            self.circuits.insert(link.id, relay);
+        }
+        self.has_met_loopback |= link.is_loopback();
         links.push(link);
+    }
+
+    /// Whether this peer carries a connection of this node.
+    pub(crate) fn uses_relay(&self, peer: &PublicKey) -> bool {
+        self.circuits.values().any(|relay| relay == peer)
+    }
+
+    /// Whether a peer has been on this machine, so that loopback addresses may lead to nodes.
+    pub(crate) fn has_met_loopback(&self) -> bool {
+        self.has_met_loopback
     }
 
     /// Marks a connection as belonging to this network, and records the process of the peer.
@@ -189,6 +217,7 @@ impl Links {
         let Some(links) = self.peers.get_mut(&peer) else { return Closed::Spare };
         let Some(at) = links.iter().position(|link| link.id == id) else { return Closed::Spare };
         let link = links.remove(at);
+        self.circuits.remove(&id);
         let others = links.iter().any(|link| link.admitted || link.guest.is_some());
         if links.is_empty() {
             self.peers.remove(&peer);
@@ -264,6 +293,9 @@ impl Links {
         now: Instant,
         time: Duration,
     ) -> Vec<(PeerId, Multiaddr)> {
+        if self.circuits.is_empty() {
+            return Vec::new();
+        }
         let peers: Vec<_> = self.peers.keys().copied().collect();
         let mut due = Vec::new();
         for peer in peers {

@@ -1,5 +1,5 @@
 //! Connected nodes exchange the peers that they know, so that a new node needs only one bootstrap
-//! peer.
+//! peer. In a sparse network the directory does that, and this exchange serves only older nodes.
 //!
 //! Each update has a stream of its own: a new peer gets the whole list, and later each change. The
 //! stream is not kept open, because it would keep a surplus connection alive. A frame is a
@@ -118,7 +118,7 @@ async fn send_updates(network: Network, peer: PublicKey) {
 }
 
 async fn send_changes(network: &Network, peer: PublicKey, since: u64) -> io::Result<()> {
-    let mut changes = network.changed_peers(since);
+    let mut changes = network.changed_peers(since, &peer);
     changes.retain(|(other, _)| *other != peer);
     if changes.is_empty() {
         return Ok(());

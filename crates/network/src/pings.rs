@@ -4,16 +4,18 @@
 //! answers the peer's pings either. An IPFS node that pings without answering would take this node
 //! for dead. So this wrapper hides the error from the handler, which keeps waiting for its first
 //! stream and keeps answering.
+//!
+//! These pings are for guests and older nodes. They stop when a peer announces the control stream.
 
 use libp2p::{
-    Multiaddr, PeerId,
+    Multiaddr, PeerId, StreamProtocol,
     core::{Endpoint, transport::PortUse},
     ping,
     swarm::{
         ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, FromSwarm,
         NetworkBehaviour, StreamUpgradeError, SubstreamProtocol, THandler, THandlerInEvent,
         THandlerOutEvent, ToSwarm,
-        handler::{ConnectionEvent, DialUpgradeError},
+        handler::{ConnectionEvent, DialUpgradeError, ProtocolsChange},
     },
 };
 use std::task::{Context, Poll};
@@ -23,11 +25,18 @@ type In = <Inner as ConnectionHandler>::InboundProtocol;
 type Out = <Inner as ConnectionHandler>::OutboundProtocol;
 
 /// libp2p's ping behaviour with the wrapped handler.
-pub(crate) struct Behaviour(ping::Behaviour);
+pub(crate) struct Behaviour {
+    inner: ping::Behaviour,
+    control: StreamProtocol,
+}
 
 impl Behaviour {
-    pub(crate) fn new(config: ping::Config) -> Self {
-        Self(ping::Behaviour::new(config))
+    pub(crate) fn new(config: ping::Config, control: StreamProtocol) -> Self {
+        Self { inner: ping::Behaviour::new(config), control }
+    }
+
+    fn wrap(&self, inner: Inner) -> Handler {
+        Handler { inner, control: self.control.clone(), is_stopped: false }
     }
 }
 
@@ -42,7 +51,9 @@ impl NetworkBehaviour for Behaviour {
         local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.0.handle_established_inbound_connection(id, peer, local, remote).map(Handler)
+        self.inner
+            .handle_established_inbound_connection(id, peer, local, remote)
+            .map(|inner| self.wrap(inner))
     }
 
     fn handle_established_outbound_connection(
@@ -53,12 +64,13 @@ impl NetworkBehaviour for Behaviour {
         role: Endpoint,
         port_use: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        let made = self.0.handle_established_outbound_connection(id, peer, address, role, port_use);
-        made.map(Handler)
+        let made =
+            self.inner.handle_established_outbound_connection(id, peer, address, role, port_use);
+        made.map(|inner| self.wrap(inner))
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
-        self.0.on_swarm_event(event);
+        self.inner.on_swarm_event(event);
     }
 
     fn on_connection_handler_event(
@@ -67,19 +79,23 @@ impl NetworkBehaviour for Behaviour {
         id: ConnectionId,
         event: THandlerOutEvent<Self>,
     ) {
-        self.0.on_connection_handler_event(peer, id, event);
+        self.inner.on_connection_handler_event(peer, id, event);
     }
 
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        self.0.poll(cx)
+        self.inner.poll(cx)
     }
 }
 
 /// The wrapped handler of one connection.
-pub(crate) struct Handler(Inner);
+pub(crate) struct Handler {
+    inner: Inner,
+    control: StreamProtocol,
+    is_stopped: bool,
+}
 
 impl ConnectionHandler for Handler {
     type FromBehaviour = <Inner as ConnectionHandler>::FromBehaviour;
@@ -90,25 +106,28 @@ impl ConnectionHandler for Handler {
     type OutboundOpenInfo = ();
 
     fn listen_protocol(&self) -> SubstreamProtocol<In> {
-        self.0.listen_protocol()
+        self.inner.listen_protocol()
     }
 
     fn connection_keep_alive(&self) -> bool {
-        self.0.connection_keep_alive()
+        self.inner.connection_keep_alive()
     }
 
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<ConnectionHandlerEvent<Out, (), Self::ToBehaviour>> {
-        self.0.poll(cx)
+        if self.is_stopped { Poll::Pending } else { self.inner.poll(cx) }
     }
 
     fn on_behaviour_event(&mut self, event: Self::FromBehaviour) {
-        self.0.on_behaviour_event(event);
+        self.inner.on_behaviour_event(event);
     }
 
     fn on_connection_event(&mut self, event: ConnectionEvent<'_, In, Out>) {
+        if let ConnectionEvent::RemoteProtocolsChange(ProtocolsChange::Added(added)) = &event {
+            self.is_stopped |= added.clone().any(|protocol| *protocol == self.control);
+        }
         let unsupported = matches!(
             event,
             ConnectionEvent::DialUpgradeError(DialUpgradeError {
@@ -117,7 +136,7 @@ impl ConnectionHandler for Handler {
             })
         );
         if !unsupported {
-            self.0.on_connection_event(event);
+            self.inner.on_connection_event(event);
         }
     }
 }

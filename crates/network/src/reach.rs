@@ -23,7 +23,7 @@ pub enum Reach {
 pub struct KnownAddresses {
     /// Where this node listened.
     pub own: BTreeSet<String>,
-    /// Where the peers listened to which it was connected.
+    /// Where its peers listened.
     pub peers: BTreeMap<PublicKey, Vec<String>>,
 }
 

@@ -1,6 +1,9 @@
 //! The transports: QUIC, and TCP with noise and yamux.
 
-use crate::{Config, Error, address, config::OWN_STREAMS, relayed_transport::RelayedTransport};
+use crate::{
+    Config, Error, address, config::OWN_STREAMS, relayed_transport::RelayedTransport,
+    traffic::Traffic,
+};
 use libp2p::{
     Multiaddr, PeerId, Transport,
     core::{
@@ -18,6 +21,10 @@ use std::{
     net::{TcpListener, UdpSocket},
     time::Duration,
 };
+
+/// QUIC has the same timers for all connections, so they are only a fallback for
+/// [`crate::liveness`]. An older node negotiates its shorter timeout, and sends the keep-alives.
+const QUIC_TIMER_FACTOR: u32 = 10;
 
 type Muxed = (PeerId, StreamMuxerBox);
 
@@ -39,6 +46,7 @@ pub(crate) fn transport(config: &Config, key: &Keypair) -> Result<Boxed<Muxed>, 
 pub(crate) fn with_relays(
     direct: Boxed<Muxed>,
     relays: relay::client::Transport,
+    traffic: Traffic,
     config: &Config,
     key: &Keypair,
 ) -> Result<Boxed<Muxed>, Error> {
@@ -50,7 +58,10 @@ pub(crate) fn with_relays(
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
         .boxed();
     let relayed = RelayedTransport::new(relayed, config.max_pending_connections);
-    let either = relayed.or_transport(direct).map(|muxed, _| muxed.into_inner());
+    let either = relayed.or_transport(direct).map(move |muxed, endpoint| {
+        let (peer, muxer) = muxed.into_inner();
+        (peer, traffic.meter((peer, endpoint.is_relayed()), muxer))
+    });
     Ok(either.map_err(|error| error.into_inner()).boxed())
 }
 
@@ -68,8 +79,9 @@ fn muxing(config: &Config) -> yamux::Config {
 fn by_ip(config: &Config, key: &Keypair) -> Result<Boxed<Muxed>, Error> {
     let mut settings = quic::Config::new(key);
     settings.handshake_timeout = config.dial_timeout();
-    settings.max_idle_timeout = config.quic_idle_ms;
-    settings.keep_alive_interval = Duration::from_millis(config.quic_keep_alive_ms);
+    settings.max_idle_timeout = config.quic_idle_ms.saturating_mul(QUIC_TIMER_FACTOR);
+    settings.keep_alive_interval =
+        Duration::from_millis(config.quic_keep_alive_ms) * QUIC_TIMER_FACTOR;
     settings.max_concurrent_stream_limit =
         config.max_streams_per_peer + OWN_STREAMS + config.relay.max_connections_per_member;
     settings.max_stream_data = config.quic_stream_window_bytes;

@@ -13,7 +13,8 @@ use node_core::{
     join,
 };
 use protocol::port::{
-    Answer, Clock, Events, Incoming, Offence, PeerEvent, Protocol, Stream, StreamError, Streams,
+    Answer, Clock, Events, Hold, Incoming, Offence, PeerEvent, Presence, Protocol, Stream,
+    StreamError, Streams,
 };
 use std::sync::Arc;
 
@@ -101,6 +102,25 @@ impl Streams for LoopbackStreams {
         self.executors.iter().copied().chain(self.network.peers()).collect()
     }
 
+    fn neighbours(&self) -> Vec<PublicKey> {
+        self.network.neighbours()
+    }
+
+    fn presence(&self, peer: &PublicKey) -> Presence {
+        if self.executors.contains(peer) { Presence::Online } else { self.network.presence(peer) }
+    }
+
+    fn connect(&self, peer: PublicKey) -> Answer<'static, bool> {
+        if self.executors.contains(&peer) {
+            return future::ready(true).boxed();
+        }
+        self.network.connect(peer)
+    }
+
+    fn hold(&self, peer: PublicKey) -> Hold {
+        if self.executors.contains(&peer) { Hold::default() } else { self.network.hold(peer) }
+    }
+
     fn events(&self) -> Events<PeerEvent> {
         let connected: Vec<_> = self.executors.iter().copied().map(PeerEvent::Up).collect();
         stream::iter(connected).chain(self.network.events()).boxed()
@@ -140,6 +160,9 @@ mod tests {
         let streams = LoopbackStreams { network, executors: vec![key(2), key(3)] };
         assert_eq!(streams.me(), key(1));
         assert_eq!(streams.peers(), [key(2), key(3), key(9)]);
+        assert_eq!(streams.neighbours(), [key(9)]);
+        assert_eq!(streams.presence(&key(2)), Presence::Online);
+        assert!(streams.connect(key(2)).await);
         let events: Vec<_> = streams.events().take(3).collect().await;
         assert_eq!(events, [key(2), key(3), key(9)].map(PeerEvent::Up));
         // Messages to executors go through memory, so opening a stream to one fails at once.

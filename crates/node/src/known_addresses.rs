@@ -4,9 +4,7 @@
 use client::whole_file::{read_bounded, replace};
 use network::{KnownAddresses, Network};
 use node_core::chain::Chain;
-use protocol::port::Streams;
 use std::{
-    collections::BTreeSet,
     io,
     path::{Path, PathBuf},
     time::Duration,
@@ -14,8 +12,8 @@ use std::{
 
 const FILE: &str = "addresses.json";
 /// Above the size with the most peers that a node remembers by default.
-const MAX_BYTES: u64 = 4 << 20;
-/// How often the file is compared with what the node knows.
+const MAX_BYTES: u64 = 64 << 20;
+/// The shortest time between two writes.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Gives the network what this node knew before a restart.
@@ -33,25 +31,23 @@ fn read(path: &Path) -> io::Result<KnownAddresses> {
     Ok(serde_json::from_slice(&read_bounded(path, MAX_BYTES)?)?)
 }
 
-/// Writes the file whenever an address changed. The machines of one owner never give each other up.
-/// Never ends.
+/// Writes the file whenever an address changed. Never ends.
 pub(crate) async fn keep(root: PathBuf, network: Network, chain: Chain) -> anyhow::Result<()> {
-    // A node that was alone for a while has forgotten peers that it should look for after a restart.
+    // A full address book drops peers that the node should look for after a restart.
     let mut written = read(&root.join(FILE)).unwrap_or_default();
-    let mut machines = BTreeSet::new();
+    let mut compared = None;
     let mut pause = tokio::time::interval(PAUSE);
     loop {
         pause.tick().await;
+        let version = network.addresses_version();
+        if compared.replace(version) == Some(version) {
+            continue;
+        }
         let mut known = network.known_addresses();
         for (peer, addresses) in &written.peers {
             known.peers.entry(*peer).or_insert_with(|| addresses.clone());
         }
         known.peers.retain(|peer, _| chain.admits(peer));
-        for peer in known.peers.keys() {
-            if chain.has_same_owner(peer, &network.me()) && machines.insert(*peer) {
-                network.know(*peer, Vec::new());
-            }
-        }
         if known == written || known.peers.is_empty() {
             continue;
         }
@@ -59,7 +55,10 @@ pub(crate) async fn keep(root: PathBuf, network: Network, chain: Chain) -> anyho
         let bytes = serde_json::to_vec_pretty(&known)?;
         match tokio::task::spawn_blocking(move || replace(&path, &bytes, 0o600)).await? {
             Ok(()) => written = known,
-            Err(error) => tracing::debug!(%error, "{FILE} cannot be written; it is tried again"),
+            Err(error) => {
+                tracing::debug!(%error, "{FILE} cannot be written; it is tried again");
+                compared = None;
+            }
         }
     }
 }

@@ -69,7 +69,7 @@ pub(super) struct Args {
     /// Another address at which other nodes reach this one, such as /ip4/192.0.2.7/udp/4870/quic-v1
     #[arg(long, value_name = "ADDR")]
     announce: Vec<String>,
-    /// Address of a node to stay connected to; it ends in /p2p/…
+    /// Address of a node to dial at the start; it ends in /p2p/…
     #[arg(long, value_name = "ADDR")]
     bootstrap: Vec<String>,
     /// Address of the local API. Default: that in config.toml, else any free port

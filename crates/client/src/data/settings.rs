@@ -12,7 +12,7 @@ pub struct Settings {
     pub listen: Vec<String>,
     /// Further addresses under which others reach this node: multiaddr texts. Default: none.
     pub announce: Vec<String>,
-    /// Peers to stay connected to: multiaddr texts that end in `/p2p/…`. Default: none.
+    /// Peers to dial at the start: multiaddr texts that end in `/p2p/…`. Default: none.
     pub bootstrap: Vec<String>,
     /// The URL of the MQTT broker of the node's edge devices. Default: none.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -163,7 +163,8 @@ mod tests {
         let key = SecretKey::from_seed([1; 32]);
         let (network, channels) = connect(settings(listen), &key, HERE);
         let keypair = address::keypair(&key);
-        (Driver::new(network.shared.clone(), channels, &keypair).unwrap(), network)
+        let directory = crate::directory::Directory::new(key, HERE, 1, std::time::Instant::now());
+        (Driver::new(network.shared.clone(), channels, &keypair, directory).unwrap(), network)
     }
 
     /// Runs the driver until `done` is true.
@@ -173,7 +174,7 @@ mod tests {
             while !done(driver) {
                 tokio::select! {
                     event = driver.swarm.select_next_some() => driver.on_event(event),
-                    _ = tick.tick() => driver.on_tick(),
+                    _ = tick.tick() => driver.on_tick(tick.period()),
                 }
             }
         };

@@ -68,20 +68,22 @@ impl Driver {
     /// The search lasts until the node stops. The tasks of libp2p-mdns outlive their behaviour, and
     /// would go on answering with old addresses.
     pub(super) fn look_around(&mut self, now: Instant) {
-        let is_looking = self.swarm.behaviour().neighbours.is_enabled();
+        let is_looking = self.swarm.behaviour().mdns.is_enabled();
         let is_needed = self.has_moved
+            && !is_looking
+            && self.free_places() > 0
             && self.shared.config.search_locally
             && lock(&self.shared.book).has_missing(now, MISSING);
-        if is_looking || !is_needed {
+        if !is_needed {
             return;
         }
         let config = mdns::Config { query_interval: ASK_AGAIN, ..mdns::Config::default() };
         match mdns::tokio::Behaviour::new(config, *self.swarm.local_peer_id()) {
-            Ok(mut neighbours) => {
+            Ok(mut search) => {
                 tracing::info!("looking for known peers on the local network");
                 let listening = self.channels.listening.borrow().addresses.clone();
-                introduce(&mut neighbours, &listening);
-                self.swarm.behaviour_mut().neighbours = Some(neighbours).into();
+                introduce(&mut search, &listening);
+                self.swarm.behaviour_mut().mdns = Some(search).into();
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot look for peers on the local network");
@@ -91,13 +93,14 @@ impl Driver {
     }
 
     /// Handles an answer of the local network. It counts only for peers that this node knows.
-    pub(super) fn on_neighbours(&mut self, event: mdns::Event) {
+    pub(super) fn on_mdns(&mut self, event: mdns::Event) {
         let mdns::Event::Discovered(found) = event else { return };
         let now = Instant::now();
         let mut book = lock(&self.shared.book);
         for (id, address) in found {
             if let Some(peer) = public_key(&id).filter(|peer| book.knows(peer)) {
                 book.add_reported(peer, plausible_addresses([address], false), now);
+                self.neighbours.review_soon();
             }
         }
     }

@@ -1,11 +1,15 @@
 //! The main loop of the network's thread.
 
-use super::{bindings::Bindings, discovery::PortRequest, relays::Relays};
+use super::{
+    bindings::Bindings, contacts::Contact, dial::Dials, discovery::PortRequest, exposure::Exposure,
+    neighbours::Neighbours, relays::Relays,
+};
 use crate::{
     Error,
     address::{peer_id, public_key},
     behaviour::Behaviour,
     config::multiaddr,
+    directory::Directory,
     gossip::{Listeners, Publication},
     handle::{Listening, OpenRequest, Shared},
     links::{Link, Links},
@@ -14,10 +18,12 @@ use crate::{
     rate_limiter::RateLimiter,
     sessions::Sessions,
     streams::{OpenError, Request},
+    traffic::Traffic,
     transport::{transport, with_relays},
 };
 use concurrency::lock;
 use futures::StreamExt;
+use identity::PublicKey;
 use libp2p::{
     PeerId, StreamProtocol, Swarm,
     gossipsub::{IdentTopic, PublishError, TopicHash},
@@ -27,7 +33,7 @@ use libp2p::{
     swarm::{self, FromSwarm, NetworkBehaviour, behaviour::ConnectionEstablished},
 };
 use std::{
-    collections::{BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -36,6 +42,8 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep, sleep_until, timeout},
 };
 
+/// The longest pause between two ticks while there are peers.
+const MAX_TICK: Duration = Duration::from_millis(250);
 /// How long a shutdown waits for connections to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long streams may stay on a relay after there is a direct connection. Most transfers end
@@ -68,6 +76,15 @@ pub(super) struct Driver {
     pub(super) shared: Arc<Shared>,
     pub(super) channels: DriverChannels,
     pub(super) links: Links,
+    pub(super) traffic: Traffic,
+    pub(super) contacts: BTreeMap<PublicKey, Contact>,
+    pub(super) neighbours: Neighbours,
+    pub(super) directory: Directory,
+    /// When to compare the directory with a neighbour's, and whose turn it was last.
+    pub(super) compare_at: Instant,
+    pub(super) compared: Option<PublicKey>,
+    pub(super) dials: Dials,
+    pub(super) exposure: Exposure,
     /// Requests that wait for a connection. Each peer has the same limit as for streams, and is
     /// connected or being dialled.
     pub(super) waiting: HashMap<PeerId, Vec<PendingOpen>>,
@@ -92,6 +109,7 @@ impl Driver {
         shared: Arc<Shared>,
         channels: DriverChannels,
         keypair: &Keypair,
+        directory: Directory,
     ) -> Result<Self, Error> {
         let config = &shared.config;
         let me = keypair.public().to_peer_id();
@@ -99,7 +117,9 @@ impl Driver {
         let acceptors = shared.acceptors.clone();
         let behaviour =
             Behaviour::new(config, &shared.names, keypair, acceptors, relay_client, &shared.gate)?;
-        let transport = with_relays(transport(config, keypair)?, relays, config, keypair)?;
+        let traffic = Traffic::default();
+        let transport =
+            with_relays(transport(config, keypair)?, relays, traffic.clone(), config, keypair)?;
         let settings = swarm::Config::with_tokio_executor()
             .with_max_negotiating_inbound_streams(config.max_streams_per_peer as usize);
         let mut swarm = Swarm::new(transport, behaviour, me, settings);
@@ -111,6 +131,14 @@ impl Driver {
         let rate_limiter = RateLimiter::new(config.gossip_rate_per_s, config.gossip_burst, now);
         let mut driver = Self {
             links: Links::new(me, config.dial_timeout()),
+            traffic,
+            contacts: BTreeMap::new(),
+            neighbours: Neighbours::new(shared.me, config.neighbours, now),
+            directory,
+            compare_at: now,
+            compared: None,
+            dials: Dials::default(),
+            exposure: Exposure::default(),
             swarm,
             channels,
             bindings,
@@ -127,14 +155,19 @@ impl Driver {
             shared,
         };
         driver.update_dht_mode();
+        driver.announce_addresses();
         Ok(driver)
     }
 
     /// Runs until `stopped` resolves, then closes all connections.
     pub(super) async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
-        let mut tick = interval(self.shared.config.dial_interval());
+        let dial_interval = self.shared.config.dial_interval();
+        let [mut tick, mut tick_alone] = [dial_interval.min(MAX_TICK), dial_interval].map(interval);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        tick_alone.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            let is_alone = self.links.is_empty() && self.waiting.is_empty();
+            let tick = if is_alone { &mut tick_alone } else { &mut tick };
             let ready = self.rate_limiter.ready();
             tokio::select! {
                 _ = &mut stopped => break,
@@ -145,7 +178,7 @@ impl Driver {
                     self.publish(publication);
                 }
                 () = self.shared.changed.notified() => self.apply_changes(),
-                _ = tick.tick() => self.on_tick(),
+                _ = tick.tick() => self.on_tick(tick.period()),
             }
         }
         self.close().await;
@@ -156,39 +189,45 @@ impl Driver {
         let peer = peer_id(&open.peer);
         let banned = lock(&self.shared.offences).is_banned(&open.peer);
         if open.peer == self.shared.me || banned {
+            lock(&self.shared.outages).begin(open.peer, Instant::now());
             return reject(open, OpenError::Unreachable);
         }
-        if self.link_for(&peer, &open.protocol).is_some() {
+        let is_guest = || self.links.preferred_or_guest(&peer).is_some();
+        if self.contacts.get(&open.peer).map_or_else(is_guest, Contact::is_ready) {
             return self.open_over(peer, open);
         }
-        if self.links.preferred_or_guest(&peer).is_some() {
-            // The peer is a guest, which cannot use the polity's protocols.
-            return reject(open, OpenError::Unsupported);
-        }
-        let dialling = lock(&self.shared.book).is_dialling(&open.peer)
-            || lock(&self.shared.guests).is_dialling(&open.peer);
-        if !(self.links.has_link(&peer) || dialling || self.dial(open.peer)) {
-            return reject(open, OpenError::Unreachable);
-        }
+        let key = open.peer;
         let waiting = self.waiting.entry(peer).or_default();
         if waiting.len() >= self.shared.config.max_streams_per_peer as usize {
             return reject(open, OpenError::Busy);
         }
         let until = Instant::now() + self.shared.config.open_timeout();
         waiting.push(PendingOpen { open, until });
+        if waiting.len() == 1 {
+            self.dial_on_demand(key);
+        }
+    }
+
+    /// Serves the requests that have waited for a connection.
+    pub(super) fn open_waiting(&mut self, peer: PeerId) {
+        for waiting in self.waiting.remove(&peer).into_iter().flatten() {
+            self.open_over(peer, waiting.open);
+        }
     }
 
     /// Opens a stream over the preferred connection.
-    pub(super) fn open_over(&mut self, peer: PeerId, open: OpenRequest) {
-        let Some(connection) = self.link_for(&peer, &open.protocol).map(|link| link.id) else {
+    fn open_over(&mut self, peer: PeerId, mut open: OpenRequest) {
+        self.note_use(&peer);
+        let Some(protocol) = open.protocol.take() else { return };
+        let Some(connection) = self.link_for(&peer, &protocol).map(|link| link.id) else {
+            // A guest cannot use the polity's protocols.
             let known = self.links.preferred_or_guest(&peer).is_some();
             return reject(open, if known { OpenError::Unsupported } else { OpenError::Lost });
         };
         let streams = &mut self.swarm.behaviour_mut().streams;
         match streams.permit(&peer) {
             Some(permit) => {
-                let OpenRequest { protocol, reply, .. } = open;
-                streams.open(peer, connection, Request { protocol, permit, reply });
+                streams.open(peer, connection, Request { protocol, permit, reply: open.reply });
             }
             None => reject(open, OpenError::Busy),
         }
@@ -203,8 +242,11 @@ impl Driver {
         }
     }
 
-    /// Fails all requests that wait for a connection to `peer`.
+    /// Counts `peer` as offline, and fails all requests that wait for a connection to it.
     pub(super) fn fail_pending(&mut self, peer: &PeerId) {
+        if let Some(peer) = public_key(peer) {
+            lock(&self.shared.outages).begin(peer, Instant::now());
+        }
         for waiting in self.waiting.remove(peer).into_iter().flatten() {
             reject(waiting.open, OpenError::Unreachable);
         }
@@ -226,9 +268,19 @@ impl Driver {
     fn apply_changes(&mut self) {
         self.has_moved |= self.shared.has_moved.load(Ordering::Relaxed);
         self.apply_bans();
-        self.disconnect_removed();
+        if self.shared.members_changed.swap(false, Ordering::Acquire) {
+            self.disconnect_removed();
+            for record in self.directory.set_members(|peer| self.shared.gate.admits(peer)) {
+                self.apply_record(&record, Instant::now());
+            }
+            self.neighbours.review_soon();
+        }
+        if self.shared.book_changed.swap(false, Ordering::Acquire) {
+            self.neighbours.review_soon();
+        }
         self.apply_topics();
-        self.dial_missing();
+        self.dial_held();
+        self.review_neighbours();
     }
 
     fn apply_bans(&mut self) {
@@ -241,6 +293,7 @@ impl Driver {
         let expired: Vec<_> = banned.blocked_peers().difference(&wanted).copied().collect();
         for peer in expired {
             banned.unblock_peer(peer);
+            self.neighbours.review_soon();
         }
         for peer in wanted {
             banned.block_peer(peer);
@@ -295,7 +348,7 @@ impl Driver {
     }
 
     /// Does everything that depends on time.
-    pub(super) fn on_tick(&mut self) {
+    pub(super) fn on_tick(&mut self, tick: Duration) {
         let now = Instant::now();
         let config = &self.shared.config;
         let foreign_grace = config.dial_interval();
@@ -310,6 +363,10 @@ impl Driver {
         for connection in self.links.outlived(now, RELAY_GRACE) {
             self.swarm.close_connection(connection);
         }
+        self.watch_contacts(now, tick);
+        self.spread_records(now);
+        self.continue_dials(now);
+        self.check_exposure(now);
         self.close_idle_guests(now);
         self.try_holes_again(now);
         self.keep_relays(now);
@@ -324,7 +381,6 @@ impl Driver {
             }
             !waiting.is_empty()
         });
-        lock(&self.shared.book).forget(now);
         self.apply_changes();
     }
 
@@ -333,6 +389,7 @@ impl Driver {
         self.channels.open_requests.close();
         self.channels.outbox.close();
         self.channels.provider_requests.close();
+        self.waiting.clear();
         // The listeners go first, or peers would reconnect before the last one is disconnected.
         for listener in self.bindings.take() {
             self.swarm.remove_listener(listener);

@@ -5,32 +5,33 @@ use crate::{
     ForeignPeer,
     address::{MAX_ADDRESSES, plausible_addresses, public_key},
     behaviour::BehaviourEvent,
+    control::MESH,
     gossip,
     links::{Admitted, Closed, Link},
     names::{Names, printable},
-    sessions::Session,
 };
 use bytes::Bytes;
 use concurrency::lock;
 use identity::PublicKey;
 use libp2p::{
-    PeerId, gossipsub, identify, ping,
+    PeerId,
+    core::ConnectedPoint,
+    gossipsub, identify, ping,
     swarm::{ConnectionId, ListenError, SwarmEvent},
 };
 use protocol::port::{Message, Offence};
 use std::time::Instant;
+
+/// Maximum number of connected strangers, beside guests. The other connections are for members.
+const MAX_STRANGERS: usize = 256;
 
 impl Driver {
     pub(super) fn on_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour_event(event),
             SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
-                if let Some(peer) = public_key(&peer_id) {
-                    lock(&self.shared.book).connected(&peer);
-                    lock(&self.shared.guests).end(&peer);
-                }
-                self.links.add(peer_id, Link::new(connection_id, endpoint, Instant::now()));
-                self.channels.connections.send_replace(self.links.len());
+                self.on_connected(peer_id, connection_id, endpoint);
+                self.dial_queued();
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
                 tracing::debug!(%peer_id, ?cause, "a connection closed");
@@ -46,6 +47,7 @@ impl Driver {
                 } else {
                     self.on_dial_error(peer_id, &error);
                 }
+                self.dial_queued();
             }
             SwarmEvent::IncomingConnectionError { error, send_back_addr, .. } => {
                 tracing::debug!(%send_back_addr, %error, "refused a connection");
@@ -60,6 +62,7 @@ impl Driver {
                     listening.waiting = listening.waiting.saturating_sub(usize::from(first));
                     listening.addresses.push(address);
                 });
+                self.announce_addresses();
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 self.withdraw_address(&address);
@@ -67,6 +70,7 @@ impl Driver {
                 self.channels.listening.send_modify(|listening| {
                     listening.addresses.retain(|known| *known != address);
                 });
+                self.announce_addresses();
             }
             SwarmEvent::ExternalAddrConfirmed { address } => {
                 self.on_external_address(&address, true);
@@ -82,12 +86,35 @@ impl Driver {
                     tracing::error!(?addresses, %error, "no longer listening");
                 }
                 self.on_listener_closed(listener_id, &addresses);
+                self.announce_addresses();
             }
             SwarmEvent::ListenerError { listener_id, error } => {
                 self.on_listener_error(listener_id, &error);
             }
             _ => {}
         }
+    }
+
+    fn on_connected(&mut self, id: PeerId, connection: ConnectionId, endpoint: ConnectedPoint) {
+        if let Some(peer) = public_key(&id) {
+            lock(&self.shared.book).connected(&peer);
+            lock(&self.shared.guests).end(&peer);
+        }
+        let is_stranger =
+            |id: &PeerId| !public_key(id).is_some_and(|peer| self.shared.gate.admits(&peer));
+        let strangers = || self.links.peers().into_iter().filter(is_stranger).count();
+        if endpoint.is_listener()
+            && is_stranger(&id)
+            && strangers() >= MAX_STRANGERS + self.links.guest_count()
+        {
+            lock(&self.shared.refused).too_many += 1;
+            self.swarm.close_connection(connection);
+            return;
+        }
+        let mut link = Link::new(connection, endpoint, Instant::now());
+        link.received = self.traffic.counter((id, link.is_relayed()));
+        self.links.add(id, link);
+        self.channels.connections.send_replace(self.links.len());
     }
 
     fn on_behaviour_event(&mut self, event: BehaviourEvent) {
@@ -102,7 +129,8 @@ impl Driver {
                 }
             }
             BehaviourEvent::Providers(event) => self.on_dht_event(event),
-            BehaviourEvent::Neighbours(event) => self.on_neighbours(event),
+            BehaviourEvent::Control((peer, received)) => self.on_control(peer, received),
+            BehaviourEvent::Mdns(event) => self.on_mdns(event),
             BehaviourEvent::Ports(event) => self.on_ports(event),
             BehaviourEvent::Holes(event) => self.on_hole(event),
             BehaviourEvent::Relay(event) => tracing::debug!(?event, "relaying"),
@@ -151,6 +179,8 @@ impl Driver {
             }
             return;
         }
+        self.exposure.note(link);
+        let is_legacy = !info.protocols.contains(&self.shared.names.protocol(MESH));
         lock(&self.shared.protocols).insert(peer, info.protocols);
         let mut own = plausible_addresses(info.listen_addrs, loopback);
         if let Some(address) = reached_at.filter(|address| !own.contains(address)) {
@@ -160,7 +190,10 @@ impl Driver {
         }
         let version = {
             let mut book = lock(&self.shared.book);
-            book.arrived(peer, own, now);
+            if book.arrived(peer, own, now) {
+                self.neighbours.review_soon();
+            }
+            book.set_legacy(peer, is_legacy);
             book.version()
         };
         self.channels
@@ -173,24 +206,19 @@ impl Driver {
         }
         self.report_reachability();
         match admitted {
-            Admitted::Again | Admitted::Twin => return self.report_reach(&id),
-            Admitted::First => {}
+            Admitted::Again => return self.report_reach(&id),
+            Admitted::Twin => self.report_reach(&id),
+            Admitted::First => self.add_contact(peer, is_legacy),
             Admitted::Replaces(dead) => {
                 tracing::debug!(%peer, "a peer was restarted or lost its old connections");
                 for connection in dead {
                     self.swarm.close_connection(connection);
                 }
+                self.add_contact(peer, is_legacy);
             }
         }
-        self.session += 1;
-        let Some(reach) = self.links.preferred(&id).map(Link::reach) else { return };
-        let session = Session { number: self.session, loopback, reach };
-        tracing::info!(%peer, agent, ?reach, "a peer is here");
-        self.channels.sessions.send_modify(|sessions| {
-            sessions.insert(peer, session);
-        });
-        for waiting in self.waiting.remove(&id).into_iter().flatten() {
-            self.open_over(id, waiting.open);
+        if !is_legacy {
+            self.greet(&peer, connection);
         }
     }
 
@@ -212,15 +240,11 @@ impl Driver {
     fn on_closed(&mut self, id: PeerId, connection: ConnectionId) {
         let Some(peer) = public_key(&id) else { return };
         let now = Instant::now();
+        let mut is_alive = false;
+        self.neighbours.review_soon();
         match self.links.remove(id, connection) {
             Closed::Spare => {}
-            Closed::Down => {
-                tracing::info!(%peer, "a peer is gone");
-                lock(&self.shared.book).left(&peer, now);
-                self.channels.sessions.send_modify(|sessions| {
-                    sessions.remove(&peer);
-                });
-            }
+            Closed::Down => is_alive = self.end_session(peer, now),
             Closed::Guest => {
                 tracing::debug!(%peer, "a guest is gone");
                 lock(&self.shared.guests).left(&peer);
@@ -239,7 +263,11 @@ impl Driver {
         } else {
             lock(&self.shared.protocols).remove(&peer);
             gossip::forget(&self.channels.listeners, id);
-            self.fail_pending(&id);
+            if is_alive {
+                self.dial_on_demand(peer);
+            } else {
+                self.fail_pending(&id);
+            }
         }
     }
 

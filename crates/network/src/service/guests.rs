@@ -34,9 +34,8 @@ impl Driver {
         lock(&self.shared.guests).arrived(peer);
         let agent = printable(&info.agent_version);
         tracing::debug!(%peer, agent, "a guest is here");
-        for waiting in self.waiting.remove(&id).into_iter().flatten() {
-            self.open_over(id, waiting.open);
-        }
+        self.open_waiting(id);
+        self.neighbours.review_soon();
     }
 
     /// Closes connections to guests that had no stream for a while.

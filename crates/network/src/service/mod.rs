@@ -1,18 +1,23 @@
 //! Starts and ends the network's thread.
 
 mod bindings;
+mod contacts;
 mod dial;
 mod discovery;
 mod driver;
 mod events;
+mod exposure;
 mod guests;
+mod neighbours;
 mod providers;
+mod records;
 mod relays;
 
 use crate::{
     Config, Error, Network, RefusedConnections,
     address::keypair,
     address_book::AddressBook,
+    directory::Directory,
     gate::Gate,
     gossip::{Listeners, Topics},
     guests::Guests,
@@ -29,6 +34,7 @@ use libp2p::identity::Keypair;
 use std::{
     sync::{Arc, Mutex, atomic::AtomicBool, mpsc as sync_mpsc},
     thread::{self, JoinHandle},
+    time::{Instant, UNIX_EPOCH},
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
@@ -60,6 +66,9 @@ pub fn start(
     network: NetworkId,
 ) -> Result<(Network, Service), Error> {
     config.check()?;
+    let started_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    let directory =
+        Directory::new(SecretKey::from_seed(*key.seed()), network, started_ms, Instant::now());
     let (network, channels) = connect(config, key, network);
     let keypair = keypair(key);
     let (stop, stopped) = oneshot::channel();
@@ -72,7 +81,7 @@ pub fn start(
         let _closing = Closing { shared: inside.shared.clone(), _end: end };
         let me = inside.shared.me.short();
         let _span = tracing::info_span!("network", me).entered();
-        run(inside, channels, &keypair, stopped, &report);
+        run(inside, channels, &keypair, directory, stopped, &report);
     };
     let thread = thread::Builder::new().name("network".into()).spawn(body);
     let thread = thread.map_err(|e| Error::Start(e.to_string()))?;
@@ -109,6 +118,11 @@ fn connect(config: Config, key: &SecretKey, network: NetworkId) -> (Network, Dri
         refused: Mutex::new(RefusedConnections::default()),
         guests: Mutex::new(Guests::new(&config.guests)),
         protocols: Mutex::default(),
+        neighbours: Mutex::default(),
+        outages: Mutex::default(),
+        held: Mutex::default(),
+        members_changed: AtomicBool::new(false),
+        book_changed: AtomicBool::new(false),
         has_moved: AtomicBool::new(false),
         changed: Notify::new(),
         config,
@@ -142,6 +156,7 @@ fn run(
     network: Network,
     channels: DriverChannels,
     keypair: &Keypair,
+    directory: Directory,
     stopped: oneshot::Receiver<()>,
     report: &sync_mpsc::SyncSender<Result<(), Error>>,
 ) {
@@ -153,7 +168,7 @@ fn run(
         Err(error) => return report_start(Err(Error::Start(error.to_string()))),
     };
     runtime.block_on(async {
-        match Driver::new(network.shared.clone(), channels, keypair) {
+        match Driver::new(network.shared.clone(), channels, keypair, directory) {
             Ok(driver) => {
                 report_start(Ok(()));
                 let exchange = tokio::spawn(peer_exchange::run(network));

@@ -10,7 +10,6 @@ use crate::{
     providers::belongs_in,
     reach::Reachability,
 };
-use concurrency::lock;
 use libp2p::{
     Multiaddr, PeerId,
     core::transport::ListenerId,
@@ -44,7 +43,7 @@ pub(super) struct Relays {
     refused: BTreeMap<PeerId, Refusal>,
     /// Whether this node has missed a peer that others reach. A relay that helps hides this sign of
     /// a firewall, but the node still needs a successor for that relay.
-    suspects_firewall: bool,
+    pub(super) suspects_firewall: bool,
 }
 
 struct AskedRelay {
@@ -84,7 +83,17 @@ struct Refusal {
 
 impl Relays {
     fn may_ask(&self, relay: &PeerId, now: Instant) -> bool {
-        self.is_due(relay, now) && !self.asked.values().any(|asked| asked.relay == *relay)
+        self.is_due(relay, now) && !self.includes(relay)
+    }
+
+    pub(super) fn includes(&self, relay: &PeerId) -> bool {
+        self.asked.values().any(|asked| asked.relay == *relay)
+    }
+
+    /// Whether a relay accepts connections for this node.
+    pub(super) fn any_works(&self, must_be_public: bool) -> bool {
+        let mut usable = self.asked.values().filter(|asked| !(must_be_public && asked.is_private));
+        usable.any(|asked| !asked.is_failing() && asked.probe != Probe::AwaitsReservation)
     }
 
     fn is_due(&self, relay: &PeerId, now: Instant) -> bool {
@@ -168,7 +177,6 @@ impl Driver {
     /// Asks for as many relays as this node needs.
     pub(super) fn keep_relays(&mut self, now: Instant) {
         let wanted = self.shared.config.relay.max_relays;
-        self.relays.suspects_firewall |= lock(&self.shared.book).has_unreached();
         if self.relays.count(false) >= wanted || !self.needs_relay() {
             return;
         }
@@ -193,11 +201,12 @@ impl Driver {
         }
     }
 
-    fn needs_relay(&self) -> bool {
+    pub(super) fn needs_relay(&self) -> bool {
         let config = &self.shared.config;
         config.listen.is_empty()
             || config.announce.is_empty() && self.links.router().is_some()
             || self.relays.suspects_firewall
+            || self.exposure.is_in_doubt()
     }
 
     /// Begins the next probe that is due.
@@ -300,6 +309,7 @@ impl Driver {
         });
         self.report_reachability();
         self.update_dht_mode();
+        self.announce_addresses();
         let peers = self.links.peers();
         self.swarm.behaviour_mut().identify.push(peers);
     }

@@ -89,8 +89,7 @@ impl ConnectionHandler for Handler {
         SubstreamProtocol::new(inbound, ()).with_timeout(self.timeout)
     }
 
-    /// Connections stay open until one side closes them, because nodes of one network remain
-    /// connected.
+    /// The driver decides when a connection ends.
     fn connection_keep_alive(&self) -> bool {
         true
     }
@@ -137,7 +136,7 @@ impl ConnectionHandler for Handler {
         let Opening { permit, reply } = opening;
         let opened: Opened = match opened {
             Ok(stream) => {
-                Ok(Box::new(CountedStream { stream, _permit: permit, _used: self.used.clone() }))
+                Ok(Box::new(CountedStream { stream, _permit: permit, used: self.used.clone() }))
             }
             Err(failure) => Err(failure),
         };

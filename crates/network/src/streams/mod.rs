@@ -67,9 +67,11 @@ struct Limits {
 struct ConnectionUse {
     /// Whether the peer is a guest, which can use only foreign protocols.
     guest: AtomicBool,
+    /// Whether a stream has ended since the last look.
+    stream_ended: AtomicBool,
 }
 
-/// The behaviour. It must be the last field of a combined behaviour, because it keeps state for
+/// The behaviour. No later field of a combined behaviour may refuse a peer, because it keeps state for
 /// each connection that it has accepted.
 pub(crate) struct Behaviour {
     acceptors: Arc<Acceptors>,
@@ -113,6 +115,13 @@ impl Behaviour {
     pub(crate) fn is_idle(&self, connection: ConnectionId) -> bool {
         // This behaviour and the handler each hold one reference.
         self.uses.get(&connection).is_none_or(|used| Arc::strong_count(used) <= 2)
+    }
+
+    /// Whether a stream of the connection has ended since the last call.
+    pub(crate) fn take_use(&self, connection: ConnectionId) -> bool {
+        self.uses
+            .get(&connection)
+            .is_some_and(|used| used.stream_ended.swap(false, Ordering::Relaxed))
     }
 
     /// Marks the peer of this connection as a guest, which may have fewer streams.

@@ -5,7 +5,7 @@ use futures::io::{AsyncRead, AsyncWrite};
 use std::{
     io::{self, IoSlice, IoSliceMut},
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     task::{Context, Poll},
 };
 use tokio::sync::OwnedSemaphorePermit;
@@ -14,7 +14,13 @@ use tokio::sync::OwnedSemaphorePermit;
 pub(super) struct CountedStream {
     pub(super) stream: libp2p::Stream,
     pub(super) _permit: OwnedSemaphorePermit,
-    pub(super) _used: Arc<ConnectionUse>,
+    pub(super) used: Arc<ConnectionUse>,
+}
+
+impl Drop for CountedStream {
+    fn drop(&mut self) {
+        self.used.stream_ended.store(true, Ordering::Relaxed);
+    }
 }
 
 impl AsyncRead for CountedStream {

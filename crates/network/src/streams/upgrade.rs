@@ -80,7 +80,7 @@ impl Inbound {
             stream.write_all(&[ACCEPTED]).await?;
             stream.flush().await?;
         }
-        let stream = CountedStream { stream, _permit: permit, _used: self.used };
+        let stream = CountedStream { stream, _permit: permit, used: self.used };
         slot.send(Incoming { peer: self.peer, stream: Box::new(stream) });
         Ok(())
     }

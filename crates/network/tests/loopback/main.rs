@@ -6,6 +6,7 @@ mod gate;
 mod gossip;
 mod lifecycle;
 mod membership;
+mod mesh;
 mod relays;
 mod settings;
 mod streams;

@@ -13,12 +13,17 @@ pub(super) const FOR_STRANGERS: [Protocol; 4] =
     [network::PEERS, chain::CHAIN, chain::CHECKPOINTS, chain::RECOVERIES];
 
 pub(super) fn follow_roster(network: &Network, chain: &Chain, tasks: &mut TaskSet) {
-    let (network, mut head) = (network.clone(), chain.head());
+    let (network, chain, mut head) = (network.clone(), chain.clone(), chain.head());
     network.set_members(chain.is_admitted());
     tasks.spawn("the list of members", async move {
+        let mut members = Vec::new();
         loop {
             head.changed().await?;
-            network.check_members();
+            let now: Vec<_> = chain.ledger().roster().nodes().map(|(node, _)| *node).collect();
+            if now != members {
+                members = now;
+                network.check_members();
+            }
         }
     });
 }

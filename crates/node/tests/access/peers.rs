@@ -68,10 +68,16 @@ const STREAMS: [(&str, Audience); 27] = [
 /// All topics are for members only.
 const TOPICS: [&str; 2] = ["polity/heads/1", "polity/catalog/1"];
 
-/// The protocols that libp2p itself serves, by the start of their names. Gossip and the relay are
+/// The protocols that the swarm itself serves, by the start of their names. Gossip and the relay are
 /// tried through their effects. The others keep up a connection, or find providers for guests.
-const OF_LIBP2P: [&str; 5] =
-    ["/polity/gossip/", "/libp2p/circuit/relay/", "/ipfs/id/", "/ipfs/ping/", "/ipfs/lan/kad/"];
+const OF_LIBP2P: [&str; 6] = [
+    "/polity/mesh/",
+    "/polity/gossip/",
+    "/libp2p/circuit/relay/",
+    "/ipfs/id/",
+    "/ipfs/ping/",
+    "/ipfs/lan/kad/",
+];
 
 const SECRET: &str = "for members only\n";
 const LOOPBACK: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
