@@ -58,11 +58,7 @@ impl ApiService {
             _ => self.pruned(&format!("a transaction named {digest}")),
         })?;
         let height = block.header.height;
-        let tx = block
-            .txs
-            .into_iter()
-            .nth(index)
-            .expect("the chain found the transaction at this index");
+        let tx = block.txs[index].clone();
         Ok(PlacedTx { height, index: u32::try_from(index).unwrap_or(u32::MAX), tx })
     }
 
