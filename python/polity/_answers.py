@@ -5,21 +5,24 @@ from __future__ import annotations
 import builtins
 import contextlib
 import errno
+import itertools
+import math
 import os
 import sys
 import threading
 import warnings
-from collections.abc import Callable
 from concurrent.futures.process import BrokenProcessPool
+from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 from . import _call, _instances, _values
+from ._call_task import CallTask
 from ._environment import Environment
 from ._errors import PolityError, TaskError, UsageError
 from ._notes import escape, shortened
 from ._parts import NONE, checked, fields, items
-from ._result import Result
+from ._result import Result, has_failed_alone, may_need_more_time
 
 # How many names of files a warning has.
 _NAMED_FILES = 5
@@ -29,6 +32,33 @@ _MAX_TASK_WARNINGS = 16
 _CODE = (".py", ".pyc", ".pyw", ".pyd", ".so", ".pth")
 # How many notes, paths and seeds an executor remembers. It can stay open for days.
 _MAX_REMEMBERED = 100_000
+# The number of parts into which a failed group is split.
+_PARTS = 8
+_UNREADABLE = (ValueError, TypeError, AttributeError, ImportError)
+
+
+@dataclass(frozen=True)
+class Cost:
+    """What the calls of a group needed, with times by the clock of their task."""
+
+    calls: int
+    setup_seconds: float
+    seconds: float
+    size_bytes: int
+    has_files: bool
+
+
+@dataclass
+class Report:
+    """What a task means for its calls."""
+
+    answers: list[Any]
+    """For its first calls: a tuple with the value, or an error. The others have to run again."""
+    retry_size: int = 1
+    """How many of those may share a task."""
+    cost: Cost | None = None
+    ends_job: bool = False
+    """Whether the job was cancelled, has expired or is out of reach."""
 
 
 class RemoteError(Exception):
@@ -46,65 +76,78 @@ class AnswerReader:
     """Reads the tasks of one executor, and says once where they differ from local processes."""
 
     def __init__(
-        self,
-        environment: Environment,
-        output: Path | None,
-        on_broken: Callable[[BrokenProcessPool], None] | None,
+        self, environment: Environment, output: Path | None, *, has_initializer: bool
     ) -> None:
-        """`output` gets the files that calls write. With an initializer, `on_broken` hears that it
-        failed.
-        """
+        """`output` gets the files that calls write."""
         self._environment = environment
         self._output = output
-        self._on_broken = on_broken
+        self._has_initializer = has_initializer
         self._lock = threading.Lock()
         self._seen: set[tuple[str, str]] = set()
         self._task_warnings: set[str] = set()
         # Each order has a thread that reads, and two tasks can have files with the same name.
         self._saving = threading.Lock()
 
-    def read(self, result: Result, count: int) -> list[Any]:
-        """The answers of the calls in a task: a tuple with the value, or an error."""
+    def read(self, result: Result, task: CallTask) -> Report:
+        """Reads a task. One whose calls have to run again prints and saves nothing."""
+        try:
+            return self._read(result, task)
+        except Exception as error:
+            return Report([error] * len(task.calls), ends_job=not has_failed_alone(result))
+
+    def _read(self, result: Result, task: CallTask) -> Report:
+        count = len(task.calls)
+        split = Report([], math.ceil(count / _PARTS))
+        if count > 1 and not (result.ok and _call.RESULT in result.files):
+            # An automatic group stops in time, so one call is too long. Each try of it is costly.
+            if task.is_automatic and may_need_more_time(result):
+                return Report([])
+            if has_failed_alone(result):
+                return split
         file = result.check().files.get(_call.RESULT)
         if file is None:
             raise TaskError(f"{result.name} ended before its function returned")
         try:
-            answers = self._answers(file.read(), count)
+            content = file.read()
+            encoded, cost = _unpack(content, count, result) if task.is_group else ([content], None)
             notes = _notes(result)
-        except (ValueError, TypeError, AttributeError) as error:
-            message = f"{result.name} has an answer that cannot be read: {error}"
-            raise PolityError(message) from error
-        except ImportError as error:
-            message = f"the result of {result.name} needs the module {error.name}"
-            raise UsageError(message, "install it here, or return plain values") from error
-        if len(answers) != count:
-            raise TaskError(f"{result.name} returned the wrong number of results")
+        except _UNREADABLE as error:
+            raise _unreadable(result, error) from error
+        if task.is_automatic and len(encoded) > 1 and _written_files(result):
+            # One call may have replaced the file of another.
+            return Report([], cost=cost)
+        has_cancelled = any(call.future.cancelled() for call in task.calls[: len(encoded)])
+        if has_cancelled and task.is_automatic and (result.stdout or result.stderr):
+            # Nobody knows which lines the cancelled calls printed.
+            return Report([], count, cost)
+        kinds, answers = zip(*(self._answer(one, result) for one in encoded), strict=True)
+        lacks_memory = any(isinstance(answer, MemoryError) for answer in answers)
+        if count > 1 and (lacks_memory or "unprepared" in kinds):
+            return split
         self._print(result)
         self._save(result)
         for kind, text in notes:
             self._note(kind, text)
-        if self._on_broken and isinstance(answers[0], BrokenProcessPool):
-            self._on_broken(answers[0])
-        return answers
+        return Report(list(answers), len(answers), None if "unprepared" in kinds else cost)
 
-    def _answers(self, content: bytes, count: int) -> list[Any]:
+    def _answer(self, content: bytes, result: Result) -> tuple[str, Any]:
+        """The kind of one call's answer, and the answer."""
+
         def read(tag: str, parts: Any) -> Any:
             return _instances.read(tag, parts, self._environment.find_class)
 
-        answers: list[Any] = []
-        for kind, *parts in items(_values.decode(content, read), list):
+        try:
+            ((kind, *parts),) = fields(_values.decode(content, read), list)
             if checked(kind, str) == "result":
-                answers.append(tuple(fields(parts, object)))
-                continue
+                return kind, tuple(fields(parts, object))
             error = self._error(*fields(parts, str, list, str, (list, NONE)))
-            if kind == "broken" and self._on_broken:
-                broken = BrokenProcessPool(f"the initializer failed with {type(error).__name__}")
-                broken.__cause__ = error
-                return [broken] * count
-            if kind == "unprepared":
-                return [error] * count
-            answers.append(error)
-        return answers
+        except _UNREADABLE as cause:
+            return "error", _unreadable(result, cause)
+        if kind == "broken" and self._has_initializer:
+            broken = BrokenProcessPool(f"the initializer failed with {type(error).__name__}")
+            broken.__cause__ = error
+            return kind, broken
+        return kind, error
 
     def _error(self, name: str, arguments: list[Any], traceback: str, parts: Any) -> Exception:
         """The error of a function, with its traceback as the cause.
@@ -148,7 +191,7 @@ class AnswerReader:
 
     def _save(self, result: Result) -> None:
         """Saves the files that calls wrote. Strangers choose their names, so only on request."""
-        names = [name for name in result.files if name not in (_call.RESULT, _call.NOTES)]
+        names = _written_files(result)
         if self._output is None:
             if names:
                 more = " and more" if len(names) > _NAMED_FILES else ""
@@ -185,7 +228,7 @@ class AnswerReader:
                 self._warn(
                     kind,
                     f"the initializer gives {module} the same seed in every task, "
-                    "so all tasks draw the same numbers. Use polity.Executor(seed=…) instead",
+                    "but each call gets its own. Use polity.Executor(seed=…) instead",
                 )
         elif text == _call.ALL_VARIABLES:
             self._warn(
@@ -225,6 +268,31 @@ class AnswerReader:
                 self._seen.clear()
             self._seen.add((kind, text))
             return True
+
+
+def _unpack(content: bytes, count: int, result: Result) -> tuple[list[bytes], Cost]:
+    """The answers of a group of `count` calls, as `_group.py` writes them."""
+    setup, seconds, sizes, joined = fields(_values.decode(content), float, float, list, bytes)
+    if not 0 < len(items(sizes, int)) <= count or min(sizes) < 1 or sum(sizes) != len(joined):
+        raise ValueError("it has the wrong number of results")
+    if not math.isfinite(setup + seconds):
+        raise ValueError("its times are not finite")
+    bounds = itertools.pairwise(itertools.accumulate(sizes, initial=0))
+    cost = Cost(len(sizes), setup, seconds, len(joined), bool(_written_files(result)))
+    return [joined[start:end] for start, end in bounds], cost
+
+
+def _unreadable(result: Result, cause: Exception) -> PolityError:
+    error = PolityError(f"{result.name} has an answer that cannot be read: {cause}")
+    if isinstance(cause, ImportError):
+        message = f"the result of {result.name} needs the module {cause.name}"
+        error = UsageError(message, "install it here, or return plain values")
+    error.__cause__ = cause
+    return error
+
+
+def _written_files(result: Result) -> list[str]:
+    return [name for name in result.files if name not in (_call.RESULT, _call.NOTES)]
 
 
 def _may_run(name: str) -> bool:

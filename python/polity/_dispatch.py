@@ -2,38 +2,31 @@
 
 from __future__ import annotations
 
+import base64
+import functools
 import hashlib
+import statistics
 import sys
 import weakref
+from collections.abc import Callable
 from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
 from . import _call
-from ._call_task import CallTask, TaskFutures
+from ._call_task import CallTask
 from ._compilation import reporting_compilation
 from ._errors import NodeError, UsageError
 from ._node import Node
 from ._order import warn_if_nobody_can_run
+from ._program import GROUP, program
 from ._result import Result
 from ._standing import OnResult, StandingOrder
 
 # Longer calls travel as files. All parameters of a task have at most 64 KiB.
 SHORT_BYTES = 16 << 10
-# The modules that run calls on other machines, where `_call` is `_polity_call`. Each stands after
-# those that it imports when it starts.
-TRAVELLING_MODULES = (
-    "_parts",
-    "_instances",
-    "_tables",
-    "_scientific",
-    "_values",
-    "_attributes",
-    "_objects",
-    "_call",
-)
-# The program that runs calls, and the sources of its modules.
-_PROGRAM, _CODE = "_polity_start.py", "_polity_code"
+# The part of a task's limits of fuel and wall time that a group aims at, and their defaults.
+_LIMIT_SHARE, _DEFAULT_FUEL, _DEFAULT_WALL_MS = 0.1, 10**12, 600_000
 # The codes of errors for an order that is full, or that has ended.
 _TAKES_NO_TASKS = ("refused", "duplicate", "not_found")
 # How many functions, and how many versions of own files, are remembered as stored.
@@ -56,31 +49,42 @@ class Dispatcher:
         self._settings = settings
         self._variables = variables
         self._initializer = initializer
-        self._files = {**files, _PROGRAM: Path(__file__).with_name("_start.py")}
-        self._code = _code()
-        self._is_prepared = False
+        self._files = files
+        self._program: dict[str, str] = {}
+        self.is_prepared = False
         self._functions: dict[bytes, str] = {}
         self._own_files: dict[tuple[Path, int, int], str] = {}
-        self._places: weakref.WeakKeyDictionary[TaskFutures, tuple[StandingOrder, int]] = (
+        self._places: weakref.WeakKeyDictionary[CallTask, tuple[StandingOrder, int]] = (
             weakref.WeakKeyDictionary()
         )
         self._inputs = self._store(self._files)
         if initializer is not None:
             self._inputs[_call.INITIALIZER] = node.store(initializer)
         self.orders = [StandingOrder(node, settings)]
+        shared = (settings.get("seed"), sorted(variables.items()), sorted(self._inputs.items()))
+        self._salt = hashlib.sha256(ascii(shared).encode()).digest()
+        limits = settings.get("limits", {})
+        self.max_group_seconds: float = _LIMIT_SHARE * min(
+            limits.get("fuel", _DEFAULT_FUEL) / 1e9, limits.get("wall_ms", _DEFAULT_WALL_MS) / 1e3
+        )
+
+    def count_cores(self) -> int:
+        """The processor cores of all nodes. A node without a profile counts as a typical one."""
+        nodes = self._node.request("GET", "/v1/nodes")
+        known: list[int] = [node["profile"]["cores"] for node in nodes if node.get("profile")]
+        return sum(known) + (len(nodes) - len(known)) * statistics.median_high(known or [1])
 
     def prepare(self) -> None:
         """Runs a task without calls, which waits for the interpreter and for earlier jobs.
 
         Later tasks must not use its output, or one machine could control all their results.
         """
-        if self._is_prepared:
+        if self.is_prepared:
             return
         loaded: Future[Result] = Future()
-        # The node may have dropped the program since the executor was opened.
-        inputs = self._store({_PROGRAM: self._files[_PROGRAM]})
-        self._inputs[_CODE] = inputs[_CODE] = self._node.store(self._code)
-        self._open_order().add([_PROGRAM, "--load"], inputs, [({}, loaded.set_result)])
+        self._store_program()
+        task = {"parameters": {_call.NUMBER: "0"}}
+        self._open_order().add(program().arguments, self._program, [(task, loaded.set_result)])
         if "needs" in self._settings:
             warn_if_nobody_can_run(self._node, self.orders[-1].job)
         # This first task waits for the nodes that lack the compiled interpreter.
@@ -88,21 +92,26 @@ class Dispatcher:
             self._node, self.orders[-1].job, lambda line: print(line, file=sys.stderr, flush=True)
         ):
             loaded.result().check()
-        self._is_prepared = True
+        self.is_prepared = True
         # Those jobs have succeeded, and the node may forget them before the next order.
         self._settings.pop("after", None)
 
-    def add(self, tasks: list[CallTask]) -> None:
-        """Adds tasks that have the same own modules. Each gets its answers once replicas agree."""
+    def add(self, tasks: list[CallTask], on_result: Callable[[CallTask, Result], None]) -> None:
+        """Adds tasks that have the same own modules. `on_result` hears when replicas agree."""
         self.prepare()
         # An order can be full, and the node can have dropped files that no order needed.
         for attempts_left in (2, 1, 0):
             try:
                 order = self._open_order()
-                inputs = self._store_own(tasks[0].files) | self._inputs
-                first = order.add([_PROGRAM], inputs, self._described(tasks), self._variables)
+                inputs = self._store_own(tasks[0].files) | self._inputs | self._program
+                if not any(task.is_group for task in tasks):
+                    del inputs[GROUP]
+                described: list[tuple[dict[str, Any], OnResult]] = [
+                    (self._described(task), functools.partial(on_result, task)) for task in tasks
+                ]
+                first = order.add(program().arguments, inputs, described, self._variables)
                 for index, task in enumerate(tasks, first):
-                    self._places[task.futures] = order, index
+                    self._places[task] = order, index
                 return
             except NodeError as error:
                 if not attempts_left or error.code not in (*_TAKES_NO_TASKS, "missing_object"):
@@ -110,14 +119,14 @@ class Dispatcher:
                 if error.code == "missing_object":
                     self._store_again()
 
-    def abandon(self, unwanted: list[TaskFutures]) -> bool:
+    def abandon(self, unwanted: list[CallTask]) -> bool:
         """Gives up tasks, and cancels each job that has no others left.
 
         Returns whether a job has to be cancelled later, when its other tasks have ended.
         """
-        for futures in unwanted:
-            if futures in self._places:
-                order, index = self._places.pop(futures)
+        for task in unwanted:
+            if task in self._places:
+                order, index = self._places.pop(task)
                 order.abandon(index)
         is_pending = False
         for order in self.orders:
@@ -146,24 +155,27 @@ class Dispatcher:
                 latest.close()
         return self.orders[-1]
 
-    def _described(self, tasks: list[CallTask]) -> list[tuple[dict[str, Any], OnResult]]:
-        """The tasks as an order takes them."""
-        described: list[tuple[dict[str, Any], OnResult]] = []
-        for task in tasks:
-            if task.function not in self._functions:
-                if len(self._functions) >= _MAX_FUNCTIONS:
-                    self._functions.clear()
-                self._functions[task.function] = self._node.store(task.function)
-            inputs = {_call.FUNCTION: self._functions[task.function]}
+    def _described(self, task: CallTask) -> dict[str, Any]:
+        """A task as an order takes it."""
+        function = task.function.content
+        if function not in self._functions:
+            if len(self._functions) >= _MAX_FUNCTIONS:
+                self._functions.clear()
+            self._functions[function] = self._node.store(function)
+        inputs = {_call.FUNCTION: self._functions[function]}
+        seed, calls = task.encode(self._salt + self._functions[function].encode())
+        parameters = {_call.NUMBER: f"{seed:x}"}
+        if len(calls) > SHORT_BYTES:
+            inputs[_call.CALLS] = self._node.store(calls)
+        elif task.is_group or b"\n" in calls:
+            parameters[_call.VARIABLE] = "=" + base64.b64encode(calls).decode()
+        else:
             # A message without bytes or arrays is one line of ASCII.
-            if len(task.calls) <= SHORT_BYTES and b"\n" not in task.calls:
-                parameters = {_call.VARIABLE: task.calls.decode("ascii")}
-            else:
-                parameters = {}
-                inputs[_call.CALLS] = self._node.store(task.calls)
-            parameters[_call.NUMBER] = str(task.number)
-            described.append(({"inputs": inputs, "parameters": parameters}, task.complete))
-        return described
+            parameters[_call.VARIABLE] = calls.decode("ascii")
+        return {"inputs": inputs, "parameters": parameters}
+
+    def _store_program(self) -> None:
+        self._program = {name: self._node.store(text) for name, text in program().files.items()}
 
     def _store_again(self) -> None:
         """Uploads everything once more that later calls need."""
@@ -176,7 +188,7 @@ class Dispatcher:
                     f"{self._files[name]} has changed since this executor was opened",
                     "open another one for calls with the new file",
                 )
-        self._node.store(self._code)
+        self._store_program()
         if self._initializer is not None:
             self._node.store(self._initializer)
 
@@ -203,12 +215,3 @@ class Dispatcher:
             with path.open("rb") as content:
                 stored[name] = self._node.store(content)
         return stored
-
-
-def _code() -> bytes:
-    """The modules that run calls and their version, as `_start.py` reads them."""
-    here = Path(__file__).parent
-    sources = {name: (here / f"{name}.py").read_bytes() for name in TRAVELLING_MODULES}
-    version = hashlib.sha256(b"".join(sources[name] for name in sorted(sources))).hexdigest()
-    parts = [part for name in sources for part in (f"_polity{name}".encode(), sources[name])]
-    return f"{version}\n".encode() + b"\0".join(parts)

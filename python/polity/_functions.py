@@ -6,6 +6,7 @@ import ast
 import contextlib
 import copyreg
 import functools
+import hashlib
 import importlib.util
 import itertools
 import os
@@ -53,6 +54,14 @@ class Message:
     content: bytes
     files: dict[str, Path]
     """The caller's own modules and their data, by their paths in the working directory there."""
+    state: bytes = b""
+    """For arguments: a digest of their code and its variables, which the calls of a task share."""
+
+    def digest(self) -> bytes:
+        """Equal for messages with the same content and the same own modules."""
+        digest = hashlib.sha256(self.content)
+        digest.update(ascii(self.files).encode())
+        return digest.digest()
 
 
 def write(
@@ -65,6 +74,19 @@ def write(
     same message.
     """
     return _Message(what, environment or Environment(), is_shared=is_shared).write(value)
+
+
+def write_arguments(value: Any, what: str, environment: Environment) -> Message:
+    """Like `write`, and with the `state` that decides which calls may share a task."""
+    # Most arguments are plain values, which need no search for code.
+    with contextlib.suppress(NotPlainError, RecursionError):
+        plain = Writer()
+        return Message(plain.finish([plain.json_of(value), [], [], []]), {})
+    writer = _Message(what, environment, is_shared=False)
+    message = writer.write(value)
+    if not writer.code:
+        return message
+    return replace(message, state=write(writer.code, what, environment).digest())
 
 
 @dataclass(frozen=True)
@@ -114,11 +136,16 @@ class _Message:
                 f"{self._place.owner} has a {error}, which cannot travel", error.instead
             ) from None
         for text in self._warnings:
-            warnings.warn(text, RuntimeWarning, stacklevel=4)
+            warnings.warn(text, RuntimeWarning, stacklevel=5)
         self._environment.add_modules(self._own.roots)
         variables = [[module, one] for (module, _), one in self._variables_of_modules.items()]
         parts = [written, [*self._own.roots], self._definitions, variables]
         return Message(self._writer.finish(parts), self._own.files())
+
+    @property
+    def code(self) -> list[Any]:
+        """The caller's functions and classes, and the modules, that the written value contains."""
+        return [one for one in self._objects if id(one) in self._followed]
 
     def _move(self, place: _Place) -> None:
         self._place = place

@@ -178,6 +178,17 @@ class Result:
         return f"<Result {self.name!r}: {end}, {files}>"
 
 
+def may_need_more_time(result: Result) -> bool:
+    """Whether a task ran out of fuel, or nodes gave it up, as they do after its wall time."""
+    return result.why in (_LIMITS["out_of_fuel"][0], _REASONS["no_candidates"], _REASONS["poison"])
+
+
+def has_failed_alone(result: Result) -> bool:
+    """Whether a task's failure leaves its job able to run others."""
+    disputed = (_REASONS[name] for name in ("dissent", "undecided", "refuted"))
+    return result._outcome is not None or may_need_more_time(result) or result.why in disputed
+
+
 def _content(node: Node, cid: str) -> bytes:
     content = node.request("GET", f"/v1/files/{cid}")
     assert isinstance(content, bytes), "files are sent as plain bytes"

@@ -9,6 +9,7 @@ with joblib.parallel_config(backend="polity", verify="2of3"):
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any
@@ -47,15 +48,23 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
         self, func: Any, callback: Callable[[Future[Any]], None] | None = None
     ) -> Future[Any]:
         """Sends a batch of calls. joblib gets every error from the future, on whatever thread."""
-        future: Future[Any] = Future()
+        batch: Future[Any] = Future()
         try:
-            assert self._executor is not None, "joblib configures a backend before it uses it"
-            future = self._executor.submit(_run, func.items)
+            _gather(self._submit_all(func.items), batch)
         except Exception as error:
-            future.set_exception(error)
+            batch.set_exception(error)
         if callback is not None:
-            future.add_done_callback(callback)
-        return future
+            batch.add_done_callback(callback)
+        return batch
+
+    def _submit_all(self, calls: list[Any]) -> list[Future[Any]]:
+        assert self._executor is not None, "joblib configures a backend before it uses it"
+        # With "auto" each batch has one call, and the executor groups them.
+        chunksize = None if self.parallel.batch_size == "auto" else len(calls)
+        function = calls[0][0]
+        if all(call[0] is function for call in calls):
+            return self._executor._submitter(function, chunksize)(call[1:] for call in calls)
+        return self._executor._submitter(_run, chunksize)((call, {}) for call in calls)
 
     def retrieve_result_callback(self, out: Future[Any]) -> Any:
         """The results of a batch."""
@@ -74,8 +83,28 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
             self._executor = Executor(**self.backend_kwargs) if ensure_ready else None
 
 
-def _run(calls: list[tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]]) -> list[Any]:
-    return [function(*arguments, **named) for function, arguments, named in calls]
+def _run(function: Callable[..., Any], arguments: tuple[Any, ...], named: dict[str, Any]) -> Any:
+    return function(*arguments, **named)
+
+
+def _gather(futures: list[Future[Any]], batch: Future[Any]) -> None:
+    """Gives `batch` the list of all results, or the first error, when all futures are done."""
+    lock, left = threading.Lock(), set(futures)
+
+    def count(done: Future[Any]) -> None:
+        with lock:
+            left.remove(done)
+            if left:
+                return
+        try:
+            results = [future.result() for future in futures]
+        except Exception as error:
+            batch.set_exception(error)
+        else:
+            batch.set_result(results)
+
+    for future in futures:
+        future.add_done_callback(count)
 
 
 register_parallel_backend("polity", Backend)

@@ -27,6 +27,7 @@ class StandIn(ThreadingHTTPServer):
         self.jobs = {}
         self.requests = Counter()
         self.workers = ThreadPoolExecutor(2)
+        self.nodes = [{"profile": {"cores": 2}}]
         self.life_seconds = 86_400
         # Whether calls can import numpy and the like. Python starts faster without them.
         self.has_packages = False
@@ -178,6 +179,8 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         if self.path.startswith("/v1/compilations?"):
             return self.answer([])
+        if self.path == "/v1/nodes":
+            return self.answer(self.server.nodes)
         _, _, kind, name, *_ = self.path.split("/")
         if kind == "files":
             return self.answer(self.server.files[name])

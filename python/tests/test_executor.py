@@ -30,10 +30,10 @@ def test_results_come_in_the_order_of_the_arguments(node):
 
 def test_calls_that_are_ready_together_travel_together(node):
     with polity.Executor() as pool:
-        assert sum(pool.map(abs, range(-30, 0))) == 465
+        assert sum(pool.map(abs, range(-30, 0), chunksize=1)) == 465
     # The first task has no calls.
     assert node.requests["tasks"] == 2
-    # The program twice, its modules and the function.
+    # The three files of the program, and the function.
     assert node.requests["files"] == 4
 
 
@@ -54,7 +54,7 @@ def test_what_a_function_prints_is_printed_here(node, capsys):
     assert capsys.readouterr().out == "hello\n"
 
 
-def test_large_arguments_and_bytes_travel_as_files(node):
+def test_large_arguments_and_bytes_travel(node):
     with polity.Executor() as pool:
         assert pool.submit(len, "x" * 100_000).result() == 100_000
         assert pool.submit(len, b"\0\n").result() == 2

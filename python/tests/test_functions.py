@@ -15,7 +15,7 @@ import functions_of_caller as caller
 import pytest
 
 from polity import CannotTravelError, _call, _functions, _values
-from polity._dispatch import TRAVELLING_MODULES
+from polity._program import TRAVELLING_MODULES
 
 PACKAGE = Path(_call.__file__).parent
 

@@ -76,7 +76,7 @@ def test_an_error_cancels_the_rest_of_a_map_and_the_job_verifies(node):
         return sum(1 / number for _ in range(100))
 
     with polity.Executor(1) as pool:
-        results = pool.map(work, [1, 0, *range(1, 200)])
+        results = pool.map(work, [1, 0, *range(1, 200)], chunksize=1)
         assert next(results) == 100
         with pytest.raises(ZeroDivisionError):
             next(results)

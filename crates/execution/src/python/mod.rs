@@ -9,7 +9,7 @@ use std::{fs, io, path::Path};
 
 /// What the interpreter does before its memory is stored.
 const START: &str = include_str!("../../../../python/interpreter/start.py");
-/// The modules that run calls of an executor, as `python/polity/_dispatch.py` names them.
+/// The modules that run calls of an executor, as `python/polity/_program.py` names them.
 const CALL_MODULES: [(&str, &str); 8] = [
     ("_polity_attributes.py", include_str!("../../../../python/polity/_attributes.py")),
     ("_polity_call.py", include_str!("../../../../python/polity/_call.py")),
