@@ -108,8 +108,7 @@ class AnswerReader:
         if file is None:
             raise TaskError(f"{result.name} ended before its function returned")
         try:
-            content = file.read()
-            encoded, cost = _unpack(content, count, result) if task.is_group else ([content], None)
+            encoded, cost = _unpack(file.read(), count, result)
             notes = _notes(result)
         except _UNREADABLE as error:
             raise _unreadable(result, error) from error
@@ -271,7 +270,7 @@ class AnswerReader:
 
 
 def _unpack(content: bytes, count: int, result: Result) -> tuple[list[bytes], Cost]:
-    """The answers of a group of `count` calls, as `_group.py` writes them."""
+    """The answers of a group of `count` calls, as `_runner.py` writes them."""
     setup, seconds, sizes, joined = fields(_values.decode(content), float, float, list, bytes)
     if not 0 < len(items(sizes, int)) <= count or min(sizes) < 1 or sum(sizes) != len(joined):
         raise ValueError("it has the wrong number of results")

@@ -50,7 +50,11 @@ class Backlog:
 
     def has_room(self, cores: int, now: float) -> bool:
         """Whether another task should be sent. Calls that wait here profit from later results."""
-        ahead = cores * _TASKS_PER_CORE + self._long_tasks if self._is_measured else cores
+        if self._is_measured:
+            ahead = cores * _TASKS_PER_CORE + self._long_tasks
+        else:
+            # After a short call, the other measurements are about to arrive.
+            ahead = cores - sum(size > 1 for size in self._sizes)
         doublings = min(int((now - self._last_result) / PATIENCE_SECONDS), _MAX_TASKS.bit_length())
         return self._sent_tasks < min(ahead << doublings, _MAX_TASKS)
 
@@ -67,8 +71,8 @@ class Backlog:
             size_bytes += len(calls[-1].arguments.content)
         self._sent_tasks += 1
         self._sent_calls += len(calls)
-        # A lone call needs no measurement. A group may take twice as long as planned.
-        return CallTask(self._function, calls, None if unfinished == 1 else 2 * self._seconds)
+        # A group may take twice as long as planned.
+        return CallTask(self._function, calls, 2 * self._seconds)
 
     def end(self, task: CallTask, now: float) -> None:
         """Notes that a task from `take` has ended, or that nobody waits for it."""

@@ -9,15 +9,13 @@ import math
 from concurrent.futures import Future
 from typing import Any
 
-from ._functions import Message
+from ._functions import MARSHAL_VERSION, Message
 
 # A call's random numbers follow from its number. All executors of a process count together, so
 # each gets new random numbers, and the next run of the program gets the same ones again.
 _numbers = itertools.count()
 # The size of the arguments, and that of the results, at which an automatic group ends.
 GROUP_BYTES = 4 << 20
-# Every Python reads this format, and equal values give equal bytes.
-_MARSHAL_VERSION = 2
 
 
 class Call:
@@ -26,7 +24,7 @@ class Call:
     def __init__(self, arguments: Message) -> None:
         self.arguments = arguments
         self.future: Future[Any] = Future()
-        self._number = next(_numbers)
+        self.number = next(_numbers)
         self._is_started = False
 
     def start(self) -> None:
@@ -35,11 +33,11 @@ class Call:
             self._is_started = True
             self.future.set_running_or_notify_cancel()
 
-    def seed(self, salt: bytes) -> int:
-        """128 bits that do not depend on the group."""
-        digest = hashlib.sha256(b"%s %d " % (salt, self._number))
+    def seed(self, salt: bytes) -> bytes:
+        """32 bytes that do not depend on the group."""
+        digest = hashlib.sha256(b"%s %d " % (salt, self.number))
         digest.update(self.arguments.content)
-        return int.from_bytes(digest.digest()[:16], "big")
+        return digest.digest()
 
 
 class CallTask:
@@ -53,8 +51,6 @@ class CallTask:
         self.calls = calls
         self.max_seconds = max_seconds
         self.is_automatic = max_seconds is not None
-        self.is_group = self.is_automatic or len(calls) > 1
-        """Whether `_group.py` runs it. A single call is quicker without."""
         self.wanted = len(calls)
         """How many of its futures are not done."""
         self.files = dict(function.files)
@@ -62,11 +58,9 @@ class CallTask:
         for call in calls:
             self.files.update(call.arguments.files)
 
-    def encode(self, salt: bytes) -> tuple[int, bytes]:
-        """The seed of the first call, and the calls as `_start.py` reads them."""
+    def encode(self, salt: bytes) -> bytes:
+        """The calls as `_runner.py` reads them."""
         seeds = [call.seed(salt) for call in self.calls]
         messages = [call.arguments.content for call in self.calls]
-        if not self.is_group:
-            return seeds[0], messages[0]
         limits = (self.max_seconds, GROUP_BYTES) if self.is_automatic else (math.inf, math.inf)
-        return seeds[0], marshal.dumps((seeds, messages, *limits), _MARSHAL_VERSION)
+        return marshal.dumps((seeds, messages, *limits), MARSHAL_VERSION)

@@ -19,7 +19,7 @@ from ._compilation import reporting_compilation
 from ._errors import NodeError, UsageError
 from ._node import Node
 from ._order import warn_if_nobody_can_run
-from ._program import GROUP, program
+from ._program import program
 from ._result import Result
 from ._standing import OnResult, StandingOrder
 
@@ -83,8 +83,8 @@ class Dispatcher:
             return
         loaded: Future[Result] = Future()
         self._store_program()
-        task = {"parameters": {_call.NUMBER: "0"}}
-        self._open_order().add(program().arguments, self._program, [(task, loaded.set_result)])
+        arguments = [*program().arguments, "--load"]
+        self._open_order().add(arguments, self._program, [({}, loaded.set_result)])
         if "needs" in self._settings:
             warn_if_nobody_can_run(self._node, self.orders[-1].job)
         # This first task waits for the nodes that lack the compiled interpreter.
@@ -104,8 +104,6 @@ class Dispatcher:
             try:
                 order = self._open_order()
                 inputs = self._store_own(tasks[0].files) | self._inputs | self._program
-                if not any(task.is_group for task in tasks):
-                    del inputs[GROUP]
                 described: list[tuple[dict[str, Any], OnResult]] = [
                     (self._described(task), functools.partial(on_result, task)) for task in tasks
                 ]
@@ -163,15 +161,12 @@ class Dispatcher:
                 self._functions.clear()
             self._functions[function] = self._node.store(function)
         inputs = {_call.FUNCTION: self._functions[function]}
-        seed, calls = task.encode(self._salt + self._functions[function].encode())
-        parameters = {_call.NUMBER: f"{seed:x}"}
+        calls = task.encode(self._salt + self._functions[function].encode())
+        parameters = {_call.NUMBER: str(task.calls[0].number)}
         if len(calls) > SHORT_BYTES:
             inputs[_call.CALLS] = self._node.store(calls)
-        elif task.is_group or b"\n" in calls:
-            parameters[_call.VARIABLE] = "=" + base64.b64encode(calls).decode()
         else:
-            # A message without bytes or arrays is one line of ASCII.
-            parameters[_call.VARIABLE] = calls.decode("ascii")
+            parameters[_call.VARIABLE] = base64.b64encode(calls).decode()
         return {"inputs": inputs, "parameters": parameters}
 
     def _store_program(self) -> None:

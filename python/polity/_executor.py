@@ -223,7 +223,7 @@ class Executor(futures.Executor):
 
         def submit(arguments: Iterable[_Arguments]) -> list[Future[T]]:
             calls = [
-                Call(_functions.write_arguments([[list(args), kwargs]], what, self._environment))
+                Call(_functions.write_arguments(tuple(args), kwargs, what, self._environment))
                 for args, kwargs in arguments
             ]
             if calls:

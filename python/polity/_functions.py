@@ -9,6 +9,7 @@ import functools
 import hashlib
 import importlib.util
 import itertools
+import marshal
 import os
 import sys
 import types
@@ -45,6 +46,9 @@ _MULTIVARIATE = {
 _OF_MODULE = ("__name__", "__doc__", "__package__", "__spec__", "__loader__")
 # Names by which a function finds the files of its package.
 _FINDS_FILES = {"resources", "pkgutil", "__file__", "__package__", "__spec__"}
+# Every Python reads this format, and equal values give equal bytes. Results never use it.
+MARSHAL_VERSION = 2
+_SCALARS = frozenset([type(None), bool, int, float, str, bytes])
 
 
 @dataclass(frozen=True)
@@ -76,9 +80,15 @@ def write(
     return _Message(what, environment or Environment(), is_shared=is_shared).write(value)
 
 
-def write_arguments(value: Any, what: str, environment: Environment) -> Message:
+def write_arguments(
+    args: tuple[Any, ...], named: dict[str, Any], what: str, environment: Environment
+) -> Message:
     """Like `write`, and with the `state` that decides which calls may share a task."""
-    # Most arguments are plain values, which need no search for code.
+    if _SCALARS.issuperset(map(type, (*args, *named, *named.values()))):
+        # Reading JSON would take longer there than a small call.
+        return Message(marshal.dumps((args, named), MARSHAL_VERSION), {})
+    value = [list(args), named]
+    # Plain values need no search for code.
     with contextlib.suppress(NotPlainError, RecursionError):
         plain = Writer()
         return Message(plain.finish([plain.json_of(value), [], [], []]), {})
@@ -399,7 +409,8 @@ class _Message:
         cells = zip(code.co_freevars, function.__closure__ or (), strict=True)
         withheld: list[Any] = []
         defaults, named = function.__defaults__ or (), function.__kwdefaults__ or {}
-        with self._ignoring_secrets_in(source):
+        # The search for secrets reads the whole environment.
+        with self._ignoring_secrets_in(source) if defaults or named else contextlib.nullcontext():
             defaults = self._defaults(module, name, ["__defaults__"], defaults, withheld)
             named = self._defaults(module, name, ["__kwdefaults__"], named, withheld)
         return {

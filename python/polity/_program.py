@@ -1,12 +1,11 @@
-"""The source texts that run calls on other machines."""
+"""The command and the files that run calls on other machines."""
 
 from __future__ import annotations
 
-import ast
 import functools
 import hashlib
-from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 # The modules that are built into the interpreter, where `_call` is `_polity_call`. Each stands
 # after those that it imports when it starts.
@@ -20,8 +19,16 @@ TRAVELLING_MODULES = (
     "_objects",
     "_call",
 )
-# The names of files in a task.
-START, GROUP, CODE = "_polity_start.py", "_polity_group.py", "_polity_code"
+# Compiling `_runner.py` would take longer than all the rest of a small task. This file has a line
+# with the digest of that source and the version of the interpreter's Python, and then the bytecode.
+BYTECODE = Path(__file__).with_name("_runner.bin")
+# A command starts sooner than a file.
+_START = (
+    "import marshal, sys; exec(marshal.loads(open('_polity_bytecode', 'rb').read()) if "
+    "(sys.hexversion, getattr(sys.modules.get('_polity_call'), 'VERSION', 0)) == {versions!a} "
+    "else open('_polity_code').read(), dict(__name__='_polity_runner'))"
+)
+# Any other interpreter compiles all sources.
 _LOADER = """import sys, types
 for name, source in {sources!a}.items():
     module = sys.modules["_polity" + name] = types.ModuleType("_polity" + name)
@@ -30,9 +37,8 @@ for name, source in {sources!a}.items():
 """
 
 
-@dataclass(frozen=True)
-class Program:
-    """The command line of a task, and the content of the files that it needs."""
+class Program(NamedTuple):
+    """The arguments of the interpreter, and the files that every task needs."""
 
     arguments: list[str]
     files: dict[str, bytes]
@@ -43,29 +49,14 @@ def program() -> Program:
     """The program of this version of the package."""
     sources = {name: _source(name) for name in TRAVELLING_MODULES}
     version = hashlib.sha256(b"".join(sources[name] for name in sorted(sources))).hexdigest()
-    files = {
-        START: _without_annotations(_source("_start")),
-        GROUP: _without_annotations(_source("_group")),
-        CODE: _LOADER.format(sources=sources).encode(),
-    }
-    return Program([START, version], files)
+    sources["_runner"] = _source("_runner")
+    header, _, bytecode = BYTECODE.read_bytes().partition(b"\n")
+    digest, python = header.decode().split()
+    is_current = digest == hashlib.sha256(sources["_runner"]).hexdigest()
+    start = _START.format(versions=(int(python), version) if is_current else ())
+    loader = _LOADER.format(sources=sources).encode()
+    return Program(["-c", start], {"_polity_bytecode": bytecode, "_polity_code": loader})
 
 
 def _source(module: str) -> bytes:
     return Path(__file__).with_name(f"{module}.py").read_bytes()
-
-
-def _without_annotations(source: bytes) -> bytes:
-    """Python compiles a further function for the annotations of each one, in every task."""
-    return ast.unparse(_AnnotationRemover().visit(ast.parse(source))).encode()
-
-
-class _AnnotationRemover(ast.NodeTransformer):
-    def generic_visit(self, node: ast.AST) -> ast.AST:
-        if isinstance(node, ast.arg):
-            node.annotation = None
-        elif isinstance(node, ast.FunctionDef):
-            node.returns = None
-        elif isinstance(node, ast.AnnAssign) and node.value:
-            return ast.copy_location(ast.Assign([node.target], node.value), node)
-        return super().generic_visit(node)

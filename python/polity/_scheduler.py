@@ -24,7 +24,7 @@ from ._result import Result
 # What one request adds at most. A table of tasks has at most 4 MiB.
 _TASKS, _TASKS_BYTES = 1000, 2 << 20
 # What a group needs for a call besides its arguments.
-_CALL_BYTES = 32
+_CALL_BYTES = 42
 # The assumed minimum of cores in a network, and how long their count is used.
 _MIN_CORES, _RECOUNT_SECONDS = 4, 600
 
@@ -144,7 +144,7 @@ class Scheduler:
     ) -> None:
         for first in range(0, len(calls), size):
             part = calls[first : first + size]
-            self._queue(CallTask(function, part, max_seconds if len(part) > 1 else None), None)
+            self._queue(CallTask(function, part, max_seconds), None)
         self._wake()
 
     def _review(self, key: Hashable) -> None:
@@ -293,6 +293,7 @@ class Scheduler:
                         self._fail_with_backlog(task, error)
             self._count_cores()
         with self._changed:
+            # `leave` may be waiting.
             self._changed.notify_all()
         self._dispatcher.close()
         self._progress.note(f"{self._ended} call{'s' * (self._ended != 1)} ended")

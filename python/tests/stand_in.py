@@ -14,6 +14,8 @@ from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+from polity import _values
+
 
 class StandIn(ThreadingHTTPServer):
     """The part of the API that an executor uses."""
@@ -102,7 +104,8 @@ class StandIn(ThreadingHTTPServer):
                 if file.is_file() and path not in task["inputs"]:
                     content = file.read_bytes()
                     if self.wrong_results and path == "_polity_result":
-                        content = self.wrong_results.pop(0)
+                        answer = self.wrong_results.pop(0)
+                        content = _values.encode([0.0, 60.0, [len(answer)], answer])
                     cid = self.store(content)
                     outputs.append({"path": path, "cid": cid, "size_bytes": len(content)})
         outcome = {

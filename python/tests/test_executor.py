@@ -33,8 +33,8 @@ def test_calls_that_are_ready_together_travel_together(node):
         assert sum(pool.map(abs, range(-30, 0), chunksize=1)) == 465
     # The first task has no calls.
     assert node.requests["tasks"] == 2
-    # The three files of the program, and the function.
-    assert node.requests["files"] == 4
+    # The two files of the program, and the function.
+    assert node.requests["files"] == 3
 
 
 def test_an_error_is_raised_with_the_traceback_of_the_other_machine(node):

@@ -1,9 +1,12 @@
 """Calls share tasks, and each still gets the answer that it would get alone."""
 
 import functools
+import hashlib
 import itertools
+import marshal
 import os
 import random
+import sys
 import time
 import uuid
 from concurrent.futures import wait
@@ -12,7 +15,7 @@ from pathlib import Path
 import pytest
 
 import polity
-from polity import _backlog, _call_task
+from polity import _backlog, _call_task, _program
 from polity._answers import Cost
 from polity._functions import Message
 
@@ -27,6 +30,7 @@ def place_in_task(_=None, seconds=0):
     return len(SEEN)
 
 
+@pytest.mark.scientific
 def test_short_calls_share_tasks_and_keep_their_errors_and_prints(node, capsys):
     def work(number):
         print(number)
@@ -97,6 +101,24 @@ def test_random_numbers_do_not_depend_on_the_group(node, monkeypatch, tmp_path):
     assert len({*alone, *run(16, seed=2)}) == 2 * len(alone)
 
 
+@pytest.mark.scientific
+def test_the_bytecode_is_that_of_the_runner_and_the_interpreter_uses_it(node):
+    def compiled(source, committed):
+        code = compile(source, "_polity_runner.py", "exec", optimize=2)
+        header = f"{hashlib.sha256(source).hexdigest()} {sys.hexversion}\n".encode()
+        is_equal = committed.startswith(header) and marshal.loads(committed[len(header) :]) == code
+        return header + marshal.dumps(code), is_equal, "_polity_runner" not in sys.modules
+
+    file = _program.BYTECODE
+    with polity.Executor(verify="single") as pool:
+        future = pool.submit(compiled, file.with_suffix(".py").read_bytes(), file.read_bytes())
+    content, is_equal, is_used = future.result()
+    if not is_equal and os.environ.get("UPDATE_GOLDEN"):
+        file.write_bytes(content)
+    assert is_equal, f"{file.name} is out of date: run this test once with UPDATE_GOLDEN=1"
+    assert is_used
+
+
 def burn(amount):
     end = time.monotonic() + amount * 0.1
     while time.monotonic() < end:
@@ -110,16 +132,30 @@ def burn(amount):
         ({"fuel": 250_000_000}, burn, "limit of work"),
         ({"memory": "400M"}, lambda amount: SEEN.append(bytes(amount * 120 << 20)), "memory"),
         ({"output_limit": "1M"}, lambda amount: bytes(amount * 400_000), "wrote too much"),
-        ({"wall": 1}, lambda amount: burn(amount // 5 * 10_000), "has no result"),
     ],
-    ids=["fuel", "memory", "output", "wall"],
+    ids=["fuel", "memory", "output"],
 )
 def test_a_group_at_a_limit_fails_only_the_call_that_is_over_it(node, limit, work, why):
-    with polity.Executor(verify="2of3" if "wall" in limit else "single", **limit) as pool:
+    with polity.Executor(verify="single", **limit) as pool:
         results = pool.map(work, [1, 1, 1, 1, 5], chunksize=5)
         assert len(list(itertools.islice(results, 4))) == 4
         with pytest.raises(polity.TaskError, match=why):
             next(results)
+
+
+@pytest.mark.parametrize("why", ["no_candidates", "poison"])
+def test_a_group_that_nodes_give_up_after_its_wall_time_is_split(stand_in, monkeypatch, why):
+    run = stand_in.run
+
+    def give_up_first(job, task, *parts):
+        if task == 1:
+            stand_in.emit(job, {"event": "unsettled", "task": task, "why": why})
+        else:
+            run(job, task, *parts)
+
+    monkeypatch.setattr(stand_in, "run", give_up_first)
+    with polity.Executor() as pool:
+        assert list(pool.map(place_in_task, range(2), chunksize=2)) == [1, 1]
 
 
 def test_calls_share_modules_but_not_arguments_results_or_the_directory(stand_in):
@@ -204,6 +240,8 @@ def test_calls_are_cancelled_in_a_group_and_before_it(stand_in, tmp_path, capsys
         futures = [pool.submit(work, number) for number in range(60)]
         assert futures[59].cancel()
         (tmp_path / "started").read_text()
+        # The call may run again.
+        (tmp_path / "started").unlink()
         assert any([futures[20].cancel(), futures[21].cancel()])
         (tmp_path / "go-on").touch()
         assert not wait(futures).not_done

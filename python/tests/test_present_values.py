@@ -1,6 +1,7 @@
 """Calls see the values that classes, functions and own modules have when they are submitted."""
 
 import ast
+import base64
 import os
 import subprocess
 import sys
@@ -136,7 +137,9 @@ def run(stand_in, tmp_path):
 
 def sent(stand_in):
     """Every byte that the node has got."""
-    return b"".join(stand_in.files.values()) + repr(stand_in.jobs).encode()
+    tasks = [task for job in stand_in.jobs.values() for task in job["added"]]
+    calls = [base64.b64decode(task.get("parameters", {}).get("CALLS", "")) for task in tasks]
+    return b"".join([*stand_in.files.values(), *calls]) + repr(stand_in.jobs).encode()
 
 
 def test_a_call_sees_what_it_sees_in_a_process_pool(run):
