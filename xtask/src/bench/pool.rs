@@ -21,40 +21,56 @@ use std::{
 
 const LIMIT: Duration = Duration::from_secs(900);
 const CALLS: u64 = 1_000;
-/// The calls in one task where several share it.
-const CHUNK: u64 = 50;
+/// A `map` with defaults takes under a second, so its figure is the median of several.
+const MAPS: u64 = 5;
+/// The goal for the node's processor time for one replica of a task with one call.
+const REPLICA_MS: f64 = 6.0;
 
-/// How calls are verified, and the goal for one of them in milliseconds.
-const VERIFY: [(&str, &str, f64); 2] = [
-    ("single", "one call through an open pool, to the first outcome", 15.0),
-    ("2of3", "one call through an open pool, agreed by 2 of 3", 30.0),
+/// A way to verify calls, with its goals as ratios to Dask.
+struct Level {
+    verify: &'static str,
+    replicas: u64,
+    call_time: Option<Goal>,
+    map_rate: Goal,
+}
+
+const LEVELS: [Level; 2] = [
+    Level {
+        verify: "single",
+        replicas: 1,
+        call_time: Some(Goal::AtMost(1.0)),
+        map_rate: Goal::AtLeast(5.0),
+    },
+    Level { verify: "2of3", replicas: 2, call_time: None, map_rate: Goal::AtLeast(2.0) },
 ];
 
-/// Measures one call at a time, then many.
+/// Measures one call at a time, a `map` with defaults, and a `map` with a task for each call.
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     ensure!(env.has_python, "there is no interpreter; type: cargo xtask python");
     let times = env.full_or_quick(100, 20);
-    let (mut single, mut many) = (Vec::new(), Vec::new());
-    {
-        let pool = Pool::start(env)?;
-        for (verify, title, goal_ms) in VERIFY {
-            let taken = pool.measure(verify, "single", times, 1)?;
-            let figure = Figure::new(title).with_times(&Sample::of_times(&taken)?);
-            let figure = figure.goal("p50", Goal::AtMost(goal_ms));
-            single.push(figure.note(format!("{times} times")));
-            for chunk in [1, CHUNK] {
-                many.push(pool.many(verify, chunk)?);
-            }
-        }
-        let taken = pool.measure("processes", "many", CALLS, 1)?;
-        let processes = per_second("`ProcessPoolExecutor`", &taken)?;
-        many = many.into_iter().map(|figure| figure.compared_with(&processes)).collect();
+    let dask_call = baselines::dask_single(env, steps, times)?;
+    let dask_map = baselines::dask_many(env, steps, CALLS)?;
+    let pool = Pool::start(env)?;
+    let taken = pool.measure("processes", "many", CALLS, MAPS)?;
+    let processes = per_second("`ProcessPoolExecutor`", &taken)?;
+    let mut figures = Vec::new();
+    for Level { verify, replicas, call_time, map_rate } in LEVELS {
+        let title = format!("one Python call through an open pool, {verify}");
+        let sample = Sample::of_times(&pool.measure(verify, "single", 1, times)?)?;
+        let call = Figure::new(&title).with_times(&sample).note(format!("{times} times"));
+        let call = call.compared_with(&dask_call);
+        figures.push(match call_time {
+            Some(goal) => call.headline(title, "p50", &dask_call, Some(goal)),
+            None => call,
+        });
+
+        let title = format!("`map` of {CALLS} small Python calls, {verify}");
+        let map = per_second(&title, &pool.measure(verify, "many", CALLS, MAPS)?)?;
+        let map = map.note(format!("median of {MAPS}")).compared_with(&processes);
+        figures.push(map.compared_with(&dask_map).headline(title, "", &dask_map, Some(map_rate)));
+        figures.push(pool.ungrouped(verify, replicas)?.compared_with(&dask_map));
     }
-    let dask = baselines::dask_single(env, steps, times)?;
-    single = single.into_iter().map(|figure| figure.compared_with(&dask)).collect();
-    let dask = baselines::dask_many(env, steps, CALLS)?;
-    single.extend(many.into_iter().map(|figure| figure.compared_with(&dask)));
-    Ok(single)
+    Ok(figures)
 }
 
 struct Pool<'a> {
@@ -81,18 +97,15 @@ impl<'a> Pool<'a> {
         command
     }
 
-    fn many(&self, verify: &str, chunk: u64) -> anyhow::Result<Figure> {
+    /// The processor time includes the few tasks that open the pool and warm it up.
+    fn ungrouped(&self, verify: &str, replicas: u64) -> anyhow::Result<Figure> {
+        const NAME: &str = "processor time of a replica";
         let before = self.cpu_seconds()?;
-        let taken = self.measure(verify, "many", CALLS, chunk)?;
-        let cpu_ms = (self.cpu_seconds()? - before) * 1e3;
-        let replicas = if verify == "single" { 1 } else { 2 };
-        let title = format!("{CALLS} calls by `map`, {verify}, {chunk} in a task");
-        let figure = per_second(&title, &taken)?;
-        Ok(figure.note(format!(
-            "{:.1} ms of processor time of the node for each of {} replicas",
-            cpu_ms / (CALLS.div_ceil(chunk) * replicas) as f64,
-            CALLS.div_ceil(chunk) * replicas,
-        )))
+        let taken = self.measure(verify, "ungrouped", CALLS, 1)?;
+        let cpu_ms = (self.cpu_seconds()? - before) * 1e3 / (CALLS * replicas) as f64;
+        let title = format!("`map` of {CALLS} small Python calls, {verify}, `chunksize=1`");
+        let figure = per_second(&title, &taken)?.with(NAME, cpu_ms, Unit::Ms);
+        Ok(figure.goal(NAME, Goal::AtMost(REPLICA_MS)))
     }
 
     fn measure(
@@ -100,14 +113,14 @@ impl<'a> Pool<'a> {
         executor: &str,
         mode: &str,
         count: u64,
-        chunk: u64,
+        times: u64,
     ) -> anyhow::Result<Vec<Duration>> {
         let script = self.env.new_dir("pool")?.join("pool.py");
         fs::write(&script, include_str!("pool.py"))?;
         let mut command = self.command("python3".as_ref());
         command.env("PYTHONPATH", &self.package).env("PYTHONDONTWRITEBYTECODE", "1");
         command.env("POLITY", &self.env.polity);
-        command.arg(script).args([executor, mode]).args([count, chunk].map(|n| n.to_string()));
+        command.arg(script).args([executor, mode]).args([count, times].map(|n| n.to_string()));
         let output = process::run(&self.env.scratch, &mut command, LIMIT)?.stdout;
         let seconds: Vec<f64> = serde_json::from_str(&output).with_context(|| output.clone())?;
         seconds.into_iter().map(|time| Ok(Duration::try_from_secs_f64(time)?)).collect()
@@ -133,6 +146,6 @@ impl Drop for Pool<'_> {
 }
 
 fn per_second(title: &str, taken: &[Duration]) -> anyhow::Result<Figure> {
-    let seconds = taken.first().context("pool.py printed no time")?.as_secs_f64();
+    let seconds = Sample::of_times(taken)?.median() / 1e3;
     Ok(Figure::new(title).with("", CALLS as f64 / seconds, Unit::PerS))
 }
