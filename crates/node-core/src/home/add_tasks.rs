@@ -136,6 +136,11 @@ impl Home {
         {
             return Ok(());
         }
+        if self.check_members().is_err() {
+            // A machine of this owner is asked for its version when it connects.
+            let members = self.cluster.status().members.iter().map(|member| member.node).collect();
+            protocol::port::reachable(self.streams.as_ref(), members).await;
+        }
         for _ in 0..MEMBERS_WAIT_MS / MEMBERS_LOOK_MS {
             if self.check_members().is_ok() {
                 return Ok(());
