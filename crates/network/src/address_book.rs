@@ -334,7 +334,8 @@ impl AddressBook {
         }
         entry.attempt = None;
         entry.failures = entry.failures.saturating_add(1);
-        entry.next = now + entry.pause;
+        // The key takes up to half off the pause, so that nodes that failed together spread out.
+        entry.next = now + (entry.pause - entry.pause / 512 * u32::from(self.me.0[0]));
         entry.pause = (entry.pause * 2).min(longest);
         None
     }

@@ -18,6 +18,9 @@ use std::{
 
 /// How long the first request for a member without an address waits for the member's record.
 const RECORD_WAIT: Duration = Duration::from_secs(1);
+/// Dials that may always be under way at once, and how many more each punctual tick allows.
+const MIN_WINDOW: u32 = 16;
+const WINDOW_STEP: u32 = 32;
 
 /// The dials that callers wait for, and that have not begun.
 #[derive(Default)]
@@ -28,6 +31,9 @@ pub(super) struct Dials {
     delayed: HashMap<PublicKey, Instant>,
     /// The members whose records this node has waited for. Some, such as executors, never have one.
     awaited: HashSet<PublicKey>,
+    /// How many dials may be under way. On a busy machine, many handshakes would all time out.
+    window: u32,
+    last_tick: Option<Instant>,
 }
 
 impl Driver {
@@ -38,7 +44,8 @@ impl Driver {
     /// Whether one more dial may begin. Half of the handshakes stay free for libp2p, which dials the
     /// relays.
     pub(super) fn may_dial(&self) -> bool {
-        self.pending_dials() < self.shared.config.max_pending_connections.div_ceil(2)
+        let limit = self.shared.config.max_pending_connections.div_ceil(2);
+        self.pending_dials() < self.dials.window.max(MIN_WINDOW).min(limit)
     }
 
     /// Dials the held peers that are due.
@@ -90,7 +97,10 @@ impl Driver {
         }
     }
 
-    pub(super) fn continue_dials(&mut self, now: Instant) {
+    pub(super) fn continue_dials(&mut self, now: Instant, tick: Duration) {
+        let is_late =
+            self.dials.last_tick.replace(now).is_some_and(|last| now > last + tick + tick / 8);
+        self.dials.window = if is_late { MIN_WINDOW } else { self.pending_dials() + WINDOW_STEP };
         let due = self.dials.delayed.extract_if(|_, until| *until <= now);
         self.dials.queued.extend(due.map(|(peer, _)| peer));
         // The time in the queue says nothing about a peer, so it does not count towards the timeout.

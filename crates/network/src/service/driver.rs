@@ -365,7 +365,7 @@ impl Driver {
         }
         self.watch_contacts(now, tick);
         self.spread_records(now);
-        self.continue_dials(now);
+        self.continue_dials(now, tick);
         self.check_exposure(now);
         self.close_idle_guests(now);
         self.try_holes_again(now);
