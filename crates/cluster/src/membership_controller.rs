@@ -137,10 +137,9 @@ impl<M: Replicated> LogClient<M> {
         let Ok(_permit) = self.member_change.try_acquire() else { return Ok(()) };
         let metrics = self.engine.metrics().borrow_watched().clone();
         let last = &metrics.membership_config;
-        // An earlier leader was cut off halfway through a change, which blocks all further ones.
-        if let [_, wanted] = &last.membership().get_joint_config()[..]
-            && last.log_id().is_some_and(|id| id.leader_id != metrics.vote.leader_id)
-        {
+        // A leader lost its majority halfway through a change, which blocks all further ones. A change
+        // that is still in progress would have the permit.
+        if let [_, wanted] = &last.membership().get_joint_config()[..] {
             let finished = self.engine.change_membership(wanted.clone(), true).await;
             return finished.map(drop).map_err(|error| self.change_error(error));
         }

@@ -79,7 +79,11 @@ impl<M: Replicated> Spares<'_, M> {
             if has_workers || is_review {
                 self.demote_surplus().await?;
             }
-        } else if (is_missing || is_review) && !self.recruit(&replicas).await? && is_review {
+        } else if is_missing || is_review {
+            let is_recruiting = self.recruit(&replicas).await?;
+            if is_recruiting || !is_review {
+                return Ok(());
+            }
             self.next_review = Instant::now() + REVIEW_PAUSE;
             self.silent.clear();
             self.remove_departed_workers().await?;

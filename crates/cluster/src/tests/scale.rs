@@ -19,8 +19,8 @@ use std::{
 };
 
 const ENTRIES: usize = 100;
-/// Longer than every periodic task's pause.
-const IDLE_SECONDS: usize = 12;
+/// Longer than the pause of every periodic task of a worker.
+const IDLE_SECONDS: usize = 6;
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_of_a_thousand_sends_no_more_than_one_of_fifty() {

@@ -1,7 +1,7 @@
 //! A log in memory that tests can pause, break, and copy in the state after a crash.
 
 use crate::{
-    store::{CLUSTER_IDENTITY, COMMITTED, JOINED, ORIGIN, PURGED, SNAPSHOT, VOTE},
+    store::{CLUSTER_IDENTITY, COMMITTED, DETACHED, JOINED, ORIGIN, PURGED, SNAPSHOT, VOTE},
     watch,
 };
 use bytes::Bytes;
@@ -39,7 +39,8 @@ impl TestLog {
         } else {
             now(fork.log.append(range.start, entries));
         }
-        for name in [CLUSTER_IDENTITY, COMMITTED, JOINED, ORIGIN, PURGED, SNAPSHOT, VOTE] {
+        for name in [CLUSTER_IDENTITY, COMMITTED, DETACHED, JOINED, ORIGIN, PURGED, SNAPSHOT, VOTE]
+        {
             if let Some(value) = now(self.log.value(name)) {
                 now(fork.log.set(name, value));
             }

@@ -36,7 +36,7 @@ impl Home {
     /// The metrics of jobs, store, ledger and process.
     pub async fn render_metrics(&self) -> String {
         let counts = |work: &Work| (work.totals(), work.counts().copies);
-        let ((totals, copies), _) = self.cluster.read_local(counts);
+        let (totals, copies) = self.cluster.read_if_attached(counts);
         let store = self.store.status().await.ok();
         let peers = self.streams.peers().len();
         self.metrics.render(&totals, copies, store, &self.chain, self.clock.now(), peers)

@@ -21,7 +21,7 @@ impl ApiService {
         self.context.survey_parties().await;
         // This reads the local state, because a node has a status also while its cluster has no
         // leader.
-        let (totals, _) = self.home().cluster.read_local(work::Work::totals);
+        let totals = self.home().cluster.read_if_attached(work::Work::totals);
         self.current_status(totals)
     }
 
