@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 use tokio::task::JoinSet;
-use work::Input;
+use work::{Input, Work};
 
 /// Answers that every replica runs.
 async fn answer_probes(mut probes: Events<Incoming>) {
@@ -58,15 +58,17 @@ async fn a_silent_worker_loses_its_replica_and_returns_while_a_long_task_goes_on
     answering.spawn(answer_probes(busy));
     checking.spawn(home.clone().check_progress());
     checking.spawn(home.clone().watch_peers(None, Default::default()));
-    let view = |n| home.cluster.read_local(|work| work.node(&node(n)).unwrap()).0;
+    let view = |n| home.cluster.read_local(|work| work.node(&node(n))).0;
+    let has_replica = |n| home.cluster.read_local(Work::nodes_with_replicas).0.contains(&node(n));
     let mut checks = tokio::time::interval(Duration::from_millis(20));
-    while view(103).history.lost == 0 {
+    while has_replica(103) {
         checks.tick().await;
     }
     answering.spawn(answer_probes(silent));
-    while !view(103).connected {
+    while !has_replica(103) {
         checks.tick().await;
     }
-    assert_eq!((view(102).history.lost, view(103).history.silent), (0, 0));
+    assert!(has_replica(102));
+    assert_eq!((view(102).unwrap().history.lost, view(103).unwrap().history.silent), (0, 0));
     assert_eq!(world.mesh.offences(), []);
 }
