@@ -67,13 +67,8 @@ fn unconnected_nodes_take_part_and_a_dead_one_is_noticed() {
     let home = nodes.pop().unwrap();
     until_listed(&home, NODES);
 
-    // Jobs that need more nodes than the home is connected to.
-    until_sparse(&home);
-    run(&home, "labelled", &["--label", "half=0", "--verify", "4of4"]);
-    until_sparse(&home);
-    run(&home, "all", &["--verify", "8of8"]);
-
     // Content that only one node has. At least one of these nodes is not connected to the home.
+    until_sparse(&home);
     for (n, node) in nodes.iter().enumerate().skip(1).take(MAX_IDLE_PEERS) {
         let (text, copy) = (format!("only on node {n}"), format!("copy-{n}"));
         fs::write(dir.join("file"), &text).unwrap();
@@ -90,19 +85,23 @@ fn unconnected_nodes_take_part_and_a_dead_one_is_noticed() {
     let before = holders(&home, object);
     assert_eq!(before.len(), 6);
 
-    // Only the dead holder is replaced.
     let key_of = |node: &Node| json(node, &["node", "describe"])["node"].clone();
     let victim = (1..nodes.len()).find(|n| before.contains(&key_of(&nodes[*n]))).unwrap();
     let dead = key_of(&nodes[victim]);
     until_sparse(&home);
     until_sparse(&nodes[victim]);
     let data = nodes.remove(victim).kill();
-    run(&home, "without", &["--verify", "7of7"]);
+
+    // Jobs that need more nodes than their homes are connected to.
+    run(&home, "labelled", &["--label", &format!("half={}", 1 - victim % 2), "--verify", "4of4"]);
+    run(&nodes[1], "all", &["--verify", "7of7"]);
     until_listed(&home, NODES - 1);
+
+    // Only the dead holder is replaced.
     let after = until("a new holder", || Some(holders(&home, object)).filter(|it| it.len() == 6));
     assert_eq!(before.iter().filter(|node| !after.contains(node)).collect::<Vec<_>>(), [&dead]);
 
     let mut returned = Node::up(&data, &[], None);
     until("the node to start", || returned.status());
-    run(&home, "again", &["--label", &format!("number={victim}"), "--verify", "single"]);
+    run(&nodes[1], "again", &["--label", &format!("number={victim}"), "--verify", "single"]);
 }
