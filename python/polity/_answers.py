@@ -34,6 +34,8 @@ _CODE = (".py", ".pyc", ".pyw", ".pyd", ".so", ".pth")
 _MAX_REMEMBERED = 100_000
 # The number of parts into which a failed group is split.
 _PARTS = 8
+# An earlier call of the group may have caused these: it left a directory, or removed an input.
+_FILE_CONFLICTS = (FileExistsError, FileNotFoundError)
 _UNREADABLE = (ValueError, TypeError, AttributeError, ImportError)
 
 
@@ -45,7 +47,8 @@ class Cost:
     setup_seconds: float
     seconds: float
     size_bytes: int
-    has_files: bool
+    needs_own_task: bool
+    """Whether a call wrote files, or an import set a global random generator."""
 
 
 @dataclass
@@ -123,6 +126,8 @@ class AnswerReader:
         lacks_memory = any(isinstance(answer, MemoryError) for answer in answers)
         if count > 1 and (lacks_memory or "unprepared" in kinds):
             return split
+        if task.is_automatic and any(isinstance(one, _FILE_CONFLICTS) for one in answers[1:]):
+            return Report([])
         self._print(result)
         self._save(result)
         for kind, text in notes:
@@ -271,13 +276,14 @@ class AnswerReader:
 
 def _unpack(content: bytes, count: int, result: Result) -> tuple[list[bytes], Cost]:
     """The answers of a group of `count` calls, as `_runner.py` writes them."""
-    setup, seconds, sizes, joined = fields(_values.decode(content), float, float, list, bytes)
+    parts = fields(_values.decode(content), float, float, bool, list, bytes)
+    setup, seconds, is_alone, sizes, joined = parts
     if not 0 < len(items(sizes, int)) <= count or min(sizes) < 1 or sum(sizes) != len(joined):
         raise ValueError("it has the wrong number of results")
     if not math.isfinite(setup + seconds):
         raise ValueError("its times are not finite")
     bounds = itertools.pairwise(itertools.accumulate(sizes, initial=0))
-    cost = Cost(len(sizes), setup, seconds, len(joined), bool(_written_files(result)))
+    cost = Cost(len(sizes), setup, seconds, len(joined), is_alone or bool(_written_files(result)))
     return [joined[start:end] for start, end in bounds], cost
 
 

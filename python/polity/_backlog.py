@@ -90,7 +90,7 @@ class Backlog:
         """Learns from a task that ran to its end."""
         self._setup_seconds = min(self._setup_seconds, cost.setup_seconds)
         share = max(cost.seconds / self._seconds, 2 * cost.size_bytes / GROUP_BYTES)
-        size = 1 if cost.has_files else max(int(cost.calls / share), 1)
+        size = 1 if cost.needs_own_task else max(int(cost.calls / share), 1)
         self._sizes.append(size)
         self._long_tasks = self._long_tasks + 1 if size == 1 else 0
         self._max_size = min(self._max_size * _RECOVERY, _MAX_GROUP_CALLS)

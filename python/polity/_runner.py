@@ -38,12 +38,13 @@ class _Entropy:
         random.Random.seed = seed  # type: ignore[assignment]
         random.seed = random._inst.seed
 
-    def begin(self, seed: bytes) -> None:
-        """Takes the 32 bytes of the next call."""
+    def begin(self, seed: bytes, kept: set[str]) -> None:
+        """Takes the 32 bytes of the next call. The generators in `kept` get no new seed."""
         self._seed, self._count = seed, 0
         # Equal keys would give both generators the same numbers.
-        random.seed(int.from_bytes(seed[:16], "big"))
-        if numpy := sys.modules.get("numpy"):
+        if "random" not in kept:
+            random.seed(int.from_bytes(seed[:16], "big"))
+        if "numpy.random" not in kept and (numpy := sys.modules.get("numpy")):
             numpy.random.seed(numpy.frombuffer(seed[16:], numpy.uint32))
 
     def _draw(self, size: int) -> bytes:
@@ -67,6 +68,9 @@ class _Group:
         call.answer = self._run
         self._importer: Any = sys.modules["_frozen_importlib"]
         self._import = self._importer._find_and_load
+        vars(self._importer)["_find_and_load"] = self._watched_import
+        # The global generators that a module has seeded or used while it was imported.
+        self._set_by_import: set[str] = set()
         self._entropy = _Entropy()
         self._compiled: dict[Any, Any] = {}
         self._answers: list[bytes] = []
@@ -74,13 +78,18 @@ class _Group:
         self._import_seconds = self._call_seconds = 0.0
 
     def _report(self, messages: list[bytes], notes: Any) -> list[Any]:
-        """The seconds of setup and of the calls, the size of each answer, and all answers."""
+        """The seconds of setup and of the calls, whether each call needs its own task, the size of
+        each answer, and all answers.
+        """
         began = monotonic()
         answers = self._run_all(messages, notes)
+        # The note says that a seed was replaced.
+        notes[:] = [note for note in notes if note[1].split()[0] not in self._set_by_import]
         # If no call could begin, the only answer says why.
         encoded = self._answers or [self._encode(answers[0])]
         setup_seconds = monotonic() - began - self._call_seconds
-        return [setup_seconds, self._call_seconds, [*map(len, encoded)], b"".join(encoded)]
+        cost = [setup_seconds, self._call_seconds, bool(self._set_by_import)]
+        return [*cost, [*map(len, encoded)], b"".join(encoded)]
 
     def _read_all(self, messages: list[bytes]) -> list[Any]:
         """The function, the calls, and the initializer if there is one."""
@@ -98,11 +107,14 @@ class _Group:
 
     def _within_limits(self, calls: list[Any], seconds: float, size_bytes: float) -> Iterator[Any]:
         directory, began = os.getcwd(), monotonic()  # noqa: PTH109
-        self._importer._find_and_load = self._timed_import
+        self._import_seconds, is_automatic = 0.0, seconds < float("inf")
         for call in calls:
             yield call
             self._call_seconds = monotonic() - began - self._import_seconds
             if self._call_seconds > seconds or self._size_bytes > size_bytes:
+                return
+            # The next call would not repeat the import, so its numbers would depend on the group.
+            if is_automatic and self._set_by_import:
                 return
             if os.getcwd() != directory:  # noqa: PTH109
                 os.chdir(directory)
@@ -113,7 +125,7 @@ class _Group:
             path = sys.path.copy()
             (function,) = self._read([self._function])
             sys.path[:] = path
-        self._entropy.begin(self._seeds[len(self._answers)])
+        self._entropy.begin(self._seeds[len(self._answers)], self._set_by_import)
         try:
             result = function(*arguments, **named)
             # At once, because a later call may change the object that this one returned.
@@ -140,13 +152,17 @@ class _Group:
             self._compiled[key] = self._factory(definition)
         return self._compiled[key]
 
-    def _timed_import(self, *arguments: Any, **named: Any) -> Any:
+    def _watched_import(self, name: str, *arguments: Any, **named: Any) -> Any:
         """An import inside a function counts as setup, because the next call does not repeat it."""
         self._importer._find_and_load, began = self._import, monotonic()
+        before = {} if name in sys.modules else self._call._random_states()
         try:
-            return self._import(*arguments, **named)
+            return self._import(name, *arguments, **named)
         finally:
-            self._importer._find_and_load = self._timed_import
+            if before:
+                after = self._call._random_states()
+                self._set_by_import.update(one for one in before if before[one] != after.get(one))
+            self._importer._find_and_load = self._watched_import
             self._import_seconds += monotonic() - began
 
 

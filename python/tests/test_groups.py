@@ -9,6 +9,7 @@ import random
 import sys
 import time
 import uuid
+from concurrent.futures import TimeoutError as FutureTimeoutError
 from concurrent.futures import wait
 from pathlib import Path
 
@@ -99,6 +100,25 @@ def test_random_numbers_do_not_depend_on_the_group(node, monkeypatch, tmp_path):
     alone = run(1)
     assert alone == run(7) == run(None)
     assert len({*alone, *run(16, seed=2)}) == 2 * len(alone)
+
+
+@pytest.mark.scientific
+@pytest.mark.parametrize(("module", "first"), [("random", 0.134364), ("numpy.random", 0.417022)])
+def test_a_seed_that_an_import_sets_holds_for_every_call(node, tmp_path, module, first):
+    def draw(_):
+        return round(__import__("seeded").random(), 6)
+
+    file = tmp_path / "seeded.py"
+    file.write_text(f"from {module} import random, seed; seed(1)")
+    for early in ({}, {"initializer": __import__, "initargs": ["seeded"]}):
+        with polity.Executor(verify="single", inputs=file, **early) as pool:
+            assert set(pool.map(draw, range(20))) == {first}
+
+
+@pytest.mark.scientific
+def test_the_directory_of_an_earlier_call_fails_no_other(node):
+    with polity.Executor(verify="single") as pool:
+        assert set(pool.map(os.mkdir, ["/tmp/scratch"] * 20)) == {None}
 
 
 @pytest.mark.scientific
@@ -249,6 +269,17 @@ def test_calls_are_cancelled_in_a_group_and_before_it(stand_in, tmp_path, capsys
     assert sorted(map(int, capsys.readouterr().out.split())) == kept
 
 
+def test_a_timeout_cancels_the_calls_that_were_held_back(stand_in, tmp_path):
+    with polity.Executor(1) as pool:
+        pool.submit(abs, 1).result()
+        results = pool.map(wait_for, [tmp_path / "go-on"] * 100, timeout=0)
+        with pytest.raises(FutureTimeoutError):
+            next(results)
+        (tmp_path / "go-on").touch()
+        assert pool.submit(abs, -2).result() == 2
+    assert sum(len(job["added"]) for job in stand_in.jobs.values()) < 20
+
+
 def test_cancelling_the_job_ends_the_calls_that_were_held_back(stand_in):
     with polity.Executor() as pool:
         pool.submit(abs, 1).result()
@@ -283,7 +314,7 @@ def test_a_backlog_sends_more_while_results_are_slow_and_less_after_a_failure():
     assert not backlog.has_room(4, now=1)
     assert backlog.has_room(4, now=_backlog.PATIENCE_SECONDS)
     for seconds in (1 / 256, 60, 1 / 256):
-        backlog.measure(Cost(1, 0, seconds, 10, has_files=False))
+        backlog.measure(Cost(1, 0, seconds, 10, needs_own_task=False))
     group = backlog.take(4)
     assert len(group.calls) == 128
     backlog.shrink(group)
