@@ -8,6 +8,8 @@ const MAX_REQUESTS: usize = 4;
 const MAX_OFFERS: usize = 32;
 /// How long the open requests may bring no block before the next peer is asked too.
 const STALL_MS: u64 = 500;
+/// The same if they bring blocks, because a peer may send them slowly on purpose.
+const TURN_MS: u64 = 5_000;
 
 /// Asks the first peer that has new blocks, and another one only if that does not help.
 #[derive(Debug, Default)]
@@ -18,6 +20,7 @@ pub struct Fetcher {
     requests: Vec<Offer>,
     /// When the head last grew or a request last began.
     last_progress: Time,
+    last_request: Time,
 }
 
 /// The height that a peer claims to have.
@@ -52,17 +55,21 @@ impl Fetcher {
             (self.head, self.last_progress) = (head, now);
         }
         self.offers.retain(|offer| offer.height > head);
-        if !self.requests.is_empty() && now.since_ms(self.last_progress) < STALL_MS {
+        if now < self.wake_at()? {
             return None;
         }
         let offer = self.offers.remove(self.next_offer()?);
         self.requests.push(offer);
-        self.last_progress = now;
+        (self.last_progress, self.last_request) = (now, now);
         Some(offer.peer)
     }
 
     pub fn wake_at(&self) -> Option<Time> {
-        self.next_offer().map(|_| self.last_progress.after_ms(STALL_MS))
+        let next = self.offers[self.next_offer()?];
+        // A member never waits for a stranger.
+        let must_wait = self.requests.iter().any(|open| open.is_member || !next.is_member);
+        let due = self.last_progress.after_ms(STALL_MS).min(self.last_request.after_ms(TURN_MS));
+        Some(if must_wait { due } else { self.last_request })
     }
 
     fn next_offer(&self) -> Option<usize> {
@@ -94,5 +101,15 @@ mod tests {
         assert_eq!(fetcher.poll(Time(600), Height(1)), Some(peer(100)));
         assert_eq!(fetcher.poll(Time(9_000), Height(1)), None, "one stranger at a time");
         assert_eq!(fetcher.wake_at(), None);
+        fetcher.hear(peer(1), Height(3), true);
+        assert_eq!(fetcher.poll(Time(9_001), Height(2)), Some(peer(1)), "despite the stranger");
+    }
+
+    #[test]
+    fn a_peer_that_sends_blocks_slowly_has_only_one_turn_alone() {
+        let (mut fetcher, peer) = (Fetcher::default(), |n| PublicKey([n; 32]));
+        (1..=2).for_each(|n| fetcher.hear(peer(n), Height(1_000), true));
+        let asked = (0..100).filter_map(|n| Some((n, fetcher.poll(Time(100 * n), Height(n))?)));
+        assert_eq!(asked.collect::<Vec<_>>(), [(0, peer(1)), (50, peer(2))]);
     }
 }
