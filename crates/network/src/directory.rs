@@ -19,6 +19,9 @@ const CHECKSUM_BYTES: usize = 4;
 const MAX_UNLISTED: usize = 1_024;
 /// Records of such nodes that this node verifies each second.
 const UNLISTED_PER_S: u32 = 100;
+/// Records that all strangers together get in answer to summaries: each second, and at once.
+const STRANGER_RECORDS_PER_S: u32 = 10_000;
+const STRANGER_BURST: u32 = 100_000;
 /// Keeps two processes with the same key from outbidding each other all the time.
 const OUTBID_PAUSE: Duration = Duration::from_secs(10);
 
@@ -54,6 +57,7 @@ pub(crate) struct Directory {
     /// A record may arrive before the block that admits its node. Until then it goes no further.
     unlisted: HashMap<PublicKey, Record>,
     unlisted_rate: RateLimiter,
+    stranger_rate: RateLimiter,
     /// The nodes whose records are to be passed on, each with the peers that have it already.
     changes: HashMap<PublicKey, Vec<PublicKey>>,
 }
@@ -69,6 +73,7 @@ impl Directory {
             listed: HashMap::new(),
             unlisted: HashMap::new(),
             unlisted_rate: RateLimiter::new(UNLISTED_PER_S, MAX_UNLISTED as u32, now),
+            stranger_rate: RateLimiter::new(STRANGER_RECORDS_PER_S, STRANGER_BURST, now),
             changes: HashMap::new(),
         }
     }
@@ -191,6 +196,16 @@ impl Directory {
         self.records().filter(differs).cloned().collect()
     }
 
+    /// As [`Self::missing_from`], or nothing while strangers have used up their common rate.
+    pub(crate) fn missing_from_stranger(&mut self, summary: &[u8], now: Instant) -> Vec<Record> {
+        if now < self.stranger_rate.ready() {
+            return Vec::new();
+        }
+        let records = self.missing_from(summary);
+        records.iter().for_each(|_| self.stranger_rate.take(now));
+        records
+    }
+
     fn records(&self) -> impl Iterator<Item = &Record> {
         std::iter::once(&self.own).chain(self.listed.values())
     }
@@ -237,5 +252,14 @@ mod tests {
         Arc::make_mut(&mut record).payload.at.push("/ip4/127.0.0.1/tcp/1".into());
         let added = directory(1, 1).add(&record, record.by, |_| true, Instant::now());
         assert_eq!(added, Err(Offence::BadSignature));
+    }
+
+    #[test]
+    fn answers_to_strangers_share_one_rate() {
+        let now = Instant::now();
+        let mut directory = directory(1, 1);
+        directory.stranger_rate = RateLimiter::new(1, 2, now);
+        let times = [now, now, now, now + Duration::from_secs(1)];
+        assert_eq!(times.map(|at| directory.missing_from_stranger(&[], at).len()), [1, 1, 0, 1]);
     }
 }

@@ -61,7 +61,11 @@ impl Driver {
             && contact.summaries.ready() <= now
         {
             contact.summaries.take(now);
-            self.send_records(&peer, &self.directory.missing_from(summary));
+            let records = match self.shared.gate.admits(&peer) {
+                true => self.directory.missing_from(summary),
+                false => self.directory.missing_from_stranger(summary, now),
+            };
+            self.send_records(&peer, &records);
         }
     }
 
