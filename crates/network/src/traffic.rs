@@ -1,4 +1,5 @@
-//! Counts the bytes that arrive from each peer, under any protocol, as a sign of life.
+//! Counts the bytes that arrive from each peer, under any protocol, as a sign of life, and makes
+//! sure that a connection to a dead peer can close.
 
 use concurrency::lock;
 use futures::io::{AsyncRead, AsyncWrite};
@@ -15,7 +16,13 @@ use std::{
         atomic::{AtomicUsize, Ordering},
     },
     task::{Context, Poll, ready},
+    time::Duration,
 };
+use tokio::time::{Sleep, sleep};
+
+/// Libp2p reports the end of a connection only after yamux has written its last frames. With a dead
+/// peer and a full buffer, that takes until TCP gives up.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A peer, and whether its bytes come over a relay. One route can fail while the other works.
 type Route = (PeerId, bool);
@@ -40,18 +47,24 @@ impl Traffic {
     }
 
     pub(crate) fn meter(&self, route: Route, inner: StreamMuxerBox) -> StreamMuxerBox {
-        StreamMuxerBox::new(Metered { inner, received: self.counter(route) })
+        StreamMuxerBox::new(Connection { inner, received: self.counter(route), closing: None })
     }
 }
 
-/// A connection or one of its streams.
-struct Metered<T> {
-    inner: T,
+struct Connection {
+    inner: StreamMuxerBox,
+    received: Arc<AtomicUsize>,
+    closing: Option<Pin<Box<Sleep>>>,
+}
+
+/// A stream of a [`Connection`].
+struct Metered {
+    inner: SubstreamBox,
     received: Arc<AtomicUsize>,
 }
 
-impl StreamMuxer for Metered<StreamMuxerBox> {
-    type Substream = Metered<SubstreamBox>;
+impl StreamMuxer for Connection {
+    type Substream = Metered;
     type Error = io::Error;
 
     fn poll_inbound(
@@ -71,7 +84,11 @@ impl StreamMuxer for Metered<StreamMuxerBox> {
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_close(cx)
+        if let Poll::Ready(closed) = Pin::new(&mut self.inner).poll_close(cx) {
+            return Poll::Ready(closed);
+        }
+        let deadline = self.closing.get_or_insert_with(|| Box::pin(sleep(CLOSE_TIMEOUT)));
+        Future::poll(deadline.as_mut(), cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {
@@ -79,7 +96,7 @@ impl StreamMuxer for Metered<StreamMuxerBox> {
     }
 }
 
-impl AsyncRead for Metered<SubstreamBox> {
+impl AsyncRead for Metered {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -91,7 +108,7 @@ impl AsyncRead for Metered<SubstreamBox> {
     }
 }
 
-impl AsyncWrite for Metered<SubstreamBox> {
+impl AsyncWrite for Metered {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -106,5 +123,41 @@ impl AsyncWrite for Metered<SubstreamBox> {
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.inner).poll_close(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libp2p::core::muxing::StreamMuxerExt;
+
+    struct Stuck;
+    type Polled<T> = Poll<io::Result<T>>;
+
+    impl StreamMuxer for Stuck {
+        type Substream = SubstreamBox;
+        type Error = io::Error;
+
+        fn poll_inbound(self: Pin<&mut Self>, _: &mut Context<'_>) -> Polled<SubstreamBox> {
+            Poll::Pending
+        }
+
+        fn poll_outbound(self: Pin<&mut Self>, _: &mut Context<'_>) -> Polled<SubstreamBox> {
+            Poll::Pending
+        }
+
+        fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Polled<()> {
+            Poll::Pending
+        }
+
+        fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Polled<StreamMuxerEvent> {
+            Poll::Pending
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_ends_although_its_last_frames_cannot_be_written() {
+        let muxer = Traffic::default().meter((PeerId::random(), false), StreamMuxerBox::new(Stuck));
+        assert_eq!(muxer.close().await.unwrap_err().to_string(), "timed out");
     }
 }
