@@ -1,16 +1,24 @@
 //! The transport for relayed connections, which guards this node against its relays.
 
-use futures::{FutureExt, ready};
+use crate::address::relay_of;
+use futures::{FutureExt, future::BoxFuture, ready};
+use identity::PublicKey;
 use libp2p::{
     Multiaddr,
     core::transport::{Boxed, DialOpts, ListenerId, Transport, TransportError, TransportEvent},
 };
 use std::{
+    collections::HashMap,
     io,
     pin::Pin,
     sync::{Arc, Weak},
     task::{Context, Poll},
 };
+use tokio::sync::Semaphore;
+
+/// Dials through one relay at the same time. Libp2p-relay drops all requests beyond ten, and that of
+/// a cancelled dial counts until it is answered.
+const MAX_DIALS_PER_RELAY: usize = 8;
 
 /// Limits the incoming handshakes of relays, so that stalled ones leave room for other peers.
 ///
@@ -23,13 +31,15 @@ pub(crate) struct RelayedTransport<O> {
     handshakes: Vec<(ListenerId, Weak<()>)>,
     max_per_relay: usize,
     max_in_all: usize,
+    /// The permits for each relay through which this node is dialling.
+    dials: HashMap<PublicKey, Arc<Semaphore>>,
 }
 
-impl<O> RelayedTransport<O> {
+impl<O: 'static> RelayedTransport<O> {
     /// One relay gets an eighth of the node's `max_pending` handshakes, and all together get half.
     pub(crate) fn new(inner: Boxed<O>, max_pending: u32) -> Self {
         let [max_per_relay, max_in_all] = [8, 2].map(|parts| max_pending.div_ceil(parts) as usize);
-        Self { inner, handshakes: Vec::new(), max_per_relay, max_in_all }
+        Self { inner, handshakes: Vec::new(), max_per_relay, max_in_all, dials: HashMap::new() }
     }
 
     /// The token for one more handshake, if there is room.
@@ -42,6 +52,21 @@ impl<O> RelayedTransport<O> {
         let token = Arc::new(());
         self.handshakes.push((listener, Arc::downgrade(&token)));
         Some(token)
+    }
+
+    /// Delays a dial until its relay has room for it.
+    fn in_turn(
+        &mut self,
+        relay: PublicKey,
+        dial: BoxFuture<'static, io::Result<O>>,
+    ) -> BoxFuture<'static, io::Result<O>> {
+        self.dials.retain(|_, permits| Arc::strong_count(permits) > 1);
+        let new = || Arc::new(Semaphore::new(MAX_DIALS_PER_RELAY));
+        let permits = self.dials.entry(relay).or_insert_with(new).clone();
+        Box::pin(async move {
+            let _permit = permits.acquire_owned().await.map_err(io::Error::other)?;
+            dial.await
+        })
     }
 }
 
@@ -68,7 +93,13 @@ impl<O: 'static> Transport for RelayedTransport<O> {
         address: Multiaddr,
         options: DialOpts,
     ) -> Result<Self::Dial, TransportError<Self::Error>> {
-        self.inner.dial(address, options)
+        let relay = relay_of(&address);
+        // The dial sends nothing before its first poll, but its timeout begins now.
+        let dial = self.inner.dial(address, options)?;
+        Ok(match relay {
+            Some(relay) => self.in_turn(relay, dial),
+            None => dial,
+        })
     }
 
     fn poll(
@@ -102,7 +133,24 @@ mod tests {
         },
         multiaddr::Protocol,
     };
-    use std::future::poll_fn;
+    use std::future::{pending, poll_fn};
+
+    #[test]
+    fn a_dial_waits_while_its_own_relay_is_busy() {
+        let inner = MemoryTransport::new().map(|_, _| ()).boxed();
+        let mut transport = RelayedTransport::new(inner, 64);
+        let [busy, free] = [1, 2].map(|n| PublicKey([n; 32]));
+        let mut stalled: Vec<_> = (0..MAX_DIALS_PER_RELAY)
+            .map(|_| transport.in_turn(busy, Box::pin(pending())))
+            .collect();
+        assert!(stalled.iter_mut().all(|dial| dial.now_or_never().is_none()));
+        let [mut waiting, other] =
+            [busy, free].map(|relay| transport.in_turn(relay, Box::pin(async { Ok(()) })));
+        assert!(other.now_or_never().is_some());
+        assert!(waiting.as_mut().now_or_never().is_none());
+        stalled.pop();
+        assert!(waiting.now_or_never().is_some());
+    }
 
     #[test]
     fn stalled_handshakes_of_relays_leave_room_for_others() {
