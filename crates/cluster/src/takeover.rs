@@ -97,14 +97,14 @@ impl<M: Replicated> LogClient<M> {
         nodes.extend(membership.nodes().map(|(member, _)| member.0));
         nodes.retain(|node| *node != wire.me && !wire.has_left(node));
         let ask = |member: PublicKey| async move {
+            // A dial may take longer than a member has for its answer. `open` reports a failure.
+            wire.streams.connect(member).await;
             let is_member = membership.get_node(&Member(member)).is_some();
             let was_removed = !is_member && self.state.read().is_removed(&member);
             if was_removed && !self.may_compete(member).await {
                 return Ok(None);
             }
             let failed = |reason: String| Error::Unreachable { member, reason };
-            // A dial may take longer than a member has for its answer. `open` reports a failure.
-            wire.streams.connect(member).await;
             let mut stream = match MemberStream::open(wire, member).await {
                 Err(RequestError::Refused(why)) if !is_member && why.ends_with(OTHER_CLUSTER) => {
                     return Ok(None);
