@@ -35,15 +35,16 @@ pub(crate) async fn join_cluster(
     let mut pause_ms = RETRY_PAUSE_MS;
     loop {
         match ask_members(wire, &cluster_identity.seeds, labels).await {
-            Ok(JoinAnswer { cluster, name, origin, at, worker }) => {
+            Ok(JoinAnswer { cluster, name, origin, at, worker, holders }) => {
                 if worker {
                     log.set(DETACHED, record::encode_flag(true)).await?;
                 }
                 if let Some(at) = at {
                     save_join_entry(at, wire, log, store).await?;
                 }
-                let cluster_identity =
+                let mut cluster_identity =
                     ClusterIdentity { cluster: Some(cluster), name, ..cluster_identity };
+                cluster_identity.seeds.extend(holders);
                 log.set(ORIGIN, origin).await?;
                 log.set(CLUSTER_IDENTITY, record::encode_cluster_identity(&cluster_identity))
                     .await?;
@@ -71,6 +72,7 @@ struct JoinAnswer {
     origin: bytes::Bytes,
     at: Option<LogId>,
     worker: bool,
+    holders: Vec<PublicKey>,
 }
 
 /// Saves the position of the entry that added this node. From then on the node follows no leader of
@@ -112,9 +114,10 @@ async fn ask_members(
         }
         asked.push(member);
         match request_join(wire, member, labels).await {
-            Ok(Response::Joined { cluster, name, origin, at, worker }) => {
+            Ok(Response::Joined { cluster, name, origin, at, worker, holders }) => {
                 let at = at.map(|at| LogId::from(*at));
-                return Ok(JoinAnswer { cluster, name, origin, at, worker });
+                let holders = holders.unwrap_or_default().into_vec();
+                return Ok(JoinAnswer { cluster, name, origin, at, worker, holders });
             }
             Ok(Response::NotLeader { leader }) => {
                 reason = "nobody leads the cluster now".into();

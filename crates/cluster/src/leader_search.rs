@@ -14,9 +14,9 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 
-const CONCURRENT_REQUESTS: usize = 32;
+pub(crate) const CONCURRENT_REQUESTS: usize = 32;
 /// The maximum number of known nodes that one attempt asks.
-const MAX_CONTACTS: usize = 16;
+pub(crate) const MAX_CONTACTS: usize = 16;
 /// The minimum pause between two searches among all nodes of the owner.
 const SWEEP_PAUSE: Duration = Duration::from_secs(10);
 
@@ -102,7 +102,7 @@ impl LeaderSearch {
 
 /// The nodes of the owner, if the cluster can have workers. Each node begins at its own key, which
 /// spreads the requests.
-fn own_nodes<M: Replicated>(log_client: &LogClient<M>) -> Vec<PublicKey> {
+pub(crate) fn own_nodes<M: Replicated>(log_client: &LogClient<M>) -> Vec<PublicKey> {
     let mut nodes = (log_client.wire.roster.own_nodes)();
     if !log_client.is_worker() && nodes.len() <= log_client.voter_policy.holders() {
         return Vec::new();

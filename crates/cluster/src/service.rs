@@ -18,7 +18,7 @@ use crate::{
     spares,
     store::{self, CLUSTER_IDENTITY, DETACHED, JOINED, ORIGIN},
     takeover, watch,
-    wire::{LeaderConfirmations, Peers, Server, Wire},
+    wire::{LeaderConfirmations, Peers, Screenings, Server, Wire},
 };
 use bytes::Bytes;
 use identity::PublicKey;
@@ -192,6 +192,7 @@ pub async fn start<M: Replicated>(
         log_client: log_client.clone(),
         admits,
         confirmations,
+        screenings: Screenings::default(),
         removed_before,
         last: previous_run.last,
     };

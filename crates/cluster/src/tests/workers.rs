@@ -8,9 +8,11 @@ use super::{
 };
 use crate::{
     Begin, Config, OfflineState,
+    engine::{LeaderId, Member as Node, Types, Vote},
     member_history::Standing,
     wire::{Request, Response, raw},
 };
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use protocol::port::{Streams, read_frame, write_frame};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -80,7 +82,7 @@ async fn a_worker_follows_only_while_it_needs_the_log_also_after_restarts() {
 #[tokio::test(start_paused = true)]
 async fn workers_find_the_cluster_after_all_holders_were_replaced() {
     let (test_cluster, members) = start(3, 10).await;
-    // Member 9 knows the first holders, and member 10 only its seed.
+    // Member 9 knows the first holders from the log, and member 10 from its join.
     members[8].add(11).await;
     detach(&members[8]).await;
     let all = Vec::from_iter(1..=10);
@@ -120,6 +122,46 @@ async fn a_removed_worker_gets_nothing_whether_it_follows_or_not() {
     test_cluster.remove_from_network(5);
     assert!(members[4].cluster.read(|_| ()).await.is_err());
     assert!(members[0].cluster.workers().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_workers_refuse_their_former_leader_after_its_removal() {
+    let (test_cluster, mut members) = start(3, 7).await;
+    // Member 5 replaces the removed one. Member 6 has an old log, and member 7 has none.
+    members[5].add(11).await;
+    detach(&members[5]).await;
+    members[0].cluster.transfer_leadership(Some(key(2))).await.unwrap();
+    members[1].add(12).await;
+    members[1].cluster.remove(key(1)).await.unwrap();
+    members[1].add(13).await;
+    drop(members.remove(0));
+
+    let leader_id = LeaderId { term: 1_000, node_id: Node(key(1)) };
+    let vote = Vote { leader_id, committed: true };
+    let append = AppendEntriesRequest::<Types> {
+        vote,
+        prev_log_id: None,
+        entries: vec![],
+        leader_commit: None,
+    };
+    let ballot = VoteRequest::<Types>::new(Vote { leader_id, committed: false }, None);
+    let standing = Standing { life: 1_000_000, term: 1_000, last: None };
+    let hello = raw::Hello { cluster: members[0].cluster.status().cluster, standing };
+    let removed = test_cluster.mesh.node(key(1));
+    for request in [Request::Append(append.into()), Request::Vote(ballot.into())] {
+        for worker in &members[4..] {
+            let mut stream = removed.open(worker.key, raw::CLUSTER).await.unwrap();
+            for frame in [raw::encode(&hello), raw::encode(&request)] {
+                write_frame(&mut stream, &frame).await.unwrap();
+            }
+            let frame = read_frame(&mut stream, raw::RESPONSE_BYTES).await.unwrap().unwrap();
+            let response: Response = raw::decode(&frame, raw::RESPONSE_BYTES).unwrap();
+            assert!(response.reason().contains("was removed"), "{response:?}");
+            assert!(worker.cluster.is_detached());
+        }
+    }
+    members[4].add(14).await;
+    members[5].add(15).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -77,6 +77,8 @@ pub(crate) enum Request {
     Follow { lease_ms: u64 },
     /// Asks whether the member runs a version that knows workers.
     Probe,
+    /// Asks a holder of the log whether a node is a member (`Managed`) or removed (`Dismissed`).
+    Screen { node: PublicKey },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -145,8 +147,11 @@ pub(crate) enum Response {
         at: Option<Box<Position>>,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         worker: bool,
+        /// Further seeds for a worker, which gets no log that would name them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        holders: Option<Box<[PublicKey]>>,
     },
-    /// The leader does not count the sender of `Follow` as a member.
+    /// The sender of `Follow`, or the node in `Screen`, is not a member.
     Dismissed {
         reason: String,
     },

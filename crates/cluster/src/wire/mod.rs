@@ -3,12 +3,14 @@
 mod client;
 mod member_stream;
 mod message;
+mod screening;
 mod server;
 mod trust;
 
 pub(crate) use client::Peers;
 pub(crate) use member_stream::{MemberStream, RequestError};
 pub(crate) use message::{ENTRIES_BYTES, Request, Response};
+pub(crate) use screening::Screenings;
 pub use server::Admits;
 pub(crate) use server::Server;
 pub(crate) use trust::LeaderConfirmations;

@@ -1,7 +1,7 @@
 //! The server for other members: it checks each peer and answers its requests.
 
 use super::{
-    LeaderConfirmations, OLDER_VERSION, OTHER_CLUSTER, Request, Response, Wire,
+    LeaderConfirmations, OLDER_VERSION, OTHER_CLUSTER, Request, Response, Screenings, Wire,
     message::{
         Append, Ballot, CLUSTER, HELLO_BYTES, Hello, REQUEST_BYTES, SMALL_REQUEST_BYTES, decode,
         encode, is_dag_cbor,
@@ -12,6 +12,7 @@ use crate::{
     Error, Replicated,
     admission::Admitted,
     engine::{LogId, Member, Tags, Types, Vote},
+    leader_search::MAX_CONTACTS,
     log_client::LogClient,
     record::{self, PreviousCluster},
     removed::Removed,
@@ -46,6 +47,7 @@ pub(crate) struct Server<M: Replicated> {
     pub(crate) log_client: LogClient<M>,
     pub(crate) admits: Admits,
     pub(crate) confirmations: LeaderConfirmations,
+    pub(crate) screenings: Screenings,
     /// The nodes that were removed in the log of the previous process. Their entries may be applied
     /// later.
     pub(crate) removed_before: Arc<Removed>,
@@ -58,6 +60,7 @@ impl<M: Replicated> Clone for Server<M> {
             log_client: self.log_client.clone(),
             admits: self.admits.clone(),
             confirmations: self.confirmations.clone(),
+            screenings: self.screenings.clone(),
             removed_before: self.removed_before.clone(),
             last: self.last,
         }
@@ -235,6 +238,7 @@ impl<M: Replicated> Server<M> {
                 self.log_client.confirm_takeover(peer, &hello.standing, &gone)
             }
             Request::Probe => Response::Managed,
+            Request::Screen { node } => self.answer_screening(node),
             Request::Follow { lease_ms } => self.follow(peer, lease_ms).await,
             Request::Vote(ballot) => self.vote(peer, ballot, true).await,
             Request::PreVote(ballot) => self.vote(peer, ballot, false).await,
@@ -268,7 +272,7 @@ impl<M: Replicated> Server<M> {
     }
 
     async fn vote(&self, peer: PublicKey, ballot: Ballot, for_good: bool) -> Response {
-        if let Err(refused) = self.may_stand(peer, ballot.vote()) {
+        if let Err(refused) = self.may_stand(peer, ballot.vote()).await {
             return refused;
         }
         if !self.wire().may_elect(ballot.last()) {
@@ -450,7 +454,9 @@ impl<M: Replicated> Server<M> {
             Ok(Admitted { at, is_worker: worker }) => {
                 tracing::info!(member = %peer.short(), "a node joined the cluster");
                 let at = at.map(|at| Box::new(at.into()));
-                Response::Joined { cluster, name: cluster_identity.name, origin, at, worker }
+                let holders = self.log_client.holders().into_iter().take(MAX_CONTACTS);
+                let (name, holders) = (cluster_identity.name, worker.then(|| holders.collect()));
+                Response::Joined { cluster, name, origin, at, worker, holders }
             }
             Err(error) => Response::Refused { reason: error.to_string() },
         }

@@ -68,7 +68,7 @@ impl<M: Replicated> Server<M> {
     pub(super) async fn may_lead(&self, peer: PublicKey, vote: Vote) -> Result<(), Response> {
         self.check_sender(peer, vote)?;
         if self.is_trusted(peer).await {
-            return Ok(());
+            return self.screen(peer).await;
         }
         if self.is_removed(&peer) {
             return Err(removed(peer));
@@ -81,7 +81,7 @@ impl<M: Replicated> Server<M> {
     ///
     /// # Errors
     /// The refusal to send.
-    pub(super) fn may_stand(&self, peer: PublicKey, vote: Vote) -> Result<(), Response> {
+    pub(super) async fn may_stand(&self, peer: PublicKey, vote: Vote) -> Result<(), Response> {
         self.check_sender(peer, vote)?;
         if self.is_removed(&peer) {
             return Err(removed(peer));
@@ -90,7 +90,7 @@ impl<M: Replicated> Server<M> {
             let reason = "this node was just let in, and does not know you".into();
             return Err(Response::Refused { reason });
         }
-        Ok(())
+        self.screen(peer).await
     }
 
     fn check_sender(&self, peer: PublicKey, vote: Vote) -> Result<(), Response> {
