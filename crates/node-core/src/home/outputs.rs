@@ -5,7 +5,10 @@ use api::Step;
 use identity::PublicKey;
 use objects::{Cid, Codec};
 use protocol::{JobId, Outcome};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use tokio::sync::Semaphore;
 
 /// Fetches that run at once.
@@ -18,20 +21,28 @@ const OUTCOMES_PER_FETCH: usize = 256;
 /// The outcome of a task of a job. Its own id may be that of an addition to the job.
 pub(super) type JobOutcome = (JobId, Outcome);
 
-/// Groups outcomes by the nodes that have their outputs.
+/// Groups outcomes so that the first node of each group has all its outputs, and the others have
+/// some. In a large network few tasks have the same executors, but many share one.
 pub(super) fn group_by_source(
     results: Vec<(JobOutcome, Vec<PublicKey>)>,
 ) -> Vec<(Vec<PublicKey>, Vec<JobOutcome>)> {
-    let mut by_source: BTreeMap<Vec<PublicKey>, Vec<JobOutcome>> = BTreeMap::new();
-    for (outcome, mut from) in results {
-        from.sort();
-        by_source.entry(from).or_default().push(outcome);
+    let mut counts: BTreeMap<PublicKey, usize> = BTreeMap::new();
+    for node in results.iter().flat_map(|(_, from)| from) {
+        *counts.entry(*node).or_default() += 1;
+    }
+    let mut by_source: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (outcome, from) in results {
+        let source = from.iter().copied().max_by_key(|node| (counts[node], *node));
+        by_source.entry(source).or_default().push((outcome, from));
     }
     let mut groups = Vec::new();
-    for (from, outcomes) in by_source {
-        let mut outcomes = outcomes.into_iter().peekable();
-        while outcomes.peek().is_some() {
-            groups.push((from.clone(), outcomes.by_ref().take(OUTCOMES_PER_FETCH).collect()));
+    for (source, results) in by_source {
+        let mut results = results.into_iter().peekable();
+        while results.peek().is_some() {
+            let (outcomes, from): (_, Vec<_>) = results.by_ref().take(OUTCOMES_PER_FETCH).unzip();
+            let others: BTreeSet<_> =
+                from.into_iter().flatten().filter(|node| Some(*node) != source).collect();
+            groups.push((source.into_iter().chain(others).collect(), outcomes));
         }
     }
     groups
