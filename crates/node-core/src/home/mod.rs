@@ -7,6 +7,7 @@ mod chain_watcher;
 mod changes;
 mod effects;
 mod event_replay;
+mod incoming_outputs;
 mod job_errors;
 mod jobs_in_progress;
 mod large_files;
@@ -91,6 +92,7 @@ pub struct Home {
     job_events: Arc<JobEventBus>,
     changes: Arc<Changes>,
     job_errors: Arc<JobErrors>,
+    incoming_outputs: Arc<incoming_outputs::IncomingOutputs>,
     large_files: Arc<LargeFiles>,
 }
 
@@ -190,6 +192,7 @@ impl Home {
             job_events: Arc::default(),
             changes: Arc::default(),
             job_errors: Arc::default(),
+            incoming_outputs: Arc::default(),
             large_files: Arc::default(),
         }
     }

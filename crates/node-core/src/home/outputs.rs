@@ -57,10 +57,12 @@ impl Home {
         from: Vec<PublicKey>,
         permits: Arc<Semaphore>,
     ) -> Result<(), HomeError> {
-        let Ok(_permit) = permits.acquire().await else { return Ok(()) };
         // Most outputs are one block, and one request fetches many of them.
         let roots: Vec<Cid> = outcomes.iter().flat_map(|(_, outcome)| outcome.objects()).collect();
+        let incoming = self.incoming_outputs.begin(roots.clone());
+        let Ok(_permit) = permits.acquire().await else { return Ok(()) };
         let fetched_together = self.fetcher.fetch_all(&roots, &from).await;
+        drop(incoming);
         for (job, outcome) in &outcomes {
             let (job, task) = (*job, outcome.task);
             let mut failed = None;

@@ -92,6 +92,7 @@ async fn world(input_bytes: usize) -> World {
         job_events: Arc::default(),
         changes: Arc::default(),
         job_errors: Arc::default(),
+        incoming_outputs: Arc::default(),
         large_files: Arc::default(),
     };
     World { home, mesh, messages, effects, _dir: dir }

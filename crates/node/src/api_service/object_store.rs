@@ -71,6 +71,7 @@ impl ApiService {
     }
 
     pub(super) async fn fetch_block(&self, cid: Cid) -> Result<Bytes, ApiError> {
+        self.home().wait_for_outputs(&[cid]).await.map_err(blob_error)?;
         self.context.objects.block(cid).await.map_err(object_unavailable)
     }
 
@@ -78,6 +79,7 @@ impl ApiService {
         if cids.is_empty() {
             return Ok(Vec::new());
         }
+        self.home().wait_for_outputs(&cids).await.map_err(blob_error)?;
         let wanted = cids.clone();
         let here = self.home().store.get_some(cids, path::BLOBS_BYTES).await.map_err(blob_error)?;
         let blocks: Vec<Bytes> = here.into_iter().map_while(|block| block).collect();
