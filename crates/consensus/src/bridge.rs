@@ -167,10 +167,12 @@ impl<E: Runtime> EngineApplication<E> for Bridge {
 
     async fn propose(
         &mut self,
-        (runtime, _): (E, Self::Context),
+        (runtime, context): (E, Self::Context),
         ancestry: impl Ancestry<EncodedBlock>,
         (): (),
     ) -> Option<Digested<EncodedBlock>> {
+        let applied = self.applied.load(Ordering::Acquire);
+        self.time_scale.begin_turn(runtime.current(), context.round.view().get(), applied);
         let parent = self.parent(ancestry).await?;
         let (height, digest) = (parent.header.height.next(), parent.header.digest());
         let block = self.build_block(&runtime, parent).await?;

@@ -9,12 +9,18 @@
 //! time, which is the heartbeat of the genesis in wall time. When work arrives, the leader proposes
 //! at once; if it is dead, the rest of its timeout passes at full speed.
 //!
+//! Validators that are overloaded or far apart may all miss the timeout, for ever. So full speed halves
+//! whenever this validator's turn comes again without a new final block, and recovers in the same steps.
+//!
 //! Safety does not depend on time, and validators need not agree on it. Transactions reach all of
 //! them within one message delay, and a validator whose time lags only votes later.
 
 use crate::signal::Signal;
 use commonware_utils::sync::Mutex;
 use std::time::{Duration, SystemTime};
+
+/// The most by which failed rounds lengthen the timeouts.
+const MAX_BACKOFF: u32 = 16;
 
 /// The speed of engine time.
 pub(crate) struct TimeScale {
@@ -32,11 +38,22 @@ struct State {
     busy: bool,
     /// Until this wall time, engine time runs at full speed even without work.
     fast_until: SystemTime,
+    /// Divides the full speed.
+    backoff: u32,
+    /// The view and the final height at this validator's last turn to propose.
+    last_turn: Option<(u64, u64)>,
 }
 
 impl TimeScale {
     pub(crate) fn new(now: SystemTime, slowdown: u32) -> Self {
-        let state = State { wall: now, engine: now, busy: false, fast_until: now };
+        let state = State {
+            wall: now,
+            engine: now,
+            busy: false,
+            fast_until: now,
+            backoff: 1,
+            last_turn: None,
+        };
         Self { slowdown: slowdown.max(1), state: Mutex::new(state), changes: Signal::default() }
     }
 
@@ -53,6 +70,23 @@ impl TimeScale {
         if state.busy != busy {
             state.advance(now, self.slowdown);
             state.busy = busy;
+            drop(state);
+            self.changes.raise();
+        }
+    }
+
+    /// Notes that this validator leads `view`, while `height` is final.
+    pub(crate) fn begin_turn(&self, now: SystemTime, view: u64, height: u64) {
+        let mut state = self.state.lock();
+        let backoff = match state.last_turn.replace((view, height)) {
+            // A validator that leads two views in a row is the only one.
+            Some((last, _)) if view <= last + 1 => return,
+            Some((_, before)) if before == height => (state.backoff * 2).min(MAX_BACKOFF),
+            _ => state.backoff.div_ceil(2),
+        };
+        if backoff != state.backoff {
+            state.advance(now, self.slowdown);
+            state.backoff = backoff;
             drop(state);
             self.changes.raise();
         }
@@ -76,8 +110,8 @@ impl TimeScale {
             true => Duration::MAX,
             false => state.fast_until.duration_since(state.wall).unwrap_or_default(),
         };
-        Some(match need.checked_sub(fast) {
-            None => need,
+        Some(match need.checked_sub(fast / state.backoff) {
+            None => need.saturating_mul(state.backoff),
             Some(slow) => fast.saturating_add(slow.saturating_mul(self.slowdown)),
         })
     }
@@ -97,7 +131,7 @@ impl State {
             true => passed,
             false => self.fast_until.duration_since(self.wall).unwrap_or_default().min(passed),
         };
-        self.engine += fast + (passed - fast) / slowdown;
+        self.engine += fast / self.backoff + (passed - fast) / slowdown;
         self.wall = now;
     }
 }

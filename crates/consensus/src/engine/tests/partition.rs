@@ -131,3 +131,15 @@ fn the_same_seed_gives_the_same_run() {
     assert_eq!(run_split(2), run_split(2));
     assert_eq!(storm(2), storm(2));
 }
+
+#[test]
+fn validators_that_are_slower_than_the_timeout_still_make_blocks() {
+    simulate(3, |world| async move {
+        world.link(|_, _| false).await;
+        world.link_with_latency(2 * leader_timeout(&world), |_, _| true).await;
+        for number in 0..3 {
+            world.wait_for_all(world.validators[0].submit(number)).await;
+        }
+        world
+    });
+}

@@ -272,11 +272,16 @@ impl World {
 
     /// Connects exactly the pairs for which `wanted` is true.
     pub(super) async fn link(&self, wanted: impl Fn(usize, usize) -> bool) {
-        let link = Link {
-            latency: Duration::from_millis(10),
-            jitter: Duration::from_millis(3),
-            success_rate: probability!(1.0),
-        };
+        self.link_with_latency(Duration::from_millis(10), wanted).await;
+    }
+
+    pub(super) async fn link_with_latency(
+        &self,
+        latency: Duration,
+        wanted: impl Fn(usize, usize) -> bool,
+    ) {
+        let link =
+            Link { latency, jitter: Duration::from_millis(3), success_rate: probability!(1.0) };
         self.link_by(|i, j| wanted(i, j).then(|| link.clone())).await;
     }
 
