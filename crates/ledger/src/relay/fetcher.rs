@@ -1,9 +1,10 @@
 //! Decides which peer a node asks for the blocks that it lacks.
 
 use identity::PublicKey;
-use protocol::{Height, Time};
+use protocol::{Certificate, Height, Time};
 
-/// Requests at the same time. At most one of them goes to a peer outside the roster.
+/// Requests at the same time, beside those reserved for validators. At most one of them goes to a
+/// peer outside the roster.
 const MAX_REQUESTS: usize = 4;
 const MAX_OFFERS: usize = 32;
 /// How long the open requests may bring no block before the next peer is asked too.
@@ -15,12 +16,14 @@ const TURN_MS: u64 = 5_000;
 #[derive(Debug, Default)]
 pub struct Fetcher {
     head: Height,
-    /// Those of members first, then by arrival.
+    /// Those of validators first, then those of other members, each by arrival.
     offers: Vec<Offer>,
     requests: Vec<Offer>,
     /// When the head last grew or a request last began.
     last_progress: Time,
     last_request: Time,
+    /// So many validators may be asked at once, however many other requests are open.
+    reserved: usize,
 }
 
 /// The height that a peer claims to have.
@@ -29,17 +32,27 @@ struct Offer {
     peer: PublicKey,
     height: Height,
     is_member: bool,
+    is_validator: bool,
 }
 
 impl Fetcher {
     /// Records that a peer claims to have the blocks up to `height`.
     pub fn hear(&mut self, peer: PublicKey, height: Height, is_member: bool) {
-        let offer = Offer { peer, height, is_member };
-        match self.offers.iter_mut().find(|earlier| earlier.peer == peer) {
+        self.add(Offer { peer, height, is_member, is_validator: false });
+    }
+
+    /// As [`Self::hear`], for one of so many `validators`. The faulty ones cannot fill all places.
+    pub fn hear_validator(&mut self, peer: PublicKey, height: Height, validators: usize) {
+        self.reserved = Certificate::tolerated_faults(validators) + 1;
+        self.add(Offer { peer, height, is_member: true, is_validator: true });
+    }
+
+    fn add(&mut self, offer: Offer) {
+        match self.offers.iter_mut().find(|earlier| earlier.peer == offer.peer) {
             Some(earlier) => *earlier = offer,
             None => self.offers.push(offer),
         }
-        self.offers.sort_by_key(|offer| !offer.is_member);
+        self.offers.sort_by_key(|offer| (!offer.is_member, !offer.is_validator));
         self.offers.truncate(MAX_OFFERS);
     }
 
@@ -73,10 +86,12 @@ impl Fetcher {
     }
 
     fn next_offer(&self) -> Option<usize> {
+        let validators = self.requests.iter().filter(|open| open.is_validator).count();
         let may_ask = |offer: &Offer| {
             let allows =
                 |open: &Offer| open.peer != offer.peer && (open.is_member || offer.is_member);
-            self.requests.len() < MAX_REQUESTS && self.requests.iter().all(allows)
+            let is_reserved = offer.is_validator && validators < self.reserved;
+            (is_reserved || self.requests.len() < MAX_REQUESTS) && self.requests.iter().all(allows)
         };
         self.offers.iter().position(may_ask)
     }
@@ -111,5 +126,17 @@ mod tests {
         (1..=2).for_each(|n| fetcher.hear(peer(n), Height(1_000), true));
         let asked = (0..100).filter_map(|n| Some((n, fetcher.poll(Time(100 * n), Height(n))?)));
         assert_eq!(asked.collect::<Vec<_>>(), [(0, peer(1)), (50, peer(2))]);
+    }
+
+    #[test]
+    fn slow_members_and_a_slow_validator_leave_room_for_another_validator() {
+        let (mut fetcher, peer) = (Fetcher::default(), |n| PublicKey([n; 32]));
+        let ask = |fetcher: &mut Fetcher, n| fetcher.poll(Time(n * TURN_MS), Height(n));
+        (1..100).for_each(|n| fetcher.hear(peer(n), Height(1_000), true));
+        assert_eq!((0..9).filter_map(|n| ask(&mut fetcher, n)).count(), MAX_REQUESTS);
+        (1..100).for_each(|n| fetcher.hear(peer(n), Height(1_000), true));
+        (101..=104).for_each(|n| fetcher.hear_validator(peer(n), Height(1_000), 4));
+        let asked = [9, 10, 11].map(|n| ask(&mut fetcher, n));
+        assert_eq!(asked, [Some(peer(101)), Some(peer(102)), None]);
     }
 }

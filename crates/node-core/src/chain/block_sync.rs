@@ -10,7 +10,8 @@ use protocol::{
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinSet;
 
-/// Members that are asked for their heights at the same time, and as many strangers.
+/// Members that are asked for their heights at the same time, and as many strangers. A validator
+/// is always asked.
 const MAX_PROBES: usize = 8;
 
 /// What this node wants from a peer.
@@ -47,7 +48,12 @@ impl BlockSync {
 
     /// Records that a peer claims to have the blocks up to `height`.
     pub(super) fn hear(&mut self, peer: PublicKey, height: Height) {
-        self.fetcher.hear(peer, height, self.chain.admits(&peer));
+        let ledger = self.chain.ledger();
+        if ledger.validators().contains(&peer) {
+            self.fetcher.hear_validator(peer, height, ledger.validators().len());
+        } else {
+            self.fetcher.hear(peer, height, self.chain.admits(&peer));
+        }
         self.fetch();
     }
 
@@ -89,7 +95,8 @@ impl BlockSync {
     pub(super) fn ask(&mut self, peer: PublicKey, request: Request) {
         let is_member = self.chain.admits(&peer);
         let alike = self.probes.values().filter(|other| **other == is_member).count();
-        if alike >= MAX_PROBES || self.probes.insert(peer, is_member).is_some() {
+        let is_full = alike >= MAX_PROBES && !self.chain.ledger().validators().contains(&peer);
+        if is_full || self.probes.insert(peer, is_member).is_some() {
             return;
         }
         let (chain, streams) = (self.chain.clone(), self.streams.clone());

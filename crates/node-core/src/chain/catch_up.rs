@@ -191,11 +191,14 @@ async fn fetch_blocks(
             return Ok(Fetched::Failed);
         }
         let ledger = chain.ledger();
-        if ledger.tip().height.next() != from {
-            // Other peers have sent blocks meanwhile: ask again for those that are still missing.
+        // Other peers may have sent blocks meanwhile. The rest still counts, or a liar could spoil
+        // each long reply with a single block.
+        let known = ledger.tip().height.next().0.saturating_sub(from.0);
+        blocks.drain(..blocks.len().min(known as usize));
+        let Some((first, _)) = blocks.first() else {
             late_replies += 1;
             continue;
-        }
+        };
         let epoch = blocks.last().and_then(|(_, certificate)| Some(certificate.as_ref()?.epoch));
         if first.header.parent != ledger.tip().digest()
             && epoch.is_some_and(|of| of != ledger.epoch())

@@ -8,7 +8,7 @@ use super::{
 };
 use futures::{StreamExt, future::OptionFuture};
 use protocol::{
-    Height,
+    Height, Time,
     port::{Events, Gossip, Message, PeerEvent, Presence, Streams},
 };
 use std::{sync::Arc, time::Duration};
@@ -20,7 +20,7 @@ const JOINING_INTERVAL: Duration = Duration::from_millis(200);
 const JOINING_CHECKS: usize = 150;
 
 /// Fetches final blocks from peers until the journal fails. It hears of them through
-/// [`super::announce()`].
+/// [`super::announce()`]. `now` reads the system clock.
 ///
 /// # Errors
 /// A [`ChainError`] that stops the node.
@@ -28,6 +28,7 @@ pub async fn follow(
     chain: Chain,
     streams: Arc<dyn Streams>,
     gossip: Arc<dyn Gossip>,
+    now: impl Fn() -> Time,
 ) -> Result<(), ChainError> {
     let mut heard = chain.0.announcements.heard.subscribe();
     let mut older_peers = chain.0.announcements.older_peers.subscribe();
@@ -81,7 +82,10 @@ pub async fn follow(
                 let heartbeat = Duration::from_millis(ledger.params().heartbeat_ms);
                 if ledger.tip().height > last_block.0 {
                     last_block = (ledger.tip().height, Instant::now());
-                } else if last_block.1.elapsed() / 2 > heartbeat && chain.is_turn_to_dial(round) {
+                }
+                // Old blocks may trickle in, and the clock may be slow, so both measures count.
+                let age = Duration::from_millis(now().since_ms(ledger.tip().time));
+                if age.max(last_block.1.elapsed()) / 2 > heartbeat && chain.is_turn_to_dial(round) {
                     // All neighbours may withhold blocks, or wait for their owners after a recovery.
                     dials = dials.wrapping_add(1);
                     sync.ask_next_validator(dials, Request::Blocks);
@@ -108,7 +112,7 @@ pub(super) mod tests {
     use futures::AsyncReadExt;
     use identity::{NetworkId, SecretKey, Signed};
     use protocol::{
-        Block, Certificate, ChainReply, Founder, Genesis, HashedBlock, Params, Time, limits,
+        Block, Certificate, ChainReply, Founder, Genesis, HashedBlock, Params, limits,
         port::{Log, Offence, Protocol, read_frame, write_frame},
     };
     use sim::{log::MemoryLog, streams::Mesh};
@@ -227,7 +231,7 @@ pub(super) mod tests {
         let me = mesh.node(key(102).public());
         let silent = mesh.node(key(9).public());
         let mut requests = silent.accept(CHAIN).unwrap();
-        let following = tokio::spawn(follow(ours.clone(), me.clone(), me));
+        let following = tokio::spawn(follow(ours.clone(), me.clone(), me, || Time(1)));
         let mut waiting = requests.next().await.unwrap().stream;
         let honest = mesh.node(key(101).public());
         let refuse: crate::chain::Submit = Arc::new(|_| Box::pin(async { Err("no".into()) }));
@@ -248,5 +252,23 @@ pub(super) mod tests {
         }
         following.abort();
         serving.abort();
+    }
+
+    #[tokio::test]
+    async fn a_reply_counts_although_another_peer_has_sent_its_first_block() {
+        let (mesh, ours, longer_chain) = (Mesh::new(), chain().await, chain().await);
+        let blocks = vec![grow(&longer_chain).await, grow(&longer_chain).await];
+        let reply = identity::canonical::encode(&ChainReply::Blocks { head: Height(2), blocks });
+        let (me, server) = (mesh.node(key(102).public()), mesh.node(key(101).public()));
+        let mut incoming = server.accept(CHAIN).unwrap();
+        let answer = async {
+            let mut stream = incoming.next().await.unwrap().stream;
+            read_frame(&mut stream, limits::MESSAGE_BYTES).await.unwrap();
+            grow(&ours).await;
+            write_frame(&mut stream, &reply).await.unwrap();
+        };
+        let (taken, ()) = tokio::join!(catch_up(&ours, me.as_ref(), key(101).public()), answer);
+        assert!(taken.unwrap());
+        assert_eq!(ours.ledger().tip().height, Height(2));
     }
 }

@@ -152,8 +152,10 @@ impl LedgerRoles {
 
     fn follow(&self, epoch: u64) -> LedgerRole {
         let mut tasks = TaskSet::default();
+        let clock = self.clock.clone();
+        let now = move || clock.now();
         let following =
-            chain::follow(self.chain.clone(), self.streams.clone(), self.gossip.clone());
+            chain::follow(self.chain.clone(), self.streams.clone(), self.gossip.clone(), now);
         tasks.spawn("the copy of the ledger", async move { Ok(following.await?) });
         let to_validators = chain::submit_to_validators(&self.chain, &self.streams);
         self.routes.set(to_validators.clone(), to_validators);

@@ -29,6 +29,11 @@ struct Line {
 impl Line {
     /// The node `older` only serves blocks, so the test can play an older version in its place.
     async fn start(older: Option<u8>) -> Self {
+        Self::start_at(Time(1), older).await
+    }
+
+    /// The system clocks stand still at `now`.
+    async fn start_at(now: Time, older: Option<u8>) -> Self {
         let founder = |n: u8| {
             let founder = Founder { node: node(n), name: n.to_string(), addresses: Vec::new() };
             Signed::new(founder, NetworkId::FOUNDING, &key(n))
@@ -44,7 +49,7 @@ impl Line {
             if older != Some(n) {
                 tokio::spawn(announce(chain.clone(), streams.clone(), streams.clone()));
                 if n > 1 {
-                    tokio::spawn(follow(chain.clone(), streams.clone(), streams));
+                    tokio::spawn(follow(chain.clone(), streams.clone(), streams, move || now));
                 }
             }
             chains.push(chain);
@@ -119,4 +124,17 @@ async fn a_follower_whose_neighbours_have_no_blocks_turns_to_a_validator() {
     grow(&line.chains[0]).await;
     sleep(Duration::from_millis(3 * Params::default().heartbeat_ms)).await;
     assert_eq!(line.heights().await, [1, 1, 0, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_gets_old_blocks_slowly_turns_to_a_validator() {
+    let line = Line::start_at(Time(3 * Params::default().heartbeat_ms), Some(3)).await;
+    for _ in 0..30 {
+        grow(&line.chains[0]).await;
+    }
+    for _ in 0..20 {
+        grow(&line.chains[2]).await;
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(line.heights().await, [30, 30, 20, 30]);
 }
