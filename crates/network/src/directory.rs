@@ -22,6 +22,9 @@ const UNLISTED_PER_S: u32 = 100;
 /// Records that all strangers together get in answer to summaries: each second, and at once.
 const STRANGER_RECORDS_PER_S: u32 = 10_000;
 const STRANGER_BURST: u32 = 100_000;
+/// New records of one member that this node takes at once, and the pause between further ones.
+const AUTHOR_BURST: u32 = 32;
+const AUTHOR_PAUSE: Duration = Duration::from_secs(10);
 /// Keeps two processes with the same key from outbidding each other all the time.
 const OUTBID_PAUSE: Duration = Duration::from_secs(10);
 
@@ -54,6 +57,7 @@ pub(crate) struct Directory {
     may_outbid_at: Instant,
     /// The records of other members. The roster bounds their number.
     listed: HashMap<PublicKey, Record>,
+    author_rates: HashMap<PublicKey, RateLimiter>,
     /// A record may arrive before the block that admits its node. Until then it goes no further.
     unlisted: HashMap<PublicKey, Record>,
     unlisted_rate: RateLimiter,
@@ -71,6 +75,7 @@ impl Directory {
             own: Arc::new(own),
             may_outbid_at: now,
             listed: HashMap::new(),
+            author_rates: HashMap::new(),
             unlisted: HashMap::new(),
             unlisted_rate: RateLimiter::new(UNLISTED_PER_S, MAX_UNLISTED as u32, now),
             stranger_rate: RateLimiter::new(STRANGER_RECORDS_PER_S, STRANGER_BURST, now),
@@ -127,7 +132,14 @@ impl Directory {
                 self.sign(record.payload.run.saturating_add(1), self.own.payload.at.clone());
             }
         } else if is_member(&node) {
+            if self.author_rates.get(&node).is_some_and(|rate| !rate.allows(now)) {
+                // A later comparison of summaries brings the newest record.
+                return Ok(false);
+            }
+            // A forgery must not use up the rate of its victim.
             self.check(record)?;
+            let new = || RateLimiter::with_interval(AUTHOR_PAUSE, AUTHOR_BURST, now);
+            self.author_rates.entry(node).or_insert_with(new).take(now);
             self.unlisted.remove(&node);
             self.listed.insert(node, record.clone());
             self.changes.insert(node, vec![sender]);
@@ -159,6 +171,7 @@ impl Directory {
     /// Applies a change of the members, and returns the records of new ones.
     pub(crate) fn set_members(&mut self, is_member: impl Fn(&PublicKey) -> bool) -> Vec<Record> {
         self.listed.retain(|node, _| is_member(node));
+        self.author_rates.retain(|node, _| is_member(node));
         let mut admitted = Vec::new();
         for (node, record) in self.unlisted.extract_if(|node, _| is_member(node)) {
             self.listed.insert(node, record.clone());
@@ -261,5 +274,17 @@ mod tests {
         directory.stranger_rate = RateLimiter::new(1, 2, now);
         let times = [now, now, now, now + Duration::from_secs(1)];
         assert_eq!(times.map(|at| directory.missing_from_stranger(&[], at).len()), [1, 1, 0, 1]);
+    }
+
+    #[test]
+    fn each_member_has_its_own_rate_of_records() {
+        let (mut ours, now) = (directory(1, 1), Instant::now());
+        let mut add = |n, run, at| {
+            let record = directory(n, run).own;
+            ours.add(&record, record.by, |_| true, at).unwrap()
+        };
+        assert_eq!((1..=50).filter(|run| add(2, *run, now)).count(), AUTHOR_BURST as usize);
+        assert!(add(3, 1, now));
+        assert_eq!([50, 51].map(|run| add(2, run, now + AUTHOR_PAUSE)), [true, false]);
     }
 }

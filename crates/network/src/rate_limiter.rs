@@ -15,13 +15,21 @@ pub(crate) struct RateLimiter {
 
 impl RateLimiter {
     pub(crate) fn new(per_second: u32, burst: u32, now: Instant) -> Self {
-        let interval = Duration::from_secs(1) / per_second.max(1);
+        Self::with_interval(Duration::from_secs(1) / per_second.max(1), burst, now)
+    }
+
+    pub(crate) fn with_interval(interval: Duration, burst: u32, now: Instant) -> Self {
         Self { interval, slack: interval * burst.saturating_sub(1), due: now }
     }
 
     /// When the next message may be sent.
     pub(crate) fn ready(&self) -> Instant {
         self.due.checked_sub(self.slack).unwrap_or(self.due)
+    }
+
+    /// Whether a message may be sent now.
+    pub(crate) fn allows(&self, now: Instant) -> bool {
+        self.due <= now + self.slack
     }
 
     /// Records that a message is sent now.
