@@ -15,7 +15,7 @@ const MAX_SHARING_PEERS: usize = 600;
 /// The largest factor by which many peers or slow answers extend the timeout.
 const MAX_TIMEOUT_FACTOR: u32 = 5;
 /// A peer that has sent this many bytes gets a pong unasked, because its ping may wait behind them.
-const BULK_BYTES: usize = 1_024;
+pub(crate) const BULK_BYTES: usize = 1_024;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Timers {

@@ -1,6 +1,7 @@
 //! Counts the bytes that arrive from each peer, under any protocol, as a sign of life, and makes
 //! sure that a connection to a dead peer can close.
 
+use crate::liveness::BULK_BYTES;
 use concurrency::lock;
 use futures::io::{AsyncRead, AsyncWrite};
 use libp2p::{
@@ -60,6 +61,8 @@ struct Connection {
 /// A stream of a [`Connection`].
 struct Metered {
     inner: SubstreamBox,
+    /// Whether the peer opened the stream, and this node has read nothing yet.
+    may_be_ping: bool,
     received: Arc<AtomicUsize>,
 }
 
@@ -72,7 +75,7 @@ impl StreamMuxer for Connection {
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<Self::Substream>> {
         let stream = Pin::new(&mut self.inner).poll_inbound(cx);
-        stream.map_ok(|inner| Metered { inner, received: self.received.clone() })
+        stream.map_ok(|inner| Metered { inner, received: self.received.clone(), may_be_ping: true })
     }
 
     fn poll_outbound(
@@ -80,7 +83,11 @@ impl StreamMuxer for Connection {
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<Self::Substream>> {
         let stream = Pin::new(&mut self.inner).poll_outbound(cx);
-        stream.map_ok(|inner| Metered { inner, received: self.received.clone() })
+        stream.map_ok(|inner| Metered {
+            inner,
+            received: self.received.clone(),
+            may_be_ping: false,
+        })
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -103,7 +110,9 @@ impl AsyncRead for Metered {
         buf: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         let read = ready!(Pin::new(&mut self.inner).poll_read(cx, buf))?;
-        self.received.fetch_add(read, Ordering::Relaxed);
+        // An empty stream stands for a blocked ping or pong, so it counts enough to get an answer.
+        let is_ping = std::mem::take(&mut self.may_be_ping) && read == 0;
+        self.received.fetch_add(if is_ping { BULK_BYTES } else { read }, Ordering::Relaxed);
         Poll::Ready(Ok(read))
     }
 }

@@ -19,14 +19,22 @@ use protocol::port::{Offence, read_frame, write_frame};
 use std::{
     convert::Infallible,
     io,
+    pin::pin,
     task::{Context, Poll, ready},
-    time::Instant,
+    time::{Duration, Instant},
 };
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::timeout};
 
 /// Messages that this node reads from one connection: each second, and at once.
 const MESSAGES_PER_S: u32 = 100;
 const MESSAGE_BURST: u32 = 256;
+/// Unread streams can fill the window of a QUIC connection, which blocks pings too. An empty stream
+/// needs no window, so this node opens one at this interval while a message is blocked.
+const EMPTY_STREAM_PAUSE: Duration = Duration::from_millis(400);
+/// The negotiation of that stream is blocked as well. The peer sees the stream when this time ends it.
+const EMPTY_STREAM_TIMEOUT: Duration = Duration::from_millis(200);
+/// Enough for 30 seconds. A connection that stays blocked is of no use, and should end.
+const MAX_EMPTY_STREAMS: u32 = 75;
 
 type Upgrade = ReadyUpgrade<StreamProtocol>;
 /// The first message, and the queue of all further ones.
@@ -39,12 +47,14 @@ pub(crate) struct Handler {
     /// The handler reads nothing before.
     queued: Option<mpsc::Receiver<Message>>,
     writer: Option<BoxFuture<'static, io::Result<()>>>,
+    /// The writer's requests for empty streams.
+    blocked: Option<mpsc::Receiver<()>>,
     reader: Option<BoxStream<'static, Received>>,
 }
 
 impl Handler {
     pub(super) fn new(protocol: StreamProtocol, queued: mpsc::Receiver<Message>) -> Self {
-        Self { protocol, queued: Some(queued), writer: None, reader: None }
+        Self { protocol, queued: Some(queued), writer: None, blocked: None, reader: None }
     }
 }
 
@@ -54,7 +64,8 @@ impl ConnectionHandler for Handler {
     type InboundProtocol = Upgrade;
     type OutboundProtocol = Upgrade;
     type InboundOpenInfo = ();
-    type OutboundOpenInfo = Outgoing;
+    /// `None` for an empty stream.
+    type OutboundOpenInfo = Option<Outgoing>;
 
     fn listen_protocol(&self) -> SubstreamProtocol<Upgrade> {
         SubstreamProtocol::new(ReadyUpgrade::new(self.protocol.clone()), ())
@@ -63,11 +74,11 @@ impl ConnectionHandler for Handler {
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
-    ) -> Poll<ConnectionHandlerEvent<Upgrade, Outgoing, Received>> {
+    ) -> Poll<ConnectionHandlerEvent<Upgrade, Option<Outgoing>, Received>> {
         if let Some(queued) = &mut self.queued
             && let Some(outgoing) = ready!(queued.poll_recv(cx)).zip(self.queued.take())
         {
-            let protocol = self.listen_protocol().map_info(|()| outgoing);
+            let protocol = self.listen_protocol().map_info(|()| Some(outgoing));
             return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
         }
         if let Some(writer) = &mut self.writer
@@ -75,6 +86,13 @@ impl ConnectionHandler for Handler {
         {
             tracing::debug!(?end, "a control stream ended");
             self.writer = None;
+        }
+        if let Some(blocked) = &mut self.blocked
+            && blocked.poll_recv(cx) == Poll::Ready(Some(()))
+        {
+            let protocol =
+                self.listen_protocol().map_info(|()| None).with_timeout(EMPTY_STREAM_TIMEOUT);
+            return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
         }
         match self.reader.as_mut().map(|reader| reader.poll_next_unpin(cx)) {
             Some(Poll::Ready(Some(it))) => Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(it)),
@@ -86,15 +104,21 @@ impl ConnectionHandler for Handler {
         match event {}
     }
 
-    fn on_connection_event(&mut self, event: ConnectionEvent<'_, Upgrade, Upgrade, (), Outgoing>) {
+    fn on_connection_event(
+        &mut self,
+        event: ConnectionEvent<'_, Upgrade, Upgrade, (), Option<Outgoing>>,
+    ) {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(opened) if self.reader.is_none() => {
                 self.reader = Some(read(opened.protocol));
             }
             ConnectionEvent::FullyNegotiatedOutbound(opened) => {
-                self.writer = Some(write(opened.protocol, opened.info).boxed());
+                let Some(outgoing) = opened.info else { return };
+                let (sender, receiver) = mpsc::channel(1);
+                self.blocked = Some(receiver);
+                self.writer = Some(write(opened.protocol, outgoing, sender).boxed());
             }
-            ConnectionEvent::DialUpgradeError(failed) => {
+            ConnectionEvent::DialUpgradeError(failed) if failed.info.is_some() => {
                 tracing::debug!(error = ?failed.error, "a control stream did not open");
             }
             _ => {}
@@ -102,12 +126,32 @@ impl ConnectionHandler for Handler {
     }
 }
 
-async fn write(mut stream: Stream, (first, mut queued): Outgoing) -> io::Result<()> {
-    write_frame(&mut stream, &canonical::encode(&first)).await?;
+async fn write(
+    mut stream: Stream,
+    (first, mut queued): Outgoing,
+    blocked: mpsc::Sender<()>,
+) -> io::Result<()> {
+    write_one(&mut stream, &first, &blocked).await?;
     while let Some(message) = queued.recv().await {
-        write_frame(&mut stream, &canonical::encode(&message)).await?;
+        write_one(&mut stream, &message, &blocked).await?;
     }
     Ok(())
+}
+
+async fn write_one(
+    stream: &mut Stream,
+    message: &Message,
+    blocked: &mpsc::Sender<()>,
+) -> io::Result<()> {
+    let frame = canonical::encode(message);
+    let mut writing = pin!(write_frame(stream, &frame));
+    for _ in 0..MAX_EMPTY_STREAMS {
+        if let Ok(written) = timeout(EMPTY_STREAM_PAUSE, &mut writing).await {
+            return written;
+        }
+        blocked.send(()).await.map_err(io::Error::other)?;
+    }
+    writing.await
 }
 
 fn read(stream: Stream) -> BoxStream<'static, Received> {

@@ -1,10 +1,10 @@
-//! The window of a stream over TCP grows on a line with a delay.
+//! A window grows on a line with a delay, and a full one does not end the connection.
 
-use crate::support::{TCP, config, node, within};
+use crate::support::{QUIC, TCP, config, node, pair, within};
 use futures::{StreamExt, future::join, io};
 use network::Config;
-use protocol::port::{Protocol, Streams};
-use std::time::Duration;
+use protocol::port::{Protocol, Streams, read_frame, write_frame};
+use std::{pin::pin, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{
@@ -12,7 +12,7 @@ use tokio::{
         tcp::{ReadHalf, WriteHalf},
     },
     sync::{mpsc, watch},
-    time::{Instant, sleep_until},
+    time::{Instant, sleep_until, timeout},
 };
 
 const BULK: Protocol = Protocol("/polity/bulk/1");
@@ -47,6 +47,27 @@ async fn more_than_the_first_window_is_in_flight_on_a_long_line() {
         ended = join(send, receive) => panic!("the stream ended: {ended:?}"),
         bytes = grown => assert!(bytes.is_ok()),
     }
+}
+
+#[tokio::test]
+async fn a_full_quic_window_does_not_disconnect_a_live_peer() {
+    let settings = Config {
+        quic_stream_window_bytes: 256 << 10,
+        quic_connection_window_bytes: 256 << 10,
+        ..config(QUIC)
+    };
+    let fatal_silence = Duration::from_millis(settings.quic_idle_ms.into());
+    let (a, b) = pair(settings).await;
+    let mut incoming = b.network.accept(BULK).unwrap();
+    let mut stream = a.network.open(b.network.me(), BULK).await.unwrap();
+    let bytes = vec![7; 1 << 20];
+    let mut send = pin!(write_frame(&mut stream, &bytes));
+    let ended = timeout(2 * fatal_silence, &mut send).await;
+    assert!(ended.is_err(), "the unread stream ended: {ended:?}");
+    let mut unread = incoming.next().await.unwrap().stream;
+    let (sent, read) = within("the rest", join(send, read_frame(&mut unread, bytes.len()))).await;
+    sent.unwrap();
+    assert_eq!(read.unwrap().unwrap().len(), bytes.len());
 }
 
 /// One direction of the line. It counts the bytes that it holds.
