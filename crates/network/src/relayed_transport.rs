@@ -6,19 +6,34 @@ use identity::PublicKey;
 use libp2p::{
     Multiaddr,
     core::transport::{Boxed, DialOpts, ListenerId, Transport, TransportError, TransportEvent},
+    relay::outbound::hop::ConnectError,
 };
 use std::{
     collections::HashMap,
+    error::Error,
+    hash::{BuildHasher, RandomState},
     io,
+    iter::successors,
     pin::Pin,
     sync::{Arc, Weak},
     task::{Context, Poll},
+    time::Duration,
 };
-use tokio::sync::Semaphore;
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep},
+};
 
 /// Dials through one relay at the same time. Libp2p-relay drops all requests beyond ten, and that of
 /// a cancelled dial counts until it is answered.
 const MAX_DIALS_PER_RELAY: usize = 8;
+/// Further attempts of one dial. Libp2p-relay drops a request while it is still dialling the relay,
+/// and when more than ten arrive for one node.
+const RETRIES: usize = 4;
+/// The pause doubles with each retry, and up to half of it is taken off at random.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+/// An attempt that fails later than this is the last, so a silent relay costs only one timeout.
+const RETRY_TIME: Duration = Duration::from_millis(1_500);
 
 /// Limits the incoming handshakes of relays, so that stalled ones leave room for other peers.
 ///
@@ -93,13 +108,13 @@ impl<O: 'static> Transport for RelayedTransport<O> {
         address: Multiaddr,
         options: DialOpts,
     ) -> Result<Self::Dial, TransportError<Self::Error>> {
-        let relay = relay_of(&address);
-        // The dial sends nothing before its first poll, but its timeout begins now.
-        let dial = self.inner.dial(address, options)?;
-        Ok(match relay {
-            Some(relay) => self.in_turn(relay, dial),
-            None => dial,
-        })
+        let Some(relay) = relay_of(&address) else { return self.inner.dial(address, options) };
+        // An attempt sends nothing before its first poll, but its timeout begins now.
+        let mut attempt =
+            || self.inner.dial(address.clone(), options).map(|dial| self.in_turn(relay, dial));
+        let first = attempt()?;
+        let retries = (0..RETRIES).map(|_| attempt()).collect::<Result<Vec<_>, _>>()?;
+        Ok(Box::pin(with_retries(first, retries)))
     }
 
     fn poll(
@@ -121,6 +136,35 @@ impl<O: 'static> Transport for RelayedTransport<O> {
             }
         }
     }
+}
+
+async fn with_retries<O, F: Future<Output = io::Result<O>>>(
+    mut attempt: F,
+    retries: Vec<F>,
+) -> io::Result<O> {
+    let (until, mut pause) = (Instant::now() + RETRY_TIME, FIRST_PAUSE);
+    for next in retries {
+        match attempt.await {
+            Err(error) if Instant::now() < until && !is_refusal(&error) => {
+                tracing::debug!(%error, "a dial through a relay is tried again");
+            }
+            ended => return ended,
+        }
+        let random = RandomState::new().hash_one(pause) as u8;
+        sleep(pause - pause / 512 * u32::from(random)).await;
+        (attempt, pause) = (next, pause * 2);
+    }
+    attempt.await
+}
+
+/// Whether the relay has answered that it lacks the peer, or has reached a limit.
+fn is_refusal(error: &(dyn Error + 'static)) -> bool {
+    successors(Some(error), |&error| error.source()).any(|cause| {
+        matches!(
+            cause.downcast_ref(),
+            Some(ConnectError::NoReservation | ConnectError::ResourceLimitExceeded)
+        )
+    })
 }
 
 #[cfg(test)]
@@ -171,5 +215,15 @@ mod tests {
         assert_eq!(stalled.each_ref().map(Vec::len), [8, 8, 8, 8, 0]);
         drop(stalled);
         assert_eq!(flood(1).len(), 8);
+    }
+
+    #[tokio::test]
+    async fn a_dial_is_tried_again_unless_the_peer_has_left_its_relay() {
+        use libp2p::relay::client::transport::Error::Connect;
+        use std::future::ready;
+        let fail = |cause| ready(Err(io::Error::other(Connect(cause))));
+        let retries = || vec![fail(ConnectError::ConnectionFailed), ready(Ok(()))];
+        assert!(with_retries(fail(ConnectError::ConnectionFailed), retries()).await.is_ok());
+        assert!(with_retries(fail(ConnectError::NoReservation), retries()).await.is_err());
     }
 }
