@@ -18,7 +18,7 @@ use tokio::{
 
 pub(crate) const CONCURRENT_PROBES: usize = 16;
 
-/// Until when the leader keeps each learner in any case. One entry for each member at most.
+/// The time until which the leader keeps each learner. At most one entry for each member.
 #[derive(Default)]
 pub(crate) struct Leases(Mutex<BTreeMap<PublicKey, Instant>>);
 
@@ -37,7 +37,7 @@ impl Leases {
 }
 
 /// How a node has joined.
-pub(crate) struct Admitted {
+pub(crate) struct Admission {
     /// The entry that added the node, or a later one.
     pub(crate) at: Option<LogId>,
     pub(crate) is_worker: bool,
@@ -58,7 +58,7 @@ impl<M: Replicated> LogClient<M> {
         node: PublicKey,
         tags: Tags,
         knows_workers: bool,
-    ) -> Result<Admitted, Error> {
+    ) -> Result<Admission, Error> {
         let (leader, holders) = (self.leads()?, self.holders());
         let (has_workers, is_worker, members) = {
             let state = self.state.read();
@@ -79,14 +79,14 @@ impl<M: Replicated> LogClient<M> {
         if is_worker || (is_surplus && timeout(patience, self.outdated_member()).await == Ok(None))
         {
             self.propose_command(leader, Command::Worker { node, tags }).await?;
-            return Ok(Admitted { at: self.state.read().applied, is_worker: true });
+            return Ok(Admission { at: self.state.read().applied, is_worker: true });
         }
         self.leases.grant(node, self.voter_policy.replace_ms);
-        Ok(Admitted { at: Some(self.add_learner(node, tags).await?), is_worker: false })
+        Ok(Admission { at: Some(self.add_learner(node, tags).await?), is_worker: false })
     }
 
     /// Sends the log to a member for at least `lease_ms`.
-    pub(crate) async fn lend_log(&self, node: PublicKey, lease_ms: u64) -> Result<(), Error> {
+    pub(crate) async fn grant_lease(&self, node: PublicKey, lease_ms: u64) -> Result<(), Error> {
         self.leads()?;
         self.leases.grant(node, lease_ms);
         let _permit = self.begin_change().await?;

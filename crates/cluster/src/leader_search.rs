@@ -18,14 +18,14 @@ pub(crate) const CONCURRENT_REQUESTS: usize = 32;
 /// The maximum number of known nodes that one attempt asks.
 pub(crate) const MAX_CONTACTS: usize = 16;
 /// The minimum pause between two searches among all nodes of the owner.
-const SWEEP_PAUSE: Duration = Duration::from_secs(10);
+const SCAN_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct LeaderSearch {
     /// The nodes that followed the log, or tried to, at the last attempt.
     contacts: Vec<PublicKey>,
     failing_since: Option<Instant>,
-    last_sweep: Option<Instant>,
+    last_scan: Option<Instant>,
 }
 
 impl LeaderSearch {
@@ -46,7 +46,7 @@ impl LeaderSearch {
         known.extend(log_client.holders().into_iter().take(MAX_CONTACTS));
         known.extend(wire.initial_contacts().into_iter().take(MAX_CONTACTS));
         let (mut asked, mut asking) = (BTreeSet::from([wire.me]), FuturesUnordered::new());
-        let mut has_swept = false;
+        let mut has_scanned = false;
         let is_granted = loop {
             while asking.len() < CONCURRENT_REQUESTS
                 && let Some(node) = waiting.pop_front()
@@ -77,8 +77,8 @@ impl LeaderSearch {
                     tracing::debug!(node = %node.short(), ?answer, "a node knows no leader");
                 }
                 None if !known.is_empty() => waiting.extend(known.drain(..)),
-                None if !has_swept && self.may_sweep(log_client, began) => {
-                    has_swept = true;
+                None if !has_scanned && self.may_scan(log_client, began) => {
+                    has_scanned = true;
                     waiting.extend(own_nodes(log_client));
                 }
                 None if asking.is_empty() => break false,
@@ -86,17 +86,17 @@ impl LeaderSearch {
             }
         };
         if is_granted {
-            (self.failing_since, self.last_sweep) = (None, None);
-        } else if has_swept {
-            self.last_sweep = Some(Instant::now());
+            (self.failing_since, self.last_scan) = (None, None);
+        } else if has_scanned {
+            self.last_scan = Some(Instant::now());
         }
         is_granted
     }
 
-    fn may_sweep<M: Replicated>(&self, log_client: &LogClient<M>, began: Instant) -> bool {
+    fn may_scan<M: Replicated>(&self, log_client: &LogClient<M>, began: Instant) -> bool {
         let election = Duration::from_millis(log_client.voter_policy.change_ms());
         let awaits_election = !self.contacts.is_empty() && began.elapsed() < election;
-        !awaits_election && self.last_sweep.is_none_or(|at| at.elapsed() >= SWEEP_PAUSE)
+        !awaits_election && self.last_scan.is_none_or(|at| at.elapsed() >= SCAN_PAUSE)
     }
 }
 

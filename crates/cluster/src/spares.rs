@@ -209,7 +209,7 @@ impl<M: Replicated> Spares<'_, M> {
         }
         let alive = wanted.iter().copied().find(|node| !self.silent.contains(node));
         if let Some(node) = alive {
-            log_client.lend_log(node, log_client.voter_policy.change_ms()).await?;
+            log_client.grant_lease(node, log_client.voter_policy.change_ms()).await?;
         }
         Ok(true)
     }

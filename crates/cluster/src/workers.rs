@@ -7,8 +7,8 @@ use crate::{
 use identity::PublicKey;
 use std::collections::BTreeMap;
 
-/// Follows from the log alone. A worker is among the engine's learners only while it follows.
-/// `None` until the first worker, because only that long can every version read the log.
+/// Derived from the log alone. A worker is among the engine's learners only while it follows.
+/// `None` until the first worker, after which older versions cannot read the log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Workers(pub(crate) Option<BTreeMap<PublicKey, Tags>>);
 

@@ -25,7 +25,7 @@ pub struct Config {
     /// Peers to dial at the start. They report all other peers. Default: none.
     pub bootstrap: Vec<Address>,
 
-    /// Minimum number of members to stay connected to. The maximum is half as many again. Default: 8.
+    /// Minimum number of members to stay connected to. The maximum is 1.5 times this. Default: 8.
     pub neighbours: usize,
     /// Any other connection closes after this time without a stream, in milliseconds. Default: 60000.
     pub idle_connection_ms: u64,

@@ -87,7 +87,7 @@ impl PeerInfoCache {
         receiver
     }
 
-    /// Has a node asked in the background. The channel closes when it has answered or failed.
+    /// Queries a node in the background. The channel closes when it has answered or failed.
     pub fn request(&self, node: PublicKey) -> watch::Receiver<()> {
         let mut requests = lock(&self.0.requests);
         if let Some(open) = requests.get(&node).filter(|last| last.has_changed().is_ok()) {

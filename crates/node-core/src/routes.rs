@@ -11,8 +11,8 @@ use api::{
 use futures::FutureExt;
 use std::{collections::HashMap, future::ready, sync::Arc};
 
-/// Handlers below these paths may use the local copy of the cluster's state. A worker brings it up
-/// to date for them; for other handlers only a proposal or a linearizable read does that.
+/// Handlers below these paths may use the local copy of the cluster's state. A cluster worker
+/// updates it for them; for other handlers only a proposal or a linearizable read does that.
 const CLUSTER_PATHS: [&str; 5] = [CLUSTER_PATH, FLOWS_PATH, JOBS_PATH, NODES_PATH, SERVICES_PATH];
 
 /// What a handler gets besides its request.
@@ -57,7 +57,7 @@ impl Routes {
         Ok(())
     }
 
-    /// Whether a worker must follow the log of its cluster while it answers this request.
+    /// Whether a cluster worker must follow the log while it answers this request.
     pub fn is_about_cluster(&self, request: &AnyRequest) -> bool {
         self.handlers
             .get(request.name())

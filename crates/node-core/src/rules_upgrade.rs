@@ -26,7 +26,7 @@ const SILENCE_MS: u64 = 86_400_000;
 const SETTLE_MS: u64 = 60_000;
 /// Pause between two looks at the votes.
 const LOOK_MS: u64 = 5_000;
-/// How long it counts for a vote that a node has been asked.
+/// A validator votes only if it has asked every node within this time.
 const ASKED_MS: u64 = 600_000;
 /// Pause before a node that holds the vote up is asked again.
 const ASK_AGAIN_MS: u64 = 60_000;

@@ -5,7 +5,7 @@
 
 use crate::Random;
 use identity::{Digest, PublicKey};
-use ledger::relay::{Announcer, CHECK_MS, Fetcher, Head};
+use ledger::propagation::{Announcer, CHECK_MS, Fetcher, Head};
 use protocol::{Height, NeighbourRule, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ const NEIGHBOURS: usize = 8;
 const BLOCK_MS: u64 = 200;
 /// The shortest and the longest time that a message takes.
 pub const DELAY_MS: (u64, u64) = (1, 20);
-/// A run that takes so much longer than its blocks has got stuck.
+/// A run that takes this much longer than its blocks is stuck.
 const DEADLINE_MS: u64 = 60_000;
 const MAX_NEIGHBOUR_ROUNDS: usize = 50;
 
@@ -25,7 +25,7 @@ pub struct Setting {
     pub blocks: u64,
     /// Whether the blocks hold more than agreements, such as the steps of a command.
     pub are_urgent: bool,
-    /// Of announcements.
+    /// The share of announcements that are lost.
     pub loss_percent: u64,
 }
 
@@ -251,7 +251,7 @@ impl Simulation {
         }
     }
 
-    /// Carries out what the machines of a node decide.
+    /// Carries out what the state machines of a node decide.
     fn poll(&mut self, me: PublicKey) {
         let now = self.now;
         let node = self.node(me);

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     Error, Replicated,
-    admission::Admitted,
+    admission::Admission,
     engine::{LogId, Member, Tags, Types, Vote},
     leader_search::MAX_CONTACTS,
     log_client::LogClient,
@@ -420,7 +420,7 @@ impl<M: Replicated> Server<M> {
         if self.log_client.leads().is_ok() && !self.is_member(&peer) && !self.is_worker(&peer) {
             return Response::Dismissed { reason: removed(peer).reason() };
         }
-        match self.log_client.lend_log(peer, lease_ms).await {
+        match self.log_client.grant_lease(peer, lease_ms).await {
             // The peer asks this node again, and searches no further.
             Err(Error::UnderWay) => Response::NotLeader { leader: None },
             done => managed(done),
@@ -451,7 +451,7 @@ impl<M: Replicated> Server<M> {
         };
         let origin = self.log_client.origin.clone();
         match self.log_client.admit(peer, Tags(labels), knows_workers).await {
-            Ok(Admitted { at, is_worker: worker }) => {
+            Ok(Admission { at, is_worker: worker }) => {
                 tracing::info!(member = %peer.short(), "a node joined the cluster");
                 let at = at.map(|at| Box::new(at.into()));
                 let holders = self.log_client.holders().into_iter().take(MAX_CONTACTS);

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use concurrency::{StreamLimits, StreamPermits, lock};
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
 use identity::PublicKey;
-use ledger::relay::{Announcer, Head};
+use ledger::propagation::{Announcer, Head};
 use protocol::{
     Height,
     port::{Gossip, Incoming, Presence, Protocol, Stream, StreamError, Streams, Topic},

@@ -2,7 +2,7 @@
 
 use super::{Chain, ChainError, catch_up, network_height::ask_head, stopwatch::Stopwatch};
 use identity::PublicKey;
-use ledger::relay::Fetcher;
+use ledger::propagation::Fetcher;
 use protocol::{
     Height,
     port::{Presence, Streams},

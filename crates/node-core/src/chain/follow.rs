@@ -14,7 +14,7 @@ use protocol::{
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(ledger::relay::CHECK_MS);
+const CHECK_INTERVAL: Duration = Duration::from_millis(ledger::propagation::CHECK_MS);
 /// A node gets no announcements before its admission, so it asks this often at first.
 const JOINING_INTERVAL: Duration = Duration::from_millis(200);
 const JOINING_CHECKS: usize = 150;

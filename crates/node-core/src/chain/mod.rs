@@ -52,7 +52,7 @@ use checked_txs::CheckedTxCache;
 use concurrency::IsAdmitted;
 use history::History;
 use identity::{Digest, NetworkId, PublicKey, canonical};
-use ledger::{CheckedTx, Ledger, relay::Head};
+use ledger::{CheckedTx, Ledger, propagation::Head};
 use peer_heights::PeerHeights;
 use protocol::{
     Block, Certificate, Finality, Genesis, HashedBlock, HashedTx, Header, Height, Tx, limits,

@@ -1,4 +1,4 @@
-//! Chooses the peers to talk to, in a network of which this node is connected to only a few.
+//! Chooses the peers to talk to, given that this node is connected to only a few.
 
 use super::Chain;
 use futures::{
@@ -15,9 +15,9 @@ use tokio::time::sleep;
 pub(super) const ASKED_PEERS: usize = 256;
 /// How long dials may take before twice as many follow.
 const DIAL_STAGGER: Duration = Duration::from_millis(250);
-/// The first and the longest pause between two looks at the neighbours. A peer becomes a neighbour
+/// The first and the longest pause between two polls of the neighbours. A peer becomes a neighbour
 /// without an event, usually just after its connection or its admission.
-const LOOK_PAUSES: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(2));
+const POLL_PAUSES: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(2));
 /// Followers that turn to the validators in one round while the ledger has stalled.
 const FOLLOWERS_PER_ROUND: usize = 8;
 
@@ -50,19 +50,19 @@ impl Chain {
     pub fn member_neighbours(&self, streams: Arc<dyn Streams>) -> Events<BTreeSet<PublicKey>> {
         let start = (self.clone(), streams.events(), streams, BTreeSet::new());
         let changes = stream::unfold(start, |(chain, mut events, streams, last)| async move {
-            let (mut head, mut pause) = (chain.head(), LOOK_PAUSES.0);
+            let (mut head, mut pause) = (chain.head(), POLL_PAUSES.0);
             loop {
                 let (roster, mut lost) = (chain.ledger().roster_since(), None);
                 tokio::select! {
                     event = events.next() => match event? {
-                        PeerEvent::Up(_) => pause = LOOK_PAUSES.0,
-                        // It may be back already, and then counts as new at the next look.
+                        PeerEvent::Up(_) => pause = POLL_PAUSES.0,
+                        // It may be back already, and then counts as new at the next poll.
                         PeerEvent::Down(peer) => lost = Some(peer),
                     },
                     _ = head.changed() => if chain.ledger().roster_since() != roster {
-                        pause = LOOK_PAUSES.0;
+                        pause = POLL_PAUSES.0;
                     },
-                    () = sleep(pause) => pause = (3 * pause).min(LOOK_PAUSES.1),
+                    () = sleep(pause) => pause = (3 * pause).min(POLL_PAUSES.1),
                 }
                 let is_member = chain.admits(&streams.me());
                 let mut now = BTreeSet::from_iter(streams.neighbours());

@@ -1,4 +1,4 @@
-//! Monotonic time for the machines that spread blocks, which must not stop when the clock is set back.
+//! Monotonic time for block propagation, which must not stop when the clock is set back.
 
 use protocol::Time;
 use std::time::Duration;

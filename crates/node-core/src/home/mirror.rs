@@ -62,7 +62,7 @@ pub(super) async fn copy_to_majority(
     cluster: &Cluster<Work>,
     streams: &dyn Streams,
 ) -> Result<(), String> {
-    // A worker may know the voters of long ago, or none.
+    // A cluster worker's list of voters may be stale or empty.
     if cluster.is_worker() {
         cluster.read(|_| ()).await.map_err(|error| error.to_string())?;
     }

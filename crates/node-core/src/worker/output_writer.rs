@@ -17,8 +17,8 @@ use tokio::{
 const MAX_WAITING: usize = 256;
 /// Tasks whose outputs are written together, at most.
 const MAX_BATCH: usize = 64;
-/// With so many tasks in progress, outputs wait for theirs. Tasks that are written together also share
-/// signatures, messages and entries in the log of their home.
+/// With this many tasks in progress, a write waits for their outputs. Tasks that are written together
+/// also share signatures, messages and entries in the log of their home.
 const MANY_TASKS: usize = 4;
 /// The longest such wait.
 const MAX_WAIT: Duration = Duration::from_millis(10);

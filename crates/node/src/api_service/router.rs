@@ -39,7 +39,7 @@ impl Router {
     }
 }
 
-/// Makes a worker follow the log for as long as a client listens.
+/// Makes a cluster worker follow the log for as long as a client listens.
 fn while_following<T: 'static>(events: Events<T>, following: Following) -> Events<T> {
     events
         .inspect(move |_| {

@@ -1,5 +1,5 @@
 //! Decides how final blocks spread: a node tells its neighbours its height, and fetches what it
-//! lacks from one of those that told it. Nodes and simulations drive the same two machines.
+//! lacks from one of those that told it. Nodes and simulations drive the same state machines.
 
 mod announcer;
 mod fetcher;
