@@ -32,6 +32,10 @@ const INPUT_MEMORY_KIB: u32 = 2 << 20;
 /// How long fetching the objects of a task may take. A gigabyte arrives within this time over a
 /// slow line; a slower peer would only block a place that other tasks wait for.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
+/// In a job of so many tasks, their rate matters more than the delay of each.
+const SWEEP_TASKS: u32 = 500;
+/// A few milliseconds.
+const SHORT_TASK_FUEL: u64 = 10_000_000;
 
 /// An outcome, and its new output blocks, which peers cannot fetch before the reveal.
 pub struct Execution {
@@ -151,7 +155,9 @@ impl Executor {
         let outputs = self.output_writer.expect_outputs();
         let done = self.run(id, &order, index, &replica.from).await?;
         let (outcome, blocks) = describe(replica.job, replica.task, &done, order.engine);
-        match outputs.store_all(blocks).await {
+        let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();
+        let is_short = order.kind != Kind::Box && done.fuel < SHORT_TASK_FUEL;
+        match outputs.store_all(blocks, is_sweep && is_short).await {
             Ok(hidden_blocks) => Ok(Execution { outcome, hidden_blocks }),
             Err(error) => {
                 tracing::error!(%error, "the outputs cannot be stored");

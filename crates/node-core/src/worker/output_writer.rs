@@ -10,7 +10,7 @@ use storage::Store;
 use tokio::{
     sync::{mpsc, oneshot, watch},
     task::JoinSet,
-    time::timeout,
+    time::{Instant, timeout, timeout_at},
 };
 
 /// Tasks whose outputs wait to be written.
@@ -22,12 +22,18 @@ const MAX_BATCH: usize = 64;
 const MANY_TASKS: usize = 4;
 /// The longest such wait.
 const MAX_WAIT: Duration = Duration::from_millis(10);
+/// A home refills slots in batches as small as those that free them. So the short tasks of a sweep
+/// also wait for tasks that are not assigned yet, until they fill half the usual slots of a node.
+const SWEEP_BATCH: usize = 16;
+/// That wait, for each task in the batch: a job that runs few tasks at a time loses little.
+const SWEEP_WAIT: Duration = Duration::from_millis(5);
 
 type WriteResult = Result<Vec<Cid>, BlobError>;
 
 /// The outputs of one task, and the channel to the caller that waits until they are durable.
 struct WriteRequest {
     blocks: Vec<Block>,
+    can_wait: bool,
     result: oneshot::Sender<WriteResult>,
 }
 
@@ -58,6 +64,7 @@ impl OutputWriter {
         writer.spawn(async move {
             let mut batch = Vec::new();
             while requests.recv_many(&mut batch, MAX_BATCH).await > 0 {
+                gather_sweep(&mut requests, &mut batch).await;
                 if batch.len() < MAX_BATCH && batch.len() + *count.borrow() >= MANY_TASKS {
                     drop(timeout(MAX_WAIT, count.wait_for(|count| *count == 0)).await);
                     let room = MAX_BATCH - batch.len();
@@ -80,17 +87,27 @@ impl OutputWriter {
 
 impl ExpectedOutputs<'_> {
     /// Stores blocks durably and returns those that were not in the store before. Peers cannot
-    /// fetch the returned blocks yet.
+    /// fetch the returned blocks yet. `can_wait` is for the short tasks of a sweep.
     ///
     /// # Errors
     /// If the store fails. Then no block is held back.
-    pub(super) async fn store_all(self, blocks: Vec<Block>) -> WriteResult {
+    pub(super) async fn store_all(self, blocks: Vec<Block>, can_wait: bool) -> WriteResult {
         let stopping = || BlobError::Io("the node is stopping".into());
         let (result, written) = oneshot::channel();
-        let sent = self.0.requests.send(WriteRequest { blocks, result }).await;
+        let sent = self.0.requests.send(WriteRequest { blocks, can_wait, result }).await;
         drop(self);
         sent.map_err(|_| stopping())?;
         written.await.map_err(|_| stopping())?
+    }
+}
+
+async fn gather_sweep(requests: &mut mpsc::Receiver<WriteRequest>, batch: &mut Vec<WriteRequest>) {
+    let start = Instant::now();
+    while batch.len() < SWEEP_BATCH && batch.iter().all(|request| request.can_wait) {
+        match timeout_at(start + SWEEP_WAIT * batch.len() as u32, requests.recv()).await {
+            Ok(Some(request)) => batch.push(request),
+            Ok(None) | Err(_) => return,
+        }
     }
 }
 

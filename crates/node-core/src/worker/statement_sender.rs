@@ -144,6 +144,15 @@ async fn send_commitments(
 ) {
     let mut ready = Vec::new();
     while queue.recv_many(&mut ready, MAX_BATCH).await > 0 {
+        // Replicas that share a write wake one after the other.
+        while ready.len() < MAX_BATCH {
+            tokio::task::yield_now().await;
+            let before = ready.len();
+            ready.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(MAX_BATCH - before));
+            if ready.len() == before {
+                break;
+            }
+        }
         let Outgoing { new, repeated } = select_outgoing(home, replicas, ready.drain(..));
         for batch in repeated {
             let message = ToHome::Committed(batch.as_ref().clone());
