@@ -34,6 +34,8 @@ use std::{
 
 /// Threads beyond one for each processor, because some always wait for the disk.
 const WAITING_THREADS: usize = 4;
+/// More than one buffer of the cutter, so that the threads have work while it reads the next.
+const QUEUED_JOBS: usize = 24;
 
 /// The items of a snapshot, and what happened to those that are not simply in it.
 #[derive(Default)]
@@ -126,7 +128,7 @@ fn with_workers(
     progress: &(dyn Fn(u64) + Sync),
     feed: impl FnOnce(&Feeder<'_>) -> Result<Vec<(usize, io::Result<ReadFile>)>, Failure>,
 ) -> Result<Results, Failure> {
-    let (jobs, queue) = mpsc::sync_channel(2 * worker_count());
+    let (jobs, queue) = mpsc::sync_channel(QUEUED_JOBS);
     // Feeding fails when the last thread has dropped the queue.
     let queue = Arc::new(Mutex::new(queue));
     std::thread::scope(|scope| {
