@@ -8,7 +8,7 @@ use std::{collections::HashSet, sync::Arc};
 use tokio::sync::{mpsc, oneshot};
 
 /// Most transactions of one batch. No other submission is checked meanwhile.
-const BATCH_TXS: usize = 256;
+const BATCH_TXS: usize = 1_024;
 
 /// A submitted transaction.
 pub(crate) struct Submission {
