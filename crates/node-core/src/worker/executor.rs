@@ -156,7 +156,7 @@ impl Executor {
         let done = self.run(id, &order, index, &replica.from).await?;
         let (outcome, blocks) = describe(replica.job, replica.task, &done, order.engine);
         let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();
-        let is_short = order.kind != Kind::Box && done.fuel < SHORT_TASK_FUEL;
+        let is_short = order.kind != Kind::Box && done.fuel_used < SHORT_TASK_FUEL;
         match outputs.store_all(blocks, is_sweep && is_short).await {
             Ok(hidden_blocks) => Ok(Execution { outcome, hidden_blocks }),
             Err(error) => {
