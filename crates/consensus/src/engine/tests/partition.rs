@@ -2,7 +2,7 @@
 
 use super::{
     test_polity::{TestPolity, others, work},
-    world::{World, run_scenario},
+    world::{World, run_scenario, simulate},
 };
 use commonware_p2p::simulated::Link;
 use commonware_utils::probability;
