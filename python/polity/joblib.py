@@ -42,6 +42,9 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
         count = self.effective_n_jobs(n_jobs)
         if self._executor is None:
             self._executor = Executor(**self.backend_kwargs)
+        # With joblib's defaults, a small n_jobs would leave too few waiting calls to fill a group.
+        if parallel is not None and parallel.batch_size == "auto":
+            return max(count, _CALLS_AHEAD) if parallel.pre_dispatch == "2 * n_jobs" else count
         return count
 
     def submit(
