@@ -70,7 +70,13 @@ class Dispatcher:
 
     def count_cores(self) -> int:
         """The processor cores of all nodes. A node without a profile counts as a typical one."""
-        nodes = self._node.request("GET", "/v1/nodes")
+        try:
+            nodes = self._node.request("GET", "/v1/nodes?dial=false")
+        except NodeError as error:
+            if error.code in ("unreachable", "cut"):
+                raise
+            # An older node refuses the parameter.
+            nodes = self._node.request("GET", "/v1/nodes")
         known: list[int] = [node["profile"]["cores"] for node in nodes if node.get("profile")]
         return sum(known) + (len(nodes) - len(known)) * statistics.median_high(known or [1])
 

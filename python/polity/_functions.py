@@ -419,6 +419,7 @@ class _Message:
             "short_name": code.co_name,
             "module": module,
             "source": source,
+            "factory": _source.factory_source(node, source, code.co_freevars),
             "file": code.co_filename,
             "line": node.lineno,
             "uses": self._variables(name, used, module),

@@ -22,11 +22,12 @@ TRAVELLING_MODULES = (
 # Compiling `_runner.py` would take longer than all the rest of a small task. This file has a line
 # with the digest of that source and the version of the interpreter's Python, and then the bytecode.
 BYTECODE = Path(__file__).with_name("_runner.bin")
-# A command starts sooner than a file.
+# A command starts sooner than a file. Every task compiles it, so each expression counts.
 _START = (
     "import marshal, sys; exec(marshal.loads(open('_polity_bytecode', 'rb').read()) if "
-    "(sys.hexversion, getattr(sys.modules.get('_polity_call'), 'VERSION', 0)) == {versions!a} "
-    "else open('_polity_code').read(), dict(__name__='_polity_runner'))"
+    "sys.hexversion == {python} and "
+    "getattr(sys.modules.get('_polity_call'), 'VERSION', 0) == {version!a} "
+    "else open('_polity_code').read(), {{'__name__': '_polity_runner'}})"
 )
 # Any other interpreter compiles all sources.
 _LOADER = """import sys, types
@@ -53,7 +54,7 @@ def program() -> Program:
     header, _, bytecode = BYTECODE.read_bytes().partition(b"\n")
     digest, python = header.decode().split()
     is_current = digest == hashlib.sha256(sources["_runner"]).hexdigest()
-    start = _START.format(versions=(int(python), version) if is_current else ())
+    start = _START.format(python=int(python) if is_current else 0, version=version)
     loader = _LOADER.format(sources=sources).encode()
     return Program(["-c", start], {"_polity_bytecode": bytecode, "_polity_code": loader})
 

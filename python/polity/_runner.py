@@ -4,8 +4,13 @@
 some of its functions. After a change, `tests/test_groups.py` says how to update `_runner.bin`.
 """
 
+# Compiled functions inherit this, as they do in `_objects.py`.
+from __future__ import annotations
+
 import binascii
 import hashlib
+import io
+import linecache
 import marshal
 import os
 import posix
@@ -149,7 +154,8 @@ class _Group:
     def _compile_once(self, definition: dict[str, Any]) -> Any:
         key = (definition["file"], definition["line"], definition["source"], *definition["free"])
         if key not in self._compiled:
-            self._compiled[key] = self._factory(definition)
+            make = _compile_text if definition["factory"] else self._factory
+            self._compiled[key] = make(definition)
         return self._compiled[key]
 
     def _watched_import(self, name: str, *arguments: Any, **named: Any) -> Any:
@@ -164,6 +170,17 @@ class _Group:
                 self._set_by_import.update(one for one in before if before[one] != after.get(one))
             self._importer._find_and_load = self._watched_import
             self._import_seconds += monotonic() - began
+
+
+def _compile_text(definition: dict[str, Any]) -> types.CodeType:
+    """Compiles the text of `_source.factory_source`. Tracebacks show the function's own lines."""
+    file, above = definition["file"], definition["line"] - 1
+    lines = io.StringIO(definition["source"]).readlines()
+    cached: Any = linecache.cache.get(file, (0, None, [], file))
+    known = cached[2] + ["\n"] * (above - len(cached[2]))
+    known[above : above + len(lines)] = lines
+    linecache.cache[file] = (0, None, known, file)
+    return compile("\n" * (above - 1) + definition["factory"], file, "exec")
 
 
 # With an argument the task has no calls: it only shows that the interpreter is ready.

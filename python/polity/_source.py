@@ -5,6 +5,7 @@ import __future__
 
 import ast
 import contextlib
+import copy
 import dis
 import functools
 import io
@@ -24,6 +25,8 @@ _FUTURE = functools.reduce(
 )
 _LOADS_VARIABLE = re.compile(r"LOAD_(GLOBAL|NAME|DEREF|FAST)")
 _USES_ATTRIBUTE = ("LOAD_ATTR", "LOAD_METHOD", "STORE_ATTR")
+# Further down in a file, compiling the empty lines above a function costs more than a text saves.
+_MAX_FACTORY_LINE = 2000
 
 
 def all_codes(code: types.CodeType) -> Iterator[types.CodeType]:
@@ -169,6 +172,36 @@ def _find(text: str, code: types.CodeType, name: str, *, changed: bool) -> tuple
         # Parentheses keep the lines of a long expression together.
         return node, f"({ast.get_source_segment(text, node)})"
     return node, _segment(text, node.lineno, node)
+
+
+@functools.lru_cache(maxsize=256)
+def factory_source(node: Any, source: str, free: tuple[str, ...]) -> str | None:
+    """Source for the same code as `_objects._factory` builds, at a third of the cost to a task.
+
+    The text begins one line above the function, and keeps the lines and columns of its body. The
+    result is None if the function's layout leaves no room for that.
+    """
+    if not 1 < node.lineno <= _MAX_FACTORY_LINE or getattr(node, "type_params", None):
+        return None
+    start = f"def _make({', '.join(free)}):"
+    if isinstance(node, ast.Lambda):
+        has_defaults = node.args.defaults or any(node.args.kw_defaults)
+        return None if has_defaults else f"{start} return \\\n{source}"
+    first = node.body[0]
+    header_lines = first.lineno - node.lineno
+    body = "".join(io.StringIO(source).readlines()[header_lines:])
+    is_indented = first.col_offset > 1 and body.startswith(" " * first.col_offset)
+    # Decorators stand above the line of their statement, and a backslash can join two lines.
+    if not is_indented or getattr(first, "decorator_list", None) or "\\\n" in source:
+        return None
+    arguments = copy.deepcopy(node.args)
+    arguments.defaults, arguments.kw_defaults = [], [None] * len(arguments.kwonlyargs)
+    for part in ast.walk(arguments):
+        if isinstance(part, ast.arg):
+            part.annotation = None
+    keyword = "def" if isinstance(node, ast.FunctionDef) else "async def"
+    header = f"{keyword} _made({ast.unparse(arguments)}):" + "\n" * header_lines
+    return f"{start}\n {header}{body}\n return _made"
 
 
 def _place(node: Any) -> tuple[int | None, ...] | None:

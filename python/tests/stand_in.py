@@ -30,6 +30,7 @@ class StandIn(ThreadingHTTPServer):
         self.requests = Counter()
         self.workers = ThreadPoolExecutor(2)
         self.nodes = [{"profile": {"cores": 2}}]
+        self.is_older = False
         self.life_seconds = 86_400
         # Whether calls can import numpy and the like. Python starts faster without them.
         self.has_packages = False
@@ -182,7 +183,9 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         if self.path.startswith("/v1/compilations?"):
             return self.answer([])
-        if self.path == "/v1/nodes":
+        if self.path == "/v1/nodes?dial=false" and self.server.is_older:
+            return self.answer({"code": "invalid", "message": "unknown field `dial`"}, 400)
+        if self.path == ("/v1/nodes" if self.server.is_older else "/v1/nodes?dial=false"):
             return self.answer(self.server.nodes)
         _, _, kind, name, *_ = self.path.split("/")
         if kind == "files":

@@ -1,8 +1,10 @@
 """Calls share tasks, and each still gets the answer that it would get alone."""
 
+import ast
 import functools
 import hashlib
 import itertools
+import linecache
 import marshal
 import os
 import random
@@ -16,7 +18,7 @@ from pathlib import Path
 import pytest
 
 import polity
-from polity import _backlog, _call_task, _program
+from polity import _backlog, _call_task, _objects, _program, _runner, _source
 from polity._answers import Cost
 from polity._functions import Message
 
@@ -124,7 +126,14 @@ def test_the_directory_of_an_earlier_call_fails_no_other(node):
 @pytest.mark.scientific
 def test_the_bytecode_is_that_of_the_runner_and_the_interpreter_uses_it(node):
     def compiled(source, committed):
-        code = compile(source, "_polity_runner.py", "exec", optimize=2)
+        tree = ast.parse(source)
+        # Annotations become code, which every task would have to load.
+        for part in ast.walk(tree):
+            if isinstance(part, ast.arg):
+                part.annotation = None
+            elif isinstance(part, ast.FunctionDef):
+                part.returns = None
+        code = compile(tree, "_polity_runner.py", "exec", optimize=2)
         header = f"{hashlib.sha256(source).hexdigest()} {sys.hexversion}\n".encode()
         is_equal = committed.startswith(header) and marshal.loads(committed[len(header) :]) == code
         return header + marshal.dumps(code), is_equal, "_polity_runner" not in sys.modules
@@ -137,6 +146,33 @@ def test_the_bytecode_is_that_of_the_runner_and_the_interpreter_uses_it(node):
         file.write_bytes(content)
     assert is_equal, f"{file.name} is out of date: run this test once with UPDATE_GOLDEN=1"
     assert is_used
+
+
+@pytest.mark.parametrize(
+    ("source", "has_text"),
+    [
+        ("def f(a: A, /, b=B, *c, d=D, **e) -> R:\n    return f(free)", True),
+        ("async def f(\n    a,\n):\n    # Why.\n  def g(b: B): return '''\n'''\n", True),
+        ("(lambda a:\n  a + free)", True),
+        ("(lambda a=A: a)", False),
+        ("def f(\n    a): return a\n", False),
+        ("def f():\n\treturn\n", False),
+        ("def f():\n    @free\n    def g(): pass\n", False),
+    ],
+)
+def test_the_text_of_a_function_gives_the_same_code_as_its_tree(source, has_text):
+    (node,) = ast.parse(f"\n\n{source}").body
+    text = _source.factory_source(getattr(node, "value", node), source, ("free",))
+    definition = {"file": "<cell>", "line": 3, "source": source, "free": ["free"], "factory": text}
+
+    def made(factory):
+        variables = {}
+        exec(factory(definition), variables)
+        return variables["_make"](None).__code__, linecache.cache.pop("<cell>")
+
+    assert (text is not None) == has_text
+    if has_text:
+        assert made(_runner._compile_text) == made(_objects._factory)
 
 
 def burn(amount):
@@ -290,7 +326,9 @@ def test_cancelling_the_job_ends_the_calls_that_were_held_back(stand_in):
     assert len(stand_in.jobs["job0"]["added"]) == 2 + 4
 
 
-def test_every_core_gets_a_call_and_ctrl_c_sends_the_rest(stand_in, monkeypatch):
+@pytest.mark.parametrize("is_older", [False, True])
+def test_every_core_gets_a_call_and_ctrl_c_sends_the_rest(stand_in, monkeypatch, is_older):
+    stand_in.is_older = is_older
     stand_in.nodes = [{"profile": {"cores": 8}}, {}]
     pool = polity.Executor()
     pool.submit(abs, 1).result()
