@@ -125,8 +125,11 @@ impl Home {
     }
 
     async fn read_table(&self, cid: Cid) -> Result<TaskTable, String> {
-        let bytes = self.store.get(cid).await.map_err(|error| error.to_string())?;
-        let bytes = bytes.ok_or_else(|| format!("its task table {cid} is gone"))?;
+        // Another machine of the cluster may have taken the tasks.
+        let (me, mut machines) = (self.key.public(), self.streams.peers());
+        machines.retain(|peer| !self.is_local(peer) && self.chain.has_same_owner(peer, &me));
+        let fetched = self.fetcher.fetch(cid, &machines).await;
+        let bytes = fetched.map_err(|error| format!("its task table is gone: {error}"))?;
         TaskTable::decode(&bytes).map_err(|error| error.to_string())
     }
 
