@@ -95,8 +95,10 @@ pub async fn start<M: Replicated>(
     let mut tasks = JoinSet::new();
     tasks.spawn(opened.writer.run());
 
-    let cluster_identity =
+    let mut cluster_identity =
         load_cluster_identity(&*log, me, &begin, clock.now(), life, opened.last).await?;
+    // An invitation also names nodes of other owners, which count each request as an offence.
+    cluster_identity.seeds.retain(|seed| admits(seed) != Some(false));
     let election_timeout = Duration::from_millis(config.election_ms);
     let wire = Wire::new(
         streams,

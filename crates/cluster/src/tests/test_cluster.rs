@@ -502,3 +502,14 @@ async fn a_voter_that_the_leader_has_never_heard_is_replaced() {
     let status = || members[0].cluster.status();
     until(&members, || status().members.iter().any(|it| it.node == key(4) && it.votes)).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_of_another_owner_is_no_seed() {
+    let cluster = TestCluster::new();
+    let founder = cluster.found().await;
+    let begin = Begin::Join { seeds: vec![key(99), founder.key, key(98)] };
+    let member = cluster.start(2, begin, TestLog::new()).await;
+    let stored = protocol::port::Log::value(&*member.log, crate::store::CLUSTER_IDENTITY).await;
+    let stored = crate::record::decode_cluster_identity(&stored.unwrap().unwrap()).unwrap();
+    assert_eq!(stored.seeds, [founder.key, key(98)]);
+}
