@@ -14,12 +14,30 @@ use crate::steps::Steps;
 use anyhow::Context as _;
 use std::{
     fs,
+    process::Command,
     time::{Duration, Instant},
 };
 
 /// A command needs a grant from each other owner, and an order carries at most 64.
 const MAX_OWNERS: usize = 50;
-const LIMIT: Duration = Duration::from_secs(60);
+const LIMIT: Duration = Duration::from_secs(120);
+/// The machines besides the home that hold the log of its cluster: four voters and two spares.
+const HOLDERS: usize = 6;
+/// Machines that join at the same time.
+const JOIN_BATCH: usize = 48;
+/// A node may wait seconds for a core. With the default timeouts, its peers would take it for lost,
+/// and their new handshakes would add to the load.
+const CONFIG: &str = "\
+[network]
+dial_timeout_ms = 20000
+open_timeout_ms = 30000
+quic_idle_ms = 30000
+quic_keep_alive_ms = 10000
+
+[cluster]
+heartbeat_ms = 500
+election_ms = 2000
+";
 
 /// A title, the measurement that the summary shows, and the function that measures.
 type Step = (&'static str, &'static str, fn(&BenchEnv, &LocalNetwork) -> anyhow::Result<Figure>);
@@ -49,7 +67,7 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
 /// who may command all.
 fn start(env: &BenchEnv, nodes: usize) -> anyhow::Result<LocalNetwork> {
     let (owners, start) = ((nodes / 4).clamp(FEW_NODES, MAX_OWNERS), Instant::now());
-    let mut network = LocalNetwork::start(env, owners, VALIDATORS)?;
+    let mut network = start_founders(env, owners)?;
     let status = network.home().query(env, &["node", "describe"])?;
     let holder = status["owner"].as_str().context("polity node describe: no owner")?;
     for node in &network.nodes[1..] {
@@ -58,10 +76,45 @@ fn start(env: &BenchEnv, nodes: usize) -> anyhow::Result<LocalNetwork> {
         fs::write(&file, process::run(&env.scratch, &mut give, LIMIT)?.stdout)?;
         process::run(&env.scratch, network.home().polity(&["grant", "accept"]).arg(file), LIMIT)?;
     }
-    network.add_devices(env, nodes - owners)?;
+    while network.nodes.len() < nodes {
+        let are_holders = network.nodes.len() == owners;
+        let batch = if are_holders { HOLDERS } else { JOIN_BATCH };
+        let mut devices = network.start_devices(env, batch.min(nodes - network.nodes.len()))?;
+        if !are_holders {
+            lower_priority(env, &devices)?;
+        }
+        devices.iter_mut().try_for_each(|node| node.wait_for_api(LIMIT))?;
+        network.nodes.extend(devices);
+        eprintln!(
+            "{} nodes have joined after {} s",
+            network.nodes.len(),
+            start.elapsed().as_secs()
+        );
+    }
     wait_for_devices(env, network.home(), nodes)?;
     eprintln!("{nodes} nodes of {owners} owners run after {} s", start.elapsed().as_secs());
     Ok(network)
+}
+
+fn start_founders(env: &BenchEnv, owners: usize) -> anyhow::Result<LocalNetwork> {
+    let (homes, genesis) = LocalNetwork::found(env, owners, VALIDATORS)?;
+    let mut nodes = Vec::new();
+    for home in &homes {
+        fs::write(home.join("config.toml"), CONFIG)?;
+        nodes.push(Node::start_founded(&env.polity, home, &genesis)?);
+    }
+    lower_priority(env, &nodes[VALIDATORS..])?;
+    nodes.iter_mut().try_for_each(|node| node.wait_for_api(LIMIT))?;
+    nodes[0].wait_until_ready(env, owners as u64)?;
+    Ok(LocalNetwork { nodes, genesis })
+}
+
+/// Leaves more of the processor to the nodes that all others wait for.
+fn lower_priority(env: &BenchEnv, nodes: &[Node]) -> anyhow::Result<()> {
+    let mut renice = Command::new("renice");
+    // Each node leads a process group. Naming the process would change only its first thread.
+    renice.args(["-n", "19", "-g"]).args(nodes.iter().map(|node| node.pid().to_string()));
+    process::run(&env.scratch, &mut renice, LIMIT).map(drop)
 }
 
 fn figure(network: &LocalNetwork) -> Figure {

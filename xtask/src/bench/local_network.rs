@@ -26,8 +26,6 @@ const MAX_START: Duration = Duration::from_secs(60);
 const MAX_COMMAND: Duration = Duration::from_secs(60);
 /// A node of a large network is connected to a few others only, so it is ready with this many parties.
 const MAX_AWAITED_PARTIES: u64 = 8;
-/// Machines that join at the same time.
-const JOIN_BATCH: usize = 25;
 
 /// One node. Its process ends when its stdin closes, and so at the latest with this program.
 pub(crate) struct Node {
@@ -144,19 +142,14 @@ impl LocalNetwork {
         Self::join(env, self.home().polity(&["invite", "--mine"]), 1, None)
     }
 
-    /// Adds `count` machines of the first owner, which start side by side.
-    pub(crate) fn add_devices(&mut self, env: &BenchEnv, count: usize) -> anyhow::Result<()> {
-        for first in (0..count).step_by(JOIN_BATCH) {
-            let start =
-                |_| Self::start_joining(env, self.home().polity(&["invite", "--mine"]), None);
-            let batch = (first..count).take(JOIN_BATCH).map(start);
-            for mut node in batch.collect::<anyhow::Result<Vec<_>>>()? {
-                node.wait_until_ready(env, 1)?;
-                self.nodes.push(node);
-            }
-            eprintln!("{} nodes are admitted", self.nodes.len());
-        }
-        Ok(())
+    /// Starts `count` machines of the first owner with its settings, and does not wait for them. They
+    /// start together, so that their admissions share blocks.
+    pub(crate) fn start_devices(&self, env: &BenchEnv, count: usize) -> anyhow::Result<Vec<Node>> {
+        let home = self.home();
+        let invite = |_| write_line(env, home.polity(&["invite", "--mine"]));
+        let lines = (0..count).map(invite).collect::<anyhow::Result<Vec<_>>>()?;
+        let files = [home.data.join("config.toml")];
+        lines.iter().map(|line| Self::start_joining(env, line, &files)).collect()
     }
 
     /// Starts a polity of one owner, like that of the node in the background, with so many processes.
@@ -189,28 +182,23 @@ impl LocalNetwork {
         parties: u64,
         like: Option<&Path>,
     ) -> anyhow::Result<Node> {
-        let mut node = Self::start_joining(env, invite, like)?;
+        let files = like.map(|like| vec![like.join("config.toml"), like.join("owner.key")]);
+        let line = write_line(env, invite)?;
+        let mut node = Self::start_joining(env, &line, &files.unwrap_or_default())?;
         node.wait_until_ready(env, parties)?;
         Ok(node)
     }
 
-    fn start_joining(
-        env: &BenchEnv,
-        mut invite: Command,
-        like: Option<&Path>,
-    ) -> anyhow::Result<Node> {
-        let join_line = process::run(&env.scratch, &mut invite, MAX_COMMAND)?.stdout;
+    /// Starts a node with the invitation in the file `line`, and with copies of `files`.
+    fn start_joining(env: &BenchEnv, line: &Path, files: &[PathBuf]) -> anyhow::Result<Node> {
         let data = env.new_dir("machine")?.join("node");
-        if let Some(like) = like {
-            fs::DirBuilder::new().mode(0o700).create(&data)?;
-            for name in ["config.toml", "owner.key"] {
-                fs::copy(like.join(name), data.join(name)).context(name)?;
-            }
+        fs::DirBuilder::new().mode(0o700).create(&data)?;
+        for file in files {
+            let copy = data.join(file.file_name().context("a file has no name")?);
+            fs::copy(file, copy).with_context(|| file.display().to_string())?;
         }
         let restart_args = listen_args(env)?;
-        let file = env.new_dir("line")?.join("line.txt");
-        fs::write(&file, join_line).with_context(|| file.display().to_string())?;
-        let join = ["--join".to_string(), format!("@{}", file.display())];
+        let join = ["--join".to_string(), format!("@{}", line.display())];
         let args: Vec<_> = join.into_iter().chain(restart_args.clone()).collect();
         Node::start(&env.polity, &data, &args, restart_args)
     }
@@ -219,6 +207,14 @@ impl LocalNetwork {
     pub(crate) fn home(&self) -> &Node {
         &self.nodes[0]
     }
+}
+
+/// Writes the line that a command prints to a new file.
+fn write_line(env: &BenchEnv, mut invite: Command) -> anyhow::Result<PathBuf> {
+    let line = process::run(&env.scratch, &mut invite, MAX_COMMAND)?.stdout;
+    let file = env.new_dir("line")?.join("line.txt");
+    fs::write(&file, line).with_context(|| file.display().to_string())?;
+    Ok(file)
 }
 
 /// Creates the keys of an owner and a node, and returns the founding line with the node's address.
@@ -335,6 +331,16 @@ impl Node {
             Some(status) => bail!("a node ended with {status}\n{}", self.log_tail()),
             None => Ok(()),
         }
+    }
+
+    /// Waits until a new node has opened its API, which it does after it has joined. This starts no
+    /// client, and so takes no processor time from the nodes.
+    pub(crate) fn wait_for_api(&mut self, limit: Duration) -> anyhow::Result<()> {
+        let opened = until("a node to open its API", limit, || {
+            self.check_running()?;
+            Ok(self.data.join("api.json").try_exists()?.then_some(()))
+        });
+        opened.with_context(|| self.log_tail())
     }
 
     /// Waits until the node is admitted and sees this many parties.
