@@ -17,6 +17,8 @@ pub(crate) struct Attachment {
     pub(crate) detached: watch::Sender<bool>,
     /// Signals that the log has become needed, or that this node is no longer detached.
     pub(crate) woken: Notify,
+    /// Signals that this node may have become a contender in a takeover.
+    pub(crate) contends: Notify,
     usage: Mutex<Usage>,
     leader_heard: Mutex<Option<Instant>>,
 }
@@ -55,6 +57,7 @@ impl Attachment {
             was_worker: detached.is_some(),
             detached: watch::Sender::new(detached == Some(true)),
             woken: Notify::new(),
+            contends: Notify::new(),
             usage: Mutex::default(),
             leader_heard: Mutex::default(),
         }

@@ -3,6 +3,7 @@
 
 use crate::{
     Error, Replicated,
+    alone::leads_alone,
     attachment::Attachment,
     engine::{Command, LeaderId, Member, Types},
     failure::Failure,
@@ -24,6 +25,10 @@ use std::{sync::Arc, time::Duration};
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 /// Pause between two checks whether a majority still answers.
 const POLL_PAUSE: Duration = Duration::from_millis(100);
+/// The engine's timer stops after this long without a possible election.
+const REST_AFTER: Duration = Duration::from_secs(5);
+/// Pause between two checks of the clock, and two reports of the engine, while its timer is stopped.
+const REST_PAUSE: Duration = Duration::from_secs(2);
 
 /// The state of the background task.
 pub(crate) struct Driver<M: Replicated> {
@@ -52,7 +57,9 @@ impl<M: Replicated> Driver<M> {
         let mut metrics = self.engine.server_metrics();
         let mut earliest = Time::default();
         let mut detached = self.attachment.detached.subscribe();
+        let mut superseded = self.wire.watch_superseded();
         let mut may_elect = false;
+        let mut quiet_since: Option<tokio::time::Instant> = None;
         loop {
             let is_detached = *detached.borrow_and_update();
             if !may_elect && self.wire.has_join_entry() {
@@ -92,8 +99,22 @@ impl<M: Replicated> Driver<M> {
                 self.tick(role, &mut metrics).await;
             }
             let elected = metrics.borrow_watched().state == ServerState::Leader;
-            // The first answer of a majority arrives soon after an election.
-            let pause = if elected && !leads { RETRY_PAUSE } else { POLL_PAUSE };
+            let is_quiet = if elected {
+                leads && may_elect && leads_alone(&metrics.borrow_watched())
+            } else {
+                is_detached && !self.is_voter(&metrics.borrow_watched())
+            };
+            quiet_since = is_quiet.then(|| quiet_since.unwrap_or_else(tokio::time::Instant::now));
+            let rests = quiet_since.is_some_and(|since| since.elapsed() >= REST_AFTER);
+            self.engine.runtime_config().tick(!rests);
+            let pause = if elected && !leads {
+                // The first answer of a majority arrives soon after an election.
+                RETRY_PAUSE
+            } else if rests || (is_detached && !elected) {
+                REST_PAUSE
+            } else {
+                POLL_PAUSE
+            };
             tokio::select! {
                 biased;
                 // Deadlines are rare, but a tick must happen however busy the engine is: it comes
@@ -104,10 +125,23 @@ impl<M: Replicated> Driver<M> {
                 }
                 changed = metrics.changed() => if changed.is_err() { break },
                 Ok(()) = detached.changed() => {}
-                () = tokio::time::sleep(pause), if elected || !is_detached => {}
+                Ok(()) = superseded.changed() => {}
+                () = tokio::time::sleep(pause) => {
+                    // This heartbeat goes to nobody, but serves those who wait for the next report.
+                    if rests && self.engine.trigger().heartbeat().await.is_err() {
+                        break;
+                    }
+                }
             }
         }
         self.report_end();
+    }
+
+    /// A voter may start elections until its removal is committed.
+    fn is_voter(&self, metrics: &RaftServerMetrics<Types>) -> bool {
+        [&metrics.membership_config, &metrics.committed_membership_config]
+            .iter()
+            .any(|stored| stored.membership().voter_ids().any(|voter| voter == self.me))
     }
 
     fn set_role(&self, role: Role) {

@@ -83,10 +83,20 @@ impl<M: Replicated> Follower<M> {
                 let is_granted = self.search.ask_for_log(&self.log_client).await;
                 asked = (is_granted || !is_worker).then(Instant::now);
             }
+            // A leader with workers must keep its record fresh, because they ask it about each other.
+            let may_rest =
+                self.holds.is_empty() && !self.log_client.state.read().workers.are_enabled();
+            let log_client = &self.log_client;
+            let pause = async move {
+                sleep(renewal.min(silence / 2)).await;
+                if may_rest {
+                    log_client.wait_while_alone().await;
+                }
+            };
             tokio::select! {
                 biased;
                 () = attachment.woken.notified() => {}
-                () = sleep(renewal.min(silence / 2)) => {}
+                () = pause => {}
             }
         }
         tracing::info!("this machine follows the log of its cluster again when it needs to");

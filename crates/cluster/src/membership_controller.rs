@@ -100,7 +100,10 @@ pub(crate) async fn run<M: Replicated>(log_client: LogClient<M>, clock: Arc<dyn 
             // The next check tries again.
             tracing::info!(%error, "the voters could not be changed; the next check tries again");
         }
-        let pause = clock.pause(CHECK_INTERVAL_MS);
+        let pause = async {
+            log_client.wait_while_alone().await;
+            clock.pause(CHECK_INTERVAL_MS).await;
+        };
         tokio::select! {
             biased;
             () = pause => {}

@@ -62,6 +62,14 @@ impl<M: Replicated> Spares<'_, M> {
             if let Err(error) = self.check().await {
                 tracing::info!(%error, "the spares could not be changed; the next check tries again");
             }
+            let has_workers = self.log_client.state.read().workers.are_enabled();
+            if !has_workers {
+                tokio::select! {
+                    biased;
+                    () = self.log_client.wait_while_alone() => {}
+                    () = sleep(REVIEW_PAUSE) => {}
+                }
+            }
         }
     }
 

@@ -9,6 +9,7 @@
 
 use crate::{
     Error, Replicated,
+    alone::leads_alone,
     engine::{Entry, LeaderId, LogId, Member, Membership, Payload, Vote},
     log_client::LogClient,
     member_history::Standing,
@@ -36,6 +37,8 @@ pub(crate) async fn run<M: Replicated>(log_client: LogClient<M>) {
     let mut previous = None;
     loop {
         sleep(CHECK_INTERVAL).await;
+        // The first check after a takeover clears its problem, so no wait may come before it.
+        let was_alone = leads_alone(&log_client.engine.server_metrics().borrow_watched());
         if let Err(error) = log_client.take_over_if_needed(&mut previous).await {
             let problem = format!(
                 "the cluster cannot replace its removed voters yet, because {error}. Start and \
@@ -43,7 +46,10 @@ pub(crate) async fn run<M: Replicated>(log_client: LogClient<M>) {
             );
             log_client.wire.problems.report(log_client.wire.me, None, problem);
             sleep(RETRY_PAUSE).await;
+        } else if was_alone && !log_client.is_worker() {
+            log_client.wait_while_alone().await;
         }
+        log_client.wait_while_bystander().await;
     }
 }
 
@@ -55,6 +61,18 @@ fn has_quorum_without(membership: &Membership, is_absent: impl Fn(&PublicKey) ->
 }
 
 impl<M: Replicated> LogClient<M> {
+    /// Waits while this node is a detached worker that does not compete.
+    async fn wait_while_bystander(&self) {
+        let mut detached = self.attachment.detached.subscribe();
+        while self.attachment.is_detached() && !self.wire.is_contender.load(Ordering::Relaxed) {
+            tokio::select! {
+                biased;
+                Ok(()) = detached.changed() => {}
+                () = self.attachment.contends.notified() => {}
+            }
+        }
+    }
+
     async fn take_over_if_needed(&self, previous: &mut Option<Standings>) -> Result<(), Error> {
         let (wire, before) = (&self.wire, previous.take());
         if self.is_worker() && !wire.is_contender.load(Ordering::Relaxed) {
@@ -152,6 +170,7 @@ impl<M: Replicated> LogClient<M> {
             let is_holder = !self.state.read().workers.has(&peer);
             if is_behind || is_holder {
                 self.wire.is_contender.store(!is_behind, Ordering::Relaxed);
+                self.attachment.contends.notify_one();
             }
             return Response::Standing(self.wire.standing());
         };
