@@ -12,6 +12,8 @@ const FULL_RATE_PEERS: usize = 4;
 const SHARED_RATE_PEERS: u32 = 3;
 /// Beyond this many peers the pause stops growing, so that a dead TCP connection ends in minutes.
 const MAX_SHARING_PEERS: usize = 600;
+/// A network that is no full mesh depends less on each neighbour, so it waits this many pauses.
+const SPARSE_PAUSES: u32 = 9;
 /// The largest factor by which many peers or slow answers extend the timeout.
 const MAX_TIMEOUT_FACTOR: u32 = 5;
 /// A peer that has sent this many bytes gets a pong unasked, because its ping may wait behind them.
@@ -41,6 +43,15 @@ impl Timers {
             |time: Duration| time * peers.min(MAX_SHARING_PEERS) as u32 / SHARED_RATE_PEERS;
         let timeout = stretch(self.timeout).min(self.timeout * MAX_TIMEOUT_FACTOR);
         Self { pause: stretch(self.pause), timeout }
+    }
+
+    /// Like [`Self::shared_by`], in a network that is no full mesh.
+    pub(crate) fn shared_sparsely_by(self, peers: usize) -> Self {
+        if peers <= FULL_RATE_PEERS {
+            return self;
+        }
+        let shared = self.shared_by(peers);
+        Self { pause: shared.pause.max(self.pause * SPARSE_PAUSES), ..shared }
     }
 }
 

@@ -173,9 +173,11 @@ impl Driver {
     /// Pings silent peers, disconnects dead ones, and offers to close unused connections.
     pub(super) fn watch_contacts(&mut self, now: Instant, tick: Duration) {
         let config = &self.shared.config;
+        let is_sparse = lock(&self.shared.book).is_sparse();
         let held = lock(&self.shared.held);
         let quick = Timers::new(config);
-        let slow = quick.shared_by(self.contacts.len());
+        let peers = self.contacts.len();
+        let slow = if is_sparse { quick.shared_sparsely_by(peers) } else { quick.shared_by(peers) };
         let (mut actions, mut unused) = (Vec::new(), Vec::new());
         for (peer, contact) in self.contacts.iter_mut().filter(|(_, it)| !it.is_legacy) {
             let Some(link) = self.links.preferred(&contact.id) else { continue };
