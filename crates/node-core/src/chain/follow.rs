@@ -18,6 +18,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(ledger::propagation::CHEC
 /// A node gets no announcements before its admission, so it asks this often at first.
 const JOINING_INTERVAL: Duration = Duration::from_millis(200);
 const JOINING_CHECKS: usize = 150;
+/// In a larger network, a node with enough neighbours that announce blocks asks in fewer rounds.
+const SMALL_NETWORK_NODES: usize = 32;
+const ENOUGH_NEIGHBOURS: usize = 6;
+const ROUNDS_PER_POLL: usize = 4;
 
 /// Fetches final blocks from peers until the journal fails. It hears of them through
 /// [`super::announce()`]. `now` reads the system clock.
@@ -76,7 +80,10 @@ pub async fn follow(
             },
             _ = check.tick() => {
                 round = round.wrapping_add(1);
-                sync.ask_next_neighbour(round);
+                let rounds = rounds_per_poll(&chain, streams.as_ref());
+                if round.is_multiple_of(rounds) {
+                    sync.ask_next_neighbour(round / rounds);
+                }
                 sync.ask_next_stranger(round);
                 let ledger = chain.ledger();
                 let heartbeat = Duration::from_millis(ledger.params().heartbeat_ms);
@@ -95,6 +102,13 @@ pub async fn follow(
             advanced = sync.advance() => advanced?,
         }
     }
+}
+
+fn rounds_per_poll(chain: &Chain, streams: &dyn Streams) -> usize {
+    let hears_enough = chain.admits(&streams.me())
+        && streams.neighbours().len() >= ENOUGH_NEIGHBOURS
+        && chain.ledger().roster().nodes().count() > SMALL_NETWORK_NODES;
+    if hears_enough { ROUNDS_PER_POLL } else { 1 }
 }
 
 /// Whether this node depends on peers that announce by gossip only: a validator, or all neighbours.

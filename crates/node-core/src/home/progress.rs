@@ -30,7 +30,16 @@ impl Home {
         let mut checks: JoinSet<Result<(PublicKey, Lease), HomeError>> = JoinSet::new();
         let (mut in_progress, mut leases) = (BTreeSet::new(), BTreeMap::new());
         let mut holds = BTreeMap::new();
+        let mut applied = self.cluster.watch_applied();
         loop {
+            applied.mark_unchanged();
+            let is_idle = checks.is_empty()
+                && leases.is_empty()
+                && holds.is_empty()
+                && self.cluster.read_local(Work::nodes_with_replicas).0.is_empty();
+            if is_idle && applied.changed().await.is_err() {
+                return Ok(());
+            }
             self.clock.pause(CHECK_MS).await;
             self.hold_busy_workers(&mut holds);
             while let Some(ended) = checks.try_join_next() {
