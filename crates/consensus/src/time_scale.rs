@@ -9,8 +9,8 @@
 //! time, which is the heartbeat of the genesis in wall time. When work arrives, the leader proposes
 //! at once; if it is dead, the rest of its timeout passes at full speed.
 //!
-//! Validators that are overloaded or far apart may all miss the timeout, for ever. So full speed halves
-//! whenever this validator's turn comes again without a new final block, and recovers in the same steps.
+//! Validators that are overloaded or far apart may all miss the timeout, for ever. So after several turns
+//! of this validator without a final block, full speed halves with each one. It recovers in the same steps.
 //!
 //! Safety does not depend on time, and validators need not agree on it. Transactions reach all of
 //! them within one message delay, and a validator whose time lags only votes later.
@@ -21,6 +21,8 @@ use std::time::{Duration, SystemTime};
 
 /// The most by which failed rounds lengthen the timeouts.
 const MAX_BACKOFF: u32 = 16;
+/// So many failed turns in a row may come from lost messages, where longer timeouts only harm.
+const TOLERATED_TURNS: u32 = 8;
 
 /// The speed of engine time.
 pub(crate) struct TimeScale {
@@ -40,6 +42,7 @@ struct State {
     fast_until: SystemTime,
     /// Divides the full speed.
     backoff: u32,
+    failed_turns: u32,
     /// The view and the final height at this validator's last turn to propose.
     last_turn: Option<(u64, u64)>,
 }
@@ -52,6 +55,7 @@ impl TimeScale {
             busy: false,
             fast_until: now,
             backoff: 1,
+            failed_turns: 0,
             last_turn: None,
         };
         Self { slowdown: slowdown.max(1), state: Mutex::new(state), changes: Signal::default() }
@@ -81,8 +85,17 @@ impl TimeScale {
         let backoff = match state.last_turn.replace((view, height)) {
             // A validator that leads two views in a row is the only one.
             Some((last, _)) if view <= last + 1 => return,
-            Some((_, before)) if before == height => (state.backoff * 2).min(MAX_BACKOFF),
-            _ => state.backoff.div_ceil(2),
+            Some((_, before)) if before == height => {
+                state.failed_turns = state.failed_turns.saturating_add(1);
+                if state.backoff == 1 && state.failed_turns <= TOLERATED_TURNS {
+                    return;
+                }
+                (state.backoff * 2).min(MAX_BACKOFF)
+            }
+            _ => {
+                state.failed_turns = 0;
+                state.backoff.div_ceil(2)
+            }
         };
         if backoff != state.backoff {
             state.advance(now, self.slowdown);
