@@ -8,6 +8,8 @@ use std::{collections::BTreeSet, time::Duration};
 
 /// [`NodeContext::survey_parties`] stops at this many. An order that needs more surveys all nodes.
 const ENOUGH_PARTIES: usize = 5;
+/// It also dials so many further parties without waiting, so a client that polls comes to see all.
+const FURTHER_PARTIES: usize = 4;
 /// Nearly every command waits for that survey, so it is short.
 const PARTIES_PATIENCE: Duration = Duration::from_secs(1);
 
@@ -71,20 +73,21 @@ impl NodeContext {
         let party = |node: &PublicKey| ledger.roster().party_of_node(node);
         let mut parties: BTreeSet<_> =
             streams.peers().iter().chain([&self.me()]).filter_map(party).collect();
-        let (failed, mut nodes): (Vec<_>, Vec<_>) =
-            self.remote_nodes().into_iter().partition(|node| peer_info.has_failed(node));
-        nodes.retain(|node| {
-            parties.len() < ENOUGH_PARTIES
-                && streams.presence(node) == Presence::Unknown
-                && party(node).is_some_and(|party| parties.insert(party))
-        });
+        let (nodes, mut others): (Vec<_>, Vec<_>) =
+            self.remote_nodes().into_iter().partition(|node| {
+                parties.len() < ENOUGH_PARTIES
+                    && !peer_info.has_failed(node)
+                    && streams.presence(node) == Presence::Unknown
+                    && party(node).is_some_and(|party| parties.insert(party))
+            });
         // No command waits for nodes that were offline. A later one sees those that are back.
-        let missing = ENOUGH_PARTIES.saturating_sub(parties.len());
-        failed
+        parties.extend(self.online_nodes().iter().filter_map(party));
+        others.sort_by_key(|node| peer_info.has_failed(node));
+        others
             .into_iter()
             .filter(|node| party(node).is_some_and(|party| !parties.contains(&party)))
             .filter_map(|node| peer_info.request_if_due(streams, node))
-            .take(missing)
+            .take(FURTHER_PARTIES)
             .for_each(drop);
         peer_info.survey(streams, nodes, PARTIES_PATIENCE).await;
     }
