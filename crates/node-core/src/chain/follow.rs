@@ -44,6 +44,7 @@ pub async fn follow(
     let (mut round, mut joining_round) = (first_turn(streams.me()), 0);
     let (mut dials, mut last_block) = (round, (Height(0), Instant::now()));
     let mut sync = BlockSync::new(chain.clone(), streams.clone());
+    let mut last_neighbours = streams.neighbours();
     loop {
         topic = needs_topic(&chain, streams.as_ref())
             .then(|| topic.unwrap_or_else(|| gossip.subscribe(HEADS_TOPIC)));
@@ -80,6 +81,13 @@ pub async fn follow(
             },
             _ = check.tick() => {
                 round = round.wrapping_add(1);
+                // A neighbour that leaves but stays connected may know that this node was removed.
+                for peer in std::mem::replace(&mut last_neighbours, streams.neighbours()) {
+                    let has_left = !last_neighbours.contains(&peer);
+                    if has_left && streams.presence(&peer) == Presence::Online {
+                        sync.ask(peer, Request::Blocks);
+                    }
+                }
                 let rounds = rounds_per_poll(&chain, streams.as_ref());
                 if round.is_multiple_of(rounds) {
                     sync.ask_next_neighbour(round / rounds);
