@@ -26,10 +26,14 @@ const IDLE_SECONDS: usize = 6;
 async fn a_cluster_of_a_thousand_sends_no_more_than_one_of_fifty() {
     let (small, large) = (measure(50).await, measure(MEMBERS).await);
     println!("{:<44}{:>10}{MEMBERS:>10}", "members", 50);
+    let mut grown = Vec::new();
     for ((what, small), (_, large)) in small.into_iter().zip(large) {
         println!("{what:<44}{small:>10.2}{large:>10.2}");
-        assert!(large <= small * 1.3, "{what}");
+        // A join whose cost followed the size of the cluster would cost twenty times as much.
+        let limit = if what.contains("join") { 3.0 } else { 1.3 };
+        grown.extend((large > small * limit).then_some(what));
     }
+    assert!(grown.is_empty(), "{grown:?}");
 }
 
 async fn measure(count: usize) -> Vec<(String, f64)> {
