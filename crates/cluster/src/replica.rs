@@ -233,7 +233,11 @@ impl<M: Replicated> Replica<M> {
         });
         if self.leads != Some(leader) {
             let is_new = self.previous_run.last.is_none_or(|last| entry.log_id.index > last);
-            effects.retain(|effect| is_new && M::is_event(effect));
+            // The last entries of the previous run apply only once a leader confirms them, and tasks
+            // may have read the state by then. Earlier ones must not fill a queue that nobody reads yet.
+            let has_room = self.effects.capacity() > self.effects.max_capacity() / 2;
+            effects
+                .retain(|it| if is_new { M::is_event(it) } else { has_room && M::is_wake_up(it) });
         }
         Ok(effects)
     }

@@ -26,6 +26,11 @@ pub trait Replicated:
     /// the leader.
     fn is_event(effect: &Self::Effect) -> bool;
 
+    /// Whether an event only tells tasks to read the state again, so that repeating it does no harm.
+    fn is_wake_up(_effect: &Self::Effect) -> bool {
+        false
+    }
+
     /// When the next tick is due. A tick at that time or later must change the deadline.
     fn next_deadline(&self) -> Option<Time>;
 }
@@ -41,6 +46,10 @@ impl Replicated for Work {
 
     fn is_event(effect: &Effect) -> bool {
         matches!(effect, Effect::Event { .. } | Effect::FlowChanged | Effect::ServiceChanged)
+    }
+
+    fn is_wake_up(effect: &Effect) -> bool {
+        matches!(effect, Effect::FlowChanged | Effect::ServiceChanged)
     }
 
     fn next_deadline(&self) -> Option<Time> {
