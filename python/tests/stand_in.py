@@ -106,7 +106,7 @@ class StandIn(ThreadingHTTPServer):
                     content = file.read_bytes()
                     if self.wrong_results and path == "_polity_result":
                         answer = self.wrong_results.pop(0)
-                        content = _values.encode([0.0, 60.0, [len(answer)], answer])
+                        content = _values.encode([0.0, 60.0, False, [len(answer)], answer])
                     cid = self.store(content)
                     outputs.append({"path": path, "cid": cid, "size_bytes": len(content)})
         outcome = {
