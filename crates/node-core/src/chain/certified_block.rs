@@ -1,13 +1,18 @@
-//! Applies a certified block on a follower, which leaves the agreements of other owners to the
+//! Applies a certified block on a follower, which leaves the agreements of other homes to the
 //! validators. It checks all that it acts on: its own jobs, orders, commands, keys and members.
 
 use super::{Chain, ChainError};
 use identity::PublicKey;
 use ledger::{CheckedTx, Ledger};
 use protocol::{HashedBlock, Tx};
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 impl Chain {
+    /// The leader of a cluster acts as the home of all its owner's jobs, so it checks their agreements.
+    pub(crate) fn set_leads_cluster(&self, leads: bool) {
+        self.0.leads_cluster.store(leads, Ordering::Relaxed);
+    }
+
     /// The state of the node `me` after a block whose certificate it has checked.
     pub(super) fn after_certified(
         &self,
@@ -16,10 +21,12 @@ impl Chain {
         me: PublicKey,
     ) -> Result<Arc<Ledger>, ChainError> {
         let owner = |node: &PublicKey| tip.roster().node(node).map(|record| record.owner);
+        let leads = self.0.leads_cluster.load(Ordering::Relaxed);
         let is_foreign = |tx: &Tx| {
             let Tx::Agree(agreements) = tx else { return false };
-            let owners = owner(&me).zip(owner(&agreements.order.payload.home));
-            owners.is_some_and(|(ours, theirs)| ours != theirs)
+            let home = agreements.order.payload.home;
+            let owners = owner(&me).zip(owner(&home));
+            home != me && owners.is_some_and(|(ours, theirs)| !leads || ours != theirs)
         };
         if tip.validators().contains(&me) || !block.txs.iter().any(is_foreign) {
             return self.after(tip, block);

@@ -124,6 +124,7 @@ struct Inner {
     head: watch::Sender<Height>,
     peer_heights: PeerHeights,
     takes_checkpoints: AtomicBool,
+    leads_cluster: AtomicBool,
     /// See [`Config::retention_ms`].
     retention_ms: Option<u64>,
     /// When this node last tried to get past blocks that peers have deleted. Held during an attempt.
@@ -202,6 +203,7 @@ impl Chain {
             state: Mutex::new(state),
             writing: tokio::sync::Mutex::new(()),
             head: watch::Sender::new(height),
+            leads_cluster: AtomicBool::new(false),
             takes_checkpoints: AtomicBool::new(false),
             last_gap_attempt: tokio::sync::Mutex::new(None),
             fetching_checkpoint: tokio::sync::Mutex::new(()),

@@ -35,6 +35,7 @@ impl Home {
                 }
                 (Leading::Ended, _) => return Ok(()),
             }
+            self.chain.set_leads_cluster(leader_tasks.is_some());
             let ended = async {
                 match &mut leader_tasks {
                     Some((_, tasks)) => tasks.join_next().await,
