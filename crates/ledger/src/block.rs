@@ -35,6 +35,17 @@ impl Ledger {
         now: Time,
         candidates: impl IntoIterator<Item = &'a CheckedTx>,
     ) -> (Block, Vec<(Digest, Refusal)>) {
+        let (block, refused, _) = self.draft_with_state(key, now, candidates);
+        (block, refused)
+    }
+
+    /// As [`Self::draft`], but also returns the state after the block.
+    pub fn draft_with_state<'a>(
+        &self,
+        key: &SecretKey,
+        now: Time,
+        candidates: impl IntoIterator<Item = &'a CheckedTx>,
+    ) -> (Block, Vec<(Digest, Refusal)>, Self) {
         let height = self.tip.height.next();
         let time = self.next_time(now);
         let (beacon_proof, beacon) =
@@ -75,7 +86,8 @@ impl Ledger {
             members_root: next.members_root(self),
         };
         let txs = taken.into_iter().map(|checked| checked.tx().clone()).collect();
-        (Block { header, txs }, refused)
+        next.tip = header.clone();
+        (Block { header, txs }, refused, next)
     }
 
     /// Checks whether a transaction applies to this state, in the earliest block that could follow

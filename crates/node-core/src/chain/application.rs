@@ -131,7 +131,12 @@ impl Chain {
                 Err(_) => stale.push(candidate.digest()),
             }
         }
-        let (block, refused) = state.draft(key, call.now, checked.iter().map(AsRef::as_ref));
+        let (block, refused, after) =
+            state.draft_with_state(key, call.now, checked.iter().map(AsRef::as_ref));
+        // The leader then need not apply its own block again.
+        if refused.is_empty() && !block.txs.is_empty() {
+            self.remember_proposal(&block, &Arc::new(after));
+        }
         for (digest, refusal) in refused {
             if refusal.is_temporary() {
                 deferred.push(digest);
