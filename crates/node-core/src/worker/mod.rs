@@ -86,6 +86,14 @@ impl Replica {
         (self.job, self.task, self.attempt)
     }
 
+    /// The place of the task in its table. Unlike [`Self::source`], this does not hash the order.
+    fn index(&self) -> Option<TaskIndex> {
+        match &self.addition {
+            Some(addition) => addition.index_of(self.task),
+            None => self.order.payload.may_have(self.task).then_some(self.task),
+        }
+    }
+
     fn source(&self) -> Option<TaskSource> {
         TaskSource::new(&self.order.payload, self.addition.as_ref(), self.task)
     }
@@ -300,8 +308,7 @@ impl Worker {
         let from = self.sources(home, &order.payload);
         // All replicas of an assignment are in one table.
         if let Some(source) = first.source() {
-            let sources = replicas.iter().filter_map(Replica::source);
-            let tasks: Vec<_> = sources.map(|source| source.index).collect();
+            let tasks: Vec<_> = replicas.iter().filter_map(Replica::index).collect();
             let prefetched = self.parts.executor.prefetch(job, &source.order, &tasks, &from).await;
             if let Err(reason) = prefetched {
                 // Each replica fetches again what it lacks, and reports that if it fails.
