@@ -42,9 +42,10 @@ election_ms = 2000
 /// A title, the measurement that the summary shows, and the function that measures.
 type Step = (&'static str, &'static str, fn(&BenchEnv, &LocalNetwork) -> anyhow::Result<Figure>);
 
+/// The command comes first, because followers still apply the blocks of a sweep after its receipt.
 const STEPS: [Step; 3] = [
-    ("2of3 sweep on", "", measure_sweep),
     ("one command to all of", "", measure_command),
+    ("2of3 sweep on", "", measure_sweep),
     ("memory of a node after both, among", "mean resident", measure_memory),
 ];
 
@@ -122,7 +123,7 @@ fn figure(network: &LocalNetwork) -> Figure {
 }
 
 fn measure_sweep(env: &BenchEnv, network: &LocalNetwork) -> anyhow::Result<Figure> {
-    let tasks = env.full_or_quick(2_000, 200);
+    let tasks = env.full_or_quick(1_000, 200);
     let took = sweep::run_with_long_wall_time(env, network, tasks)?;
     Ok(figure(network).with("", tasks as f64 / took.as_secs_f64(), Unit::PerS))
 }

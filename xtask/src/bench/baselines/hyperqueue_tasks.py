@@ -20,6 +20,8 @@ SIZE = 1024
 def serve(directory: Path, pipe: Connection, other_end: Connection) -> None:
     """Runs a server and a worker with all cores until the client closes the pipe."""
     other_end.close()
+    # The server prints a table, and standard output is for the times.
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
     with LocalCluster(str(directory), WorkerConfig()) as cluster:
         pipe.send(cluster.cluster.server_dir)
         pipe.poll(None)

@@ -101,7 +101,9 @@ pub(in crate::bench) fn run_command(
 ) -> anyhow::Result<Duration> {
     let mut run = home.polity(&["run", "--all-nodes", "--json"]);
     run.arg(new_program(env)?).args(options).arg("-o").arg(env.unused_path("results"));
-    let output = process::run(&env.scratch, &mut run, LIMIT)?;
+    // Each node applies the transactions of all others, and all share the cores.
+    let limit = LIMIT + Duration::from_secs(devices as u64);
+    let output = process::run(&env.scratch, &mut run, limit)?;
     let done = completed(&serde_json::from_str(&output.stdout)?);
     ensure!(done == devices as u64, "{done} of {devices} devices have completed");
     Ok(output.took)
