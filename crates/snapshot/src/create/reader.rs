@@ -33,7 +33,7 @@ use std::{
 };
 
 /// Threads beyond one for each processor, because some always wait for the disk.
-const WAITING_THREADS: usize = 10;
+const WAITING_THREADS: usize = 4;
 /// More than one buffer of the cutter, so that the threads have work while it reads the next.
 const QUEUED_JOBS: usize = 24;
 
