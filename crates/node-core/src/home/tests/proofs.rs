@@ -127,7 +127,16 @@ async fn members_need_a_further_block_only_if_the_last_one_of_the_file_does_not_
 }
 
 #[tokio::test]
-async fn only_followers_of_other_owners_leave_an_agreement_to_the_certificate() {
+async fn validators_and_the_leader_of_the_homes_cluster_check_an_agreement_in_full() {
+    // 101 is the validator, 104 another machine of the home's owner, and 103 has another owner.
+    for (me, leads, is_taken) in
+        [(101, false, false), (104, true, false), (104, false, true), (103, true, true)]
+    {
+        assert_eq!(takes_forged_agreement(me, leads).await, is_taken, "node {me}, leads: {leads}");
+    }
+}
+
+async fn takes_forged_agreement(me: u8, leads_cluster: bool) -> bool {
     let world = world(cluster::Config::default().input_bytes).await;
     world.block(&[world.admission(104)]).await;
     let chain = &world.home.chain;
@@ -140,12 +149,10 @@ async fn only_followers_of_other_owners_leave_an_agreement_to_the_certificate() 
     let checked = certified(&forged).unwrap();
     let block =
         HashedBlock::new(chain.ledger().propose(&key(101), world.home.clock.now(), [&checked]).0);
-    // The validator, another machine of the home's owner, and a node of another owner.
-    for (me, is_taken) in [(101, false), (104, false), (103, true)] {
-        let taken = chain.extend_all(&[(&block, None)], Some(node(me))).await;
-        assert_eq!(taken.is_ok(), is_taken, "node {me}");
-    }
+    chain.set_leads_cluster(leads_cluster);
+    let taken = chain.extend_all(&[(&block, None)], Some(node(me))).await;
     assert!(chain.check(&block.txs[0]).is_err(), "the cache does not vouch for it");
     forged.order.signature = key(1).sign(b"something else");
     assert!(certified(&forged).is_err());
+    taken.is_ok()
 }
