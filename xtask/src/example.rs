@@ -10,7 +10,7 @@ use crate::{
 use anyhow::{Context as _, bail};
 use std::{fs, path::PathBuf};
 
-const NAMES: [&str; 2] = ["blocks", "flights"];
+const NAMES: [&str; 3] = ["blocks", "flights", "learning"];
 
 pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyhow::Result<()> {
     let (name, polity) = match args {
@@ -25,6 +25,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     let directory = copy(project, name)?;
     let python = |steps: &mut Steps, title: &str, script: &str| {
         let mut command = steps.command("python3");
+        command.env("EXAMPLE_DATA", project.root.join("examples/data"));
         steps.run(title, command.arg(script).current_dir(&directory).env("CARGO", cargo()))
     };
     python(steps, "the data", "fetch.py")?;
