@@ -1,0 +1,25 @@
+//! Matrix products, softmax and activations whose bits are equal on every processor.
+//!
+//! `scalar` and `functions` are the specification, and `vector` computes the same bits faster.
+//! Results, refusals and prices are part of an engine's fingerprint, so they never change. See
+//! docs/guests/kernels.md.
+
+mod call;
+mod functions;
+mod half;
+mod known_answers;
+mod matrix;
+mod number;
+mod prices;
+mod processor;
+mod quantization;
+mod scalar;
+mod threads;
+mod vector;
+
+pub use call::{Call, Kernel, MEMORY, Refusal};
+pub use half::{bf16_to_f32, f16_to_f32, f32_to_bf16, f32_to_f16};
+pub use prices::fingerprint;
+pub use processor::{Form, Processor, Stopped};
+pub use quantization::{BLOCK_COLUMNS, GROUP_ROWS, MAX_QUANTIZED_COLUMNS, Quantization};
+pub use threads::Threads;
