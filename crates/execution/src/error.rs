@@ -15,7 +15,7 @@ pub enum Error {
     /// The program imports a function or module that the engine does not provide.
     #[error(
         "the program imports {module}.{name}, which does not exist here; {}",
-        "modules see WASI preview 1 (wasi_snapshot_preview1), components WASI 0.2 (wasi:cli/command), and nothing else"
+        "modules see WASI preview 1 (wasi_snapshot_preview1) and the kernels (polity_kernels), components WASI 0.2 (wasi:cli/command), and nothing else"
     )]
     UnknownImport {
         /// The module or interface of the import.

@@ -6,7 +6,7 @@ mod instantiation;
 
 use crate::{Error, GuestInterface, carried, limiter, wasi};
 pub(crate) use functions::{CLAUSES_PER_CALL, CLAUSES_PER_PROGRAM};
-use protocol::{limits, port::ProgramInfo};
+use protocol::{KERNEL_MODULE, limits, port::ProgramInfo};
 use wasmparser::{
     FuncType, Parser, ValType,
     types::{EntityType, Types, TypesRef},
@@ -22,14 +22,14 @@ pub const PROGRAM_BYTES: usize = 64 << 20;
 /// # Errors
 /// The missing or wrong part of the program, by name.
 pub fn inspect(program: &[u8]) -> Result<ProgramInfo, Error> {
-    inspect_for(GuestInterface::default(), program)
+    inspect_for(GuestInterface::V5, program)
 }
 
 /// Like [`inspect`], for an engine with this system interface.
 pub fn inspect_for(interface: GuestInterface, program: &[u8]) -> Result<ProgramInfo, Error> {
     let limit_bytes = match interface {
         GuestInterface::V3 => PROGRAM_BYTES,
-        GuestInterface::V4 => limits::PROGRAM_BYTES,
+        GuestInterface::V4 | GuestInterface::V5 => limits::PROGRAM_BYTES,
     };
     if program.len() > limit_bytes {
         return Err(Error::TooLarge { size_bytes: program.len(), limit_bytes });
@@ -44,7 +44,7 @@ pub fn inspect_for(interface: GuestInterface, program: &[u8]) -> Result<ProgramI
         return Err(Error::NotWasm("it does not begin with \\0asm and version 1".into()));
     }
     let types = functions::validate(interface, program)?;
-    let imports = check_imports(types.as_ref())?;
+    let imports = check_imports(interface, types.as_ref())?;
     check_tables(&types)?;
     let types_of = types.as_ref();
     if (0..types_of.memory_count()).any(|index| types_of.memory_at(index).shared) {
@@ -62,14 +62,18 @@ pub fn inspect_for(interface: GuestInterface, program: &[u8]) -> Result<ProgramI
     })
 }
 
-fn check_imports(types: TypesRef<'_>) -> Result<Vec<String>, Error> {
+fn check_imports(interface: GuestInterface, types: TypesRef<'_>) -> Result<Vec<String>, Error> {
     let mut names = Vec::new();
     for (module, name, entity) in types.core_imports().into_iter().flatten() {
         let unknown = || Error::UnknownImport { module: printable(module), name: printable(name) };
-        if module != wasi::MODULE {
-            return Err(unknown());
-        }
-        let expected = wasi::signature(name).ok_or_else(unknown)?;
+        let (expected, listed) = match module {
+            wasi::MODULE => (wasi::signature(name), name.to_owned()),
+            KERNEL_MODULE if interface == GuestInterface::V5 => {
+                (wasi::kernels::signature(name), format!("{module}.{name}"))
+            }
+            _ => return Err(unknown()),
+        };
+        let expected = expected.ok_or_else(unknown)?;
         let found = match entity {
             EntityType::Func(id) => type_text(types[id].unwrap_func()),
             _ => "something else than a function".into(),
@@ -82,7 +86,7 @@ fn check_imports(types: TypesRef<'_>) -> Result<Vec<String>, Error> {
                 expected,
             });
         }
-        names.push(name.to_owned());
+        names.push(listed);
     }
     names.sort_unstable();
     names.dedup();

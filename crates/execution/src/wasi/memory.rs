@@ -57,6 +57,11 @@ impl<'a> GuestMemory<'a> {
         &mut self.bytes[range.start..range.start + range.len]
     }
 
+    /// For the kernels, which check their own addresses.
+    pub(crate) fn all_mut(&mut self) -> &mut [u8] {
+        self.bytes
+    }
+
     /// The `count` buffers described at `at`.
     pub(crate) fn buffers(&self, at: u32, count: u32) -> Result<Buffers, Errno> {
         if count > IOVECS {

@@ -23,6 +23,7 @@ mod file_tree;
 mod fuel_meter;
 mod guest_interface;
 mod host_devices;
+pub(crate) mod kernels;
 mod listing;
 mod memory;
 mod output_budget;

@@ -11,6 +11,7 @@ mod file_system;
 mod files;
 mod host;
 mod inspection;
+mod kernels;
 mod outcomes;
 mod rust_std;
 mod script;
