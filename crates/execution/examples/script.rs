@@ -2,7 +2,7 @@
 //! suites in `python/suites` run this way.
 
 use bytes::Bytes;
-use execution::{Config, Engine, RunRequest, RunResult};
+use execution::{Config, Engine, GuestInterface, RunRequest, RunResult};
 use identity::Digest;
 use protocol::{End, Limits, port::Runtime};
 use std::{
@@ -15,7 +15,7 @@ use std::{
 const HELP: &str = "\
 script POLITY CID FUEL MEMORY_BYTES DIRECTORY ARGUMENT…
     Runs the program with this CID, which is installed with the file POLITY. The files below
-    DIRECTORY are its inputs.";
+    DIRECTORY are its inputs. With the variable WITHOUT_KERNELS, it runs as on an older node.";
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -42,7 +42,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
         },
         host: None,
     };
-    let config = Config { threads: 1, executable: Some(polity.into()), ..Config::default() };
+    let interface = match std::env::var_os("WITHOUT_KERNELS") {
+        Some(_) => GuestInterface::V4,
+        None => GuestInterface::V5,
+    };
+    let config =
+        Config { interface, threads: 1, executable: Some(polity.into()), ..Config::default() };
     let engine = Engine::new(&config, None)?;
     let program = engine.prepared(request.program).await.ok_or("it is not compiled ahead")?;
     let output = match program(request).await {

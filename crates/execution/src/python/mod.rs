@@ -24,6 +24,8 @@ const CALL_MODULES: [(&str, &str); 8] = [
 const PACKAGE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/python_package.rs"));
 /// `overrides.wat`, compiled.
 const OVERRIDES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/overrides.wasm"));
+/// `products.wat`, compiled.
+const PRODUCTS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/products.wasm"));
 
 /// The texts of the interpreter of f90a517. Receipts name its CID, so they never change.
 const START_F90A517: &str = include_str!("../../../../python/interpreter/f90a517/start.py");
@@ -54,6 +56,7 @@ pub fn make_python(parts: &Path) -> Result<Vec<u8>, Error> {
     integers::apply(integers::DEFAULT_TYPE, &mut module)?;
     integers::apply(integers::SCALAR_OVERFLOW, &mut module)?;
     let module = overrides::link(&module, OVERRIDES)?;
+    let module = overrides::link(&module, PRODUCTS)?;
     make(parts, &module, START, &[("polity", &CALL_MODULES), ("polity-runtime", PACKAGE)])
 }
 
@@ -115,7 +118,9 @@ fn unreadable(path: &Path, error: &io::Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use super::{CALL_MODULES, CALL_MODULES_F90A517, OVERRIDES, PACKAGE, START, START_F90A517};
+    use super::{
+        CALL_MODULES, CALL_MODULES_F90A517, OVERRIDES, PACKAGE, PRODUCTS, START, START_F90A517,
+    };
     use identity::Digest;
 
     fn digest(texts: &[&[u8]], files: &[(&str, &str)]) -> String {
@@ -129,8 +134,11 @@ mod tests {
     fn the_cid_of_the_interpreter_belongs_to_these_texts() {
         let cid = include_bytes!("../../../../python/interpreter/python.cid");
         assert_eq!(
-            digest(&[cid, START.as_bytes(), OVERRIDES], &[&CALL_MODULES, PACKAGE].concat()),
-            "wnero4m6g5alen7y6nlzsla45uagp2jqwbwcfxlfljnp5436h7va",
+            digest(
+                &[cid, START.as_bytes(), OVERRIDES, PRODUCTS],
+                &[&CALL_MODULES, PACKAGE].concat()
+            ),
+            "3g6zhljbffa63pyvvab6ojv3owqgbem4a65avfbsxc3g77u2pzyq",
             "type 'cargo xtask python', and write the new CID into python/interpreter/python.cid and \
              this digest here"
         );
