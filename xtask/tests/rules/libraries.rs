@@ -14,14 +14,14 @@ const OWNERS: [(&str, &[&str]); 19] = [
     ("wasmtime", &["execution"]),
     ("cranelift", &["execution"]),
     ("redb", &["storage"]),
-    ("reqwest", &["dataflow"]),
+    ("reqwest", &["dataflow", "model-hub"]),
     ("rumqttc", &["dataflow"]),
     ("rusty-s3", &["dataflow"]),
     ("tokio-postgres", &["dataflow"]),
     ("landlock", &["native"]),
     ("axum", &["gateway"]),
-    // Services serve HTTP to boxes, and the client speaks it to services.
-    ("hyper", &["gateway", "client", "node-services"]),
+    // Services serve HTTP to boxes, and the client speaks it to services. `inference` serves models.
+    ("hyper", &["gateway", "client", "inference", "node-services"]),
     ("tonic", &["gateway"]),
     ("clap", &["cli"]),
     ("indicatif", &["cli"]),

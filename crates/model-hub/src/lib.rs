@@ -1,0 +1,18 @@
+//! Downloads models from the Hugging Face Hub.
+//!
+//! [`download()`] lists a repository, chooses the files that the model needs, and brings them into
+//! the cache that the hub's own clients use.
+
+mod cache;
+mod download;
+mod error;
+mod remote;
+mod selection;
+mod settings;
+mod source;
+
+pub use download::{Download, download};
+pub use error::Error;
+pub use selection::Requirements;
+pub use settings::Settings;
+pub use source::Source;

@@ -1,0 +1,67 @@
+//! What a user types for a model on the hub.
+
+use crate::Settings;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Source {
+    /// `owner/name`
+    pub(crate) repository: String,
+    /// A branch, a tag or a commit.
+    pub(crate) revision: String,
+    pub(crate) file: Option<String>,
+}
+
+impl Source {
+    /// Reads `owner/name[/file][@revision]`, or the address of a repository or of one of its files.
+    pub fn parse(text: &str, settings: &Settings) -> Option<Self> {
+        let address = without_scheme(text.trim());
+        let own = without_scheme(settings.endpoint.as_str()).trim_end_matches('/');
+        let hosts = [own, "huggingface.co", "www.huggingface.co", "hf.co"];
+        let page = hosts.iter().find_map(|host| address.strip_prefix(host)?.strip_prefix('/'));
+        let text = match page {
+            Some(page) => page.split(['?', '#']).next()?,
+            None => text.trim().trim_start_matches("hf://"),
+        };
+        let (path, revision) = text.split_once('@').unwrap_or((text, "main"));
+        let parts: Vec<_> = path.trim_end_matches('/').split('/').collect();
+        let ([owner, name], rest) = parts.split_first_chunk()?;
+        let (revision, file) = match rest {
+            ["tree" | "blob" | "resolve", revision, file @ ..] => (*revision, file),
+            file => (revision, file),
+        };
+        let revision = revision.replace("%2F", "/");
+        let file = (!file.is_empty()).then(|| file.join("/").replace("%20", " "));
+        let are_relative = file.iter().chain([&revision]).all(|path| is_relative(path));
+        let repository = format!("{owner}/{name}");
+        (is_name(owner) && is_name(name) && are_relative).then_some(Self {
+            repository,
+            revision,
+            file,
+        })
+    }
+
+    /// The repository, and the file if the user named one.
+    pub fn name(&self) -> String {
+        match &self.file {
+            Some(file) => format!("{}/{file}", self.repository),
+            None => self.repository.clone(),
+        }
+    }
+}
+
+fn without_scheme(address: &str) -> &str {
+    address.trim_start_matches("https://").trim_start_matches("http://")
+}
+
+/// The cache joins owner and name with `--`.
+fn is_name(name: &str) -> bool {
+    let is_word = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    name.starts_with(is_word)
+        && name.chars().all(|letter| is_word(letter) || "-.".contains(letter))
+        && !name.contains("--")
+}
+
+/// Whether a path stays below the directory that it is joined to.
+pub(crate) fn is_relative(path: &str) -> bool {
+    path.split('/').all(|part| !["", ".", ".."].contains(&part) && !part.contains(char::is_control))
+}
