@@ -25,7 +25,8 @@ impl Fetcher {
     }
 
     /// As [`Self::fetch_file`], for a caller that reads the file afterwards, which checks its blocks.
-    /// If the store has all blocks of a file with one level, only its root is read.
+    /// If the store has all blocks of a file with one level, only its root is read. If it lacks many,
+    /// they also come from connected members that are not in `from`.
     ///
     /// # Errors
     /// As [`Self::fetch_file`].
@@ -35,14 +36,17 @@ impl Fetcher {
         from: &[PublicKey],
         limit_bytes: u64,
     ) -> Result<u64, FetchError> {
-        if let Some(block) = self.inner.read_local(root).await? {
-            let mut walker = FileWalker::new(root, limit_bytes);
-            walker.give(root, block)?;
-            let leaves: Vec<Cid> = walker.upcoming().collect();
-            if let Some(size_bytes) = walker.size_bytes()
-                && leaves.iter().all(|leaf| leaf.codec() == Codec::Raw)
-                && !self.inner.blobs.has(leaves).await?.contains(&false)
-            {
+        let block = self.fetch(root, from).await?;
+        let mut walker = FileWalker::new(root, limit_bytes);
+        walker.give(root, block)?;
+        let leaves: Vec<Cid> = walker.upcoming().collect();
+        if let Some(size_bytes) = walker.size_bytes()
+            && leaves.iter().all(|leaf| leaf.codec() == Codec::Raw)
+        {
+            let here = self.inner.blobs.has(leaves.clone()).await?;
+            let missing = leaves.into_iter().zip(here).filter(|(_, is_here)| !is_here);
+            let missing = missing.map(|(leaf, _)| leaf).collect();
+            if self.fetch_from_holders(missing, from, size_bytes).await? {
                 return Ok(size_bytes);
             }
         }

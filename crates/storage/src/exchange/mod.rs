@@ -6,10 +6,12 @@
 //! not available. A node trusts no bytes from a peer: a blob that does not match its CID is an
 //! offence, and the fetcher asks another peer.
 
+mod compression;
 mod config;
 mod fetcher;
 mod file;
 mod gate;
+mod holders;
 mod request;
 mod server;
 mod session;

@@ -1,9 +1,9 @@
 //! Requests blobs from one peer, over one stream.
 
 use super::{
-    PROTOCOL, Refusal,
+    MAX_WANTS, PROTOCOL, Refusal, compression,
     fetcher::Inner,
-    wire::{ANSWER_HEADER_BYTES, decode_answer, encode_request},
+    wire::{ANSWER_HEADER_BYTES, decode_any_answer, encode_request},
     within,
 };
 use bytes::Bytes;
@@ -41,6 +41,8 @@ pub(super) struct OpenStream {
     is_reused: bool,
     /// Whether all requested answers were read.
     is_clean: bool,
+    /// Whether answers have come so slowly that further requests allow compression.
+    is_slow: bool,
 }
 
 /// Requests blobs over the given stream, one that an earlier session left, or a new one. Sets
@@ -85,7 +87,7 @@ impl OpenStream {
             None => inner.streams.open(peer, PROTOCOL).await?,
         };
         let stream = Some((stream, permit));
-        Ok(Self { inner: inner.clone(), peer, stream, is_reused, is_clean: true })
+        Ok(Self { inner: inner.clone(), peer, stream, is_reused, is_clean: true, is_slow: false })
     }
 
     pub(super) fn peer(&self) -> PublicKey {
@@ -103,12 +105,18 @@ impl OpenStream {
         let (stream, _) = self.stream.as_mut().expect("a failed stream is not used again");
         self.is_clean = false;
         for wants in wants.chunks(inner.config.fetch_window) {
-            let request = encode_request(wants);
+            let (start, mut received_bytes) = (inner.clock.now(), 0);
+            let marker = (self.is_slow && wants.len() < MAX_WANTS).then(compression::marker);
+            let request = encode_request(&[marker.as_slice(), wants].concat());
             let sent = write_frame(stream, &request);
             within(&*inner.clock, inner.config.fetch_answer_ms, sent).await.map_err(broken)?;
             let mut reader = WatchedReader { stream, has_received };
+            if marker.is_some() {
+                read_answer(inner, peer, &mut reader).await?;
+            }
             for cid in wants {
                 if let Some(bytes) = read_answer(inner, peer, &mut reader).await? {
+                    received_bytes += bytes.len() as u64;
                     let Ok(block) = Checked::check(*cid, bytes) else {
                         inner.streams.penalise(peer, Offence::BadContent);
                         return Err(Refusal::BadContent);
@@ -116,6 +124,8 @@ impl OpenStream {
                     blocks.push(block);
                 }
             }
+            let elapsed_ms = inner.clock.now().0.saturating_sub(start.0);
+            self.is_slow |= compression::is_slow(received_bytes, elapsed_ms);
         }
         self.is_clean = true;
         Ok(())
@@ -169,7 +179,7 @@ async fn read_answer(
             return Err(broken(error));
         }
     };
-    decode_answer(frame).map_err(|()| {
+    decode_any_answer(frame, inner.config.fetch_blob_bytes).map_err(|()| {
         inner.streams.penalise(peer, Offence::Malformed);
         Refusal::Broken("it sent no answer that can be read".into())
     })

@@ -1,8 +1,8 @@
 //! Serves the blobs of this node to other nodes.
 
 use super::{
-    Config, PROTOCOL, Serve,
-    wire::{REQUEST_BYTES, decode_request, write_answer},
+    Config, PROTOCOL, Serve, compression,
+    wire::{REQUEST_BYTES, decode_request, write_shortest_answer},
     within,
 };
 use crate::stream_server::{Server, StreamServer};
@@ -72,11 +72,12 @@ impl RequestHandler {
                 self.shared.streams.penalise(self.peer, Offence::Malformed);
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "not a request"));
             };
+            let may_compress = wants.first() == Some(&compression::marker());
             let mut left = &wants[..];
             while !left.is_empty() {
                 let found = self.read_some(left).await;
                 for blob in &found {
-                    let answer = write_answer(&mut stream, blob.as_ref());
+                    let answer = write_shortest_answer(&mut stream, blob.as_ref(), may_compress);
                     within(&**clock, config.serve_answer_ms, answer).await?;
                 }
                 left = &left[found.len()..];

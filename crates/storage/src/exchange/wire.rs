@@ -1,8 +1,10 @@
 //! The frames of the blob exchange.
 //!
 //! A request is the concatenation of 1 to [`MAX_WANTS`] CIDs of 36 bytes. An answer begins with one
-//! byte: 0 if the blob is not available, or 1 if the bytes of the blob follow.
+//! byte: 0 if the blob is not available, or 1 if the bytes of the blob follow. If the request allows
+//! compression, it may also be 2, and a zstd frame follows that states the size of the blob.
 
+use super::compression;
 use bytes::Bytes;
 use futures::io::{AsyncWrite, AsyncWriteExt};
 use objects::Cid;
@@ -15,6 +17,9 @@ const CID_BYTES: usize = 36;
 pub(super) const REQUEST_BYTES: usize = MAX_WANTS * CID_BYTES;
 /// Bytes of an answer before the blob.
 pub(super) const ANSWER_HEADER_BYTES: usize = 1;
+const MISSING: u8 = 0;
+const PLAIN: u8 = 1;
+const COMPRESSED: u8 = 2;
 
 pub(super) fn encode_request(wants: &[Cid]) -> Vec<u8> {
     wants.iter().flat_map(Cid::to_bytes).collect()
@@ -33,24 +38,54 @@ pub(super) async fn write_answer(
     stream: &mut (impl AsyncWrite + Unpin + ?Sized),
     blob: Option<&Bytes>,
 ) -> io::Result<()> {
-    let blob_bytes = blob.map_or(0, Bytes::len);
-    let length = u32::try_from(ANSWER_HEADER_BYTES + blob_bytes)
+    match blob {
+        Some(bytes) => write_tagged(stream, PLAIN, bytes).await,
+        None => write_tagged(stream, MISSING, &[]).await,
+    }
+}
+
+/// As [`write_answer`], but compresses the blob if that is allowed and pays.
+pub(super) async fn write_shortest_answer(
+    stream: &mut (impl AsyncWrite + Unpin + ?Sized),
+    blob: Option<&Bytes>,
+    may_compress: bool,
+) -> io::Result<()> {
+    if let Some(blob) = blob.filter(|_| may_compress)
+        && let Some(compressed) = compression::compress(blob.clone()).await?
+    {
+        return write_tagged(stream, COMPRESSED, &compressed).await;
+    }
+    write_answer(stream, blob).await
+}
+
+async fn write_tagged(
+    stream: &mut (impl AsyncWrite + Unpin + ?Sized),
+    tag: u8,
+    bytes: &[u8],
+) -> io::Result<()> {
+    let length = u32::try_from(ANSWER_HEADER_BYTES + bytes.len())
         .map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
     let mut header = length.to_be_bytes().to_vec();
-    header.push(u8::from(blob.is_some()));
+    header.push(tag);
     stream.write_all(&header).await?;
-    if let Some(bytes) = blob {
-        stream.write_all(bytes).await?;
-    }
+    stream.write_all(bytes).await?;
     stream.flush().await
+}
+
+/// As [`decode_answer`], but also accepts a compressed blob of at most `limit_bytes`.
+pub(super) fn decode_any_answer(frame: Bytes, limit_bytes: usize) -> Result<Option<Bytes>, ()> {
+    match frame.split_first() {
+        Some((&COMPRESSED, rest)) => compression::decompress(rest, limit_bytes).map(Some).ok_or(()),
+        _ => decode_answer(frame),
+    }
 }
 
 /// Decodes an answer: the blob, or `None` if the peer does not give it. `Err` if the answer is
 /// malformed.
 pub(super) fn decode_answer(mut frame: Bytes) -> Result<Option<Bytes>, ()> {
     match frame.first() {
-        Some(0) if frame.len() == ANSWER_HEADER_BYTES => Ok(None),
-        Some(1) => Ok(Some(frame.split_off(ANSWER_HEADER_BYTES))),
+        Some(&MISSING) if frame.len() == ANSWER_HEADER_BYTES => Ok(None),
+        Some(&PLAIN) => Ok(Some(frame.split_off(ANSWER_HEADER_BYTES))),
         _ => Err(()),
     }
 }

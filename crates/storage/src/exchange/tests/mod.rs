@@ -1,6 +1,7 @@
 //! Tests of the blob exchange, also with peers that misbehave.
 
 mod fetching;
+mod large_files;
 mod serving;
 mod silent_peers;
 
