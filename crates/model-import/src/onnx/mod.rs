@@ -1,0 +1,140 @@
+//! Imports ONNX models: checks the graph, moves its weights into shards, and finds its purpose.
+
+mod graph;
+mod image;
+mod operators;
+mod pipeline;
+mod protobuf;
+#[cfg(test)]
+mod tests;
+mod weights;
+mod workload;
+
+use crate::{Error, Settings, source};
+use model_format::{
+    Architecture, FORMAT, GRAPH_FILE, Manifest, Onnx, Precision, Purpose, TOKENIZER_FILE,
+};
+use pipeline::Published;
+use protobuf::{Message, field};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+pub(crate) fn import(
+    source: &Path,
+    settings: &Settings,
+    out_dir: &Path,
+    on_progress: &dyn Fn(u16),
+) -> Result<Manifest, Error> {
+    let path = if source.is_dir() { choose(source, settings.precision)? } else { source.into() };
+    let folder = config_folder(&path)?;
+    let mut model = Message::read_model(&path)?;
+    let opset = ["", "ai.onnx"].iter().find_map(|domain| model.find(field::MODEL_OPSET, domain));
+    let opset = opset.or(model.message(field::MODEL_OPSET)).and_then(|set| set.int(field::VALUE));
+    let mut graphs: Vec<_> = model.messages_mut(field::MODEL_GRAPH).collect();
+    let (Some(opset), [graph]) = (opset, &mut graphs[..]) else {
+        return Err(Error::damaged(&path, "it lacks a graph or the version of its operators"));
+    };
+    let inputs = graph::ports(graph, field::GRAPH_INPUT)?;
+    let outputs = graph::ports(graph, field::GRAPH_OUTPUT)?;
+    if inputs.is_empty() || outputs.is_empty() {
+        return Err(Error::damaged(&path, "its graph has no input or no output"));
+    }
+    let config = source::read_json(&folder.join("config.json"))?;
+    let published =
+        Published { folder: &folder, config, graph, inputs: &inputs, outputs: &outputs };
+    let purpose = settings.purpose.unwrap_or_else(|| published.purpose());
+    let (pipeline, outputs) = published.pipeline(purpose)?;
+
+    let mut walk = graph::Walk::new(&path, opset, pipeline::reads_text(&inputs));
+    walk.graph(graph)?;
+    let precision = walk.weights.precision();
+    if let Some(wanted) = settings.precision.filter(|wanted| *wanted != precision) {
+        return Err(not_published(source, wanted));
+    }
+    let mut workload = workload::estimate(graph, &walk.shapes);
+    workload.weight_bytes = walk.weights.loaded_bytes;
+
+    let shards = walk.weights.write(out_dir, on_progress)?;
+    write(&out_dir.join(GRAPH_FILE), &model.encode())?;
+    if matches!(purpose, Purpose::TextEmbedding | Purpose::TextClassification) {
+        let tokenizer = source::read_text(&folder.join(TOKENIZER_FILE))?.unwrap_or_default();
+        workload.tokenizer_bytes = tokenizer.len() as u64;
+        write(&out_dir.join(TOKENIZER_FILE), tokenizer.as_bytes())?;
+    }
+    on_progress(1000);
+    let onnx = Onnx { shards, inputs, outputs, pipeline, workload };
+    Ok(Manifest {
+        format: FORMAT,
+        source: source::name(source),
+        revision: None,
+        licence: source::licence(&folder)?,
+        purpose,
+        precision,
+        parameters: walk.weights.parameters(),
+        files: Vec::new(),
+        architecture: Architecture::Onnx(Box::new(onnx)),
+    })
+}
+
+/// The names that publishers give to the ONNX file of a precision, the best first.
+pub fn file_names(precision: Precision) -> &'static [&'static str] {
+    match precision {
+        Precision::Fp32 => &["model.onnx"],
+        Precision::Fp16 => &["model_fp16.onnx"],
+        Precision::Bf16 => &[],
+        Precision::Int8 => &[
+            "model_int8.onnx",
+            "model_quantized.onnx",
+            "model_uint8.onnx",
+            "model_quint8_avx2.onnx",
+            "model_qint8_avx512_vnni.onnx",
+        ],
+        Precision::Int4 => &["model_q4.onnx", "model_q4f16.onnx"],
+    }
+}
+
+fn choose(folder: &Path, precision: Option<Precision>) -> Result<PathBuf, Error> {
+    let mut paths = source::list(folder, &["onnx"])?;
+    if folder.join("onnx").is_dir() {
+        paths.extend(source::list(&folder.join("onnx"), &["onnx"])?);
+    }
+    let names = file_names(precision.unwrap_or(Precision::Fp32));
+    let named = names.iter().find_map(|name| paths.iter().find(|path| path.ends_with(name)));
+    match (named, &paths[..], precision) {
+        (Some(path), ..) | (None, [path], _) => Ok(path.clone()),
+        (None, [_, ..], Some(precision)) => Err(not_published(folder, precision)),
+        _ => Err(Error::Unsupported(format!(
+            "{} has {} ONNX files, and no model.onnx; name the file that you want",
+            folder.display(),
+            paths.len()
+        ))),
+    }
+}
+
+fn not_published(source: &Path, precision: Precision) -> Error {
+    Error::Unsupported(format!(
+        "{} has no weights in {}, and ONNX models are used as published; leave out --quantize, or \
+         name an .onnx file of that precision",
+        source::name(source),
+        format!("{precision:?}").to_uppercase()
+    ))
+}
+
+/// Publishers keep their ONNX files in `onnx/`, below the configuration.
+fn config_folder(model: &Path) -> Result<PathBuf, Error> {
+    let folder = parent(model).canonicalize().map_err(Error::io(model))?;
+    let has_own = folder.join(TOKENIZER_FILE).exists() || folder.join(image::CONFIG_FILE).exists();
+    let above = |name| parent(&folder).join(name).exists();
+    let is_above = above(TOKENIZER_FILE) || (!has_own && above("config.json"));
+    Ok(if folder.ends_with("onnx") && is_above { parent(&folder).into() } else { folder })
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    fs::write(path, bytes).map_err(Error::io(path))
+}

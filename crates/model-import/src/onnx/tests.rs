@@ -1,0 +1,195 @@
+//! Imports small graphs, whole and broken.
+
+use super::{
+    graph::{new_node, with_int},
+    protobuf::{Message, Value, field},
+};
+use crate::Settings;
+use model_format::{
+    Architecture, GRAPH_FILE, Manifest, Pipeline, Pooling, Precision, Purpose, TextInput,
+};
+use std::{fs, os::unix::fs::symlink, path::PathBuf};
+use tempfile::TempDir;
+
+const FLOAT: i64 = 1;
+const INT8: i64 = 3;
+
+struct Folder(TempDir);
+
+impl Folder {
+    fn with(graph: Message) -> Self {
+        let folder = Self(TempDir::new().expect("a directory"));
+        folder.write("model.onnx", model(graph));
+        folder
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join("source").join(name)
+    }
+
+    fn write(&self, name: &str, bytes: impl AsRef<[u8]>) {
+        fs::create_dir_all(super::parent(&self.path(name))).expect("a directory");
+        fs::write(self.path(name), bytes).expect("a file");
+    }
+
+    fn import(&self, precision: Option<Precision>) -> Result<Manifest, String> {
+        let settings = Settings { precision, purpose: None };
+        crate::import(&self.path(""), &settings, self.0.path(), &|_| {}).map_err(|e| e.to_string())
+    }
+
+    fn pipeline(&self) -> Pipeline {
+        match self.import(None).expect("a model").architecture {
+            Architecture::Onnx(model) => model.pipeline,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[track_caller]
+    fn is_refused(&self, cause: &str) {
+        let error = self.import(None).expect_err(cause);
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+fn model(graph: Message) -> Vec<u8> {
+    let opset = Message::named("").with(field::VALUE, 17);
+    Message::default().with(field::MODEL_GRAPH, graph).with(field::MODEL_OPSET, opset).encode()
+}
+
+/// Looks up `input_ids` in the weights.
+fn graph(weights: Message) -> Message {
+    let tensor = Message::default().with(field::TYPE_ELEMENT, FLOAT);
+    let kind = Message::default().with(field::TYPE_TENSOR, tensor);
+    let port = |name| Message::named(name).with(field::PORT_TYPE, kind.clone());
+    Message::default()
+        .with(field::GRAPH_INPUT, port("input_ids"))
+        .with(field::GRAPH_OUTPUT, port("y"))
+        .with(field::GRAPH_INITIALIZER, weights)
+        .with(field::GRAPH_NODE, new_node("Gather", &["w", "input_ids"], "y"))
+}
+
+fn tensor(element: i64, shape: [i64; 2]) -> Message {
+    let tensor = Message::default().with(field::TENSOR_NAME, "w").with(field::TENSOR_TYPE, element);
+    tensor.with(field::TENSOR_SHAPE, shape[0]).with(field::TENSOR_SHAPE, shape[1])
+}
+
+fn data() -> Vec<u8> {
+    (0..=255).cycle().take(1200).collect()
+}
+
+fn inline(element: i64, shape: [i64; 2]) -> Message {
+    tensor(element, shape).with(field::TENSOR_RAW, Value::Bytes(data()))
+}
+
+fn external(location: &str, shape: [i64; 2]) -> Message {
+    let entry = Message::named("location").with(field::VALUE, location);
+    tensor(FLOAT, shape).with(field::TENSOR_IS_EXTERNAL, 1).with(field::TENSOR_EXTERNAL, entry)
+}
+
+fn valid() -> Message {
+    graph(inline(FLOAT, [30, 10]))
+}
+
+#[test]
+fn inline_and_external_weights_move_to_aligned_places_in_a_shard() {
+    let folder = Folder::with(valid().with(field::GRAPH_INITIALIZER, external("a/b", [3, 100])));
+    folder.write("a/b", data());
+    let manifest = folder.import(None).expect("a model");
+    assert_eq!((manifest.purpose, manifest.parameters), (Purpose::Tensors, 600));
+    let read = |name| fs::read(folder.0.path().join(name)).expect("a file");
+    assert_eq!(read("weights-0.data"), [data(), vec![0; 16], data()].concat());
+    assert!(String::from_utf8_lossy(&read(GRAPH_FILE)).contains("1216"));
+}
+
+#[test]
+fn a_cut_file_is_refused_and_no_changed_byte_causes_a_panic() {
+    let (folder, whole) = (Folder::with(valid()), model(valid()));
+    for index in (0..80).chain(whole.len() - 80..whole.len()) {
+        folder.write("model.onnx", &whole[..index]);
+        folder.is_refused("is damaged");
+        for bit in [2, 128] {
+            let mut changed = whole.clone();
+            changed[index] ^= bit;
+            folder.write("model.onnx", changed);
+            assert!(folder.import(None).err().is_none_or(|error| error.lines().count() == 1));
+        }
+    }
+}
+
+#[test]
+fn shapes_that_lie_are_refused() {
+    for shape in [[30, 11], [30, 9], [-30, -10], [1 << 40, 1 << 40]] {
+        Folder::with(graph(inline(FLOAT, shape))).is_refused("does not have its shape");
+    }
+}
+
+#[test]
+fn unsupported_nodes_are_refused_in_subgraphs_too() {
+    let last_index = with_int(new_node("ArgMax", &["y"], "z"), "select_last_index", 1);
+    for (node, cause) in [
+        (new_node("Det", &["y"], "z"), "operator Det,"),
+        (new_node("Abs", &["y"], "z").with(field::NODE_DOMAIN, "own"), "operator own.Abs,"),
+        (new_node("Abs", &["lost"], "z"), "no node computes \"lost\""),
+        (last_index, "select_last_index = 1"),
+    ] {
+        let body = Message::default().with(field::GRAPH_NODE, node.clone());
+        let branch = Message::named("then_branch").with(field::ATTRIBUTE_GRAPH, body);
+        for node in [node, new_node("If", &["y"], "z").with(field::NODE_ATTRIBUTE, branch)] {
+            Folder::with(valid().with(field::GRAPH_NODE, node)).is_refused(cause);
+        }
+    }
+}
+
+#[test]
+fn external_data_must_be_whole_and_in_the_folder() {
+    let folder = Folder::with(graph(external("short", [30, 11])));
+    folder.write("short", data());
+    folder.is_refused("ends too early");
+    folder.write("../private", data());
+    let private = folder.0.path().join("private");
+    symlink(&private, folder.path("link")).expect("a link");
+    for location in ["../private", "link", &private.to_string_lossy()] {
+        folder.write("model.onnx", model(graph(external(location, [30, 10]))));
+        folder.is_refused("outside its folder");
+    }
+}
+
+#[test]
+fn a_model_past_the_memory_of_the_program_is_refused_before_it_is_copied() {
+    let large = || external("sparse", [1 << 14, 1 << 14]);
+    let graph = (0..3).fold(valid(), |graph, _| graph.with(field::GRAPH_INITIALIZER, large()));
+    let folder = Folder::with(graph);
+    fs::File::create(folder.path("sparse")).and_then(|file| file.set_len(1 << 30)).expect("a file");
+    folder.is_refused("would take 3073 MiB");
+    assert!(!folder.0.path().join("weights-0.data").exists());
+}
+
+#[test]
+fn a_precision_selects_the_file_of_the_publisher() {
+    let folder = Folder::with(valid());
+    let import = |precision| folder.import(precision).map(|manifest| manifest.precision);
+    assert!(import(Some(Precision::Int8)).is_err_and(|error| error.contains("no weights in INT8")));
+    folder.write("onnx/model_quantized.onnx", model(graph(inline(INT8, [30, 40]))));
+    assert_eq!(import(Some(Precision::Int8)), Ok(Precision::Int8));
+    assert_eq!(import(None), Ok(Precision::Fp32));
+    assert!(import(Some(Precision::Int4)).is_err_and(|error| error.contains("no weights in INT4")));
+}
+
+#[test]
+fn embeddings_follow_the_files_of_sentence_transformers() {
+    let expected = |max_tokens, pooling, normalize| {
+        let text = TextInput { max_tokens, lowercase: false, padding_id: 0 };
+        Pipeline::TextEmbedding { text, pooling, normalize }
+    };
+    let folder = Folder::with(valid());
+    folder.write("tokenizer.json", r#"{"model": {"vocab": {}}}"#);
+    folder.write("config.json", r#"{"model_type": "roberta", "max_position_embeddings": 130}"#);
+    assert_eq!(folder.pipeline(), expected(128, Pooling::Mean, true));
+    folder.write("modules.json", r#"[{"type": "models.Pooling"}]"#);
+    folder.is_refused("1_Pooling/config.json");
+    folder.write("1_Pooling/config.json", r#"{"pooling_mode_cls_token": true}"#);
+    folder.write("sentence_bert_config.json", "\u{feff}{\"max_seq_length\": 64}\r\n");
+    assert_eq!(folder.pipeline(), expected(64, Pooling::First, false));
+    folder.write("modules.json", r#"[{"type": "models.Dense"}]"#);
+    folder.is_refused("models.Dense");
+}

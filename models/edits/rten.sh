@@ -1,0 +1,28 @@
+# Sends softmax, GELU and SiLU to the hooks in rten.rs. `models/compile` runs these edits.
+
+unary=ops/unary_elementwise.rs
+edit ops/mod.rs '^mod unary_elementwise' 'pub(crate) &'
+edit $unary '^trait UnaryKernel' 'pub(crate) &'
+edit $unary 'SimdKernel<vecmath::Gelu>' 'crate::hooks::Activation'
+edit $unary 'SimdKernel(vecmath::Gelu {})' 'crate::hooks::get().gelu'
+edit $unary 'SimdKernel(vecmath::Silu {})' 'crate::hooks::get().silu'
+
+edit ops/attention.rs '^use rten_vecmath::Softmax' 'use crate::hooks::Softmax'
+edit ops/norm.rs 'vecmath::Softmax::' 'crate::hooks::Softmax::'
+# One call for all rows, where they are contiguous.
+edit ops/attention.rs '^    qk.lanes_mut(axis)' \
+    'if let Some(rows) = qk.data_mut() { \
+        (crate::hooks::get().softmax)(rows, m.size(axis), Some(m), flush_nans); \
+        return Ok(qk); \
+    } &'
+
+# The host reads float matrices as they are, so only those of bytes are packed.
+edit ops/conv.rs 'let prepacked_kernel = if ' '&size_of::<W>() == 1 \&\& '
+edit ops/matmul.rs 'let prepacked_a = (' '&size_of::<LhsT>() == 1 \&\& '
+
+# In WebAssembly, `f32::max` calls a function for each value.
+edit $unary 'val.max(0.))' 'if val < 0. { 0. } else { val })'
+edit ops/pooling.rs 'acc.max(x),' 'crate::hooks::max(acc, x),'
+
+# In ONNX, the sign of 0 is 0.
+edit $unary '[$]type::signum(self)' 'if self == 0 as $type { self } else { & }'
