@@ -1,0 +1,51 @@
+//! Renders a chat template as `transformers` does.
+
+use minijinja::{Environment, Error, ErrorKind, Value, syntax::SyntaxConfig};
+use model_format::Message;
+use std::collections::BTreeMap;
+
+/// Bounds the template's loops, in steps for each message.
+const MAX_STEPS: u64 = 1_000_000;
+
+/// A program has no clock, so `strftime_now` is undefined. Templates then use a date of their own.
+pub(crate) fn render(
+    template: &str,
+    special_tokens: &BTreeMap<String, String>,
+    messages: &[Message],
+) -> Result<String, String> {
+    let failed = |error: Error| {
+        format!("the model's chat template failed ({error}); change the messages, or send raw text")
+    };
+    let mut environment = Environment::new();
+    let syntax = SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build();
+    environment.set_syntax(syntax.map_err(failed)?);
+    environment.set_fuel(Some(MAX_STEPS * messages.len() as u64));
+    environment.set_unknown_method_callback(minijinja_contrib::pycompat::unknown_method_callback);
+    environment.add_function("raise_exception", |cause: String| -> Result<Value, Error> {
+        Err(Error::new(ErrorKind::InvalidOperation, cause))
+    });
+    let messages = messages.iter().map(|Message { role, content }| {
+        Value::from_pairs([("role", role.as_str()), ("content", content.as_str())])
+    });
+    let variables = [
+        ("messages", messages.collect()),
+        ("add_generation_prompt", Value::from(true)),
+        ("tools", Value::from(())),
+        ("documents", Value::from(())),
+    ];
+    let tokens = special_tokens.iter().map(|(name, text)| (name.as_str(), text.as_str().into()));
+    let variables = Value::from_pairs(tokens.chain(variables));
+    environment.render_str(&without_generation_tags(template), variables).map_err(failed)
+}
+
+/// `{% generation %}` marks the assistant's text for training, and renders its body.
+fn without_generation_tags(template: &str) -> String {
+    let pieces = template.split_inclusive("{%").map(|piece| {
+        match piece.split_once("%}").map(|(tag, _)| tag.trim_matches([' ', '-', '+'])) {
+            Some("generation") => piece.replacen("generation", "if true", 1),
+            Some("endgeneration") => piece.replacen("generation", "if", 1),
+            _ => piece.into(),
+        }
+    });
+    pieces.collect()
+}
