@@ -1,8 +1,9 @@
 //! The boxes of one node.
 
 use crate::{
-    Config, IoContext, RunningBox, UnpackedImage,
+    Config, GpuLease, IoContext, Isolation, RunningBox, UnpackedImage,
     cgroup::OwnGroups,
+    gpus::Gpus,
     helper::{self, BoxPlan},
     ids::Ids,
     images::Images,
@@ -38,13 +39,17 @@ pub type Fetch = Arc<dyn Fn(Cid) -> BoxFuture<'static, Result<(), String>> + Sen
 
 /// A cheap copy.
 #[derive(Clone)]
-pub struct Boxes(pub(crate) Arc<Shared>);
+pub struct Boxes {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) gpus_per_task: u16,
+}
 
 pub(crate) struct Shared {
     config: Config,
     pub(crate) dir: PathBuf,
     pub(crate) ids: Ids,
     images: Arc<Images>,
+    gpus: Arc<Gpus>,
     fetch: Fetch,
     /// The control groups below which boxes get their limits, or why this node runs none.
     support: OnceCell<Result<Option<OwnGroups>, String>>,
@@ -68,6 +73,7 @@ pub struct BoxSpec {
     pub limits: Resources,
     /// What [`RunningBox::terminate`] sends in the place of SIGTERM.
     pub stop_signal: Option<String>,
+    pub gpus: Option<Arc<GpuLease>>,
 }
 
 impl Boxes {
@@ -95,16 +101,36 @@ impl Boxes {
         let support = OnceCell::new();
         let prepared = Mutex::default();
         let task_slots = Semaphore::new(threads);
-        Ok(Self(Arc::new(Shared {
+        let gpus = Arc::new(Gpus::new(config.cdi_dirs.clone()));
+        let shared = Arc::new(Shared {
             config,
             dir,
             ids,
             images,
+            gpus,
             fetch,
             support,
             prepared,
             task_slots,
-        })))
+        });
+        Ok(Self { shared, gpus_per_task: 0 })
+    }
+
+    /// Reserves GPUs for [`BoxSpec::gpus`]. It waits a short time for those that other boxes have.
+    ///
+    /// # Errors
+    /// `NotFound` if no CDI file names a GPU, `ResourceBusy` if too few are free, or another cause.
+    pub async fn lease_gpus(&self, count: u16) -> io::Result<Option<Arc<GpuLease>>> {
+        if count == 0 {
+            return Ok(None);
+        }
+        let lease = self.shared.gpus.lease(count.into()).await?;
+        if self.shared.config.isolation == Isolation::Runsc {
+            return Err(io::Error::other(
+                "boxes get no GPUs under runsc; change isolation under [boxes] in config.toml",
+            ));
+        }
+        Ok(Some(Arc::new(lease)))
     }
 
     /// Whether boxes have limits here. The first call makes an empty box to find that out.
@@ -124,18 +150,18 @@ impl Boxes {
                 .context("boxes need Linux 5.11, and user namespaces for the node's user")?;
             io::Result::Ok(groups)
         };
-        self.0.support.get_or_init(|| probe().map_err(|error| error.to_string())).await.clone()
+        self.shared.support.get_or_init(|| probe().map_err(|error| error.to_string())).await.clone()
     }
 
     fn find_groups(&self) -> io::Result<Option<OwnGroups>> {
-        helper::check_available(self.0.config.isolation)?;
+        helper::check_available(self.shared.config.isolation)?;
         let limited = OwnGroups::find().and_then(|own| {
             own.create(Resources::USUAL_MOST)?;
             own.remove_abandoned().map(|()| own)
         });
         match limited {
             Ok(own) => Ok(Some(own)),
-            Err(_) if self.0.config.without_limits => Ok(None),
+            Err(_) if self.shared.config.without_limits => Ok(None),
             Err(error) => Err(io::Error::other(format!(
                 "memory, processor and processes cannot be limited ({error}); run the node as root \
                  or with delegated control groups, or set without_limits = true under [boxes] in \
@@ -147,11 +173,11 @@ impl Boxes {
     /// Takes a box through all its steps, up to the start of a program that it does not have.
     async fn try_empty_box(&self, groups: Option<OwnGroups>) -> io::Result<()> {
         let empty = self.temporary_dir()?;
-        let ids = self.0.ids;
+        let ids = self.shared.ids;
         ids.chown(empty.path(), (0, 0))?;
         let plan = BoxPlan {
             image: empty.path().into(),
-            isolation: self.0.config.isolation,
+            isolation: self.shared.config.isolation,
             command: vec![ABSENT_ENTRY.into()],
             directory: "/".into(),
             scratch_bytes: 1 << 20,
@@ -172,7 +198,7 @@ impl Boxes {
     }
 
     pub(crate) fn temporary_dir(&self) -> io::Result<tempfile::TempDir> {
-        let parent = self.0.dir.join("tasks");
+        let parent = self.shared.dir.join("tasks");
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&parent)?;
         tempfile::tempdir_in(parent)
     }
@@ -191,13 +217,13 @@ impl Boxes {
             );
             return Err(io::Error::other(message));
         }
-        let fetch = async { (self.0.fetch)(program.image).await.map_err(io::Error::other) };
-        self.0.images.open(program.image, fetch).await
+        let fetch = async { (self.shared.fetch)(program.image).await.map_err(io::Error::other) };
+        self.shared.images.open(program.image, fetch).await
     }
 
     /// Gives a directory with all its content to a user and a group of the box.
     pub(crate) fn chown_tree(&self, dir: &Path, owner: (u32, u32)) -> io::Result<()> {
-        state::walk(dir, |path, _| self.0.ids.chown(path, owner))
+        state::walk(dir, |path, _| self.shared.ids.chown(path, owner))
     }
 
     /// Makes `dir` the state that a box sees at `path`. A restored directory keeps its mode. The parent of
@@ -237,13 +263,13 @@ impl Boxes {
     pub fn adopt_state(&self, program: &BoxProgram, dir: &Path) -> io::Result<()> {
         let is_own = fs::symlink_metadata(dir)?.uid() == rustix::process::geteuid().as_raw();
         let owner = (program.uid, program.gid);
-        match self.0.ids {
+        match self.shared.ids {
             Ids::Range if is_own => {
                 // The top comes last, so that a restart repeats unfinished work.
                 fs::read_dir(dir)?.try_for_each(|entry| self.chown_tree(&entry?.path(), owner))?;
-                self.0.ids.chown(dir, owner)
+                self.shared.ids.chown(dir, owner)
             }
-            Ids::Single if !is_own && self.0.dir.join(SUBORDINATE_IMAGES).exists() => {
+            Ids::Single if !is_own && self.shared.dir.join(SUBORDINATE_IMAGES).exists() => {
                 Err(io::Error::other(
                     "it belongs to subordinate ids; set subordinate_ids = true under [boxes] in \
                      config.toml again",
@@ -267,7 +293,7 @@ impl Boxes {
         let owner = Ids::in_box(uid).zip(Ids::in_box(gid));
         owner
             .filter(|(uid, _)| can_act_as(program, *uid))
-            .map_or(Ok(()), |owner| self.0.ids.chown(path, owner))
+            .map_or(Ok(()), |owner| self.shared.ids.chown(path, owner))
     }
 
     /// Makes a box. Its program waits for [`RunningBox::start`].
@@ -290,13 +316,13 @@ impl Boxes {
         image: &UnpackedImage,
         spec: BoxSpec,
     ) -> BoxPlan {
-        let BoxSpec { args, mut env, files, state, addresses, limits, stop_signal } = spec;
+        let BoxSpec { args, mut env, files, state, addresses, limits, stop_signal, gpus } = spec;
         env.entry("PATH".into()).or_insert_with(|| DEFAULT_PATH.into());
         env.entry("HOME".into()).or_insert_with(|| "/tmp".into());
         env.entry("HOSTNAME".into()).or_insert_with(|| helper::HOSTNAME.into());
-        BoxPlan {
+        let mut plan = BoxPlan {
             image: image.tree.clone(),
-            isolation: self.0.config.isolation,
+            isolation: self.shared.config.isolation,
             command: program.command(args),
             env,
             directory: program.directory.clone(),
@@ -308,7 +334,11 @@ impl Boxes {
             addresses,
             stop_signal,
             ..BoxPlan::default()
+        };
+        if let Some(gpus) = gpus {
+            gpus.add_to(&mut plan);
         }
+        plan
     }
 
     pub(crate) async fn create_from(
@@ -318,7 +348,7 @@ impl Boxes {
         limits: Resources,
     ) -> io::Result<RunningBox> {
         let groups = self.groups().await.map_err(io::Error::other)?;
-        let ids = self.0.ids;
+        let ids = self.shared.ids;
         let image = image.clone();
         // The first process of the box waits for the program, and counts too.
         let limits = Resources { processes: limits.processes.saturating_add(1), ..limits };

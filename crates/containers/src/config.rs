@@ -1,6 +1,8 @@
 //! Settings of a node's boxes.
 
+use crate::cdi::Inventory;
 use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
 
 /// Every field has a default; unknown fields are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,6 +15,8 @@ pub struct Config {
     pub subordinate_ids: bool,
     /// Disk space for unpacked images, in bytes. Default: 21474836480.
     pub image_bytes: u64,
+    /// Directories with CDI files, which describe GPUs. Default: `/etc/cdi` and `/var/run/cdi`.
+    pub cdi_dirs: Vec<PathBuf>,
 }
 
 /// What starts the program within the namespaces of its box.
@@ -26,6 +30,17 @@ pub enum Isolation {
     Runsc,
 }
 
+impl Config {
+    /// Reads the names of the GPUs that boxes can get.
+    pub fn gpu_names(&self) -> Vec<String> {
+        let Inventory { gpus, problems } = Inventory::read(&self.cdi_dirs);
+        for problem in problems {
+            tracing::warn!(%problem, "a CDI file is stale or broken; generate it again");
+        }
+        gpus.into_iter().map(|gpu| gpu.name).collect()
+    }
+}
+
 impl Default for Config {
     fn default() -> Self {
         Self {
@@ -33,6 +48,7 @@ impl Default for Config {
             without_limits: false,
             subordinate_ids: false,
             image_bytes: 20 << 30,
+            cdi_dirs: vec!["/etc/cdi".into(), "/var/run/cdi".into()],
         }
     }
 }

@@ -10,8 +10,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod boxes;
+mod cdi;
 mod cgroup;
 mod config;
+mod gpus;
 mod helper;
 mod ids;
 mod images;
@@ -24,6 +26,7 @@ mod subordinate_ids;
 pub use boxes::{BoxSpec, Boxes, Fetch};
 pub use cgroup::LimitsReached;
 pub use config::{Config, Isolation};
+pub use gpus::GpuLease;
 pub use helper::run_helper_if_asked;
 pub use images::UnpackedImage;
 pub use running_box::{BoxEnd, RunningBox};

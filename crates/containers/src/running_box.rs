@@ -1,7 +1,7 @@
 //! One box, as its node sees it.
 
 use crate::{
-    IoContext, Sockets, UnpackedImage,
+    GpuLease, IoContext, Sockets, UnpackedImage,
     cgroup::{Cgroup, LimitsReached},
     exit_code,
     helper::{self, BoxPlan, Channel, SupervisorCommand},
@@ -37,6 +37,8 @@ pub struct RunningBox {
     supervisor: Supervisor,
     cgroup: Option<Arc<Cgroup>>,
     _image: Option<UnpackedImage>,
+    /// Dropped after the processes have ended.
+    _gpus: Option<Arc<GpuLease>>,
 }
 
 struct Supervisor {
@@ -90,6 +92,7 @@ impl RunningBox {
             supervisor,
             cgroup: cgroup.map(Arc::new),
             _image: image,
+            _gpus: plan.gpus,
         })
     }
 

@@ -3,7 +3,7 @@
 //! A task finds its inputs in `/in`, and works in `/out`, where it also sees them. Its outputs are the
 //! regular files that it leaves there.
 
-use crate::{BoxEnd, BoxSpec, Boxes, UnpackedImage, helper::TaskFiles, state};
+use crate::{BoxEnd, BoxSpec, Boxes, GpuLease, UnpackedImage, helper::TaskFiles, state};
 use bytes::Bytes;
 use concurrency::{blocking, lock};
 use futures::{FutureExt, StreamExt, future, stream};
@@ -61,6 +61,10 @@ impl Runtime for Boxes {
         box_engine()
     }
 
+    fn with_gpus(&self, count: u16) -> Option<Arc<dyn Runtime>> {
+        Some(Arc::new(Self { gpus_per_task: count, ..self.clone() }))
+    }
+
     fn inspect(&self, program: &[u8]) -> Result<ProgramInfo, String> {
         let memory_bytes = decode(program)?.0.least.memory_bytes;
         Ok(ProgramInfo { memory_bytes, memory_limit_bytes: None, imports: Vec::new() })
@@ -91,7 +95,7 @@ impl Runtime for Boxes {
 
 impl Boxes {
     fn find(&self, program: Cid) -> Option<Loaded> {
-        let all = lock(&self.0.prepared);
+        let all = lock(&self.shared.prepared);
         all.iter().find(|(cid, _)| *cid == program).map(|(_, prepared)| prepared.clone())
     }
 
@@ -110,7 +114,7 @@ impl Boxes {
             }
             Err(_) => Err(NoResult::BadProgram),
         };
-        let mut all = lock(&self.0.prepared);
+        let mut all = lock(&self.shared.prepared);
         all.push_front((cid, loaded.clone()));
         all.truncate(PREPARED);
         loaded
@@ -125,7 +129,7 @@ impl Boxes {
     }
 
     async fn run_task(&self, loaded: Loaded, request: RunRequest) -> RunResult {
-        let _slot = self.0.task_slots.acquire().await;
+        let _slot = self.shared.task_slots.acquire().await;
         match loaded {
             Ok(loaded) => self.run_in(&loaded, TASK_DIR, request).await,
             Err(reason) => RunResult::NoResult(reason),
@@ -138,8 +142,21 @@ impl Boxes {
         directory: &str,
         request: RunRequest,
     ) -> RunResult {
+        let gpus = match self.lease_gpus(self.gpus_per_task).await {
+            Ok(gpus) => gpus,
+            Err(error) => {
+                tracing::warn!(%error, "a task gets no GPU");
+                match error.kind() {
+                    // Without CDI files, `--gpus` only chooses nodes and counts their tasks.
+                    io::ErrorKind::NotFound => None,
+                    io::ErrorKind::ResourceBusy => return RunResult::NoResult(NoResult::Busy),
+                    _ => return RunResult::NoResult(NoResult::Refused),
+                }
+            }
+        };
         let wall_time = Duration::from_millis(request.limits.wall_ms);
-        match tokio::time::timeout(wall_time, self.run_to_end(prepared, directory, request)).await {
+        let run = self.run_to_end(prepared, directory, request, gpus);
+        match tokio::time::timeout(wall_time, run).await {
             Ok(Ok(output)) => RunResult::Done(output),
             Ok(Err(error)) => {
                 tracing::warn!(%error, "a task could not run in its box");
@@ -154,6 +171,7 @@ impl Boxes {
         LoadedProgram { service, program, image }: &LoadedProgram,
         directory: &str,
         request: RunRequest,
+        gpus: Option<Arc<GpuLease>>,
     ) -> io::Result<RunOutput> {
         let RunRequest { args, inputs, stdin, env, limits, .. } = request;
         let boxes = self.clone();
@@ -178,6 +196,7 @@ impl Boxes {
             args,
             env: defaults.chain(env).collect(),
             limits: resources,
+            gpus,
             ..BoxSpec::default()
         };
         let mut plan = self.plan(program, image, spec);

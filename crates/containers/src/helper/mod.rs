@@ -17,7 +17,7 @@ mod supervisor;
 pub(crate) use loopback::{CALLER_V4, CALLER_V6};
 pub(crate) use root::{OUTPUTS, open_within};
 
-use crate::Isolation;
+use crate::{GpuLease, Isolation, cdi::GpuFiles};
 use protocol::service::Resources;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
@@ -27,7 +27,10 @@ use std::{
     os::unix::{net::UnixStream, process::CommandExt},
     path::PathBuf,
     process::{Command, ExitCode},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 /// The names under which the executable is started.
@@ -56,6 +59,9 @@ pub(crate) struct BoxPlan {
     pub(crate) files: Vec<(String, Vec<u8>)>,
     pub(crate) state: Vec<(String, PathBuf)>,
     pub(crate) addresses: Vec<Ipv4Addr>,
+    pub(crate) gpu_files: GpuFiles,
+    #[serde(skip)]
+    pub(crate) gpus: Option<Arc<GpuLease>>,
     pub(crate) task: Option<TaskFiles>,
     /// Those of the control group, if the box has one.
     pub(crate) limits: Option<Resources>,

@@ -7,14 +7,14 @@ use super::BoxPlan;
 use crate::{IoContext, Isolation};
 use nix::mount::{MsFlags, mount};
 use rustix::{
-    fs::{self as at, AtFlags, Mode, OFlags, ResolveFlags, StatVfsMountFlags},
+    fs::{self as at, AtFlags, FileType, Mode, OFlags, ResolveFlags, StatVfsMountFlags},
     io::Errno,
 };
 use std::{
     fs::{self, File},
     io::{self, Write},
     os::fd::{AsFd, AsRawFd, OwnedFd},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 /// A directory that every machine has. In this namespace a private file system covers it.
@@ -39,6 +39,7 @@ const PAGE_BYTES: u64 = 4_096;
 pub(super) struct Sources {
     image: OwnedFd,
     state: Vec<OwnedFd>,
+    gpu_files: Vec<OwnedFd>,
     inputs: Option<OwnedFd>,
     stdin: OwnedFd,
 }
@@ -51,7 +52,11 @@ impl Sources {
         mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
             .context("no private mounts")?;
         let stdin = plan.task.as_ref().map_or("/dev/null".as_ref(), |task| task.stdin.as_path());
+        let open = |path: &PathBuf| {
+            at::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).context(path.display())
+        };
         Ok(Self {
+            gpu_files: plan.gpu_files.mounts.values().map(open).collect::<io::Result<_>>()?,
             stdin: File::open(stdin)?.into(),
             image: open_dir(&plan.image)?,
             state: plan.state.iter().map(|(_, dir)| open_dir(dir)).collect::<io::Result<_>>()?,
@@ -86,6 +91,13 @@ pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
     root.write_file("/etc/hosts", b"127.0.0.1 localhost box\n::1 localhost\n")?;
     root.complete_etc()?;
     plan.files.iter().try_for_each(|(path, bytes)| root.write_file(path, bytes))?;
+    for (path, target) in &plan.gpu_files.links {
+        let (dir, name) = root.vacate(path)?;
+        at::symlinkat(target, dir, name).context(path)?;
+    }
+    for (path, source) in plan.gpu_files.mounts.keys().zip(&sources.gpu_files) {
+        root.bind_read_only(source, path)?;
+    }
     for ((path, _), dir) in plan.state.iter().zip(&sources.state) {
         root.bind(&path_of(dir), path, MsFlags::empty())?;
     }
@@ -136,12 +148,18 @@ impl Root {
         opened.context(format_args!("{} cannot be a directory in the box", path.display()))
     }
 
-    fn write_file(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+    /// Removes the image's file at `path`, if any. Returns its directory and its name.
+    fn vacate<'a>(&self, path: &'a str) -> io::Result<(OwnedFd, &'a str)> {
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
         let dir = self.directory(format!("{parent}/"))?;
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         disk::if_present(at::unlinkat(&dir, name, AtFlags::empty()).map_err(Into::into))
             .context(path)?;
+        Ok((dir, name))
+    }
+
+    fn write_file(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+        let (dir, name) = self.vacate(path)?;
+        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         File::from(at::openat(&dir, name, flags, Mode::from_raw_mode(0o644)).context(path)?)
             .write_all(bytes)
     }
@@ -167,6 +185,20 @@ impl Root {
     fn bind(&self, source: &str, path: &str, flags: MsFlags) -> io::Result<()> {
         bind(source, &path_of(&self.directory(path)?)).context(path)?;
         restrict(&path_of(&self.directory(path)?), PLAIN | flags).context(path)
+    }
+
+    /// A device can still be written, but its owner and mode cannot change.
+    fn bind_read_only(&self, source: &OwnedFd, path: &str) -> io::Result<()> {
+        let flags = match FileType::from_raw_mode(at::fstat(source)?.st_mode) {
+            FileType::Directory => return self.bind(&path_of(source), path, MsFlags::MS_RDONLY),
+            FileType::CharacterDevice => MsFlags::MS_NOSUID,
+            _ => PLAIN,
+        };
+        let (dir, name) = self.vacate(path)?;
+        let target = format!("{}/{name}", path_of(&dir));
+        File::create_new(&target).context(path)?;
+        bind(&path_of(source), &target).context(path)?;
+        restrict(&target, flags | MsFlags::MS_RDONLY).context(path)
     }
 
     fn add_devices(&self, shared: &str, isolation: Isolation) -> io::Result<()> {

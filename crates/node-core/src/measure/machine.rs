@@ -47,8 +47,11 @@ fn limit_files(groups: &str, root: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Names of the GPUs, as their drivers report them.
-pub(crate) fn gpus() -> Vec<String> {
+/// Names of the GPUs: those that boxes can get, or else those that drivers report.
+pub(crate) fn gpus(of_boxes: &[String]) -> Vec<String> {
+    if !of_boxes.is_empty() {
+        return of_boxes.iter().take(limits::LABELS).map(|name| profile_name(name)).collect();
+    }
     let mut found = nvidia_gpus(Path::new("/proc/driver/nvidia/gpus"));
     found.extend(drm_gpus(Path::new("/sys/class/drm"), found.is_empty()));
     found.truncate(limits::LABELS);

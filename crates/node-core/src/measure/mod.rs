@@ -34,6 +34,8 @@ pub struct Parts {
     pub price: u64,
     /// Number of programs that can run at the same time.
     pub cores: u16,
+    /// Reads the names of the GPUs that boxes can get.
+    pub box_gpus: Box<dyn Fn() -> Vec<String> + Send + Sync>,
 }
 
 /// The last measured profiles of this process. Cheap to clone.
@@ -145,7 +147,7 @@ impl Parts {
             cores: self.cores,
             memory_bytes: machine::memory_bytes(),
             disk_bytes,
-            gpus: machine::gpus(),
+            gpus: machine::gpus(&(self.box_gpus)()),
             speed,
             price: self.price,
             at: self.clock.now(),

@@ -89,6 +89,7 @@ impl PreparedInstance {
             state,
             limits: self.limits,
             stop_signal: self.service.stop_signal.clone(),
+            gpus: self.gpus.clone(),
             ..BoxSpec::default()
         };
         let setup = configure_box(self, &mut spec)?;

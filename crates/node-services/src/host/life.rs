@@ -4,7 +4,7 @@ use super::hosted::Hosted;
 use crate::Services;
 use anyhow::{Context, anyhow, ensure};
 use concurrency::lock;
-use containers::UnpackedImage;
+use containers::{GpuLease, UnpackedImage};
 use objects::Cid;
 use protocol::service::{Allowance, InstancePath, Phase, Program, Resources, Service};
 use snapshot::Node;
@@ -27,6 +27,7 @@ pub(super) struct PreparedInstance {
     /// By the name of the child.
     pub(super) child_slots: BTreeMap<String, Vec<String>>,
     pub(super) image: Option<UnpackedImage>,
+    pub(super) gpus: Option<Arc<GpuLease>>,
 }
 
 impl Services {
@@ -105,6 +106,17 @@ impl Services {
             children.map(|name| (name.clone(), slots_of(&assignment.path.child(name)))).collect();
         let limits = component.service.own_share(component.allowance.limits)?;
         let is_own = self.is_own(hosted.id.owner);
+        let gpus = match assignment.order.payload.terms.needs.gpus {
+            count @ 1.. if assignment.path.parent().is_none() => {
+                ensure!(is_own, "the node gives GPUs only to its own owner");
+                ensure!(
+                    component.service.as_box().is_some() && !component.service.slots.is_empty(),
+                    "only a box that listens on a port can have GPUs; run it without --gpus"
+                );
+                self.boxes.lease_gpus(count).await?
+            }
+            _ => None,
+        };
         let image = match &component.service.program {
             Program::Wasm(program) => {
                 (self.fetch)(component.cid).await.map_err(|reason| anyhow!(reason))?;
@@ -144,6 +156,7 @@ impl Services {
             parent_slots,
             child_slots,
             image,
+            gpus,
         })
     }
 

@@ -100,6 +100,7 @@ pub(super) fn start_measuring(
     engine: Arc<Engine>,
     tasks: &mut TaskSet,
 ) -> OwnProfiles {
+    let boxes = startup.config.boxes.clone();
     let (measuring, own) = measure::start(measure::Parts {
         keys: std::iter::once(&startup.key).chain(&startup.executors).cloned().collect(),
         chain: parts.chain.clone(),
@@ -110,6 +111,7 @@ pub(super) fn start_measuring(
         labels: startup.config.labels.clone(),
         price: startup.config.price,
         cores: u16::try_from(startup.config.execution.threads()).unwrap_or(u16::MAX),
+        box_gpus: Box::new(move || boxes.gpu_names()),
     });
     tasks.spawn("the measurement of this machine", measuring);
     own

@@ -5,6 +5,7 @@ mod cgi;
 mod children;
 mod failover;
 mod faults;
+mod gpus;
 mod image_config;
 mod images;
 mod packing;

@@ -33,8 +33,9 @@ pub fn advance(record: &mut ServiceRecord, hosts: &mut BTreeMap<PublicKey, HostV
     let ServiceRecord { id, wanted, current, next, failed_update, states, ended, epochs, .. } =
         record;
     let mut step = Step { now, service: *id, hosts, states, ended, epochs };
-    // Two versions cannot share one state, so the old one stops first.
-    let takes_turns = next.as_ref().is_some_and(|next| next.has_state() || current.has_state());
+    // Two versions cannot share one state or GPU, so the old one stops first.
+    let is_exclusive = |it: &Deployment| it.has_state() || it.order.payload.terms.needs.gpus > 0;
+    let takes_turns = next.as_ref().is_some_and(|next| is_exclusive(next) || is_exclusive(current));
     step.run(current, if takes_turns { 0 } else { *wanted }, true);
     let Some(update) = next.as_mut().filter(|_| !takes_turns || current.instances.is_empty())
     else {

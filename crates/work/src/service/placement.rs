@@ -110,6 +110,7 @@ pub(super) fn check<'a>(
         may_know || component.secrets.is_empty(),
         "gets secrets only if --owner or --node names it",
     )?;
+    unless(needs.gpus == 0 || host.owner == submitter, "gives GPUs only to its own owner")?;
     unless(!host.is_excluded, "is cordoned, or its owner is barred")?;
     let Some(capacity) = host.capacity.as_ref().filter(|_| host.silent_ms < ANSWER_MS) else {
         let detail = host.poll_error.as_ref().map(|error| format!(" ({})", printable(error, 300)));

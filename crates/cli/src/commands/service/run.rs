@@ -57,6 +57,9 @@ pub(in crate::commands) struct Args {
     /// Its cores, such as 0.5
     #[arg(long, value_name = "N", value_parser = millicores)]
     cpus: Option<u64>,
+    /// GPUs for each instance of a box, on your own nodes. Default: 0
+    #[arg(long, value_name = "N")]
+    gpus: Option<u16>,
     /// Its scratch space, and as much again for its state
     #[arg(long, value_name = "B", value_parser = text::parse_size)]
     disk: Option<u64>,
@@ -171,6 +174,7 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
     let (nodes, names) = (node.nodes().await?, DeviceNames::fetch(&**node).await?);
     let needs = NodeRequirements {
         labels: scheduling_options::distinct_labels(&args.label)?,
+        gpus: args.gpus.unwrap_or(0),
         owners: args
             .owner
             .iter()
