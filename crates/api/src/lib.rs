@@ -88,7 +88,7 @@ pub use scheduling_status::{NodeEligibility, ReplicaUsage, SchedulingStatus};
 pub use service::{
     InstanceInfo, LogPage, ServiceChange, ServiceInfo, ServiceOrder, SlotInfo, StateCost,
 };
-pub use status::{LedgerSync, NodeInfo, PeerStatusInfo, Reach, Reachability, Status};
+pub use status::{KernelEngine, LedgerSync, NodeInfo, PeerStatusInfo, Reach, Reachability, Status};
 pub use storage::{
     Blocks, FileEntry, HolderInfo, MaintenanceEvents, MaintenanceReport, MaintenanceTask, PinInfo,
     PinMode, Progress, ProtectedObjectInfo, Received, StorageApi, StoredFile, USER_LABEL,

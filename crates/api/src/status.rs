@@ -71,6 +71,18 @@ pub struct Status {
     /// without this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ledger_recovery: Option<Digest>,
+    /// `None` from older versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kernel_engine: Option<KernelEngine>,
+}
+
+/// The engine for programs that use the kernels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KernelEngine {
+    pub fingerprint: Digest,
+    /// Whether all nodes have it. Until then, this node refuses orders that name it.
+    pub ready: bool,
 }
 
 /// How other nodes reach a node that may be behind a router.

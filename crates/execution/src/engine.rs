@@ -14,7 +14,7 @@ use crate::{
     warm_images::WarmImages,
 };
 use bytes::Bytes;
-use concurrency::try_blocking;
+use concurrency::{lock, try_blocking};
 use futures::{FutureExt, StreamExt, future, stream};
 use identity::Digest;
 use objects::Cid;
@@ -22,7 +22,11 @@ use protocol::{
     NoResult, Speed,
     port::{Answer, Events, Preparation, PreparedProgram, ProgramInfo, Runtime},
 };
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 /// Memory images that stay beside one for each thread, so that a few programs can take turns.
 const SPARE_IMAGES: usize = 2;
@@ -34,6 +38,11 @@ const IMAGE_IDLE_TIME: Duration = Duration::from_secs(5);
 pub struct Engine {
     runner: Arc<Runner>,
     pool: Arc<Pool>,
+    interface: GuestInterface,
+    fingerprint: Digest,
+    config: Config,
+    /// The engines of the other interfaces, each made for its first task. All share the threads.
+    others: Mutex<Vec<Arc<Engine>>>,
 }
 
 /// State that all threads share.
@@ -43,9 +52,7 @@ struct Runner {
     compilations: Arc<Compilations>,
     images: Arc<WarmImages>,
     ticker: Ticker,
-    fingerprint: Digest,
     task_bytes: u64,
-    interface: GuestInterface,
 }
 
 impl Engine {
@@ -57,22 +64,24 @@ impl Engine {
     /// [`Error::Engine`] if wasmtime does not run on this machine.
     pub fn new(config: &Config, cache_dir: Option<&Path>) -> Result<Self, Error> {
         config.check()?;
-        let engine = wasmtime::Engine::new(&settings::wasmtime(config.interface))
-            .map_err(|error| Error::Engine(format!("{error:#}")))?;
-        let images = WarmImages::new(config.threads() + SPARE_IMAGES);
-        let idle_images = images.clone();
-        let runner = Arc::new(Runner {
-            programs: ProgramCache::new(&engine, config, cache_dir)?,
-            compilations: Arc::default(),
-            ticker: Ticker::start(engine.clone(), IMAGE_IDLE_TIME, move || idle_images.clear())?,
-            images,
-            fingerprint: settings::fingerprint(config.interface),
-            engine,
-            task_bytes: config.task_bytes,
-            interface: config.interface,
-        });
+        let runner = Runner::start(config, cache_dir)?;
         let pool = Pool::start(config.threads(), config.queue)?;
-        Ok(Self { runner, pool: Arc::new(pool) })
+        Ok(Self::of(runner, Arc::new(pool), config.clone()))
+    }
+
+    fn of(runner: Arc<Runner>, pool: Arc<Pool>, config: Config) -> Self {
+        let (interface, fingerprint) = (config.interface, settings::fingerprint(config.interface));
+        Self { runner, pool, interface, fingerprint, config, others: Mutex::default() }
+    }
+
+    /// An engine on the same threads. It shares the compiled programs if their code is the same.
+    fn with_interface(&self, interface: GuestInterface) -> Result<Self, Error> {
+        let config = Config { interface, ..self.config.clone() };
+        let runner = match interface.oldest_alike() == self.interface.oldest_alike() {
+            true => self.runner.clone(),
+            false => Runner::start(&config, None)?,
+        };
+        Ok(Self::of(runner, self.pool.clone(), config))
     }
 
     /// Digest of wasmtime's version, of the system interface and of every setting that results
@@ -103,7 +112,7 @@ impl Engine {
             Some(linked) => linked,
             None => self.runner.compile(program, request.bytes.clone()).compiled.await,
         };
-        run_linked(self.runner.clone(), self.pool.clone(), linked, request).await
+        run_linked(self.runner.clone(), self.pool.clone(), self.interface, linked, request).await
     }
 
     /// Compiles and runs a few programs with known results. A machine on which this fails must not
@@ -112,12 +121,20 @@ impl Engine {
     /// # Errors
     /// [`Error::KnownAnswer`], which names the program.
     pub fn self_test(&self) -> Result<(), Error> {
-        let interface = self.runner.interface;
+        let interface = self.interface;
         known_answers::check(interface, |bytes, request| {
             let (program, _) = self.runner.programs.compile(&Bytes::from_static(bytes))?;
             let stop = StopCondition::new(CancelToken::default(), request.limits.wall_ms);
             let _ticks = self.runner.ticker.keep_ticking();
-            Ok(task::run(&self.runner.engine, &self.runner.images, &program, request, &stop).0)
+            Ok(task::run(
+                &self.runner.engine,
+                &self.runner.images,
+                &program,
+                interface,
+                request,
+                &stop,
+            )
+            .0)
         })
     }
 
@@ -138,7 +155,7 @@ impl Engine {
         let fuel_ms = measure::fuel_ms(|request| {
             let stop = StopCondition::new(CancelToken::default(), request.limits.wall_ms);
             let _ticks = runner.ticker.keep_ticking();
-            task::run(&runner.engine, &runner.images, &program, request, &stop).0
+            task::run(&runner.engine, &runner.images, &program, self.interface, request, &stop).0
         })?;
         Ok(Speed { fuel_ms, ..machine })
     }
@@ -146,11 +163,25 @@ impl Engine {
 
 impl Runtime for Engine {
     fn fingerprint(&self) -> Digest {
-        self.runner.fingerprint
+        self.fingerprint
+    }
+
+    fn other_engine(&self, fingerprint: Digest) -> Result<Arc<dyn Runtime>, NoResult> {
+        let mut others = lock(&self.others);
+        if let Some(engine) = others.iter().find(|engine| engine.fingerprint == fingerprint) {
+            return Ok(engine.clone());
+        }
+        let interface = Self::interface_of(fingerprint).ok_or(NoResult::OtherEngine)?;
+        let engine = Arc::new(self.with_interface(interface).map_err(|error| {
+            tracing::error!(%error, ?interface, "an engine could not be started");
+            NoResult::HostFailure
+        })?);
+        others.push(engine.clone());
+        Ok(engine)
     }
 
     fn inspect(&self, program: &[u8]) -> Result<ProgramInfo, String> {
-        inspect(self.runner.interface, program).map_err(|error| error.to_string())
+        inspect(self.interface, program).map_err(|error| error.to_string())
     }
 
     fn prepare(&self, program: Cid, bytes: Bytes) -> Events<Result<Preparation, NoResult>> {
@@ -172,10 +203,12 @@ impl Runtime for Engine {
     }
 
     fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
-        let (runner, pool) = (self.runner.clone(), self.pool.clone());
+        let (runner, pool, interface) = (self.runner.clone(), self.pool.clone(), self.interface);
         let found = async move {
             let linked = runner.find(program).await?;
-            let run = move |request: RunRequest| run_linked(runner, pool, linked, request).boxed();
+            let run = move |request: RunRequest| {
+                run_linked(runner, pool, interface, linked, request).boxed()
+            };
             Some(Box::new(run) as PreparedProgram)
         };
         found.boxed()
@@ -190,15 +223,31 @@ impl Runtime for Engine {
 async fn run_linked(
     runner: Arc<Runner>,
     pool: Arc<Pool>,
+    interface: GuestInterface,
     linked: Compiled,
     request: RunRequest,
 ) -> RunResult {
     let program = request.program;
-    let work = move |cancel| Ok(runner.run(&*linked?, request, cancel));
+    let work = move |cancel| Ok(runner.run(&*linked?, interface, request, cancel));
     pool.execute(program, work).await.unwrap_or_else(RunResult::NoResult)
 }
 
 impl Runner {
+    fn start(config: &Config, cache_dir: Option<&Path>) -> Result<Arc<Self>, Error> {
+        let engine = wasmtime::Engine::new(&settings::wasmtime(config.interface))
+            .map_err(|error| Error::Engine(format!("{error:#}")))?;
+        let images = WarmImages::new(config.threads() + SPARE_IMAGES);
+        let idle_images = images.clone();
+        Ok(Arc::new(Self {
+            programs: ProgramCache::new(&engine, config, cache_dir)?,
+            compilations: Arc::default(),
+            ticker: Ticker::start(engine.clone(), IMAGE_IDLE_TIME, move || idle_images.clear())?,
+            images,
+            engine,
+            task_bytes: config.task_bytes,
+        }))
+    }
+
     /// A program that is compiled, or why it cannot run. Loading it from the disk needs no thread of
     /// the pool, so it does not wait for programs that run.
     async fn find(self: &Arc<Self>, program: Cid) -> Option<Compiled> {
@@ -231,6 +280,7 @@ impl Runner {
     fn run(
         &self,
         program: &LinkedProgram,
+        interface: GuestInterface,
         request: RunRequest,
         cancel: CancelToken,
     ) -> (RunResult, Option<(UsedStore, TickGuard)>) {
@@ -243,7 +293,8 @@ impl Runner {
             return (RunResult::NoResult(reason), None);
         }
         let ticks = self.ticker.keep_ticking();
-        let (result, store) = task::run(&self.engine, &self.images, program, request, &stop);
+        let (result, store) =
+            task::run(&self.engine, &self.images, program, interface, request, &stop);
         // The idle time begins only when the store has given its image back.
         (result, store.zip(Some(ticks)))
     }

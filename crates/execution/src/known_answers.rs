@@ -22,7 +22,7 @@ impl KnownAnswer {
     fn answer(&self, interface: GuestInterface) -> &'static str {
         match interface {
             GuestInterface::V3 => self.answer_v3.first().copied().unwrap_or(self.answer),
-            GuestInterface::V4 => self.answer,
+            GuestInterface::V4 | GuestInterface::V5 => self.answer,
         }
     }
 }

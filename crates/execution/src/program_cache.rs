@@ -49,6 +49,11 @@ pub(crate) type CarriedFiles = Vec<(String, Bytes)>;
 const MEMORY_BYTES: usize = 1 << 30;
 
 impl LinkedProgram {
+    pub(crate) fn imports_kernels(&self) -> bool {
+        let LinkedCode::Module(program) = &self.code else { return false };
+        program.module().imports().any(|import| import.module() == protocol::KERNEL_MODULE)
+    }
+
     /// The size of its code, its data and the files that it carries.
     fn size_bytes(&self) -> usize {
         let image = match &self.code {
@@ -98,10 +103,12 @@ impl ProgramCache {
         engine.precompile_compatibility_hash().hash(&mut hasher);
         Ok(Self {
             engine: engine.clone(),
-            modules: wasi::link(engine).map_err(failed)?,
+            modules: wasi::link(engine)
+                .and_then(|linker| wasi::kernels::link(linker, config))
+                .map_err(failed)?,
             components: components::link(engine).map_err(failed)?,
             packaged: PackagedPrograms::open(config),
-            interface: config.interface,
+            interface: config.interface.oldest_alike(),
             cache: directory.map(|path| DiskCache::open(path, config.cache_bytes)).transpose()?,
             compiler: hasher.finish().to_be_bytes(),
             memory: Mutex::default(),
@@ -154,7 +161,7 @@ impl ProgramCache {
 
     /// Compiles a program without looking into the caches.
     pub(crate) fn compile(&self, bytes: &Bytes) -> Result<(LinkedProgram, CompiledProgram), Error> {
-        inspect_for(self.interface, bytes)?;
+        inspect_for(self.interface.newest_alike(), bytes)?;
         let failed = |error: wasmtime::Error| Error::Engine(format!("{error:#}"));
         let code = if Parser::is_component(bytes) {
             CompiledProgram::Component(Component::new(&self.engine, bytes).map_err(failed)?)
@@ -191,7 +198,7 @@ impl ProgramCache {
     fn carried(&self, program: &Bytes) -> CarriedFiles {
         match self.interface {
             GuestInterface::V3 => Vec::new(),
-            GuestInterface::V4 => carried::files(program)
+            GuestInterface::V4 | GuestInterface::V5 => carried::files(program)
                 .into_iter()
                 .map(|(path, bytes)| (path, Bytes::copy_from_slice(&bytes)))
                 .collect(),

@@ -48,7 +48,7 @@ pub(crate) fn features(interface: GuestInterface) -> WasmFeatures {
         GuestInterface::V3 => FEATURES,
         // Without shared memory, which inspection refuses, atomic instructions give the same results
         // everywhere. Compilers write them into programs that have a single thread, too.
-        GuestInterface::V4 => FEATURES.union(WasmFeatures::EXCEPTIONS).union(WasmFeatures::THREADS),
+        GuestInterface::V4 | GuestInterface::V5 => FEATURES.union(WasmFeatures::EXCEPTIONS).union(WasmFeatures::THREADS),
     }
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn wasmtime(interface: GuestInterface) -> Config {
 pub(crate) fn fingerprint(interface: GuestInterface) -> Digest {
     let exceptions = match interface {
         GuestInterface::V3 => String::new(),
-        GuestInterface::V4 => {
+        GuestInterface::V4 | GuestInterface::V5 => {
             format!(
                 " collector=drc throw={THROW} clauses={CLAUSES_PER_CALL} all={CLAUSES_PER_PROGRAM}"
             )
@@ -111,7 +111,7 @@ pub(crate) fn fingerprint(interface: GuestInterface) -> Digest {
         "cranelift nan_canonicalization relaxed_simd_deterministic fuel inlining=no features={:x}{exceptions}",
         features(interface).bits()
     );
-    let guest_interface = format!(
+    let mut guest_interface = format!(
         "{} call={} path={} random={} entry={} tables={} elements={} instances={} \
          instantiated={} things={} handles={} passed={}",
         interface.version(),
@@ -127,6 +127,9 @@ pub(crate) fn fingerprint(interface: GuestInterface) -> Digest {
         components::HANDLES,
         components::PASSED_BYTES,
     );
+    if interface == GuestInterface::V5 {
+        guest_interface += &format!("\n{}", kernels::fingerprint());
+    }
     Digest::of(
         "polity engine",
         &[

@@ -1,7 +1,7 @@
 //! Runs one program, from its request to its result.
 
 use crate::{
-    RunOutput, RunRequest, RunResult,
+    GuestInterface, RunOutput, RunRequest, RunResult,
     limiter::MemoryLimiter,
     pool::CancelToken,
     program_cache::{LinkedCode, LinkedProgram},
@@ -68,14 +68,20 @@ pub(crate) fn run(
     engine: &Engine,
     images: &Arc<WarmImages>,
     program: &LinkedProgram,
+    interface: GuestInterface,
     request: RunRequest,
     stop: &StopCondition,
 ) -> (RunResult, Option<UsedStore>) {
+    if interface != GuestInterface::V5 && program.imports_kernels() {
+        return (RunResult::NoResult(NoResult::BadProgram), None);
+    }
     let limits = request.limits;
     let printed = request.host.as_ref().map(|host| host.printed_until_timeout.clone());
     let Some(mut context) = WasiContext::new(request, &program.files) else {
         return (RunResult::NoResult(NoResult::Refused), None);
     };
+    // The files are those of the oldest version with this compiled code.
+    context.interface = interface;
     context.devices.stop = Some(stop.clone());
     let mut store =
         Store::new(engine, StoreData::new(context, MemoryLimiter::new(limits.memory_bytes)));

@@ -1,6 +1,6 @@
 //! The settings of this process's engines.
 
-use execution::{Config, Engine};
+use execution::{Config, Engine, GuestInterface};
 use identity::Digest;
 
 /// Lets the engine load the compiled programs that are installed with the running one, or for its user.
@@ -11,9 +11,14 @@ pub fn with_packaged_programs(config: Config) -> Config {
     Config { executable: executable.ok(), user_programs, ..config }
 }
 
-/// The fingerprint of this process's engines.
+/// The fingerprint of the engine for programs without kernels.
 pub fn engine_fingerprint() -> Digest {
     Engine::fingerprint()
+}
+
+/// The fingerprint of the engine with kernels.
+pub fn kernel_fingerprint() -> Digest {
+    Engine::fingerprint_with(GuestInterface::V5)
 }
 
 /// Checks that `program` is a program that this process's engines can run.

@@ -49,7 +49,9 @@ pub use chain::certificate::{Certificate, CertificateError};
 pub use chain::genesis::{Distinct, Founder, Genesis, Params};
 pub use chain::hashed_block::HashedBlock;
 pub use chain::recovery::{Recovery, RecoveryReport};
-pub use chain::rules::{ADOPTION_BLOCKS, PROOF_RULES, RULES, RulesAdoption, RulesVote};
+pub use chain::rules::{
+    ADOPTION_BLOCKS, KERNEL_MODULE, KERNEL_RULES, PROOF_RULES, RULES, RulesAdoption, RulesVote,
+};
 pub use chain::tx_pool::{PoolSize, TxPool, TxTicket};
 pub use chain::validators::{
     CHECKPOINT_BLOCKS, HAND_OVER_BLOCKS, HandOver, ProvenValidators, ValidatorChange,

@@ -64,6 +64,8 @@ pub const PARAMS: usize = 256;
 pub const PARAMS_BYTES: usize = 64 << 10;
 /// Input files of one task.
 pub const INPUTS: usize = 16_384;
+/// Bytes of all input files of one task.
+pub const TASK_INPUT_BYTES: u64 = 7 << 30;
 /// Bytes of a file name.
 pub const NAME_BYTES: usize = 255;
 /// Files that one task may write.

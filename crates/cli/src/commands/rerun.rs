@@ -15,6 +15,7 @@ use client::{
     exit::Exit,
     failure::Failure,
     fleet::Remaining,
+    job::engine::EngineNeed,
     job::{
         order::{self as orders, Plan},
         results,
@@ -112,7 +113,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     limit_options::check(&limits)?;
     let plan = Plan::of_table(ordered.program, history.table().clone(), limits, ordered.seed)?;
     let box_arch = ordered.terms.needs.arch.clone().filter(|_| ordered.kind == protocol::Kind::Box);
-    let plan = Plan { box_arch, ..plan };
+    let plan = Plan { box_arch, engine: EngineNeed::AsBefore(ordered.engine), ..plan };
     let old_verification = execution.verify.is_none();
     execution.verify = execution.verify.or(Some(ordered.verification));
     // The old deadline does not apply to the new job.

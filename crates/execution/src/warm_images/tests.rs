@@ -86,7 +86,7 @@ impl Fixture {
             host: None,
         };
         let stop = StopCondition::new(CancelToken::default(), u64::MAX);
-        match task::run(&self.engine, images, program, request, &stop).0 {
+        match task::run(&self.engine, images, program, Default::default(), request, &stop).0 {
             RunResult::Done(output) => output,
             RunResult::NoResult(reason) => panic!("no result: {reason:?}"),
         }

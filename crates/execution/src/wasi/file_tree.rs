@@ -90,7 +90,7 @@ impl FileTree {
     pub(crate) fn step_cost(&self) -> u64 {
         match self.interface {
             GuestInterface::V3 => 0,
-            GuestInterface::V4 => cost::ENTRY,
+            GuestInterface::V4 | GuestInterface::V5 => cost::ENTRY,
         }
     }
 
@@ -116,7 +116,7 @@ impl FileTree {
     pub(crate) fn link_count(&self, id: NodeId) -> u64 {
         match self.interface {
             GuestInterface::V3 => 1,
-            GuestInterface::V4 => self.node(id).links.into(),
+            GuestInterface::V4 | GuestInterface::V5 => self.node(id).links.into(),
         }
     }
 

@@ -28,6 +28,8 @@ pub enum GuestInterface {
     /// of an open file can be dropped, and never return.
     #[default]
     V4,
+    /// Version 4, and the kernels for modules. Only orders whose programs use these name it.
+    V5,
 }
 
 /// A directory that is open from the start.
@@ -42,13 +44,24 @@ pub(crate) struct Preopen {
 pub(crate) const SYSTEM: [&str; 4] = ["in", "out", "tmp", device::DIRECTORY];
 
 impl GuestInterface {
-    pub(crate) const ALL: [Self; 2] = [Self::V3, Self::V4];
+    pub(crate) const ALL: [Self; 3] = [Self::V3, Self::V4, Self::V5];
+
+    /// The first version with the same compiled code.
+    pub(crate) fn oldest_alike(self) -> Self {
+        if self == Self::V5 { Self::V4 } else { self }
+    }
+
+    /// The last version with the same compiled code, which accepts the most programs.
+    pub(crate) fn newest_alike(self) -> Self {
+        if self == Self::V4 { Self::V5 } else { self }
+    }
 
     /// The name that the engine's fingerprint contains.
     pub(crate) fn version(self) -> &'static str {
         match self {
             Self::V3 => "polity world 3",
             Self::V4 => "polity world 4",
+            Self::V5 => "polity world 5",
         }
     }
 
@@ -64,7 +77,7 @@ impl GuestInterface {
             &[preopen(IN, "/in", ROOT), preopen(OUT, "/out", ROOT), preopen(ROOT, "/", ROOT)];
         match self {
             Self::V3 => V3,
-            Self::V4 => V4,
+            Self::V4 | Self::V5 => V4,
         }
     }
 }

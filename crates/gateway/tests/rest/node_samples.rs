@@ -38,6 +38,7 @@ pub(crate) fn status() -> Status {
         reachability: api::Reachability::default(),
         owner_keys: None,
         ledger_recovery: None,
+        kernel_engine: None,
     }
 }
 

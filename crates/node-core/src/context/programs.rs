@@ -7,6 +7,7 @@ use crate::{
     errors::{blob_error, internal, missing},
 };
 use api::{ApiError, Code};
+use client::job::engine::{EngineNeed, HEAD_BYTES};
 use concurrency::{lock, try_blocking};
 use objects::{Cid, FileWalker};
 use protocol::{limits, port::Blobs};
@@ -45,19 +46,31 @@ impl NodeContext {
             self.checked_programs.add(program);
             return Ok(());
         }
-        let mut walker = FileWalker::new(program, limits::PROGRAM_BYTES as u64);
-        let mut bytes = Vec::new();
-        while let Some(cid) = walker.wanted() {
-            let block = self.home.store.get(cid).await.map_err(blob_error)?;
-            let block = block.ok_or_else(|| missing(program, "the program"))?;
-            let part = walker.give(cid, block);
-            bytes.extend_from_slice(&part.map_err(|error| cannot_run(program, &error))?);
-        }
+        let bytes = self.read_program(program, usize::MAX).await?;
         // Checking a large program takes a second, which must not delay other requests.
         let checked = try_blocking(move || inspect(&bytes)).await.map_err(internal)?;
         checked.map_err(|error| cannot_run(program, &error))?;
         self.checked_programs.add(program);
         Ok(())
+    }
+
+    /// # Errors
+    /// If the store lacks the program.
+    pub async fn engine_need(&self, program: Cid) -> Result<EngineNeed, ApiError> {
+        Ok(EngineNeed::of(program, &self.read_program(program, HEAD_BYTES).await?))
+    }
+
+    /// Reads blocks until the program ends, or there are at least `enough_bytes`.
+    async fn read_program(&self, program: Cid, enough_bytes: usize) -> Result<Vec<u8>, ApiError> {
+        let mut walker = FileWalker::new(program, limits::PROGRAM_BYTES as u64);
+        let mut bytes = Vec::new();
+        while let Some(cid) = walker.wanted().filter(|_| bytes.len() < enough_bytes) {
+            let block = self.home.store.get(cid).await.map_err(blob_error)?;
+            let block = block.ok_or_else(|| missing(program, "the program"))?;
+            let part = walker.give(cid, block);
+            bytes.extend_from_slice(&part.map_err(|error| cannot_run(program, &error))?);
+        }
+        Ok(bytes)
     }
 }
 

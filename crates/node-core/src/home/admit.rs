@@ -4,6 +4,7 @@
 use super::{Home, HomeError, mirror::copy_to_majority};
 use crate::{
     chain::Chain,
+    engine_settings::kernel_fingerprint,
     errors::{blob_error, refused_key, unavailable},
 };
 use api::{ApiError, Code, Submission};
@@ -13,7 +14,7 @@ use identity::{PublicKey, Signed};
 use ledger::Refusal;
 use objects::{Cid, FileWalker};
 use protocol::{
-    Job, JobId, TaskTable, Time, Tx,
+    Job, JobId, KERNEL_RULES, TaskTable, Time, Tx,
     fleet::Undo,
     limits,
     port::{Blobs, Clock},
@@ -203,6 +204,9 @@ impl Home {
             ));
         }
         self.require_rules(kind.rules()).await?;
+        if submission.order.payload.engine == kernel_fingerprint() {
+            self.require_rules(KERNEL_RULES).await?;
+        }
         if kind.accepts_tasks() {
             self.wait_for_members().await?;
         }
@@ -274,6 +278,15 @@ impl Home {
             })?;
         }
         self.with_checker(|checker| checker.check_rules(rules))
+    }
+
+    /// The engine with kernels. A polity of one machine adopts its rules with the first order.
+    pub fn kernel_engine(&self) -> api::KernelEngine {
+        let ledger = self.chain.ledger();
+        let is_alone = ledger.params().distinct == protocol::Distinct::Nodes;
+        let ready = ledger.rules_of_next_block() >= KERNEL_RULES
+            || (is_alone && self.upgrade.outdated(KERNEL_RULES).is_empty());
+        api::KernelEngine { fingerprint: kernel_fingerprint(), ready }
     }
 
     fn with_checker<T>(&self, check: impl FnOnce(&OrderChecker<'_>) -> T) -> T {

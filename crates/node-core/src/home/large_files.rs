@@ -9,7 +9,7 @@ use std::{
 };
 
 /// Files that are remembered. Each has at most a few thousand blocks.
-const MAX_FILES: usize = 16;
+const MAX_FILES: usize = 64;
 /// Files with fewer blocks are read again.
 const MIN_BLOCKS: usize = 16;
 

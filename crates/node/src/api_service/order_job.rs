@@ -6,11 +6,11 @@ use api::{
     defaults,
     request::list::{OrderJob, RepeatJob},
 };
+use client::job::engine::EngineNeed;
 use futures::FutureExt;
 use identity::{Digest, Signed, canonical};
 use node_core::{
     RoutesTo,
-    engine_settings::engine_fingerprint,
     errors::{blob_error, internal, missing, unavailable},
     home::table_block,
 };
@@ -42,8 +42,9 @@ impl ApiService {
         let table = order.table(|cid| sizes[cid])?;
         let table_block = table_block(&table)?;
         self.context.survey_for(order.verify).await;
+        let engine = self.context.engine_need(program).await?;
         let (job, verify_reason) =
-            self.complete(&order, program, &table, table_block.cid, nonce)?;
+            self.complete(&order, program, engine, &table, table_block.cid, nonce)?;
         let job = Job { owner: (owner != key.public()).then_some(owner), ..job };
         let mut signed = Signed::new(job, self.home().chain.network(), &key);
         if order.idempotency_key.is_some() {
@@ -78,7 +79,6 @@ impl ApiService {
         let issued = self.home().clock.now();
         let job = Job {
             home: self.me(),
-            engine: engine_fingerprint(),
             issued,
             expires: issued.after_ms(earlier.expires.since_ms(earlier.issued)),
             nonce: random_nonce()?,
@@ -130,6 +130,7 @@ impl ApiService {
         &self,
         order: &JobOrder,
         program: Cid,
+        engine: EngineNeed,
         table: &TaskTable,
         table_cid: Cid,
         nonce: Digest,
@@ -155,7 +156,7 @@ impl ApiService {
             program,
             table: table_cid,
             tasks: u32::try_from(table.len()).map_err(internal)?,
-            engine: status.fingerprint,
+            engine: engine.choose(&status).map_err(internal)?,
             seed: defaults::seed(order.seed.as_deref()),
             limits: order.limits.limits(),
             placement: order.placement.unwrap_or(defaults::PLACEMENT),

@@ -70,6 +70,7 @@ impl ApiService {
                 .filter(|_| ledger.allows_key_changes())
                 .map(|owner| owner::keys_of(&ledger, owner)),
             ledger_recovery: self.home().chain.recovery_to_report(),
+            kernel_engine: Some(self.home().kernel_engine()),
         }
     }
 

@@ -92,6 +92,7 @@ impl SimulatedHome {
             reachability: Reachability::default(),
             owner_keys: None,
             ledger_recovery: None,
+            kernel_engine: None,
         }
     }
 

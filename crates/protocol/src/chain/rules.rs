@@ -17,12 +17,18 @@ use serde::{Deserialize, Serialize};
 /// devices ([`crate::fleet`]). 6: the catalog ([`crate::catalog`]). 7: services and boxes
 /// ([`crate::service`]). 8: agreements that their home signs, headers that name their rules, owners
 /// that are expelled, bounds for each party, and the rights of a device's owner over its commands;
-/// also CSV sinks and the remarks of steps in a cluster's log.
+/// also CSV sinks and the remarks of steps in a cluster's log, and the engine with kernels.
 pub const RULES: u32 = 8;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and commits
 /// to the members.
 pub const PROOF_RULES: u32 = 8;
+
+/// The first rules under which every node has the engine with kernels.
+pub const KERNEL_RULES: u32 = 8;
+
+/// The module from which programs import the kernels.
+pub const KERNEL_MODULE: &str = "polity_kernels";
 
 /// Blocks from the transaction that adopts new rules to the first block that follows them.
 pub const ADOPTION_BLOCKS: u64 = 100;

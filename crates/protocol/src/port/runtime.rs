@@ -5,13 +5,26 @@ use crate::{End, Limits, NoResult};
 use bytes::Bytes;
 use identity::Digest;
 use objects::Cid;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Runs programs under limits. Cheap to share.
 pub trait Runtime: Send + Sync + 'static {
     /// A digest of everything in the runtime that results depend on. Equal fingerprints and equal
     /// requests give equal results on any machine, unless the program touches the machine itself.
     fn fingerprint(&self) -> Digest;
+
+    /// The runtime for orders that name another fingerprint.
+    ///
+    /// # Errors
+    /// [`NoResult::OtherEngine`] if this version has none.
+    fn other_engine(&self, _fingerprint: Digest) -> Result<Arc<dyn Runtime>, NoResult> {
+        Err(NoResult::OtherEngine)
+    }
+
+    /// This runtime with `count` GPUs for each run; `None` if its programs cannot use devices.
+    fn with_gpus(&self, _count: u16) -> Option<Arc<dyn Runtime>> {
+        None
+    }
 
     /// Checks whether bytes are a program of this runtime, without running or preparing it.
     ///

@@ -482,6 +482,7 @@ impl FakePolity {
             reachability: api::Reachability::default(),
             owner_keys: None,
             ledger_recovery: None,
+            kernel_engine: None,
         })
     }
 

@@ -93,6 +93,7 @@ fn answer(at: u64, settled: u32) -> Answer {
         reachability: api::Reachability::default(),
         owner_keys: None,
         ledger_recovery: None,
+        kernel_engine: None,
     };
     let jobs = vec![
         job(1, Priority::Normal, settled),

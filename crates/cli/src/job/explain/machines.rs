@@ -14,7 +14,7 @@ impl JobFacts<'_> {
     /// If the order requires an engine that this node no longer has.
     pub(super) fn engine_problem(&self) -> Option<Explanation> {
         let (wanted, own) = (self.detail.order.payload.engine, self.status.fingerprint);
-        if wanted == own || self.is_over() {
+        if wanted == own || self.uses_kernels() || self.is_over() {
             return None;
         }
         let others: Vec<_> = self.nodes.iter().filter_map(|node| node.about.as_ref()).collect();
@@ -29,6 +29,13 @@ impl JobFacts<'_> {
             ))
             .next("submit it again with this version: polity run …"),
         )
+    }
+
+    /// A node accepts such an order only once all nodes have the kernels.
+    fn uses_kernels(&self) -> bool {
+        self.status
+            .kernel_engine
+            .is_some_and(|it| it.fingerprint == self.detail.order.payload.engine)
     }
 
     /// If the clock of this machine is wrong.
@@ -53,7 +60,7 @@ impl JobFacts<'_> {
     /// What a node reported about itself that may keep it from running the order.
     pub(super) fn node_problem(&self, node: &PublicKey) -> Option<String> {
         let about = self.info(node)?.about.as_ref()?;
-        if about.engine != self.detail.order.payload.engine {
+        if about.engine != self.detail.order.payload.engine && !self.uses_kernels() {
             let version = &about.version;
             return Some(format!("it has version {version} and another engine"));
         }

@@ -72,6 +72,7 @@ fn status() -> Status {
         reachability: api::Reachability::default(),
         owner_keys: None,
         ledger_recovery: None,
+        kernel_engine: None,
     }
 }
 

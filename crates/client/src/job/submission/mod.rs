@@ -2,6 +2,7 @@
 
 pub mod deadline;
 pub mod eligibility;
+pub mod engine;
 pub mod order;
 pub mod program;
 pub mod standing;

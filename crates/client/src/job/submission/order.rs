@@ -1,6 +1,6 @@
 //! Builds the order of a job: task table, verification, and the signed job.
 
-use super::{deadline::Deadline, program::Program};
+use super::{deadline::Deadline, engine::EngineNeed, program::Program};
 use crate::{
     data::DataDir,
     exit::Exit,
@@ -62,6 +62,7 @@ pub struct Plan {
     pub seed: Digest,
     /// The processor that the program needs, if it is a box.
     pub box_arch: Option<String>,
+    pub engine: EngineNeed,
 }
 
 /// How a job is verified and scheduled.
@@ -116,6 +117,8 @@ impl Plan {
         let service =
             if let Content::Bytes(bytes) = &content { Service::decode(bytes).ok() } else { None };
         let box_arch = service.and_then(|it| Some(it.as_box()?.arch.clone()));
+        let engine = EngineNeed::of_content(cids.root.cid, &content);
+        let engine = engine.map_err(|error| unreadable(&content, error))?;
         named.push(cids);
         contents.push(content);
         let cid = |at: usize| named[at].root.cid;
@@ -143,7 +146,7 @@ impl Plan {
         let program = cid(contents.len() - 1);
         let contents = contents.into_iter().zip(named);
         let contents = contents.map(|(content, cids)| NamedContent { content, cids }).collect();
-        Ok(Self { contents, box_arch, ..Self::of_table(program, table, limits, seed)? })
+        Ok(Self { contents, box_arch, engine, ..Self::of_table(program, table, limits, seed)? })
     }
 
     /// A plan whose content the node already has, except perhaps for the table.
@@ -169,13 +172,25 @@ impl Plan {
             )));
         }
         let table_block = Block::of(Codec::DagCbor, bytes);
-        Ok(Self { box_arch: None, program, table, table_block, contents: Vec::new(), limits, seed })
+        let (engine, contents) = (EngineNeed::Plain, Vec::new());
+        Ok(Self { box_arch: None, engine, program, table, table_block, contents, limits, seed })
+    }
+
+    /// Gives every task these files, which the node has already.
+    pub fn with_stored_inputs(self, stored: Vec<Input>) -> Result<Self, Failure> {
+        let mut common = self.table.common().clone();
+        common.inputs.extend(stored);
+        let table = self.table.with_common(common);
+        let Self { table, table_block, .. } =
+            Self::of_table(self.program, table, self.limits, self.seed)?;
+        Ok(Self { table, table_block, ..self })
     }
 
     /// The same plan with only these tasks, and without any content. `indexes` are ascending indexes
     /// into the table.
     pub fn with_tasks(&self, indexes: &[usize]) -> Result<Self, Failure> {
-        Self::of_table(self.program, self.table.only(indexes), self.limits, self.seed)
+        let part = Self::of_table(self.program, self.table.only(indexes), self.limits, self.seed)?;
+        Ok(Self { engine: self.engine, box_arch: self.box_arch.clone(), ..part })
     }
 
     /// Moves the content that `part` needs into it.
@@ -209,7 +224,7 @@ impl Plan {
         scheduling.needs.arch = self.box_arch.clone().or(scheduling.needs.arch);
         let (kind, engine) = match self.box_arch {
             Some(_) => (protocol::Kind::Box, box_engine()),
-            None => (protocol::Kind::Sweep, home.status.fingerprint),
+            None => (protocol::Kind::Sweep, self.engine.choose(&home.status)?),
         };
         scheduling.check(issued, expires).map_err(|error| {
             let failure = Failure::usage(error.to_string());

@@ -2,6 +2,7 @@
 
 use super::fixture::{World, lie, other_lie};
 use crate::rerun;
+use execution::{Engine, GuestInterface};
 use identity::Digest;
 use node_core::chain::Submit;
 use protocol::{OutcomeDigest, Tx, port::Clock};
@@ -98,6 +99,19 @@ async fn a_validator_rules_when_missing_inputs_arrive_later() {
     world.clock.set(rerun.next_wake().expect("the task is tried again"));
     while rerun.step().await.unwrap() {}
     assert_eq!(found(&world.sent()), Some(world.honest(&order).await));
+}
+
+#[tokio::test]
+async fn a_validator_rules_on_orders_for_every_released_engine() {
+    for interface in [GuestInterface::V3, GuestInterface::V4, GuestInterface::V5] {
+        let world = World::new().await;
+        world.store_inputs().await;
+        let order = world.order_for(Engine::fingerprint_with(interface));
+        let honest = world.honest(&order).await;
+        world.block(vec![world.dispute(&order, &[(102, honest), (103, lie())])]).await;
+        assert!(world.rerun(104).step().await.unwrap());
+        assert_eq!(found(&world.sent()), Some(honest), "{interface:?}");
+    }
 }
 
 #[tokio::test]

@@ -49,3 +49,17 @@ fn old_validators_continue_with_their_names_grants_keys_and_snapshots() {
     assert_eq!(files(&dir.join("restored")), files(&dir.join("out")));
     let _all: Vec<_> = nodes.into_iter().map(Node::stop).collect();
 }
+
+#[test]
+fn a_home_refuses_the_kernels_until_the_others_are_known_to_have_them() {
+    let dir = unpacked("owners");
+    let program = r#"(module (import "polity_kernels" "silu" (func (param i32) (result i32)))
+        (memory (export "memory") 1) (func (export "_start")))"#;
+    std::fs::write(dir.path().join("kernels.wasm"), wat::parse_str(program).unwrap()).unwrap();
+    let namespace = Namespace::network();
+    let mut node = Node::up_with(namespace.prefix(), &dir.path().join("owner-0"), &[], None);
+    node.ready(1);
+    let refused = node.polity(&["run", "kernels.wasm", "-o", "new"]);
+    assert!(refused.err.contains("have not adopted"), "{refused:?}");
+    node.stop();
+}
