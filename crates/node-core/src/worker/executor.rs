@@ -5,6 +5,7 @@ use super::{
     output_writer::OutputWriter,
     preparations::{CONTENT_MEMORY_KIB, Preparations, ReservedContent},
     preparing_jobs::PreparingJobs,
+    shared_inputs::{FileSet, SharedFiles, SharedInputs},
     task_tables::TaskTables,
 };
 use bytes::Bytes;
@@ -26,7 +27,7 @@ use tracing::Instrument;
 
 /// The largest program, input or stdin, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 30;
-/// Memory for inputs, in KiB. Tasks wait until there is room for theirs; a task that needs more
+/// Memory for the inputs that tasks do not share, in KiB. Tasks wait until there is room for theirs; a task that needs more
 /// than all of it is refused.
 const INPUT_MEMORY_KIB: u32 = 2 << 20;
 /// How long fetching the objects of a task may take. A gigabyte arrives within this time over a
@@ -46,7 +47,13 @@ pub struct Execution {
 /// A task with its inputs in memory.
 pub struct LoadedTask<'a> {
     pub request: RunRequest,
-    pub _memory: SemaphorePermit<'a>,
+    pub _memory: InputMemory<'a>,
+}
+
+/// Keeps the memory of a task's inputs reserved.
+pub struct InputMemory<'a> {
+    _own: SemaphorePermit<'a>,
+    _shared: Arc<SharedFiles>,
 }
 
 /// Fetches, runs and stores replicas on this node.
@@ -62,6 +69,7 @@ pub struct Executor {
     tables: TaskTables,
     /// Free memory for inputs, in KiB.
     input_memory: Semaphore,
+    shared_inputs: SharedInputs,
 }
 
 impl Executor {
@@ -73,6 +81,7 @@ impl Executor {
     ) -> Self {
         let output_writer = OutputWriter::start(store, unrevealed);
         let input_memory = Semaphore::new(INPUT_MEMORY_KIB as usize);
+        let shared_bytes = (crate::measure::memory_bytes() / 2).min(limits::TASK_INPUT_BYTES);
         Self {
             runtime,
             boxes: None,
@@ -83,6 +92,7 @@ impl Executor {
             compilations: Compilations::default(),
             tables: TaskTables::default(),
             input_memory,
+            shared_inputs: SharedInputs::new(shared_bytes),
         }
     }
 
@@ -91,13 +101,16 @@ impl Executor {
         Self { boxes: Some((runtime, homes)), ..self }
     }
 
-    fn runtime_of(&self, job: &Job) -> Result<&dyn Runtime, NoResult> {
+    fn runtime_of(&self, job: &Job) -> Result<Arc<dyn Runtime>, NoResult> {
         let runtime = match (job.kind, &self.boxes) {
             (Kind::Box, Some((boxes, takes))) if takes(&job.home) => boxes,
             (Kind::Box, _) => return Err(NoResult::Refused),
             _ => &self.runtime,
         };
-        (job.engine == runtime.fingerprint()).then_some(&**runtime).ok_or(NoResult::OtherEngine)
+        match job.engine == runtime.fingerprint() {
+            true => Ok(runtime.with_gpus(job.terms.needs.gpus).unwrap_or_else(|| runtime.clone())),
+            false => runtime.other_engine(job.engine),
+        }
     }
 
     /// Fetches the task table, the program if the runtime has not prepared it, and the first block
@@ -146,14 +159,27 @@ impl Executor {
     /// # Errors
     /// The reason why there is no result.
     pub async fn outcome(&self, replica: &Replica) -> Result<Execution, NoResult> {
-        let span = tracing::info_span!("replica", job = %replica.job, task = %replica.task);
-        self.outcome_of(replica).instrument(span).await
+        self.edited_outcome(replica, |_| {}).await
     }
 
-    async fn outcome_of(&self, replica: &Replica) -> Result<Execution, NoResult> {
+    /// As [`Self::outcome`], for a demonstration node that changes the task before it runs.
+    pub async fn edited_outcome(
+        &self,
+        replica: &Replica,
+        edit: fn(&mut RunRequest),
+    ) -> Result<Execution, NoResult> {
+        let span = tracing::info_span!("replica", job = %replica.job, task = %replica.task);
+        self.outcome_of(replica, edit).instrument(span).await
+    }
+
+    async fn outcome_of(
+        &self,
+        replica: &Replica,
+        edit: fn(&mut RunRequest),
+    ) -> Result<Execution, NoResult> {
         let TaskSource { id, order, index } = replica.source().ok_or(NoResult::Refused)?;
         let outputs = self.output_writer.expect_outputs();
-        let done = self.run(id, &order, index, &replica.from).await?;
+        let done = self.run(id, &order, index, &replica.from, edit).await?;
         let (outcome, blocks) = describe(replica.job, replica.task, &done, order.engine);
         let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();
         let is_short = order.kind != Kind::Box && done.fuel_used < SHORT_TASK_FUEL;
@@ -190,7 +216,7 @@ impl Executor {
         let source = TaskSource::new(&order.payload, addition.as_ref(), task);
         let TaskSource { id, order, index } = source.ok_or(NoResult::Refused)?;
         let span = tracing::info_span!("rerun", job = %id, %task);
-        let done = self.run(id, &order, index, from).instrument(span).await?;
+        let done = self.run(id, &order, index, from, |_| {}).instrument(span).await?;
         Ok(describe(id, task, &done, order.engine).0)
     }
 
@@ -200,15 +226,17 @@ impl Executor {
         job: &Job,
         task: TaskIndex,
         from: &[PublicKey],
+        edit: fn(&mut RunRequest),
     ) -> Result<RunOutput, NoResult> {
         let runtime = self.runtime_of(job)?;
         let table = self.fetch_table(id, job, from).await?;
         let spec = table.task_of(task).ok_or(NoResult::MissingObject)?;
         let run = {
             let _waiting = self.preparing_jobs.begin(id);
-            self.program_in(runtime, job.program, from).await?
+            self.program_in(&*runtime, job.program, from).await?
         };
-        let LoadedTask { request, _memory } = self.load_task(job, &table, &spec, from).await?;
+        let LoadedTask { mut request, _memory } = self.load_task(job, &table, &spec, from).await?;
+        edit(&mut request);
         match run(request).await {
             RunResult::Done(done) => Ok(done),
             RunResult::NoResult(reason) => Err(reason),
@@ -223,9 +251,14 @@ impl Executor {
         spec: &TaskSpec,
         from: &[PublicKey],
     ) -> Result<LoadedTask<'_>, NoResult> {
-        let kib = with_timeout(self.fetch_task_objects(spec, from)).await?;
-        let _memory = self.input_memory.acquire_many(kib).await.map_err(|_| NoResult::Cancelled)?;
-        let (inputs, stdin) = with_timeout(self.read_task_input(spec, from)).await?;
+        let shared = self.shared_inputs.choose(&table.common().inputs);
+        let kib = with_timeout(self.fetch_task_objects(spec, &shared, from)).await?;
+        self.fetch_shared(&shared, from).await?;
+        let read = |cid, size_bytes| with_timeout(self.read_file(cid, from, size_bytes));
+        // Shared memory comes first for every task, so that none waits for another in a circle.
+        let shared = self.shared_inputs.load(&shared, read).await?;
+        let own = self.input_memory.acquire_many(kib).await.map_err(|_| NoResult::Cancelled)?;
+        let (inputs, stdin) = with_timeout(self.read_task_input(spec, &shared, from)).await?;
         let request = RunRequest {
             program: job.program,
             bytes: Bytes::new(),
@@ -237,7 +270,7 @@ impl Executor {
             limits: job.limits,
             host: None,
         };
-        Ok(LoadedTask { request, _memory })
+        Ok(LoadedTask { request, _memory: InputMemory { _own: own, _shared: shared } })
     }
 
     /// As [`Self::table`], within the time for fetching.
@@ -308,19 +341,34 @@ impl Executor {
         runtime.prepared(program).await.ok_or(NoResult::Busy)
     }
 
-    /// Fetches everything that a task reads into the store, and returns the memory that it needs,
+    /// Fetches shared inputs into the store, with the time for fetching for each gigabyte of them.
+    async fn fetch_shared(&self, files: &FileSet, from: &[PublicKey]) -> Result<(), NoResult> {
+        let fetch = async {
+            for (cid, size_bytes) in files {
+                self.fetch_file(*cid, from, *size_bytes).await?;
+            }
+            Ok(())
+        };
+        let size_bytes: u64 = files.iter().map(|(_, size_bytes)| size_bytes).sum();
+        within(FETCH_TIMEOUT * (1 + (size_bytes >> 30) as u32), fetch).await
+    }
+
+    /// Fetches the other inputs of a task into the store, and returns the memory that they need,
     /// in KiB. None of it is in memory yet, so slow peers do not block the memory of other tasks.
     async fn fetch_task_objects(
         &self,
         spec: &TaskSpec,
+        shared: &FileSet,
         from: &[PublicKey],
     ) -> Result<u32, NoResult> {
-        let claimed_bytes = spec.inputs.iter().map(|input| input.size_bytes);
+        let own: Vec<_> =
+            spec.inputs.iter().filter(|it| !shared.contains(&(it.cid, it.size_bytes))).collect();
+        let claimed_bytes = own.iter().map(|input| input.size_bytes);
         let claimed_bytes =
             claimed_bytes.fold(0, |sum: u64, size_bytes| sum.saturating_add(size_bytes));
         kib_of(claimed_bytes, INPUT_MEMORY_KIB)?;
         self.fetch_first_blocks(&roots_of(spec), from).await?;
-        for input in spec.inputs.iter().filter(|input| has_many_blocks(&input.cid)) {
+        for input in own.iter().filter(|input| has_many_blocks(&input.cid)) {
             self.fetch_file(input.cid, from, input.size_bytes).await?;
         }
         let stdin = match spec.stdin {
@@ -338,11 +386,15 @@ impl Executor {
     async fn read_task_input(
         &self,
         spec: &TaskSpec,
+        shared: &SharedFiles,
         from: &[PublicKey],
     ) -> Result<TaskInput, NoResult> {
         let mut inputs = Vec::with_capacity(spec.inputs.len());
         for input in &spec.inputs {
-            let bytes = self.read_file(input.cid, from, input.size_bytes).await?;
+            let bytes = match shared.get(&input.cid) {
+                Some(bytes) => bytes,
+                None => self.read_file(input.cid, from, input.size_bytes).await?,
+            };
             if bytes.len() as u64 != input.size_bytes {
                 tracing::info!(root = %input.cid, claimed = input.size_bytes, bytes = bytes.len(),
                     "refused an input whose size differs from the one in the job");
@@ -433,7 +485,14 @@ fn no_result_of(root: Cid, error: &FetchError) -> NoResult {
 async fn with_timeout<T>(
     fetching: impl Future<Output = Result<T, NoResult>>,
 ) -> Result<T, NoResult> {
-    tokio::time::timeout(FETCH_TIMEOUT, fetching).await.unwrap_or_else(|_| {
+    within(FETCH_TIMEOUT, fetching).await
+}
+
+async fn within<T>(
+    limit: Duration,
+    fetching: impl Future<Output = Result<T, NoResult>>,
+) -> Result<T, NoResult> {
+    tokio::time::timeout(limit, fetching).await.unwrap_or_else(|_| {
         tracing::info!("fetching an object took too long");
         Err(NoResult::MissingObject)
     })

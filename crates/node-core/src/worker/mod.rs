@@ -12,6 +12,7 @@ mod preparations;
 mod preparing_jobs;
 mod progress;
 mod replicas;
+mod shared_inputs;
 mod statement_sender;
 mod task_tables;
 #[cfg(test)]
