@@ -10,6 +10,7 @@ from ._errors import (
 )
 from ._executor import Executor
 from ._job import Job, Verification, verify
+from ._model import Model, model
 from ._result import File, Result
 from ._run import job, run
 
@@ -18,6 +19,7 @@ __all__ = [
     "Executor",
     "File",
     "Job",
+    "Model",
     "NodeError",
     "PolityError",
     "Result",
@@ -26,6 +28,7 @@ __all__ = [
     "Verification",
     "VerificationError",
     "job",
+    "model",
     "run",
     "verify",
 ]

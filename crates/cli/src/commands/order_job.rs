@@ -187,6 +187,15 @@ async fn run_request(
         None => String::new(),
     };
     out.print_message(format!("{count}{size}, verification {how}, placement {placement}{first}"));
+    let max_fuel = home.genesis.params.verdict_fuel;
+    if plan.limits.fuel > max_fuel && plan.box_arch.is_none() {
+        out.print_message(format!(
+            "This job is too large to be disputed: a task may use {} fuel, and validators rerun \
+             at most {}. A node that lies about it cannot be sanctioned.",
+            text::count_arg(plan.limits.fuel),
+            text::count_arg(max_fuel),
+        ));
+    }
     let mut after = Vec::new();
     for text in &execution.after {
         let job = select::job(node, text).await?;

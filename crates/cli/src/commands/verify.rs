@@ -1,6 +1,6 @@
 //! `polity verify`: checks a receipt with its result files, or evidence, without node and network.
 
-use super::Context;
+use super::{Context, model::rerun_files};
 use crate::{
     content::bar::Bar,
     launch::rerun,
@@ -40,7 +40,8 @@ come from different programs.
 With --rerun the tasks also run on this machine, so that you need not trust
 anybody. The command finds the program and the inputs by their content; they may
 have other names now. If it lacks the interpreter of a script, it names the
-command that installs that version.
+command that installs that version. For the job of a model, it asks your node
+for the files that you do not name.
 
 Exit codes:
   0    every check succeeded
@@ -102,9 +103,10 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     };
     let pins = pins::load(args.genesis.as_deref(), &data)?;
     let mut checked = verify::check_at(&args.file, args.outputs.as_deref(), &pins)?;
+    let directory = args.file.parent().filter(|_| !args.file.is_dir()).unwrap_or(&args.file);
     if args.rerun {
         let scripts = notebook::scripts_below(&args.inputs)?;
-        let rerun_inputs = RerunInputs {
+        let mut rerun_inputs = RerunInputs {
             program: args.program,
             inputs: args
                 .inputs
@@ -114,6 +116,9 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
             tasks: args.tasks,
             interpreters: interpreter::all_installed(),
         };
+        let saved = rerun_files::saved_in(args.outputs.as_deref().unwrap_or(directory));
+        rerun_inputs.inputs.extend(saved.is_dir().then_some(saved));
+        let _copies = rerun_files::complete(&checked, &mut rerun_inputs, context)?;
         let bar = Bar::of_tasks(context.out);
         let on_progress = |done: usize, all: usize| {
             if done == 0 {
@@ -139,8 +144,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     out.data(&checked.json(), || checked.text())?;
     let exit = checked.exit();
     if args.with_page {
-        let beside = args.file.parent().filter(|_| !args.file.is_dir());
-        match write_page(beside.unwrap_or(&args.file), out) {
+        match write_page(directory, out) {
             // A failed check is the more important news.
             Err(failure) if exit == Exit::Unverified => out.fail(&failure),
             written => written?,

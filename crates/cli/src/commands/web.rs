@@ -109,7 +109,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 /// Keeps a stream of the node open, because the node in the background ends when nobody uses it.
-async fn hold(data: Option<DataDir>) -> Infallible {
+pub(super) async fn hold(data: Option<DataDir>) -> Infallible {
     let Some(data) = data else { return future::pending().await };
     loop {
         // The page tells the user when the node is away.

@@ -5,6 +5,7 @@
 //! network that was founded as a demonstration allows any of them.
 
 mod censor;
+mod cheaper_model;
 mod colluding;
 mod copied;
 mod false_accuser;
@@ -51,6 +52,8 @@ pub(crate) enum Misbehaviour {
     Selective,
     /// Runs one task of a job, and claims its outcome for all others.
     Copied,
+    /// Runs language models with half of their layers.
+    CheaperModel,
     /// Accepts replicas and never answers.
     Silent,
     /// Delays its commitments.
@@ -104,6 +107,7 @@ pub(crate) fn fault_injection(
         Misbehaviour::Colluding => Arc::new(colluding::Colluding(liar)),
         Misbehaviour::Selective => Arc::new(selective::Selective(liar)),
         Misbehaviour::Copied => Arc::new(copied::Copied::default()),
+        Misbehaviour::CheaperModel => Arc::new(cheaper_model::CheaperModel),
         Misbehaviour::Silent => Arc::new(silent::Silent),
         Misbehaviour::Slow => Arc::new(slow::Slow),
         Misbehaviour::TwoCommitments => Arc::new(two_commitments::TwoCommitments),

@@ -211,6 +211,17 @@ impl Checked {
         }
     }
 
+    /// The task tables of the valid receipts, or that of the dispute in valid evidence.
+    pub fn tables(&self) -> Vec<&protocol::TaskTable> {
+        if let Self::Evidence(check) = self
+            && let Ok(valid) = &check.result
+            && let protocol::Proof::Verdict(decided) = &valid.evidence.proof
+        {
+            return vec![&decided.table];
+        }
+        self.valid_receipts().into_iter().map(|valid| &valid.receipt.body.table).collect()
+    }
+
     /// The comparisons of files with signed ones. There are none if no results were found.
     pub fn compared_files(&self) -> Vec<&Files> {
         let of_receipts = self.valid_receipts().into_iter().map(|valid| valid.files.as_ref());

@@ -29,6 +29,15 @@ pub struct RerunInputs {
     pub interpreters: Vec<PathBuf>,
 }
 
+impl RerunInputs {
+    /// The CIDs that none of the input files has.
+    pub fn missing(&self, cids: impl IntoIterator<Item = Cid>) -> Result<Vec<Cid>, Failure> {
+        let needed = cids.into_iter().map(|cid| (String::new(), cid));
+        let missing = FileIndex::of(None, &self.inputs)?.missing(needed);
+        Ok(missing.into_iter().map(|(_, cid)| cid).collect())
+    }
+}
+
 /// How the outcome on this machine compares with the expected one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Comparison {

@@ -3,10 +3,14 @@
 
 mod example;
 mod liars;
+mod model;
 mod network;
 mod tamper;
 
-use super::{Context, ledger::evidence, program_args::ProgramArgs, run as run_command};
+use super::{
+    Context, ledger::evidence, model::install::program_file, program_args::ProgramArgs,
+    run as run_command,
+};
 use crate::{
     connect,
     launch::{Launch, rerun},
@@ -21,11 +25,13 @@ use client::{
         layout::{EVIDENCE, RECEIPT},
         order::Plan,
     },
+    model::program::LLAMA,
     text,
     verify::{self, Checked, NetworkPins, ReceiptCheck, RerunInputs},
 };
+use identity::NetworkId;
 use liars::Liar;
-use network::DemoNetwork;
+use network::{DemoNetwork, RunningNetwork};
 use protocol::Verification;
 use std::{
     fs,
@@ -44,6 +50,7 @@ airports, one week for each task.
 
 Examples:
   polity demo
+  polity demo --model
   polity demo --nodes 7 --liars 2 --keep
   polity demo --program fit.wasm --each 'data/*.csv' --arg {}";
 
@@ -60,6 +67,13 @@ pub(super) struct Args {
     /// Keep the nodes' directories, the results and the receipt
     #[arg(long)]
     keep: bool,
+    /// Ask a language model instead, which the liars swap for a cheaper one. Default:
+    /// HuggingFaceTB/SmolLM2-135M-Instruct, a download of 270 MB
+    #[arg(
+        long, value_name = "SOURCE", num_args = 0..=1, conflicts_with = "program",
+        default_missing_value = model::DEFAULT_SOURCE
+    )]
+    model: Option<String>,
     /// Another program to run
     #[arg(long, value_name = "PROGRAM.wasm", env = "POLITY_DEMO_PROGRAM", requires = "each")]
     program: Option<PathBuf>,
@@ -72,6 +86,13 @@ pub(super) struct Args {
     arguments: ProgramArgs,
 }
 
+/// What the nodes compute.
+enum Subject {
+    Sweep(Box<run_command::Args>),
+    /// The source of a language model.
+    Model(String),
+}
+
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     check_liars(args.nodes, args.liars)?;
     if args.program.is_none() && !args.arguments.0.is_empty() {
@@ -81,17 +102,23 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let dir = client::private_dir::create("polity-demo-")
         .map_err(|error| Failure::file(&std::env::temp_dir(), &error))?;
     let dir = DemoDir { path: dir.keep(), keep: args.keep };
-    let (program, each) = match args.program {
-        Some(program) => (program, args.each),
-        None => example::write(&dir.path.join("example"))?,
+    let subject = match args.model {
+        Some(source) => Subject::Model(source),
+        None => {
+            let (program, each) = match args.program {
+                Some(program) => (program, args.each),
+                None => example::write(&dir.path.join("example"))?,
+            };
+            let order = run_command::Args::sweep(
+                program,
+                each,
+                args.arguments,
+                Verification { k: 2, n: 3 },
+                dir.path.join("out"),
+            );
+            Subject::Sweep(Box::new(order))
+        }
     };
-    let order = run_command::Args::sweep(
-        program,
-        each,
-        args.arguments,
-        Verification { k: 2, n: 3 },
-        dir.path.join("out"),
-    );
     let demo = Demo { out: context.out, dir: &dir.path, started: Instant::now() };
     let shown = tokio::select! {
         // Ctrl-C comes first, because the job below would otherwise print how to continue it.
@@ -101,7 +128,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             context.out.print_message("\nInterrupted; the nodes have stopped.");
             Ok(Exit::Interrupted)
         }
-        shown = demo.run_steps(args.nodes, args.liars, order, context) => shown,
+        shown = demo.run_steps(args.nodes, args.liars, subject, context) => shown,
     };
     if shown == Ok(Exit::Success) {
         demo.print_next_steps(&dir, args.liars > 0);
@@ -154,6 +181,12 @@ impl DemoDir {
     }
 }
 
+struct Started {
+    network: RunningNetwork,
+    network_id: NetworkId,
+    liars: Vec<Liar>,
+}
+
 /// Runs the steps of the demo.
 struct Demo<'a> {
     out: Out,
@@ -166,13 +199,45 @@ impl Demo<'_> {
         &self,
         nodes: u8,
         liars: u8,
-        order: run_command::Args,
+        subject: Subject,
         context: &Context<'_>,
     ) -> Result<Exit, Failure> {
-        let plan = run_command::check(&order, context.launch, context.out)?;
-        let rerun_inputs = rerun_inputs(&plan, &order);
+        match subject {
+            Subject::Sweep(order) => {
+                let plan = run_command::check(&order, context.launch, context.out)?;
+                let inputs = rerun_inputs(&plan, &order);
+                let started =
+                    self.start(nodes, liars, "wrong-result", "lie about some results").await?;
+                self.step("A job: nodes of two different owners must agree on every result");
+                let home = started.network.first();
+                let exit = run_command::order_and_wait(*order, plan, home, self.out).await?;
+                if exit != Exit::Success {
+                    self.step(why_it_ends(exit));
+                    return Ok(exit);
+                }
+                self.check_results(started, &inputs, context.launch).await
+            }
+            Subject::Model(source) => {
+                program_file(LLAMA, context).await?;
+                let action = "run a cheaper model, with half of the layers";
+                let started = self.start(nodes, liars, "cheaper-model", action).await?;
+                let inputs =
+                    self.ask_model(&source, started.network.first(), &started.liars).await?;
+                self.check_results(started, &inputs, context.launch).await
+            }
+        }
+    }
+
+    /// `lie` is the setting of the lying nodes, and `action` describes it.
+    async fn start(
+        &self,
+        nodes: u8,
+        liars: u8,
+        lie: &str,
+        action: &str,
+    ) -> Result<Started, Failure> {
         self.step(&format!("{nodes} owners found a network, and start their nodes"));
-        let network = DemoNetwork::found(self.dir, nodes, liars)?;
+        let network = DemoNetwork::found(self.dir, nodes, liars, lie)?;
         let (network_id, liars) = (network.genesis.network(), network.liars.clone());
         let mut network = network.start()?;
         network.wait().await?;
@@ -182,18 +247,18 @@ impl Demo<'_> {
             network.validators()
         ));
         for Liar { node, name, .. } in &liars {
-            self.print_indented(&format!(
-                "{name} tells its node …{} to lie about some results",
-                node.short()
-            ));
+            self.print_indented(&format!("{name} tells its node …{} to {action}", node.short()));
         }
+        Ok(Started { network, network_id, liars })
+    }
 
-        self.step("A job: nodes of two different owners must agree on every result");
-        let exit = run_command::order_and_wait(order, plan, network.first(), self.out).await?;
-        if exit != Exit::Success {
-            self.step(why_it_ends(exit));
-            return Ok(exit);
-        }
+    async fn check_results(
+        &self,
+        started: Started,
+        rerun_inputs: &RerunInputs,
+        launch: &dyn Launch,
+    ) -> Result<Exit, Failure> {
+        let Started { network, network_id, liars } = started;
         let evidence = self.check_liars_are_accused(network.first(), &liars).await?;
         self.step("All nodes stop. The receipt can be verified without them");
         network.stop().await?;
@@ -202,7 +267,7 @@ impl Demo<'_> {
         if exit == Exit::Success
             && let Some(evidence) = evidence
         {
-            return self.rerun(&evidence, &pins, &rerun_inputs, context.launch);
+            return self.rerun(&evidence, &pins, rerun_inputs, launch);
         }
         Ok(exit)
     }

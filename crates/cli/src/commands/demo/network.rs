@@ -25,8 +25,6 @@ const NAMES: [&str; 16] = [
     "Alder", "Birch", "Cedar", "Elm", "Fir", "Gorse", "Hazel", "Juniper", "Larch", "Maple", "Oak",
     "Pine", "Rowan", "Sorrel", "Thyme", "Willow",
 ];
-/// The setting that makes a node lie. Nodes refuse it outside of a demonstration network.
-const MISBEHAVIOUR: &str = "misbehave = \"wrong-result\"\n";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the nodes may take to connect, and to stop.
 const START_TIMEOUT: Duration = Duration::from_secs(40);
@@ -45,8 +43,8 @@ pub(super) struct DemoNetwork {
 
 impl DemoNetwork {
     /// Creates keys and a genesis below `dir`. All nodes are validators. The last `liars` of them
-    /// are configured to lie about some results.
-    pub(super) fn found(dir: &Path, nodes: u8, liars: u8) -> Result<Self, Failure> {
+    /// are configured to lie, with `lie` as their setting `misbehave`.
+    pub(super) fn found(dir: &Path, nodes: u8, liars: u8, lie: &str) -> Result<Self, Failure> {
         let (honest, mut lying) = (nodes.saturating_sub(liars), Vec::new());
         let mut founders = Vec::new();
         let mut homes = Vec::new();
@@ -64,7 +62,7 @@ impl DemoNetwork {
             settings.listen.clone_from(&addresses);
             data.set_settings(&settings)?;
             if number > honest {
-                misbehave(&data)?;
+                misbehave(&data, lie)?;
                 lying.push(Liar { node, owner: owner.public(), name: name.clone() });
             }
             let founder = Founder { node, name, addresses };
@@ -92,9 +90,11 @@ impl DemoNetwork {
     }
 }
 
-fn misbehave(data: &DataDir) -> Result<(), Failure> {
+/// Nodes refuse this setting outside of a demonstration network.
+fn misbehave(data: &DataDir, lie: &str) -> Result<(), Failure> {
     let path = data.root().join("config.toml");
-    fs::write(&path, MISBEHAVIOUR).map_err(|error| Failure::file(&path, &error))
+    fs::write(&path, format!("misbehave = \"{lie}\"\n"))
+        .map_err(|error| Failure::file(&path, &error))
 }
 
 /// Distinct ports that are free for both UDP and TCP.
@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn every_owner_has_its_own_keys_and_directory() {
         let dir = tempfile::tempdir().unwrap();
-        let network = DemoNetwork::found(dir.path(), 5, 1).unwrap();
+        let network = DemoNetwork::found(dir.path(), 5, 1, "wrong-result").unwrap();
         assert_eq!(network.genesis.validators.len(), 5);
         assert_eq!(network.genesis.tolerated_faults(), 1);
         assert!(network.genesis.params.demonstration);

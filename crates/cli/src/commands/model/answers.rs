@@ -1,0 +1,95 @@
+//! Prints the answers of `polity model run`.
+
+use crate::out::{self, Out};
+use client::{failure::Failure, model::Model, text};
+use inference::AnswerFile;
+use model_format::{Answer, Finish};
+use serde::Serialize;
+use std::path::Path;
+
+/// Characters of an answer in a table.
+const SUMMARY_WIDTH: usize = 60;
+
+#[derive(Serialize)]
+struct Report<'a> {
+    model: String,
+    dir: &'a Path,
+    answers: Vec<Row<'a>>,
+}
+
+#[derive(Serialize)]
+struct Row<'a> {
+    input: &'a str,
+    file: Option<&'a Path>,
+    #[serde(flatten)]
+    answer: Answer,
+}
+
+pub(super) fn print(
+    model: &Model,
+    dir: &Path,
+    files: &[AnswerFile],
+    out: Out,
+) -> Result<(), Failure> {
+    let answers = files.iter().map(Row::read).collect::<Result<Vec<_>, _>>()?;
+    print_warnings(&answers, out);
+    let report = Report { model: model.reference(), dir, answers };
+    match &report.answers[..] {
+        [Row { answer: Answer::Text { text, .. }, .. }] if !out.json => {
+            out.program_output(format!("{text}\n").as_bytes())
+        }
+        // The job has printed the cause.
+        [Row { answer: Answer::Failed { .. }, .. }] if !out.json => Ok(()),
+        rows => out.data(&report, || {
+            out::table(&["FILE", "ANSWER"], &rows.iter().map(Row::cells).collect::<Vec<_>>())
+        }),
+    }
+}
+
+fn print_warnings(rows: &[Row<'_>], out: Out) {
+    let (mut long_inputs, mut long_answers) = (0, 0);
+    for row in rows {
+        match row.answer {
+            Answer::Embedding { truncated: true, .. } | Answer::Labels { truncated: true, .. } => {
+                long_inputs += 1
+            }
+            Answer::Text { finish: Finish::Length, .. } => long_answers += 1,
+            _ => {}
+        }
+    }
+    if long_inputs > 0 {
+        let texts = text::plural(long_inputs, "long text");
+        out.print_message(format!("The model read only the beginning of {texts}."));
+    }
+    if long_answers > 0 {
+        let answers = text::plural(long_answers, "answer");
+        out.print_message(format!("{answers} reached --max-tokens or the end of the context."));
+    }
+}
+
+impl<'a> Row<'a> {
+    fn read(file: &'a AnswerFile) -> Result<Self, Failure> {
+        let (path, answer) = match file.read()? {
+            Some(answer) => (Some(file.path.as_path()), answer),
+            None => (None, Answer::Failed { error: "its task failed".into() }),
+        };
+        Ok(Self { input: &file.item, file: path, answer })
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let summary = match &self.answer {
+            Answer::Text { text, .. } => text.split_whitespace().collect::<Vec<_>>().join(" "),
+            Answer::Perplexity { perplexity, .. } => format!("perplexity {perplexity:.3}"),
+            Answer::Embedding { embedding, .. } => text::plural(embedding.len(), "dimension"),
+            Answer::Labels { labels, .. } => labels
+                .iter()
+                .take(1)
+                .map(|best| format!("{:.3} {}", best.score, best.label))
+                .collect(),
+            Answer::Tensors { tensors } => tensors.join(", "),
+            Answer::Failed { error } => format!("failed: {error}"),
+        };
+        let file = self.file.map_or_else(|| self.input.into(), text::path);
+        vec![file, text::truncate(&summary, SUMMARY_WIDTH)]
+    }
+}

@@ -1,0 +1,158 @@
+//! `polity model run`: orders a job that answers prompts or files with a model.
+
+use super::{answers, generation_options::GenerationOptions, install::program_file, rerun_files};
+use crate::{
+    commands::{
+        Context,
+        job_plan::stem,
+        order_job::{OrderRequest, order},
+        run_options::{ExecutionOptions, ResultOptions},
+    },
+    connect,
+    content::bar::Bar,
+    job::{limit_options, origin::Origin},
+};
+use client::{
+    Session,
+    exit::Exit,
+    failure::Failure,
+    job::{content::Content, files, manifest::Manifest, order::Plan, results},
+    model::{Model, program::ModelProgram},
+    run::Reuse,
+};
+use inference::{AnswerFile, Batch, Item, fetch_model};
+use model_format::Purpose;
+use protocol::Distinct;
+use std::{
+    io::{self, Read},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+const MAX_STDIN_BYTES: u64 = 64 << 20;
+
+const AFTER: &str = "\
+The nodes that run or check a task see its prompts and files, and any member of
+your network can fetch them.
+
+Each input gets a file NAME.json with its answer. Inputs are grouped into tasks;
+no answer depends on its group. The limits of fuel, memory, output and time
+follow from the model and the inputs, unless you set them. The exit codes are
+those of 'polity run': 1 says that the model refused an input.
+
+Examples:
+  polity model run smol --prompt 'Why is the sky blue?' -o out
+  polity model run smol@^1 --prompt - --temperature 0.7 --seed a
+  polity model run minilm --each 'texts/*.txt' --verify 2of3 -o out";
+
+/// `polity model run`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// NAME, NAME@VERSION or OWNER/NAME
+    model: String,
+    /// A text for the model; - reads it from stdin. Can be given several times
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true, required_unless_present = "each")]
+    prompt: Vec<String>,
+    /// Texts, images or tensors, one in each file. Give paths, quoted patterns such as 'texts/*.txt',
+    /// - for a list of paths on stdin, or @LIST for a file with such a list
+    #[arg(long, value_name = "GLOB|-|@LIST", num_args = 1.., conflicts_with = "prompt")]
+    each: Vec<String>,
+    /// Directory for the answers and the receipt. Default: a new one in the working directory
+    #[arg(short, long, value_name = "DIR")]
+    output: Option<PathBuf>,
+    /// Run every task, even if its result is known
+    #[arg(long)]
+    fresh: bool,
+    #[command(flatten)]
+    generation: GenerationOptions,
+    #[command(flatten)]
+    execution: ExecutionOptions,
+}
+
+impl Args {
+    fn items(&self) -> Result<Vec<Item>, Failure> {
+        if self.prompt.is_empty() {
+            let paths = files::all(&self.each, &files::PatternOptions::default())?;
+            if let Some(dir) = &self.output {
+                results::check_inputs_are_elsewhere(dir, paths.iter().map(PathBuf::as_path))?;
+            }
+            let item = |(name, path)| Item { name, content: Content::File(path) };
+            return Ok(files::with_distinct_names(paths)?.into_iter().map(item).collect());
+        }
+        let item = |(prompt, number): (&String, usize)| {
+            let bytes = if prompt == "-" { read_stdin()? } else { prompt.clone().into() };
+            if bytes.trim_ascii().is_empty() {
+                return Err(Failure::usage("the prompt is empty").next("give a text with --prompt"));
+            }
+            let name =
+                if self.prompt.len() == 1 { "prompt".into() } else { format!("prompt-{number}") };
+            Ok(Item { name, content: Content::Bytes(bytes.into()) })
+        };
+        self.prompt.iter().zip(1..).map(item).collect()
+    }
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (data, out, items) = (context.data()?, context.out, args.items()?);
+    let Session { node, home, .. } = Session::open(connect::node(&data)?, &data).await?;
+    let node = Arc::new(node);
+    let model = Model::find(node.clone(), &args.model).await?;
+    let reads_files =
+        matches!(model.manifest.purpose, Purpose::ImageClassification | Purpose::Tensors);
+    if reads_files && !args.prompt.is_empty() {
+        return Err(Failure::usage(format!("{} does not read text", model.reference()))
+            .next("name its images or tensors with --each"));
+    }
+    let batch = Batch { options: args.generation.options(&model)?, model: &model, items };
+    let program = program_file(ModelProgram::of(&model.manifest.architecture), context).await?;
+    let plan = batch.plan(&program, home.genesis.params.verdict_fuel)?;
+    let plan = Plan { limits: args.execution.limits(plan.limits), ..plan };
+    limit_options::check(&plan.limits)?;
+    let (run, name_base) = (plan.run(), stem(Path::new(&model.name)));
+    let dir = args.output.unwrap_or_else(|| results::default_dir(&name_base, run));
+    results::check_output_dir(&dir, &run)?;
+
+    let bar = Bar::new(out, None);
+    let fetched =
+        fetch_model(&*node, &model, |bytes, _| bar.set(bytes, Some(model.size_bytes()))).await;
+    bar.close();
+    fetched?;
+    out.print_message(match home.status.distinct {
+        Distinct::Nodes => "The executors see your prompts and files; all are on this machine.",
+        Distinct::Owners => {
+            "The executors see your prompts and files, and any member can fetch them."
+        }
+    });
+    let files = AnswerFile::all(&plan.table, &dir);
+    let request = OrderRequest {
+        plan,
+        execution: args.execution,
+        old_verification: false,
+        result_options: ResultOptions { output: Some(dir.clone()), ..ResultOptions::default() },
+        origin: Origin::default(),
+        name_base,
+        reuse: if args.fresh { Reuse::Nothing } else { Reuse::Known },
+        dry_run: false,
+    };
+    // The answers take the place of the job's own JSON.
+    let mut messages_only = out;
+    messages_only.json = false;
+    let exit = order(request, &data, messages_only).await?;
+    // After a run without any success, the directory may still have the results of an earlier one.
+    let has_answers = matches!(exit, Exit::Success | Exit::Program(_) | Exit::Stopped);
+    if has_answers && Manifest::read(&dir)?.is_some_and(|it| it.run == run) {
+        rerun_files::save(&batch, &dir)?;
+        answers::print(&model, &dir, &files, out)?;
+    }
+    Ok(exit)
+}
+
+fn read_stdin() -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    let read = io::stdin().take(MAX_STDIN_BYTES + 1).read_to_end(&mut bytes);
+    if read.map_err(|error| Failure::file(Path::new("stdin"), &error))? as u64 > MAX_STDIN_BYTES {
+        return Err(Failure::usage("stdin has more than 64 MiB").next("give a shorter prompt"));
+    }
+    Ok(bytes)
+}
