@@ -20,6 +20,7 @@ pub mod job;
 pub mod ledger;
 pub mod local_time;
 pub mod machine;
+pub mod model;
 pub mod names;
 pub mod node;
 pub mod nodes;

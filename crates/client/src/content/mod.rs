@@ -17,8 +17,8 @@ pub mod tree;
 use crate::{failure::Failure, thread_pool::ThreadPool};
 use api::{MaintenanceTask, NodeApi, PinMode};
 use blocks::{ContentRoot, Take};
-use objects::Cid;
-use prefetch::Prefetcher;
+use objects::{Cid, FileWalker};
+use prefetch::{PREFETCH_BLOCKS, Prefetcher};
 use restore::{Restore, RestoreStats};
 use std::{path::Path, sync::Arc};
 use tree::Tree;
@@ -35,6 +35,24 @@ pub async fn put(node: Arc<impl NodeApi>, path: &Path) -> Result<Cid, Failure> {
     let pin = MaintenanceTask::Pin { root, mode: PinMode::Recursive, name: None, from: Vec::new() };
     maintenance::run(&*node, pin, |_, _| {}).await?;
     Ok(root)
+}
+
+/// Reads a stored file into memory.
+///
+/// # Errors
+/// What cannot be fetched, or that the content is not a file of at most `limit_bytes`.
+pub async fn read(
+    prefetcher: &mut Prefetcher<impl NodeApi>,
+    root: Cid,
+    limit_bytes: u64,
+) -> Result<Vec<u8>, Failure> {
+    let (mut walker, mut content) = (FileWalker::new(root, limit_bytes), Vec::new());
+    while let Some(wanted) = walker.wanted() {
+        let upcoming: Vec<_> = walker.upcoming().take(PREFETCH_BLOCKS).collect();
+        let block = prefetcher.next(wanted, &upcoming).await?;
+        content.extend_from_slice(&walker.give(wanted, block).map_err(list::unreadable)?);
+    }
+    Ok(content)
 }
 
 /// Writes stored content to the file or directory `target`. Existing files with other content are

@@ -108,21 +108,7 @@ impl Installer<'_> {
         &self,
         check: &dyn Fn(&Path) -> io::Result<()>,
     ) -> Result<LockedDirectory, Failure> {
-        let mut message = "the interpreter cannot be installed in any directory:".to_string();
-        for path in &self.directories {
-            // Nodes do not load compiled programs from a directory that a group can write.
-            let created = DirBuilder::new().recursive(true).mode(0o755).create(path);
-            let writable = created.and_then(|()| tempfile::tempfile_in(path));
-            match writable.and_then(|_| check(path)) {
-                Ok(()) => return LockedDirectory::lock(path),
-                Err(error) => {
-                    let (path, reason) = (text::path(path), whole_file::plain(&error));
-                    message.push_str(&format!("\n  {path}: {reason}"));
-                }
-            }
-        }
-        Err(Failure::usage(message)
-            .next("set XDG_DATA_HOME to a directory that only you can write to"))
+        LockedDirectory::first_of(&self.directories, "the interpreter", check)
     }
 
     fn is_current(&self) -> bool {
@@ -208,6 +194,36 @@ impl Installer<'_> {
 }
 
 impl LockedDirectory {
+    /// As [`Installer::lock_directory`], for a program that is not an interpreter.
+    ///
+    /// # Errors
+    /// Why each directory is unsuitable, or that another command is at work there.
+    pub fn for_program(check: &dyn Fn(&Path) -> io::Result<()>) -> Result<Self, Failure> {
+        Self::first_of(&directories(), "the program", check)
+    }
+
+    fn first_of(
+        directories: &[PathBuf],
+        what: &str,
+        check: &dyn Fn(&Path) -> io::Result<()>,
+    ) -> Result<Self, Failure> {
+        let mut message = format!("{what} cannot be installed in any directory:");
+        for path in directories {
+            // Nodes do not load compiled programs from a directory that a group can write.
+            let created = DirBuilder::new().recursive(true).mode(0o755).create(path);
+            let writable = created.and_then(|()| tempfile::tempfile_in(path));
+            match writable.and_then(|_| check(path)) {
+                Ok(()) => return Self::lock(path),
+                Err(error) => {
+                    let (path, reason) = (text::path(path), whole_file::plain(&error));
+                    message.push_str(&format!("\n  {path}: {reason}"));
+                }
+            }
+        }
+        Err(Failure::usage(message)
+            .next("set XDG_DATA_HOME to a directory that only you can write to"))
+    }
+
     fn lock(path: &Path) -> Result<Self, Failure> {
         let lock = File::open(path).map_err(|error| Failure::file(path, &error))?;
         match lock.try_lock() {

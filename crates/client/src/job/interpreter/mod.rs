@@ -5,7 +5,7 @@ mod install;
 mod trust;
 
 use super::script::notebook::Notebook;
-use crate::{data, failure::Failure, text};
+use crate::{data, failure::Failure, model::program::PROGRAMS, text};
 pub use install::{InstalledProgram, Installer, LockedDirectory, MakePython};
 use std::{
     env,
@@ -90,15 +90,21 @@ pub const INTERPRETERS: [Interpreter; 2] = [
     },
 ];
 
-/// The files of all interpreters that are installed, in all versions. The smallest come first, because
-/// a search by content reads them in this order.
+/// The files of all installed interpreters and model programs, in all versions. The smallest come
+/// first, because a search by content reads them in this order.
 pub fn all_installed() -> Vec<PathBuf> {
     let directories = directories();
     let named = INTERPRETERS.iter().filter_map(Interpreter::named_file).filter(|it| it.is_file());
     let installed = INTERPRETERS.iter().flat_map(|it| it.all_files_in(&directories));
-    let mut files: Vec<_> = named.chain(installed).collect();
+    let for_models = PROGRAMS.iter().flat_map(|it| versions_in(it.name, &directories));
+    let mut files: Vec<_> = named.chain(installed).chain(for_models).collect();
     files.sort_by_cached_key(|path| path.metadata().map_or(0, |about| about.len()));
     files
+}
+
+/// Whether this is the interpreter whose numpy uses the kernels where the engine has them.
+pub fn prefers_kernels(program: objects::Cid) -> bool {
+    Interpreter::named("python").is_some_and(|python| python.current.cid == program.to_string())
 }
 
 /// The directory for interpreters if that beside `polity` cannot be written.
@@ -107,20 +113,35 @@ pub fn user_directory() -> Option<PathBuf> {
 }
 
 /// Where interpreters are, in the order in which they are used.
-fn directories() -> Vec<PathBuf> {
+pub(crate) fn directories() -> Vec<PathBuf> {
     // A link to `polity` leads to the directory in which it is installed.
     let polity = env::current_exe().and_then(|path| path.canonicalize()).ok();
     let beside = polity.and_then(|polity| Some(polity.parent()?.parent()?.join(BESIDE)));
     beside.into_iter().chain(user_directory()).collect()
 }
 
+/// The files of all versions of a program: `NAME.wasm` and `NAME@VERSION.wasm`.
+pub(crate) fn versions_in(program: &str, directories: &[PathBuf]) -> Vec<PathBuf> {
+    let is_version = |path: &PathBuf| {
+        let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wasm"));
+        name.and_then(|name| name.split('@').next()) == Some(program) && path.is_file()
+    };
+    // A directory that cannot be read has no interpreter for this user.
+    let listings = directories.iter().filter_map(|directory| directory.read_dir().ok());
+    let entries = listings.flat_map(|listing| listing.take(ENTRIES).flatten());
+    entries.map(|entry| entry.path()).filter(is_version).collect()
+}
+
 /// Adds the command that installs an interpreter to a failure that lists its CID as missing.
 pub fn with_install_advice(failure: Failure) -> Failure {
     let mut versions = INTERPRETERS.iter().flat_map(Interpreter::versions);
-    let Some(Version { name, .. }) = versions.find(|it| failure.message.contains(it.cid)) else {
-        return failure;
+    let install = match versions.find(|it| failure.message.contains(it.cid)) {
+        Some(it) => format!("the program is an interpreter; type: polity install {}", it.name),
+        None if PROGRAMS.iter().any(|it| failure.message.contains(&it.cid().to_string())) => {
+            "the program runs models; type: polity install models".into()
+        }
+        None => return failure,
     };
-    let install = format!("the program is an interpreter; type: polity install {name}");
     // The message has a heading, and a line for each file.
     let next = match failure.message.lines().count() > 2 {
         true => {
@@ -213,16 +234,8 @@ impl Interpreter {
         })
     }
 
-    /// The files of all versions: `NAME.wasm` and `NAME@VERSION.wasm`.
     fn all_files_in(&self, directories: &[PathBuf]) -> Vec<PathBuf> {
-        let is_version = |path: &PathBuf| {
-            let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wasm"));
-            name.and_then(|name| name.split('@').next()) == Some(self.name) && path.is_file()
-        };
-        // A directory that cannot be read has no interpreter for this user.
-        let listings = directories.iter().filter_map(|directory| directory.read_dir().ok());
-        let entries = listings.flat_map(|listing| listing.take(ENTRIES).flatten());
-        entries.map(|entry| entry.path()).filter(is_version).collect()
+        versions_in(self.name, directories)
     }
 
     /// The current version, then the earlier ones.

@@ -1,0 +1,6 @@
+//! Models: [`registry`] finds them in the catalog, and [`program`] has the programs that run them.
+
+pub mod program;
+pub mod registry;
+
+pub use registry::Model;
