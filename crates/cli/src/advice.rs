@@ -20,6 +20,7 @@ const ABOUT_NODE: &[&str] = &[
     "key",
     "ledger",
     "ls",
+    "model",
     "name",
     "node",
     "pin",

@@ -6,7 +6,7 @@ use std::{path::PathBuf, process::Command};
 /// The layers of ARCHITECTURE.md, "Crates".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Layer {
-    /// Files and tasks. `concurrency` uses values, `disk` no other crate of the workspace.
+    /// Files, tasks and arithmetic. `concurrency` uses values, the others no crate of the workspace.
     Base,
     /// Pure data.
     Values,
@@ -26,8 +26,9 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 30] = [
+pub(crate) const CRATES: [(&str, Layer); 34] = [
     ("disk", Layer::Base),
+    ("kernels", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
     ("protocol", Layer::Values),
@@ -49,6 +50,9 @@ pub(crate) const CRATES: [(&str, Layer); 30] = [
     ("offline", Layer::Interfaces),
     ("client", Layer::Interfaces),
     ("snapshot", Layer::Interfaces),
+    ("model-hub", Layer::Interfaces),
+    ("model-import", Layer::Interfaces),
+    ("inference", Layer::Interfaces),
     ("cli", Layer::Interfaces),
     ("node-core", Layer::Core),
     ("node-catalog", Layer::Capabilities),

@@ -21,7 +21,10 @@ fn may_depend(from: &str, to: &str) -> bool {
             other == Layer::Values
                 || matches!(
                     (from, to),
-                    ("cli" | "snapshot", "client") | ("cli", "snapshot") | ("client", "offline")
+                    ("cli" | "snapshot", "client")
+                        | ("cli", "snapshot")
+                        | ("client", "offline")
+                        | ("cli", "inference" | "model-hub" | "model-import") | ("inference", "client" | "model-import")
                 )
         }
         Layer::Simulation => matches!(other, Layer::Values | Layer::StateMachines),

@@ -1,6 +1,6 @@
 //! `polity install`: fetches the interpreters that run scripts, and compiles them ahead.
 
-use super::{Context, confirm::confirmed};
+use super::{Context, block_on, confirm::confirmed, model};
 use crate::step_display::StepDisplay;
 use client::{
     exit::Exit,
@@ -27,18 +27,26 @@ go beside the program, or else into ~/.local/share/polity-interpreters.
 New jobs use the current interpreter. An earlier one stays, because its receipts
 need it for 'polity verify --rerun'.
 
+'polity install models' gets the two programs that run models from --from DIR
+or from members of your network. Otherwise it builds them, which needs rustup.
+It accepts only the exact programs of this version.
+
 Examples:
   polity install python
   polity install javascript
+  polity install models
   polity install python@f90a517    for receipts of that earlier release";
 
 /// `polity install`
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// The language of your scripts, or an earlier interpreter for reruns
-    #[arg(value_name = "LANGUAGE", value_parser = ["python", "javascript", "python@f90a517"])]
+    /// The language of your scripts, models, or an earlier interpreter for reruns
+    #[arg(value_name = "LANGUAGE", value_parser = ["python", "javascript", "models", "python@f90a517"])]
     language: String,
+    /// For models: a directory with llama.wasm and onnx.wasm
+    #[arg(long, value_name = "DIR")]
+    from: Option<PathBuf>,
 }
 
 #[derive(Serialize)]
@@ -47,6 +55,12 @@ struct Report {
 }
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    if args.language == "models" {
+        return block_on(model::install::run(args.from.as_deref(), context));
+    }
+    if args.from.is_some() {
+        return Err(Failure::usage("--from is only for models").next("leave it out"));
+    }
     let report = Report { path: install(&args.language, context)? };
     context.out.data(&report, || text::path(&report.path))?;
     Ok(Exit::Success)

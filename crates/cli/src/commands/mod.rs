@@ -22,6 +22,7 @@ mod key;
 mod ledger;
 mod ls;
 mod man;
+mod model;
 mod name;
 mod named_files;
 mod node;
@@ -119,7 +120,7 @@ enum Command {
     Vouch(vouch::Args),
     /// Run a program once, for each file or parameter, or on each device
     Run(Box<run::Args>),
-    /// Install the interpreter that runs scripts in Python or JavaScript
+    /// Install what runs Python scripts, JavaScript or models
     Install(install::Args),
     /// Print the script that runs a Jupyter notebook
     Notebook(notebook::Args),
@@ -136,6 +137,9 @@ enum Command {
     /// Keep programs running that answer calls
     #[command(subcommand)]
     Service(service::Command),
+    /// Add language models and other models, and run them with receipts
+    #[command(subcommand)]
+    Model(model::Command),
     /// Keep passwords for flows and services
     #[command(subcommand)]
     Secret(secret::Command),
@@ -412,6 +416,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Rerun(args) => block_on(rerun::run(*args, context)),
         Command::Stream(command) => block_on(stream::run(command, context)),
         Command::Service(command) => block_on_and_leave(service::run(command, context)),
+        Command::Model(command) => block_on(model::run(command, context)),
         Command::Secret(command) => secret::run(command, context),
         Command::Verify(args) => verify::run(args, context),
         Command::Put(args) => block_on(put::run(args, context)),

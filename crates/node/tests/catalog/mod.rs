@@ -3,6 +3,7 @@
 mod decube;
 mod names;
 mod partition;
+mod registry;
 mod tls;
 
 use crate::test_network::{Node, until};

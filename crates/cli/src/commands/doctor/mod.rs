@@ -5,6 +5,7 @@ mod clock;
 mod directory;
 mod flows;
 mod machine;
+mod models;
 mod ports;
 mod python;
 mod running;
@@ -69,6 +70,7 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
     }
     checks.push(engine(context));
     checks.extend(python::check(context.launch));
+    checks.extend(models::check(context.launch));
     for check in &mut checks {
         check.next = check.next.take().map(|next| context.advice(&next));
     }

@@ -2,7 +2,7 @@
 
 mod describe;
 mod list;
-mod set;
+pub(super) mod set;
 mod status;
 
 pub(super) use describe::metadata_fields;

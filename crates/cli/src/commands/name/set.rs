@@ -77,8 +77,8 @@ fn field(text: &str) -> Result<(String, Value), String> {
 }
 
 /// Content with what is known about it.
-struct Described {
-    cid: Cid,
+pub(in crate::commands) struct Described {
+    pub(in crate::commands) cid: Cid,
     size: Option<u64>,
     file: Option<String>,
 }
@@ -119,7 +119,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 /// Others rely on a version to stay what it is.
-async fn refuse_other_content(node: &impl NodeApi, name: &str, cid: Cid) -> Result<(), Failure> {
+pub(in crate::commands) async fn refuse_other_content(
+    node: &impl NodeApi,
+    name: &str,
+    cid: Cid,
+) -> Result<(), Failure> {
     match call(node, GetName { name: name.into(), with_path: false }).await {
         Ok(found) if found.entry.cid != Some(cid) => Err(Failure::new(
             Exit::Refused,
@@ -131,7 +135,7 @@ async fn refuse_other_content(node: &impl NodeApi, name: &str, cid: Cid) -> Resu
     }
 }
 
-async fn store(
+pub(in crate::commands) async fn store(
     path: &Path,
     node: &Arc<impl NodeApi>,
     context: &Context<'_>,

@@ -1,0 +1,250 @@
+//! `polity model add`: downloads a model, converts it, stores it and names it.
+
+use super::{Context, name::set, word};
+use crate::{connect, step_display::StepDisplay};
+use api::{
+    Metadata,
+    request::{
+        call,
+        list::{CheckName, SetName},
+    },
+};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use client::{
+    exit::Exit,
+    failure::Failure,
+    machine,
+    model::{Model, program, registry},
+    text,
+};
+use model_format::{MAX_MODEL_BYTES, Manifest, Precision, Purpose};
+use model_hub::{Download, Requirements, Source};
+use protocol::catalog::EntryType;
+use serde::de::DeserializeOwned;
+use std::{
+    env,
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use tempfile::TempDir;
+
+const AFTER: &str = "\
+Polity runs language models of the Llama family from safetensors or GGUF, and
+other models from ONNX. Every member of the network can read the model, so its
+licence must let you share it.
+
+An interrupted download resumes. Downloads use the hub's usual cache and
+variables, such as HF_TOKEN, HF_ENDPOINT, HF_HOME and HF_HUB_OFFLINE.
+
+Examples:
+  polity model add smol@1.0.0 HuggingFaceTB/SmolLM2-135M-Instruct
+  polity model add minilm@1.0.0 Xenova/all-MiniLM-L6-v2
+  polity model add chat@1.0.0 ana/chat-GGUF/chat-q8_0.gguf@v2
+  polity model add tuned@0.1.0 ./checkpoint --quantize int8
+  polity model add net@2.0.0 net.onnx --purpose tensors --licence MIT";
+
+const PRECISIONS: [&str; 5] = ["int8", "int4", "fp16", "bf16", "fp32"];
+const PURPOSES: [&str; 5] =
+    ["text-generation", "text-embedding", "text-classification", "image-classification", "tensors"];
+/// The catalog limits the size of an entry. The manifest has the whole texts.
+const MAX_FIELD_CHARS: usize = 100;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// A name with a version, such as smol@1.0.0
+    #[arg(value_name = "NAME@VERSION")]
+    name: String,
+    /// A folder, a .gguf or .onnx file, or a model on the hub: its URL, OWNER/REPO or
+    /// OWNER/REPO/FILE, with @REVISION if you like
+    #[arg(value_name = "SOURCE")]
+    source: PathBuf,
+    /// Store the weights in this precision. Default: that of the source
+    #[arg(long, alias = "quantise", value_name = "PRECISION", ignore_case = true)]
+    #[arg(value_parser = one_of::<Precision>(PRECISIONS))]
+    quantize: Option<Precision>,
+    /// What the model does. Default: inferred from its files
+    #[arg(long, value_name = "PURPOSE", value_parser = one_of::<Purpose>(PURPOSES))]
+    purpose: Option<Purpose>,
+    /// The licence to record. Default: that of the model card
+    #[arg(long, alias = "license", value_name = "LICENCE")]
+    licence: Option<String>,
+    /// Replace a version that exists already with other content
+    #[arg(long)]
+    force: bool,
+}
+
+fn one_of<T>(words: [&'static str; 5]) -> impl TypedValueParser<Value = T>
+where
+    T: DeserializeOwned + Clone + Send + Sync + 'static,
+{
+    PossibleValuesParser::new(words).try_map(|it| serde_json::from_value(it.to_lowercase().into()))
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let node = connect::node(&context.data()?)?;
+    let name = call(&node, CheckName { name: args.name.clone() }).await?;
+    if !name.contains('@') {
+        let example = text::shell_quote(&format!("{}@1.0.0", args.name));
+        return Err(Failure::usage("a model needs a version").next(format!("name it {example}")));
+    }
+    let staging = Staging::create()?;
+    let manifest = prepare(&args, staging.directory.path(), context).await?;
+    // The background node may have ended during a long download.
+    let node = Arc::new(connect::node(&context.data()?)?);
+    let cid = set::store(staging.directory.path(), &node, context).await?.cid;
+    if !args.force {
+        set::refuse_other_content(&*node, &name, cid).await?;
+    }
+    let request = SetName {
+        name,
+        entry_type: EntryType::Model,
+        cid: Some(cid),
+        tags: Default::default(),
+        metadata: metadata(&manifest),
+        only_if_absent: false,
+        fetch: true,
+    };
+    let reference = call(&*node, request).await?.reference;
+    let model = Model::find(node, &reference).await?;
+    context.out.data(&model, || {
+        let (purpose, precision) = (word(manifest.purpose), word(manifest.precision));
+        let size = text::format_size(model.size_bytes());
+        format!("Added {reference}: {purpose}, {precision}, {size}")
+    })?;
+    let licence = text::escape(manifest.licence.as_deref().unwrap_or("not stated"));
+    context.out.print_message(format!(
+        "Every member of the network can read this model. Its licence is {licence}."
+    ));
+    if program::find(&manifest.architecture).is_none() {
+        context.out.print_message("Before its first run, type: polity install models");
+    }
+    Ok(Exit::Success)
+}
+
+/// Writes the model's files and its manifest into an empty directory.
+async fn prepare(args: &Args, into: &Path, context: &Context<'_>) -> Result<Manifest, Failure> {
+    let mut manifest = match args.source.metadata() {
+        Ok(_) => convert(&args.source, args, into, context)?,
+        Err(error) => {
+            let (source, Download { path, commit, .. }) = download(args, &error, context).await?;
+            let converted = convert(&path, args, into, context)?;
+            Manifest { source: source.name(), revision: Some(commit), ..converted }
+        }
+    };
+    manifest.licence = args.licence.clone().or(manifest.licence);
+    registry::write_manifest(&mut manifest, into)?;
+    Ok(manifest)
+}
+
+/// `not_local` says why the source is not a file here.
+async fn download(
+    args: &Args,
+    not_local: &io::Error,
+    context: &Context<'_>,
+) -> Result<(Source, Download), Failure> {
+    let settings = model_hub::Settings::from_variables(&|name| env::var_os(name)).map_err(usage)?;
+    // A mistyped path such as `models/a.gguf` is not the name of a repository.
+    let is_path = args.source.parent().is_some_and(Path::is_dir)
+        && args.source.extension().is_some_and(|end| end == "gguf" || end == "onnx");
+    let source = args.source.to_str().filter(|_| !is_path);
+    let source = source.and_then(|text| Source::parse(text, &settings)).ok_or_else(|| {
+        Failure::file(&args.source, not_local)
+            .next("name a folder, a .gguf or .onnx file, or a model on the hub as OWNER/REPO")
+    })?;
+    let weight_bits = args.quantize.map(|precision| match precision {
+        Precision::Fp32 => 32,
+        Precision::Fp16 | Precision::Bf16 => 16,
+        Precision::Int8 => 8,
+        Precision::Int4 => 4,
+    });
+    let families = &model_import::LANGUAGE_FAMILIES[..];
+    let requirements = Requirements { families, max_bytes: MAX_MODEL_BYTES, weight_bits };
+    let display = StepDisplay::new(context.out);
+    let on_progress = |done_bytes: u64, total_bytes: u64| {
+        let step = format!("downloading {}", text::format_size(total_bytes));
+        display.show(&step, Some((done_bytes * 1_000 / total_bytes.max(1)) as u16));
+    };
+    let found = model_hub::download(&settings, &source, requirements, &on_progress).await;
+    let found = found.map_err(usage)?;
+    if found.is_offline {
+        context.out.print_message(format!("Offline: using the cached commit {}.", found.commit));
+    }
+    Ok((source, found))
+}
+
+fn convert(
+    from: &Path,
+    args: &Args,
+    into: &Path,
+    context: &Context<'_>,
+) -> Result<Manifest, Failure> {
+    let settings = model_import::Settings { precision: args.quantize, purpose: args.purpose };
+    let display = StepDisplay::new(context.out);
+    let on_progress = |permille| display.show("converting the model", Some(permille));
+    model_import::import(from, &settings, into, &on_progress).map_err(usage)
+}
+
+/// These errors quote a stranger's files.
+fn usage(error: impl ToString) -> Failure {
+    Failure::usage(text::escape(&error.to_string()))
+}
+
+/// What `polity model list` shows and `polity name search` finds, without fetching a manifest.
+fn metadata(manifest: &Manifest) -> Metadata {
+    let short = |text: &str| text::truncate(text, MAX_FIELD_CHARS).into();
+    let mut metadata = Metadata::new();
+    metadata.extend([
+        ("size".into(), manifest.files.iter().map(|file| file.size_bytes).sum::<u64>().into()),
+        ("purpose".into(), word(manifest.purpose).into()),
+        ("precision".into(), word(manifest.precision).into()),
+        ("parameters".into(), manifest.parameters.into()),
+        ("source".into(), short(&manifest.source)),
+    ]);
+    metadata.extend(manifest.licence.as_deref().map(|licence| ("licence".into(), short(licence))));
+    metadata
+}
+
+/// A directory for the converted files. It is in the user's cache, because `/tmp` may be in memory.
+struct Staging {
+    directory: TempDir,
+    /// On the parent directory, and shared by all commands that use it.
+    _lock: File,
+}
+
+impl Staging {
+    fn create() -> Result<Self, Failure> {
+        let parent = machine::cache_dir()
+            .ok_or_else(|| Failure::usage("set HOME or XDG_CACHE_HOME to a directory"))?
+            .join("model-import");
+        Self::create_in(&parent).map_err(|error| Failure::file(&parent, &error))
+    }
+
+    fn create_in(parent: &Path) -> io::Result<Self> {
+        fs::create_dir_all(parent)?;
+        let lock = File::open(parent)?;
+        if lock.try_lock().is_ok() {
+            // Interrupted commands left these.
+            fs::read_dir(parent)?.try_for_each(|entry| fs::remove_dir_all(entry?.path()))?;
+            lock.unlock()?;
+        }
+        lock.lock_shared()?;
+        Ok(Self { directory: tempfile::tempdir_in(parent)?, _lock: lock })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_files_of_an_interrupted_command_go_and_those_of_a_running_one_stay() {
+        let parent = tempfile::tempdir().unwrap();
+        fs::create_dir(parent.path().join("left")).unwrap();
+        let both = [(); 2].map(|()| Staging::create_in(parent.path()).unwrap());
+        assert!(both.iter().all(|staging| staging.directory.path().exists()));
+        assert!(!parent.path().join("left").exists());
+    }
+}
