@@ -1,6 +1,6 @@
 //! The command `demo`: builds `polity`, then runs `polity demo`.
 
-use crate::{debug_build, project::Project, steps::Steps};
+use crate::{debug_build, models, project::Project, steps::Steps};
 use anyhow::Context as _;
 use std::{convert::Infallible, os::unix::process::CommandExt as _, process::Command};
 
@@ -12,6 +12,9 @@ pub(crate) fn run(
     args: &[String],
 ) -> anyhow::Result<Infallible> {
     let polity = debug_build::build(project, steps)?;
+    if args.iter().any(|arg| arg.split('=').next() == Some("--model")) {
+        models::run(project, steps, &[])?;
+    }
     eprintln!("\n==> polity demo {}", args.join(" "));
     let error = Command::new(&polity).arg("demo").args(args).exec();
     Err(error).with_context(|| format!("{} cannot be run", polity.display()))

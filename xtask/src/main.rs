@@ -21,6 +21,7 @@ mod included;
 mod installation;
 mod interpreter_package;
 mod live;
+mod models;
 mod npm;
 mod package;
 mod planted;
@@ -62,10 +63,11 @@ Every project command.
                                 checks that the released interpreter can still be made
     cargo xtask python --suites [LIBRARY]… [--minutes N] [--cases N] [--jobs N]
                                 runs the own tests of pandas, numpy, scipy and sklearn in it
+    cargo xtask models [--pin]  builds and installs the model programs; checks or writes their CIDs
     cargo xtask engines [COMMIT]
                                 compares outputs and fuel under this wasmtime and that of a commit
     cargo xtask demo [ARG]…     builds polity, then runs: polity demo ARG…
-    cargo xtask example blocks|flights [--polity FILE]
+    cargo xtask example blocks|flights|learning [--polity FILE]
                                 runs a flow of examples/streams on real data and checks its results
     cargo xtask soak [--kills N] [--seed S]
                                 kills nodes under load, 200 times by default
@@ -114,6 +116,7 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
             | "durable"
             | "failover"
             | "live"
+            | "models"
             | "fuzz"
             | "soak"
             | "bench"
@@ -141,6 +144,7 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         "example" => example::run(&project, &mut steps, rest)?,
         "helia" => helia::run(&project, &mut steps)?,
         "python" => python::run(&project, &mut steps, rest)?,
+        "models" => models::run(&project, &mut steps, rest)?,
         "planted" => planted::run(&project, &mut steps)?,
         "package" => package::run(&project, &mut steps, rest)?,
         "durable" => durable::run(&project, &mut steps, rest)?,

@@ -2,7 +2,7 @@
 //! the binary prints, the Python wheel, and the packages of the interpreters.
 
 use crate::{
-    interpreter_package,
+    interpreter_package, models,
     project::{Project, cargo},
     python_package,
     steps::{Steps, succeeds},
@@ -30,8 +30,10 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         let mut build = steps.cargo("build --release --locked --package polity --bin polity");
         steps.run("the binary", &mut build)?;
     }
+    models::run(project, steps, &[])?;
     let release = project.target.join("release");
     write_assets(&release.join("polity"), &release.join("assets"))?;
+    models::copy_installed(project, &release.join("assets/models"))?;
     let wheel = python_package::wheel(project, steps, &release.join("polity"))?;
     println!("{}", wheel.display());
     for package in interpreter_package::build(project, steps)? {
@@ -127,7 +129,7 @@ mod tests {
         let sources = assets.iter().map(|asset| text(&asset[0]));
         let mut built: Vec<_> =
             SHELLS.iter().map(|s| format!("assets/completions/polity.{s}")).collect();
-        built.extend(["polity".into(), "assets/man/*.1".into()]);
+        built.extend(["polity".into(), "assets/man/*.1".into(), "assets/models/*".into()]);
         for source in sources {
             match source.strip_prefix("target/release/") {
                 Some(packed) => built.retain(|name| name != packed),

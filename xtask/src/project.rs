@@ -84,6 +84,11 @@ impl Project {
         self.target.join("share/polity")
     }
 
+    /// The directory with the models that tests download.
+    pub(crate) fn hub_cache(&self) -> PathBuf {
+        self.target.join("hub")
+    }
+
     /// The directory with Helia and the Node.js that runs it.
     pub(crate) fn helia(&self) -> PathBuf {
         self.target.join("helia")

@@ -129,7 +129,7 @@ fn compare_suites(project: &Project, steps: &mut Steps, options: &[String]) -> a
 }
 
 /// Replaces a file completely or not at all, because nodes may be reading it.
-fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
+pub(crate) fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     let draft = to.with_extension("new");
     fs::copy(from, &draft).with_context(|| draft.display().to_string())?;
     fs::rename(&draft, to).with_context(|| to.display().to_string())

@@ -2,6 +2,7 @@
 
 use crate::{
     installation::install_once,
+    models,
     project::Project,
     setup::{apt, is_root},
     steps::{Steps, succeeds},
@@ -20,11 +21,12 @@ const PACKAGES: &str = "python3 python3-venv";
 /// Files beside the package that belong into its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that follow the rules of the package, from its directory.
-const SCRIPTS: [&str; 8] = [
+const SCRIPTS: [&str; 9] = [
     "../crates/node/tests/systemd_filter.py",
     "../examples/edge",
     "../examples/streams/blocks",
     "../examples/streams/flights",
+    "../examples/streams/learning",
     "../xtask/src/bench/baselines/hyperqueue_tasks.py",
     "../xtask/src/bench/fleet",
     "../xtask/src/bench/scale",
@@ -84,6 +86,7 @@ pub(crate) fn test_scientific(project: &Project, steps: &mut Steps) -> anyhow::R
     tests.args(["-p", "no:cacheprovider", "-m", "scientific"]);
     tests.current_dir(project.root.join("python")).env("PYTHONDONTWRITEBYTECODE", "1");
     tests.env("POLITY", project.debug_polity()).env_remove("POLITY_PYTHON");
+    tests.env("HF_HUB_CACHE", project.hub_cache());
     steps.run("tests with numpy and pandas", &mut tests)
 }
 
@@ -115,6 +118,7 @@ pub(crate) fn wheel(
     let scripts = built.join(&name).join(format!("{name}.data/scripts"));
     fs::create_dir_all(&scripts)?;
     fs::copy(binary, scripts.join("polity")).with_context(|| binary.display().to_string())?;
+    models::copy_installed(project, &scripts.with_file_name("data/share/polity"))?;
     let about = built.join(&name).join(format!("{name}.dist-info/WHEEL"));
     let text = fs::read_to_string(&about).with_context(|| about.display().to_string())?;
     let tag = format!("py3-none-{platform}");

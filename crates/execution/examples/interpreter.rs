@@ -2,7 +2,7 @@
 //! fetches the parts and runs this.
 
 use bytes::Bytes;
-use execution::{make_python, make_python_f90a517, package};
+use execution::{Config, is_packaged, make_python, make_python_f90a517, package};
 use std::{error::Error, fs, path::Path, process::ExitCode};
 
 const HELP: &str = "\
@@ -10,6 +10,10 @@ interpreter make PARTS PROGRAM.wasm
     Makes the interpreter of the files in the directory PARTS. Prints its CID.
 interpreter make-f90a517 PARTS PROGRAM.wasm
     The same for the interpreter of that commit, with which old receipts rerun.
+interpreter cid PROGRAM.wasm
+    Prints the CID of a program.
+interpreter is-packaged POLITY CID
+    Fails unless the nodes of the executable POLITY find that program compiled ahead.
 interpreter package PROGRAM.wasm FILE.aot
     Compiles a program for the usual x86-64 processors, or for this one if it is of another kind.
     Nodes load FILE.aot if it is in share/polity beside the directory of their `polity`.";
@@ -23,6 +27,10 @@ fn main() -> ExitCode {
         ["package", program, file] => fs::read(program)
             .map_err(Into::into)
             .and_then(|program| Ok(package(&Bytes::from(program), Path::new(file))?)),
+        ["cid", program] => fs::read(program)
+            .map(|program| println!("{}", objects::file(&program.into()).0.cid))
+            .map_err(Into::into),
+        ["is-packaged", polity, cid] => check_packaged(polity, cid),
         _ => Err(HELP.into()),
     };
     match done {
@@ -31,6 +39,15 @@ fn main() -> ExitCode {
             eprintln!("{error}");
             ExitCode::FAILURE
         }
+    }
+}
+
+fn check_packaged(polity: &str, cid: &str) -> Result<(), Box<dyn Error>> {
+    let config = Config { executable: Some(polity.into()), ..Config::default() };
+    if is_packaged(&config, cid.parse()?)? {
+        Ok(())
+    } else {
+        Err("it is not compiled ahead".into())
     }
 }
 

@@ -7,7 +7,7 @@ mod tools;
 use crate::{
     check,
     debug_build::{LINTED, PLAIN},
-    guests,
+    guests, models,
     project::{Member, Project, Target, cargo},
     python, python_package, setup, small_interpreters,
     steps::{Priority, Steps, succeeds},
@@ -66,6 +66,7 @@ fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     })?;
     small_interpreters::compile_ahead(project, steps, LINTED)?;
     python::install_if_outdated(project, steps, LINTED)?;
+    models::install(project, steps, LINTED)?;
     let tests = |steps: &mut Steps| {
         let programs = ["--lib", "--bins", "--test *"].map(String::from).into();
         let build = Build { options: LINTED.into(), programs };
@@ -119,6 +120,9 @@ fn run_named(project: &Project, steps: &mut Steps, names: &[&str]) -> anyhow::Re
     let environment = tools::set_up(project, steps, selection.tools.iter().copied())?;
     if selection.tools.contains(&Tool::Interpreters) && !small_interpreters::is_compiled(project)? {
         small_interpreters::compile_ahead(project, steps, PLAIN)?;
+    }
+    if selection.tools.contains(&Tool::Models) {
+        models::install(project, steps, PLAIN)?;
     }
     // One command for each crate: `--lib` would build the unit tests of every selected crate.
     let run = |build| test_rust(steps, build, &environment, names).err();

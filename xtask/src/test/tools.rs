@@ -1,7 +1,7 @@
 //! The tools that Rust tests need besides their own program.
 
 use crate::{
-    c_compiler::CCompiler, guest_tools, guests, helia, project::Project, python_package,
+    c_compiler::CCompiler, guest_tools, guests, helia, models, project::Project, python_package,
     small_interpreters, steps::Steps, test_tools,
 };
 use std::path::PathBuf;
@@ -22,10 +22,12 @@ pub(super) enum Tool {
     PythonTools,
     /// The small CPython and QuickJS-ng.
     Interpreters,
+    /// The programs that run models.
+    Models,
 }
 
 impl Tool {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::Namespaces,
         Self::Servers,
         Self::S3Server,
@@ -33,6 +35,7 @@ impl Tool {
         Self::Helia,
         Self::PythonTools,
         Self::Interpreters,
+        Self::Models,
     ];
 }
 
@@ -42,8 +45,11 @@ pub(super) fn set_up(
     steps: &mut Steps,
     tools: impl IntoIterator<Item = Tool>,
 ) -> anyhow::Result<Environment> {
-    let mut environment =
-        vec![("POLITY_GUESTS", project.guests()), ("POLITY_HELIA", project.helia())];
+    let mut environment = vec![
+        ("POLITY_GUESTS", project.guests()),
+        ("POLITY_HELIA", project.helia()),
+        ("HF_HUB_CACHE", project.hub_cache()),
+    ];
     for tool in tools {
         match tool {
             Tool::Namespaces => test_tools::find_or_install(steps)?,
@@ -56,6 +62,7 @@ pub(super) fn set_up(
                 guest_tools::set_up(project, steps, &compiler)?;
             }
             Tool::Helia => helia::set_up(project, steps)?,
+            Tool::Models => drop(models::build(project, steps)?),
             Tool::PythonTools => drop(python_package::install(project, steps)?),
             Tool::Interpreters => environment.extend(small_interpreters::set_up(project, steps)?),
         }

@@ -1,0 +1,154 @@
+//! The command `models`: builds the programs that run models, checks their pinned CIDs, and installs
+//! them for the builds of `polity` in the target directory.
+
+use crate::{
+    debug_build::PLAIN,
+    included::entries,
+    installation::install_once,
+    project::Project,
+    python::copy,
+    setup,
+    steps::{Steps, succeeds},
+};
+use anyhow::{Context as _, bail, ensure};
+use std::{
+    fs,
+    hash::{DefaultHasher, Hash, Hasher},
+    path::{Path, PathBuf},
+};
+
+const PROGRAMS: [&str; 2] = ["llama", "onnx"];
+
+pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyhow::Result<()> {
+    let pins = match args {
+        [] => false,
+        [only] if only == "--pin" => true,
+        _ => bail!("usage: cargo xtask models [--pin]"),
+    };
+    setup::targets(project, steps)?;
+    if pins {
+        let (built, tool) = (build(project, steps)?, build_tool(project, steps, PLAIN)?);
+        for name in PROGRAMS {
+            let (pin, cid) = (pin_file(project, name), cid_of(steps, &tool, &built, name)?);
+            // A new time of the file would make cargo build `polity` again.
+            if !fs::read_to_string(&pin).is_ok_and(|pinned| pinned.trim() == cid) {
+                fs::write(&pin, cid + "\n").with_context(|| pin.display().to_string())?;
+            }
+        }
+    }
+    install(project, steps, PLAIN)
+}
+
+/// Builds the programs if the content of their sources has changed, and returns their directory.
+/// Cargo itself would build them again in every new checkout.
+pub(crate) fn build(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> {
+    let (built, target) = (project.target.join("model-programs"), project.target.join("models"));
+    install_once(&built, &digest_of_sources(&project.root)?, || {
+        let mut build = steps.command(project.root.join("models/build"));
+        steps.run("the model programs (some minutes)", build.arg(&target).arg("--locked"))?;
+        let release = target.join("wasm32-wasip1/release");
+        PROGRAMS.iter().try_for_each(|name| copy(&wasm(&release, name), &wasm(&built, name)))
+    })?;
+    Ok(built)
+}
+
+/// Builds, checks, installs and compiles what is outdated. `options` tell cargo which debug build
+/// compiles.
+pub(crate) fn install(project: &Project, steps: &mut Steps, options: &str) -> anyhow::Result<()> {
+    let (built, tool) = (build(project, steps)?, build_tool(project, steps, options)?);
+    fs::create_dir_all(project.interpreters())?;
+    for name in PROGRAMS {
+        let (pin, cid) = (pin_file(project, name), cid_of(steps, &tool, &built, name)?);
+        let pinned = fs::read_to_string(&pin).with_context(|| pin.display().to_string())?;
+        ensure!(
+            cid == pinned.trim(),
+            "{name}.wasm is {cid}, but should be {} on every machine. If you changed it on purpose, \
+             run: cargo xtask models --pin",
+            pinned.trim()
+        );
+        let program = wasm(&project.interpreters(), name);
+        copy(&wasm(&built, name), &program)?;
+        // Any file in the directory of `polity` leads to what is installed with it.
+        let beside_polity = project.target.join("debug/xtask");
+        if !succeeds(steps.command(&tool).arg("is-packaged").arg(beside_polity).arg(cid)) {
+            let mut package = steps.command(&tool);
+            package.arg("package").arg(&program).arg(program.with_extension("aot"));
+            steps.run(&format!("{name}.wasm, compiled ahead"), &mut package)?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks formatting, lints and unit tests, unless these sources have passed already.
+pub(crate) fn check(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    install_once(&project.target.join("model-checks"), &digest_of_sources(&project.root)?, || {
+        let mut check = steps.command(project.root.join("models/check"));
+        steps.run("checks of the model programs", check.arg(project.target.join("models")))
+    })
+}
+
+/// Copies the installed programs and their compiled code into a directory of a package.
+pub(crate) fn copy_installed(project: &Project, into: &Path) -> anyhow::Result<()> {
+    fs::create_dir_all(into).with_context(|| into.display().to_string())?;
+    let mut files =
+        PROGRAMS.iter().flat_map(|name| ["wasm", "aot"].map(|end| format!("{name}.{end}")));
+    files
+        .try_for_each(|file| copy(&project.interpreters().join(&file), &into.join(file)))
+        .context("the model programs are missing; run: cargo xtask models")
+}
+
+fn build_tool(project: &Project, steps: &mut Steps, options: &str) -> anyhow::Result<PathBuf> {
+    let mut build = steps.cargo(&format!("build --quiet {options} --example interpreter"));
+    steps.run("the program that compiles ahead", &mut build)?;
+    Ok(project.target.join("debug/examples/interpreter"))
+}
+
+fn cid_of(steps: &mut Steps, tool: &Path, directory: &Path, name: &str) -> anyhow::Result<String> {
+    let mut command = steps.command(tool);
+    command.arg("cid").arg(wasm(directory, name));
+    Ok(steps.output(&format!("the CID of {name}.wasm"), &mut command)?.trim().into())
+}
+
+fn wasm(directory: &Path, name: &str) -> PathBuf {
+    directory.join(format!("{name}.wasm"))
+}
+
+fn pin_file(project: &Project, name: &str) -> PathBuf {
+    project.root.join(format!("models/{name}.cid"))
+}
+
+fn digest_of_sources(root: &Path) -> anyhow::Result<String> {
+    let mut hasher = DefaultHasher::new();
+    let mut paths = vec![root.join("models"), root.join("rust-toolchain.toml")];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(entries(&path)?.into_iter().filter(|path| !path.ends_with("target")));
+            paths.sort();
+        } else if path.extension().is_none_or(|end| end != "cid") {
+            let content = fs::read(&path).with_context(|| path.display().to_string())?;
+            (path.strip_prefix(root)?, content).hash(&mut hasher);
+        }
+    }
+    Ok(format!("{:016x}", hasher.finish()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::digest_of_sources;
+    use std::fs;
+
+    #[test]
+    fn sources_count_by_their_content_and_not_by_checkout_or_pin() -> anyhow::Result<()> {
+        let digest = |source: &str, pin: &str| {
+            let root = tempfile::tempdir()?;
+            fs::create_dir_all(root.path().join("models/src"))?;
+            fs::write(root.path().join("rust-toolchain.toml"), "")?;
+            fs::write(root.path().join("models/src/main.rs"), source)?;
+            fs::write(root.path().join("models/llama.cid"), pin)?;
+            digest_of_sources(root.path())
+        };
+        assert_eq!(digest("a", "1")?, digest("a", "2")?);
+        assert_ne!(digest("a", "1")?, digest("b", "1")?);
+        Ok(())
+    }
+}
