@@ -1,6 +1,6 @@
 """Measures onnx.wasm beside onnxruntime, with one thread and in processor time. Prints JSON.
 
-It needs huggingface_hub, numpy, onnx, onnxruntime, safetensors and tokenizers.
+It needs huggingface_hub, numpy, onnx, onnxruntime, safetensors and tokenizers 0.23.
 """
 
 import argparse
@@ -38,6 +38,7 @@ class Task:
 
     @classmethod
     def of(cls, args: argparse.Namespace, name: str, source: Path, *choices: str) -> "Task":
+        """Imports a model."""
         directory = args.work / name
         command = [args.importer, source, emptied(directory / "in/model"), *choices]
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
@@ -58,10 +59,12 @@ class Task:
         return children_seconds() - before
 
     def answer(self, index: int) -> dict[str, Any]:
+        """The answer to an item of the last run."""
         return dict(json.loads((self.directory / f"out/{index}.json").read_bytes()))
 
 
 def emptied(directory: Path) -> Path:
+    """Creates the directory anew."""
     if directory.exists():
         shutil.rmtree(directory)
     directory.mkdir(parents=True)
@@ -69,11 +72,13 @@ def emptied(directory: Path) -> Path:
 
 
 def children_seconds() -> float:
+    """The processor time of all child processes that have ended."""
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
 
 
 def session(path: Path) -> onnxruntime.InferenceSession:
+    """Loads a model into onnxruntime, with one thread."""
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = options.inter_op_num_threads = 1
     return onnxruntime.InferenceSession(path, options)
@@ -117,7 +122,9 @@ def write_resnet(source: Path, path: Path) -> None:
     onnx.save(helper.make_model(graph, opset_imports=opsets, ir_version=8), path)
 
 
-def milliseconds(task: Task, item: bytes, peer: onnxruntime.InferenceSession, inputs: Arrays) -> dict[str, float]:
+def milliseconds(
+    task: Task, item: bytes, peer: onnxruntime.InferenceSession, inputs: Arrays
+) -> dict[str, float]:
     """The best of alternating rounds. Only Polity's time includes reading and writing the item."""
     rounds = []
     for _ in range(task.args.rounds):
@@ -132,23 +139,26 @@ def milliseconds(task: Task, item: bytes, peer: onnxruntime.InferenceSession, in
 
 
 def text_inputs(ids: list[int]) -> Arrays:
+    """BERT's inputs for one text."""
     row = np.array([ids])
     return {"input_ids": row, "attention_mask": np.ones_like(row), "token_type_ids": 0 * row}
 
 
 def minilm(args: argparse.Namespace) -> dict[str, float]:
+    """The times for 128 tokens, and the largest difference between embeddings."""
     patterns = ["*.json", "onnx/model.onnx"]
     source = Path(snapshot_download("Xenova/all-MiniLM-L6-v2", allow_patterns=patterns))
     task, peer = Task.of(args, "minilm", source), session(source / "onnx/model.onnx")
-    tokenizer = Tokenizer.from_file(str(source / "tokenizer.json"))
-    tokenizer.no_padding()
-    tokenizer.enable_truncation(512)
+    settings = json.loads((source / "tokenizer.json").read_bytes()) | {"padding": None}
+    settings["truncation"]["max_length"] = 512
+    (args.work / "tokenizer.json").write_text(json.dumps(settings))
+    tokenizer = Tokenizer.from_file(str(args.work / "tokenizer.json"))
     whole = " ".join(TEXT.read_text(encoding="utf-8").split())
-    timed = whole[: tokenizer.encode(whole).offsets[126][1]]
+    timed = next(
+        whole[:end] for end in range(len(whole)) if len(tokenizer.encode(whole[:end]).ids) == 128
+    )
     texts = [timed, whole, "a", "Grüße aus 東京 🦀", *whole.split(". ")[:20]]
     task.run([text.encode() for text in texts])
-    if task.answer(0)["tokens"] != 128:
-        raise SystemExit(f"the start of {TEXT} does not have 128 tokens")
     inputs = [text_inputs(tokenizer.encode(text).ids) for text in texts]
     means = np.array([peer.run(None, arrays)[0][0].mean(axis=0) for arrays in inputs])
     ours = [task.answer(index)["embedding"] for index in range(len(texts))]
@@ -157,11 +167,14 @@ def minilm(args: argparse.Namespace) -> dict[str, float]:
 
 
 def resnet(args: argparse.Namespace) -> dict[str, float]:
+    """The times for one image as a tensor, and the largest difference between logits."""
     source = Path(snapshot_download("timm/resnet18.a1_in1k", allow_patterns=["model.safetensors"]))
     path = args.work / "resnet18.onnx"
     write_resnet(source, path)
     task, peer = Task.of(args, "resnet18", path, "tensors"), session(path)
-    inputs: Arrays = {"pixels": np.random.default_rng(0).standard_normal((1, 3, 224, 224), np.float32)}
+    inputs: Arrays = {
+        "pixels": np.random.default_rng(0).standard_normal((1, 3, 224, 224), np.float32)
+    }
     item = io.BytesIO()
     np.save(item, inputs["pixels"])
     times = milliseconds(task, item.getvalue(), peer, inputs)
@@ -170,6 +183,7 @@ def resnet(args: argparse.Namespace) -> dict[str, float]:
 
 
 def main() -> None:
+    """Prints the figures of both models."""
     parser = argparse.ArgumentParser(description=__doc__)
     for name in ("runner", "importer", "program", "work"):
         parser.add_argument(name, type=Path)

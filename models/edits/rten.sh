@@ -26,3 +26,8 @@ edit ops/pooling.rs 'acc.max(x),' 'crate::hooks::max(acc, x),'
 
 # In ONNX, the sign of 0 is 0.
 edit $unary '[$]type::signum(self)' 'if self == 0 as $type { self } else { & }'
+# ArgMax and ArgMin give the first of equal values.
+edit ops/reduce.rs 'max_by(|a, b| compare(a.1, b.1)' '&.then(b.0.cmp(\&a.0))'
+# A product with a vector has no axis for its columns.
+edit ops/matmul.rs '^        output.reshape(out_shape);' \
+    'output.reshape(\&out_shape[..out_shape.len() - usize::from(b_is_vec)]);'

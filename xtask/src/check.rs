@@ -1,6 +1,6 @@
 //! The command `check`: formatting, lints and project rules. It changes no source file.
 
-use crate::{guests, project::Project, setup, steps::Steps};
+use crate::{guests, models, project::Project, setup, steps::Steps};
 
 /// Value crates and state machines, which must build without an operating system (ARCHITECTURE.md,
 /// "Rules").
@@ -35,6 +35,7 @@ pub(crate) fn guests_and_pure_crates(project: &Project, steps: &mut Steps) -> an
         );
         steps.run("lints of a guest", lint.args(["--", "-D", "warnings"]))?;
     }
+    models::check(project, steps)?;
     fuzz_target(project, steps)?;
     let mut pure = steps.cargo("check --locked --target wasm32-unknown-unknown");
     pure.args(PURE.iter().flat_map(|name| ["--package", name]));

@@ -13,7 +13,7 @@ pub const MAX_NPZ_BYTES: u64 = 256 << 20;
 /// Deflate shrinks data by at most this factor.
 pub const MAX_COMPRESSION: u64 = 1032;
 /// The program reads at most this many bytes of a text for each token that the model reads.
-pub const MAX_TEXT_BYTES_PER_TOKEN: u64 = 128;
+pub const MAX_TEXT_BYTES_PER_TOKEN: u64 = 32;
 /// An answer names at most this many of the most likely labels.
 pub const MAX_LABELS: usize = 32;
 

@@ -7,13 +7,15 @@ use crate::{
 };
 
 /// The directories with Rust files.
-const DIRECTORIES: [&str; 6] = ["bench", "crates", "xtask", "examples", "fuzz", "stages"];
+const DIRECTORIES: [&str; 7] = ["bench", "crates", "xtask", "examples", "fuzz", "models", "stages"];
 /// Maximum number of lines of a file, without its tests.
 const LINES_MAX: usize = 600;
 /// A table with a row for each request, which one macro has to read whole.
 const LIST_OF_REQUESTS: &str = "crates/api/src/request/list.rs";
+const TUNED_KERNELS: &str =
+    "detected vector instructions, on matrices whose bounds and overlap safe code has checked";
 /// The only files that may use `unsafe`, with the reason.
-pub(crate) const UNSAFE_FILES: [(&str, &str); 6] = [
+pub(crate) const UNSAFE_FILES: [(&str, &str); 16] = [
     (
         "bench/erasure/src/isal.rs",
         "calls ISA-L, a C library, for a comparison; no released program contains this file",
@@ -33,6 +35,13 @@ pub(crate) const UNSAFE_FILES: [(&str, &str); 6] = [
         "the source of a guest there calls `symlink` of the C library, because the standard library \
          has no stable function for it",
     ),
+    ("crates/kernels/src/threads.rs", "lends a closure to threads that outlive the call"),
+    ("crates/kernels/src/vector/loops.rs", TUNED_KERNELS),
+    ("crates/kernels/src/vector/mod.rs", TUNED_KERNELS),
+    ("crates/kernels/src/vector/neon.rs", TUNED_KERNELS),
+    ("crates/kernels/src/vector/product.rs", TUNED_KERNELS),
+    ("crates/kernels/src/vector/quantized.rs", TUNED_KERNELS),
+    ("crates/kernels/src/vector/x86.rs", TUNED_KERNELS),
     (
         "crates/node/src/memory.rs",
         "two calls of the C library: one limits the number of allocator arenas, one returns free \
@@ -43,6 +52,9 @@ pub(crate) const UNSAFE_FILES: [(&str, &str); 6] = [
         "vector loads and stores, each on an array of their length, and calls of functions for \
          processor features that the program has detected before",
     ),
+    ("models/edits/rten-gemm.rs", "in a guest: uses the output of a product after filling it"),
+    ("models/host/src/lib.rs", "in a guest: calls the node's kernels"),
+    ("models/onnx/src/kernels.rs", "in a guest: reads a matrix with strides as one slice"),
 ];
 
 #[test]

@@ -1,4 +1,4 @@
-//! The limits that the ONNX program needs: about twice what real runs use.
+//! The limits that the ONNX program needs, with a margin above the worst measured runs.
 
 use super::Cost;
 use model_format::{
@@ -48,8 +48,8 @@ pub(super) fn cost(model: &Onnx, item_bytes: u64) -> Cost {
         }
     };
     Cost {
-        start_fuel: (1e8 + 5e5 * nodes + 20.0 * weights + 1500.0 * tokenizer) as u64,
-        item_fuel: (1e7 + 5e4 * nodes + 4.0 * weights + graph + item.fuel) as u64,
+        start_fuel: (1e8 + 5e5 * nodes + 12.0 * weights + 1000.0 * tokenizer) as u64,
+        item_fuel: (1e7 + 5e4 * nodes + weights + graph + item.fuel) as u64,
         memory_bytes: (memory as u64).min(MAX_MEMORY_BYTES),
         output_bytes: 4096 + output as u64,
     }
@@ -64,9 +64,11 @@ fn item(model: &Onnx, bytes: f64) -> Item {
             let tokens = padded.map_or(max_tokens.min(bytes + 4.0), f64::from);
             let read = bytes.min(max_tokens * MAX_TEXT_BYTES_PER_TOKEN as f64);
             Item {
-                elements: tokens,
+                // Products of integers compute whole tiles of rows.
+                elements: tokens + 16.0,
                 pairs: tokens * tokens,
-                fuel: 200.0 * bytes + 3e4 * read,
+                // WordPiece tries every part of a long, unknown word.
+                fuel: 200.0 * bytes + 1.5e5 * read,
                 // Three sets of attention scores with 32 heads.
                 memory_bytes: 6.0 * bytes + 1000.0 * read + 384.0 * tokens * tokens,
             }

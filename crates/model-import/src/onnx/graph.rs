@@ -56,6 +56,13 @@ impl<'a> Walk<'a> {
         operators::check(node, self.opset)?;
         self.require(node.texts(field::NODE_INPUT).filter(|name| !name.is_empty()))?;
         self.weights.is_int4 |= node.text(field::NODE_OPERATOR) == "MatMulNBits";
+        // The program computes these once, and keeps the floats.
+        if node.text(field::NODE_OPERATOR) == "DequantizeLinear"
+            && let Some(shape) =
+                node.texts(field::NODE_INPUT).next().and_then(|name| self.shapes.get(name))
+        {
+            self.weights.loaded_bytes += 4 * shape.iter().map(|size| *size as u64).product::<u64>();
+        }
         let output = node.text(field::NODE_OUTPUT).to_owned();
         for attribute in node.messages_mut(field::NODE_ATTRIBUTE) {
             for tensor in attribute.messages_mut(field::ATTRIBUTE_TENSOR) {

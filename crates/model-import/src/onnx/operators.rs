@@ -1,6 +1,7 @@
 //! The operators that the ONNX program runs, and the attributes that it cannot honour.
 
 use super::{
+    graph::ints,
     protobuf::{Message, Value, field},
     weights::element_type,
 };
@@ -14,7 +15,7 @@ const STANDARD: &str = "\
     GatherElements GatherND Gelu Gemm GlobalAveragePool GlobalMaxPool Greater GreaterOrEqual \
     GridSample HardSigmoid HardSwish Identity If InstanceNormalization IsInf IsNaN LSTM \
     LayerNormalization LeakyRelu Less LessOrEqual Log LogSoftmax Loop LpNormalization MatMul \
-    MatMulInteger Max MaxPool Mean Min Mod Mul Neg NonMaxSuppression NonZero Not OneHot Or PRelu \
+    MatMulInteger Max MaxPool Mean Min Mod Mul Neg NonZero Not OneHot Or PRelu \
     Pad Pow QuantizeLinear RMSNormalization Range Reciprocal ReduceL1 ReduceL2 ReduceLogSum \
     ReduceLogSumExp ReduceMax ReduceMean ReduceMin ReduceProd ReduceSum ReduceSumSquare Relu \
     Reshape Resize ReverseSequence RotaryEmbedding Round Scatter ScatterElements ScatterND \
@@ -30,6 +31,7 @@ const MICROSOFT: &str = "\
 /// Operators, some of their attributes, and the only values that those may have.
 const LIMITS: &[(&str, &str, &str)] = &[
     ("ArgMax ArgMin", "select_last_index", "0"),
+    ("Attention", "left_window_size right_window_size", ""),
     ("AveragePool MaxPool", "dilations", "1"),
     ("BatchNormalization", "spatial", "1"),
     ("BatchNormalization", "training_mode", "0"),
@@ -52,6 +54,7 @@ const LIMITS: &[(&str, &str, &str)] = &[
     ("Resize", "coordinate_transformation_mode", RESIZE_COORDINATES),
     ("Resize", "cubic_coeff_a", "-0.75"),
     ("Resize Upsample", "mode keep_aspect_ratio_policy", "nearest linear stretch"),
+    ("ScatterElements ScatterND", "reduction", "none add mul min max"),
 ];
 const RESIZE_COORDINATES: &str = "align_corners asymmetric half_pixel pytorch_half_pixel";
 
@@ -85,8 +88,15 @@ pub(super) fn check(node: &Message, opset: i64) -> Result<(), Error> {
     if node.texts(field::NODE_OUTPUT).skip(max_outputs).any(|name| !name.is_empty()) {
         return refuse(" with its optional outputs");
     }
-    if operator == "Dropout" && node.texts(field::NODE_INPUT).skip(2).any(|name| !name.is_empty()) {
-        return refuse(" with a training mode");
+    let has = |input| node.texts(field::NODE_INPUT).nth(input).is_some_and(|name| !name.is_empty());
+    match operator {
+        "Dropout" if has(2) => return refuse(" with a training mode"),
+        "GRU" | "LSTM" if has(4) || has(7) => return refuse(" with sequence lengths or peepholes"),
+        "GRU" if ints(node, "linear_before_reset").ne([1]) => {
+            return refuse(" without linear_before_reset");
+        }
+        "Pad" if has(3) => return refuse(" with axes"),
+        _ => {}
     }
     for attribute in node.messages(field::NODE_ATTRIBUTE) {
         let name = attribute.text(field::NAME);

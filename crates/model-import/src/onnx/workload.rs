@@ -11,10 +11,10 @@ use model_format::Workload;
 use std::collections::BTreeMap;
 
 /// Fuel for a multiply-add in the node's kernels, and in the program itself.
-const KERNEL_FUEL: f64 = 0.2;
+const KERNEL_FUEL: f64 = 0.12;
 const PROGRAM_FUEL: f64 = 4.0;
 /// Fuel for each value that a node gives.
-const VALUE_FUEL: f64 = 20.0;
+const VALUE_FUEL: f64 = 15.0;
 
 pub(super) fn estimate(graph: &Message, shapes: &BTreeMap<String, Vec<i64>>) -> Workload {
     let shapes = shapes.iter().map(|(name, shape)| (name.as_str(), shape.as_slice())).collect();
