@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// Bounds the template's loops, in steps for each message.
 const MAX_STEPS: u64 = 1_000_000;
 
-/// A program has no clock, so `strftime_now` is undefined. Templates then use a date of their own.
+/// A program has no clock, so `strftime_now` is undefined. Llama 3 then uses a fixed date.
 pub(crate) fn render(
     template: &str,
     special_tokens: &BTreeMap<String, String>,
@@ -21,6 +21,8 @@ pub(crate) fn render(
     environment.set_syntax(syntax.map_err(failed)?);
     environment.set_fuel(Some(MAX_STEPS * messages.len() as u64));
     environment.set_unknown_method_callback(minijinja_contrib::pycompat::unknown_method_callback);
+    // Unlike in Python, `none` is iterable by default.
+    environment.add_test("iterable", |value: Value| !value.is_none() && value.try_iter().is_ok());
     environment.add_function("raise_exception", |cause: String| -> Result<Value, Error> {
         Err(Error::new(ErrorKind::InvalidOperation, cause))
     });

@@ -28,6 +28,8 @@ pub(crate) struct Tokenizer {
 impl Tokenizer {
     pub(crate) fn load(vocabulary: u32) -> Result<Self> {
         let bytes = model_task::read(&model_task::model_path(TOKENIZER_FILE)?)?;
+        // Grows the memory once. The allocator would ask the node for each 64 KiB.
+        drop(std::hint::black_box(Vec::<u8>::with_capacity(bytes.len().min(16 << 20) * 12)));
         let mut pipeline: Pipeline = serde_json::from_str(str::from_utf8(&bytes).map_err(damaged)?)
             .map_err(|error| damaged(format!("{TOKENIZER_FILE} is invalid ({error})")))?;
         pipeline.with_padding(None).with_truncation(None).map_err(damaged)?;

@@ -80,7 +80,9 @@ fn text_bytes(model: &Llama, options: &Options, item_bytes: u64) -> f64 {
         PromptForm::Raw | PromptForm::Perplexity => 0,
         // The JSON around a message has more bytes than a template adds tokens to it.
         PromptForm::User | PromptForm::Messages => {
-            length(&options.system) + length(&model.chat_template).min(1024)
+            // A long template is mostly code, and words of several bytes.
+            let template = length(&model.chat_template);
+            length(&options.system) + template.min(512 + template / 3)
         }
     };
     // UTF-16 grows by half at most.

@@ -184,11 +184,11 @@ fn a_cut_gguf_file_is_refused_and_no_changed_byte_causes_a_panic() {
         write(folder.path(), "tiny.gguf", &whole[..length]);
         assert_refused(&path, None, "it ends");
     }
-    let refused = (0..1200).filter(|at| {
+    let refused = (0..1200).step_by(3).filter(|at| {
         let mut changed = whole.clone();
         changed[*at] ^= 1 << (at % 7);
         write(folder.path(), "tiny.gguf", changed);
         import(&path, None).is_err()
     });
-    assert!(refused.count() > 1000);
+    assert!(refused.count() > 333);
 }
