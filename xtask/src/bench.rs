@@ -19,6 +19,7 @@ mod junk;
 mod ledger;
 pub(crate) mod local_network;
 mod machine;
+mod models;
 mod pool;
 pub(crate) mod process;
 mod programs;
@@ -49,7 +50,7 @@ use std::{path::PathBuf, time::Instant};
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 24] = [
+const BENCHES: [(&str, Bench); 25] = [
     ("scale", scale::run),
     ("crowd", crowd::run),
     ("warm", warm::run),
@@ -61,6 +62,7 @@ const BENCHES: [(&str, Bench); 24] = [
     ("execution", execution::run),
     ("programs", programs::run),
     ("pool", pool::run),
+    ("models", models::run),
     ("streams", streams::run),
     ("fleet", fleet::run),
     ("receipt", receipt::run),
@@ -76,11 +78,12 @@ const BENCHES: [(&str, Bench); 24] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 11] = [
+const ONLY_IF_NAMED: [&str; 12] = [
     "web",
     "build",
     "programs",
     "pool",
+    "models",
     "streams",
     "fleet",
     "snapshots",
@@ -165,6 +168,8 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             ("epochs", ledger::EXAMPLE),
             ("junk", ledger::EXAMPLE),
             ("execution", execution::EXAMPLE),
+            ("models", models::RUNNER),
+            ("models", models::IMPORTER),
             ("queue", queue::EXAMPLE),
             ("fleet", fleet::EXAMPLE),
             ("catalog", catalog::EXAMPLE),
