@@ -13,6 +13,7 @@ const NEEDS: &[(&str, &[Tool])] = &[
     ("native/", &[Tool::Namespaces]),
     ("polity/processes/", &[Tool::Namespaces, Tool::Servers, Tool::Interpreters]),
     ("polity/processes/background_node::", &[Tool::Guests]),
+    ("polity/processes/catalog::model_programs::", &[Tool::Models]),
     ("polity/processes/edge::", &[Tool::PythonTools]),
     ("polity/processes/helia::", &[Tool::Helia]),
     ("polity/processes/newcomer::", &[Tool::Guests]),

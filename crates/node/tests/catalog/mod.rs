@@ -1,6 +1,7 @@
 //! The catalog on real nodes: names, their repair, the routes of the DeCube paper, and TLS.
 
 mod decube;
+mod model_programs;
 mod names;
 mod partition;
 mod registry;
