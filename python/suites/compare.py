@@ -66,6 +66,7 @@ def main() -> None:
     parser.add_argument("libraries", nargs="*", metavar="LIBRARY", help=", ".join(fetch.LIBRARIES))
     parser.add_argument("--minutes", type=float, default=120, help="for each library (120)")
     parser.add_argument("--cases", type=int, help="of each parametrised test, at most (all)")
+    parser.add_argument("--files", default="", metavar="REGEX", help="only matching paths (all)")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="(one for each processor)")
     parser.add_argument("--directory", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--runner", nargs=3, required=True, help=argparse.SUPPRESS)
@@ -76,9 +77,11 @@ def main() -> None:
     tests, cid = args.directory / "tests", args.runner[-1]
     fetch.prepare(tests, ours)
     suites = [
-        Suite(library, tests / library, args.directory / cid, ours, published)
+        Suite(library, tests / library, args.directory / cid, ours, published, args.files)
         for library in args.libraries or fetch.LIBRARIES
     ]
+    if not any(suite.files() for suite in suites):
+        parser.error(f"no file with tests matches {args.files}; try --files linalg")
     for suite in suites:
         run(suite, args.cases, args.minutes, args.jobs)
     sys.exit(0 if report(suites) else 1)

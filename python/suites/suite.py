@@ -1,6 +1,7 @@
 """Runs the tests of one library, and keeps the results of each file."""
 
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
@@ -57,9 +58,11 @@ class Suite:
     results: Path
     ours: Interpreter
     published: Interpreter
+    # A regular expression that chooses files by their paths.
+    pattern: str = ""
 
     def files(self) -> list[str]:
-        """All files with tests, the everyday parts first."""
+        """The chosen files with tests, the everyday parts first."""
         found = self.directory.glob(f"{self.library}/**/tests/**/test_*.py")
         names = {path.relative_to(self.directory).as_posix() for path in found}
         parts = EVERYDAY[self.library].split()
@@ -69,7 +72,8 @@ class Suite:
             ranks = (rank for rank, part in enumerate(parts) if below.startswith(f"{part}/"))
             return next(ranks, len(parts))
 
-        chosen = (name for name in names if not name.startswith(NOT_RUN))
+        matching = (name for name in names if re.search(self.pattern, name))
+        chosen = (name for name in matching if not name.startswith(NOT_RUN))
         return sorted(chosen, key=lambda name: (rank(name), name))
 
     def result(self, file: str) -> FileResult | None:
