@@ -30,10 +30,26 @@ pub(crate) fn open(path: &Path) -> Result<(File, u64), Error> {
     }
 }
 
+/// Whether a file is a link that could bring one of the user's other files into a model. In the hub's
+/// cache, all files are links into `blobs`.
+pub(crate) fn leaves_folder(path: &Path) -> Result<bool, Error> {
+    let resolve = |path: &Path| path.canonicalize().map_err(Error::io(path));
+    let (target, folder) = (resolve(path)?, resolve(&path.with_file_name("."))?);
+    let is_cached = target.ancestors().skip(1).take(2).any(|dir| dir.ends_with("blobs"));
+    Ok(!is_cached && target.parent() != Some(&folder))
+}
+
 /// A text in UTF-8 or UTF-16, with Unix line ends; `None` if the file does not exist.
 pub(crate) fn read_text(path: &Path) -> Result<Option<String>, Error> {
     if !path.try_exists().map_err(Error::io(path))? {
         return Ok(None);
+    }
+    if leaves_folder(path)? {
+        return Err(Error::Unsupported(format!(
+            "{} is a link to a file outside its folder, which every member could then read; if \
+             it belongs to the model, replace the link with a copy",
+            path.display()
+        )));
     }
     let (file, size_bytes) = open(path)?;
     if size_bytes > MAX_TEXT_BYTES {

@@ -91,7 +91,9 @@ pub(super) fn check(node: &Message, opset: i64) -> Result<(), Error> {
     let has = |input| node.texts(field::NODE_INPUT).nth(input).is_some_and(|name| !name.is_empty());
     match operator {
         "Dropout" if has(2) => return refuse(" with a training mode"),
-        "GRU" | "LSTM" if has(4) || has(7) => return refuse(" with sequence lengths or peepholes"),
+        "GRU" | "LSTM" | "DynamicQuantizeLSTM" if has(4) || has(7) => {
+            return refuse(" with sequence lengths or peepholes");
+        }
         "GRU" if ints(node, "linear_before_reset").ne([1]) => {
             return refuse(" without linear_before_reset");
         }

@@ -92,8 +92,10 @@ fn valid() -> Message {
 
 #[test]
 fn inline_and_external_weights_move_to_aligned_places_in_a_shard() {
-    let folder = Folder::with(valid().with(field::GRAPH_INITIALIZER, external("a/b", [3, 100])));
-    folder.write("a/b", data());
+    let folder = Folder::with(
+        valid().with(field::GRAPH_INITIALIZER, external("model.onnx_data_1", [3, 100])),
+    );
+    folder.write("model.onnx_data_1", data());
     let manifest = folder.import(None).expect("a model");
     assert_eq!((manifest.purpose, manifest.parameters), (Purpose::Tensors, 600));
     let read = |name| fs::read(folder.0.path().join(name)).expect("a file");
@@ -142,24 +144,33 @@ fn unsupported_nodes_are_refused_in_subgraphs_too() {
 
 #[test]
 fn external_data_must_be_whole_and_in_the_folder() {
-    let folder = Folder::with(graph(external("short", [30, 11])));
-    folder.write("short", data());
+    let folder = Folder::with(graph(external("short.data", [30, 11])));
+    folder.write("short.data", data());
     folder.is_refused("ends too early");
-    folder.write("../private", data());
-    let private = folder.0.path().join("private");
-    symlink(&private, folder.path("link")).expect("a link");
-    for location in ["../private", "link", &private.to_string_lossy()] {
+    folder.write("../private.data", data());
+    let private = folder.0.path().join("private.data");
+    symlink(&private, folder.path("link.data")).expect("a link");
+    let others = [".env", "owner.key", "below/model.data"];
+    others.iter().for_each(|name| folder.write(name, data()));
+    for location in
+        others.into_iter().chain(["../private.data", "link.data", &private.to_string_lossy()])
+    {
         folder.write("model.onnx", model(graph(external(location, [30, 10]))));
         folder.is_refused("outside its folder");
     }
+    folder.write("model.onnx", model(valid()));
+    symlink(&private, folder.path("README.md")).expect("a link");
+    folder.is_refused("is a link");
 }
 
 #[test]
 fn a_model_past_the_memory_of_the_program_is_refused_before_it_is_copied() {
-    let large = || external("sparse", [1 << 14, 1 << 14]);
+    let large = || external("sparse.data", [1 << 14, 1 << 14]);
     let graph = (0..3).fold(valid(), |graph, _| graph.with(field::GRAPH_INITIALIZER, large()));
     let folder = Folder::with(graph);
-    fs::File::create(folder.path("sparse")).and_then(|file| file.set_len(1 << 30)).expect("a file");
+    fs::File::create(folder.path("sparse.data"))
+        .and_then(|file| file.set_len(1 << 30))
+        .expect("a file");
     folder.is_refused("would take 3073 MiB");
     assert!(!folder.0.path().join("weights-0.data").exists());
 }

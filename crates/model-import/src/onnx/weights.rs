@@ -7,7 +7,7 @@ use std::{
     fs::File,
     io::{self, Read as _, Seek as _, SeekFrom},
     ops::Range,
-    path::{Component, Path, PathBuf},
+    path::{Path, PathBuf},
 };
 
 const SHARD_BYTES: u64 = 256 << 20;
@@ -211,6 +211,9 @@ fn take_place(
     Ok(place)
 }
 
+/// How exporters end the names of files with external data, apart from a number.
+const DATA_ENDINGS: [&str; 3] = ["data", ".bin", "weights"];
+
 fn external_place(
     model: &Path,
     tensor: &Message,
@@ -224,19 +227,15 @@ fn external_place(
     let location = Path::new(entry("location").unwrap_or_default());
     let folder = super::parent(model);
     let path = folder.join(location);
-    let resolve = |path: &Path| path.canonicalize().map_err(Error::io(path));
-    let descends = |part| matches!(part, Component::Normal(_) | Component::CurDir);
-    // Every member can read a model, so it must not take in the user's other files. In the hub's
-    // cache, all files of a model are links into one directory `blobs`.
-    let is_inside = location.components().all(descends) && {
-        let (data, model) = (resolve(&path)?, resolve(model)?);
-        let is_cached = data.parent() == model.parent() && super::parent(&data).ends_with("blobs");
-        is_cached || data.starts_with(resolve(folder)?)
-    };
-    if !is_inside {
+    // Every member can read a model, so it must not take in the user's other files.
+    let name = source::name(location);
+    let is_number = |letter: char| letter.is_ascii_digit() || letter == '_';
+    let is_data = !name.starts_with('.')
+        && DATA_ENDINGS.iter().any(|end| name.trim_end_matches(is_number).ends_with(end));
+    if !is_data || path != folder.join(name) || source::leaves_folder(&path)? {
         return Err(Error::Unsupported(format!(
-            "the model reads {location:?}, which is outside its folder; export it with its data \
-             beside it"
+            "the model reads {location:?}, which is outside its folder or not a data file; \
+             export it with its data beside it, in model.onnx.data"
         )));
     }
     let start = number("offset", 0)?;
