@@ -31,3 +31,7 @@ edit ops/reduce.rs 'max_by(|a, b| compare(a.1, b.1)' '&.then(b.0.cmp(\&a.0))'
 # A product with a vector has no axis for its columns.
 edit ops/matmul.rs '^        output.reshape(out_shape);' \
     'output.reshape(\&out_shape[..out_shape.len() - usize::from(b_is_vec)]);'
+# A sum is the bias of a product only if it has a value for each column of a constant matrix.
+edit optimize/fusions.rs '=> const_node.shape().len() == 1' \
+    '& \&\& matches!(matmul_add_match.node_id("b").and_then(|b| graph.get_node(b)), \
+        Some(Node::Constant(b)) if b.shape().get(1..) == Some(const_node.shape()))'

@@ -57,14 +57,33 @@ pub struct Message {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Answer {
-    Text { text: String, finish: Finish, prompt_tokens: u32, tokens: u32 },
-    Perplexity { perplexity: f64, tokens: u32 },
-    Embedding { embedding: Vec<f32>, tokens: u32, truncated: bool },
+    Text {
+        text: String,
+        finish: Finish,
+        prompt_tokens: u32,
+        tokens: u32,
+    },
+    Perplexity {
+        perplexity: f64,
+        tokens: u32,
+    },
+    Embedding {
+        embedding: Vec<f32>,
+        tokens: u32,
+        truncated: bool,
+    },
     /// The most likely label comes first.
-    Labels { labels: Vec<Label>, truncated: bool },
+    Labels {
+        labels: Vec<Label>,
+        truncated: bool,
+    },
     /// The names of the model's outputs. Each is the file `/out/NAME.OUTPUT.npy`.
-    Tensors { tensors: Vec<String> },
-    Failed { error: String },
+    Tensors {
+        tensors: Vec<String>,
+    },
+    Failed {
+        error: String,
+    },
 }
 
 /// Why a text ended.

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 /// Bounds the template's loops, in steps for each message.
 const MAX_STEPS: u64 = 1_000_000;
 
-/// A program has no clock, so `strftime_now` is undefined. Llama 3 then uses a fixed date.
 pub(crate) fn render(
     template: &str,
     special_tokens: &BTreeMap<String, String>,
@@ -26,6 +25,7 @@ pub(crate) fn render(
     environment.add_function("raise_exception", |cause: String| -> Result<Value, Error> {
         Err(Error::new(ErrorKind::InvalidOperation, cause))
     });
+    environment.add_function("strftime_now", format_date);
     let messages = messages.iter().map(|Message { role, content }| {
         Value::from_pairs([("role", role.as_str()), ("content", content.as_str())])
     });
@@ -38,6 +38,14 @@ pub(crate) fn render(
     let tokens = special_tokens.iter().map(|(name, text)| (name.as_str(), text.as_str().into()));
     let variables = Value::from_pairs(tokens.chain(variables));
     environment.render_str(&without_generation_tags(template), variables).map_err(failed)
+}
+
+/// An answer must not depend on the day, so this is the date that Llama 3 assumes without a clock.
+fn format_date(format: String) -> String {
+    let fields =
+        "%Y=2024 %y=24 %m=07 %B=July %b=Jul %d=26 %-d=26 %A=Friday %a=Fri %H=00 %M=00 %S=00";
+    let fields = fields.split(' ').filter_map(|field| field.split_once('='));
+    fields.fold(format, |text, (code, value)| text.replace(code, value))
 }
 
 /// `{% generation %}` marks the assistant's text for training, and renders its body.

@@ -77,13 +77,14 @@ fn decode_png(bytes: &[u8]) -> Result<Image> {
 }
 
 fn decode_jpeg(bytes: &[u8]) -> Result<Image> {
-    // Otherwise the missing part of a cut file becomes grey.
-    let options = DecoderOptions::default().set_strict_mode(true);
+    let options = DecoderOptions::default().set_strict_mode(false);
     let options = options.set_max_width(u16::MAX.into()).set_max_height(u16::MAX.into());
     let mut decoder = JpegDecoder::new_with_options(ZCursor::new(bytes), options);
     decoder.decode_headers().map_err(damaged)?;
     let info = decoder.info().unwrap_or_default();
     let size = check_size(info.width.into(), info.height.into(), bytes)?;
+    // Otherwise the missing part of a cut file becomes grey. Headers may have padding.
+    decoder.set_options(decoder.options().set_strict_mode(true));
     let pixels = decoder.decode().map_err(damaged)?;
     Ok(Image::new(pixels, size, decoder.exif().map(Vec::as_slice)))
 }
