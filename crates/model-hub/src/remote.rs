@@ -168,6 +168,9 @@ impl<'a> Remote<'a> {
             }
             (_, 401 | 403 | 404) if revision == "main" => Error::NoRepository(repository),
             (_, 401 | 403 | 404) => Error::NoRepository(format!("{repository}@{revision}")),
+            (_, 429 | 500..) => {
+                network_failure(body.response.url(), format!("it answers {status}"))
+            }
             _ => Error::Answer(format!("answers {status}")),
         }
     }

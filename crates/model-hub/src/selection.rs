@@ -33,6 +33,8 @@ pub struct Requirements<'a> {
     pub max_bytes: u64,
     /// The bits of a weight after its conversion, if there is one.
     pub weight_bits: Option<u64>,
+    /// The names of the ONNX files with the wanted precision, best first.
+    pub onnx_names: &'a [&'a str],
 }
 
 pub(crate) struct Selection<'a> {
@@ -48,9 +50,9 @@ pub(crate) fn select<'a>(
     config: &Value,
     requirements: Requirements<'_>,
 ) -> Result<Selection<'a>, Error> {
-    let Requirements { families, max_bytes, weight_bits } = requirements;
+    let Requirements { max_bytes, weight_bits, .. } = requirements;
     let repository = source.repository.clone();
-    let main_file = main_file(source, all, config, families)?;
+    let main_file = main_file(source, all, config, requirements)?;
     let is_weights = |path: &str| match main_file {
         // ONNX keeps large tensors in `model.onnx_data` or `model.onnx.data`.
         Some(main) => path.strip_prefix(main).is_some_and(|end| {
@@ -93,7 +95,7 @@ fn main_file<'a>(
     source: &Source,
     all: &'a [ListedFile],
     config: &Value,
-    families: &[&str],
+    Requirements { families, onnx_names, .. }: Requirements<'_>,
 ) -> Result<Option<&'a str>, Error> {
     let repository = source.repository.clone();
     let paths = || all.iter().map(|file| file.path.as_str());
@@ -113,7 +115,8 @@ fn main_file<'a>(
     // The ONNX program cannot generate text with the export of a language model.
     let mut whole: Vec<_> = paths().filter(is_whole).collect();
     whole.retain(|path| !is_known || path.ends_with(".gguf"));
-    if let Some(usual) = ["model.onnx", "onnx/model.onnx"].iter().find(|it| whole.contains(it)) {
+    let named = |name: &&str| whole.iter().find(|path| path.trim_start_matches("onnx/") == *name);
+    if let Some(usual) = onnx_names.iter().find_map(named) {
         return Ok(Some(usual));
     }
     let has = |end: &str| paths().any(|path| path.ends_with(end));

@@ -53,7 +53,8 @@ impl Settings {
         let caches = path("XDG_CACHE_HOME").or_else(|| Some(path("HOME")?.join(".cache")));
         let home = path("HF_HOME").or_else(|| Some(caches?.join("huggingface")));
         let in_home = |name| home.as_ref().map(|home| home.join(name));
-        let token = match (text("HF_TOKEN"), path("HF_TOKEN_PATH").or(in_home("token"))) {
+        let token = text("HF_TOKEN").or_else(|| text("HUGGING_FACE_HUB_TOKEN"));
+        let token = match (token, path("HF_TOKEN_PATH").or(in_home("token"))) {
             _ if is_on("HF_HUB_DISABLE_IMPLICIT_TOKEN") => String::new(),
             (None, Some(file)) => read_token(&file)?,
             (token, _) => token.unwrap_or_default(),
@@ -67,7 +68,7 @@ impl Settings {
             authorization: authorization(&token)?,
             cache: cache
                 .ok_or(invalid("HF_HOME", "or HOME must name a directory for downloads"))?,
-            is_offline: is_on("HF_HUB_OFFLINE"),
+            is_offline: is_on("HF_HUB_OFFLINE") || is_on("TRANSFORMERS_OFFLINE"),
             listing_timeout: timeout("HF_HUB_ETAG_TIMEOUT")?,
             download_timeout: timeout("HF_HUB_DOWNLOAD_TIMEOUT")?,
         })

@@ -34,8 +34,12 @@ impl World {
         let home = tempfile::tempdir().unwrap();
         let variables =
             vec![("HF_ENDPOINT", server.url.clone()), ("HOME", home.path().display().to_string())];
-        let requirements =
-            Requirements { families: &["llama"], max_bytes: 8_000, weight_bits: None };
+        let requirements = Requirements {
+            families: &["llama"],
+            max_bytes: 8_000,
+            weight_bits: None,
+            onnx_names: &["model.onnx"],
+        };
         Self { server, home, variables, requirements, progress: Cell::default() }
     }
 

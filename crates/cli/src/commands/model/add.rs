@@ -1,6 +1,6 @@
 //! `polity model add`: downloads a model, converts it, stores it and names it.
 
-use super::{Context, name::set, word};
+use super::{Context, manifest_name, name::set};
 use crate::{connect, step_display::StepDisplay};
 use api::{
     Metadata,
@@ -110,7 +110,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let reference = call(&*node, request).await?.reference;
     let model = Model::find(node, &reference).await?;
     context.out.data(&model, || {
-        let (purpose, precision) = (word(manifest.purpose), word(manifest.precision));
+        let (purpose, precision) =
+            (manifest_name(manifest.purpose), manifest_name(manifest.precision));
         let size = text::format_size(model.size_bytes());
         format!("Added {reference}: {purpose}, {precision}, {size}")
     })?;
@@ -161,7 +162,9 @@ async fn download(
         Precision::Int4 => 4,
     });
     let families = &model_import::LANGUAGE_FAMILIES[..];
-    let requirements = Requirements { families, max_bytes: MAX_MODEL_BYTES, weight_bits };
+    let onnx_names = model_import::onnx_file_names(args.quantize.unwrap_or(Precision::Fp32));
+    let requirements =
+        Requirements { families, max_bytes: MAX_MODEL_BYTES, weight_bits, onnx_names };
     let display = StepDisplay::new(context.out);
     let on_progress = |done_bytes: u64, total_bytes: u64| {
         let step = format!("downloading {}", text::format_size(total_bytes));
@@ -198,8 +201,8 @@ fn metadata(manifest: &Manifest) -> Metadata {
     let mut metadata = Metadata::new();
     metadata.extend([
         ("size".into(), manifest.files.iter().map(|file| file.size_bytes).sum::<u64>().into()),
-        ("purpose".into(), word(manifest.purpose).into()),
-        ("precision".into(), word(manifest.precision).into()),
+        ("purpose".into(), manifest_name(manifest.purpose).into()),
+        ("precision".into(), manifest_name(manifest.precision).into()),
         ("parameters".into(), manifest.parameters.into()),
         ("source".into(), short(&manifest.source)),
     ]);
