@@ -20,7 +20,8 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         steps.run("formatting of a guest", format.current_dir(&guest))?;
     }
     let mut format = steps.cargo("fmt --all");
-    steps.run("formatting of the model programs", format.current_dir(project.root.join("models")))?;
+    steps
+        .run("formatting of the model programs", format.current_dir(project.root.join("models")))?;
     let mut format = steps.cargo("fmt");
     steps.run("formatting of the fuzz target", format.current_dir(project.root.join("fuzz")))
 }
