@@ -77,7 +77,7 @@ impl Engine {
     /// An engine on the same threads. It shares the compiled programs if their code is the same.
     fn with_interface(&self, interface: GuestInterface) -> Result<Self, Error> {
         let config = Config { interface, ..self.config.clone() };
-        let runner = match interface.oldest_alike() == self.interface.oldest_alike() {
+        let runner = match interface.oldest_compatible() == self.interface.oldest_compatible() {
             true => self.runner.clone(),
             false => Runner::start(&config, None)?,
         };

@@ -88,7 +88,7 @@ struct FileVersion {
 /// # Errors
 /// What is wrong with the program, [`Error::Engine`], or [`Error::Package`].
 pub fn package(program: &Bytes, path: &Path) -> Result<(), Error> {
-    inspect_for(INTERFACE.newest_alike(), program)?;
+    inspect_for(INTERFACE.newest_compatible(), program)?;
     let failed = |error: wasmtime::Error| Error::Engine(format!("{error:#}"));
     let mut config = settings::wasmtime(INTERFACE);
     aot::for_usual_processors(&mut config).map_err(failed)?;
@@ -162,7 +162,7 @@ impl PackagedPrograms {
         let directories = Source::all_of(config).map(|source| (source, Mutex::default()));
         Self {
             directories: directories.collect(),
-            engine: settings::fingerprint(config.interface.oldest_alike()),
+            engine: settings::fingerprint(config.interface.oldest_compatible()),
         }
     }
 

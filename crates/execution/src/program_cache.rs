@@ -108,7 +108,7 @@ impl ProgramCache {
                 .map_err(failed)?,
             components: components::link(engine).map_err(failed)?,
             packaged: PackagedPrograms::open(config),
-            interface: config.interface.oldest_alike(),
+            interface: config.interface.oldest_compatible(),
             cache: directory.map(|path| DiskCache::open(path, config.cache_bytes)).transpose()?,
             compiler: hasher.finish().to_be_bytes(),
             memory: Mutex::default(),
@@ -161,7 +161,7 @@ impl ProgramCache {
 
     /// Compiles a program without looking into the caches.
     pub(crate) fn compile(&self, bytes: &Bytes) -> Result<(LinkedProgram, CompiledProgram), Error> {
-        inspect_for(self.interface.newest_alike(), bytes)?;
+        inspect_for(self.interface.newest_compatible(), bytes)?;
         let failed = |error: wasmtime::Error| Error::Engine(format!("{error:#}"));
         let code = if Parser::is_component(bytes) {
             CompiledProgram::Component(Component::new(&self.engine, bytes).map_err(failed)?)

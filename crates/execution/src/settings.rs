@@ -48,7 +48,9 @@ pub(crate) fn features(interface: GuestInterface) -> WasmFeatures {
         GuestInterface::V3 => FEATURES,
         // Without shared memory, which inspection refuses, atomic instructions give the same results
         // everywhere. Compilers write them into programs that have a single thread, too.
-        GuestInterface::V4 | GuestInterface::V5 => FEATURES.union(WasmFeatures::EXCEPTIONS).union(WasmFeatures::THREADS),
+        GuestInterface::V4 | GuestInterface::V5 => {
+            FEATURES.union(WasmFeatures::EXCEPTIONS).union(WasmFeatures::THREADS)
+        }
     }
 }
 
@@ -198,6 +200,10 @@ mod tests {
         assert_eq!(
             fingerprint(GuestInterface::V4).to_string(),
             "lmfi6mujrfkziaibbsbygbswxay4h7a25jpla2vmni2rw7kov3ba"
+        );
+        assert_eq!(
+            fingerprint(GuestInterface::V5).to_string(),
+            "djogh7stpu3kkymn5qgutykopqq4mrn2drrljnk7dm2muuniwiqq"
         );
     }
 }

@@ -24,7 +24,8 @@ fn may_depend(from: &str, to: &str) -> bool {
                     ("cli" | "snapshot", "client")
                         | ("cli", "snapshot")
                         | ("client", "offline")
-                        | ("cli", "inference" | "model-hub" | "model-import") | ("inference", "client" | "model-import")
+                        | ("cli", "inference" | "model-hub" | "model-import")
+                        | ("inference", "client" | "model-import")
                 )
         }
         Layer::Simulation => matches!(other, Layer::Values | Layer::StateMachines),

@@ -15,7 +15,7 @@ const LIST_OF_REQUESTS: &str = "crates/api/src/request/list.rs";
 const TUNED_KERNELS: &str =
     "detected vector instructions, on matrices whose bounds and overlap safe code has checked";
 /// The only files that may use `unsafe`, with the reason.
-pub(crate) const UNSAFE_FILES: [(&str, &str); 16] = [
+pub(crate) const UNSAFE_FILES: [(&str, &str); 17] = [
     (
         "bench/erasure/src/isal.rs",
         "calls ISA-L, a C library, for a comparison; no released program contains this file",
@@ -25,6 +25,10 @@ pub(crate) const UNSAFE_FILES: [(&str, &str); 16] = [
         "wasmtime loads compiled programs only through an unsafe function; the keyed digest of each \
          file proves that this node wrote it, and only the user and those who could replace the \
          running program can have written what is installed",
+    ),
+    (
+        "crates/execution/src/mapped_input.rs",
+        "maps a file read-only that has no name, so that nothing can change it",
     ),
     (
         "crates/execution/src/warm_images/mapping.rs",

@@ -47,12 +47,12 @@ impl GuestInterface {
     pub(crate) const ALL: [Self; 3] = [Self::V3, Self::V4, Self::V5];
 
     /// The first version with the same compiled code.
-    pub(crate) fn oldest_alike(self) -> Self {
+    pub(crate) fn oldest_compatible(self) -> Self {
         if self == Self::V5 { Self::V4 } else { self }
     }
 
     /// The last version with the same compiled code, which accepts the most programs.
-    pub(crate) fn newest_alike(self) -> Self {
+    pub(crate) fn newest_compatible(self) -> Self {
         if self == Self::V4 { Self::V5 } else { self }
     }
 

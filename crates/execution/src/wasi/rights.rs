@@ -86,7 +86,9 @@ impl Rights {
     pub(crate) fn of_directory(interface: GuestInterface) -> Self {
         let links = match interface {
             GuestInterface::V3 => 0,
-            GuestInterface::V4 | GuestInterface::V5 => PATH_LINK_SOURCE | PATH_LINK_TARGET | PATH_SYMLINK,
+            GuestInterface::V4 | GuestInterface::V5 => {
+                PATH_LINK_SOURCE | PATH_LINK_TARGET | PATH_SYMLINK
+            }
         };
         let base = DIRECTORY | links;
         let files = FILE | FD_READ | FD_WRITE | FD_ALLOCATE | FD_FILESTAT_SET_SIZE;

@@ -6,7 +6,10 @@ use crate::{
 };
 use bytes::Bytes;
 use execution::{Config, Engine, GuestInterface};
-use protocol::{NoResult, port::{RunResult, Runtime}};
+use protocol::{
+    NoResult,
+    port::{RunResult, Runtime},
+};
 use sim::contract::{self, Programs};
 
 /// Writes its arguments and stdin to stdout, and every input under its own name.

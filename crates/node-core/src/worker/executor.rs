@@ -5,9 +5,10 @@ use super::{
     output_writer::OutputWriter,
     preparations::{CONTENT_MEMORY_KIB, Preparations, ReservedContent},
     preparing_jobs::PreparingJobs,
-    shared_inputs::{FileSet, SharedFiles, SharedInputs},
+    shared_inputs::{FileSet, SharedFiles, SharedInputs, SpillDir, large_files},
     task_tables::TaskTables,
 };
+use crate::engine_settings::kernel_fingerprint;
 use bytes::Bytes;
 use concurrency::IsAdmitted;
 use identity::{Digest, PublicKey, Signed};
@@ -17,7 +18,7 @@ use protocol::{
     TaskTable, limits,
     port::{PreparedProgram, RunOutput, RunRequest, RunResult, Runtime},
 };
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 use storage::{
     Store,
     exchange::{FetchError, Fetcher},
@@ -99,6 +100,12 @@ impl Executor {
     /// Lets the tasks of some homes run in boxes.
     pub fn with_boxes(self, runtime: Arc<dyn Runtime>, homes: IsAdmitted) -> Self {
         Self { boxes: Some((runtime, homes)), ..self }
+    }
+
+    /// Lets shared inputs that find no room in memory go to a disk, as long as `reserve_bytes` stay free.
+    pub fn with_spill_dir(mut self, path: PathBuf, reserve_bytes: u64) -> Self {
+        self.shared_inputs.spill_dir = Some(SpillDir { path, reserve_bytes });
+        self
     }
 
     fn runtime_of(&self, job: &Job) -> Result<Arc<dyn Runtime>, NoResult> {
@@ -251,11 +258,10 @@ impl Executor {
         spec: &TaskSpec,
         from: &[PublicKey],
     ) -> Result<LoadedTask<'_>, NoResult> {
-        let shared = self.shared_inputs.choose(&table.common().inputs);
+        let shared = shared_files(job, table, spec)?;
         let kib = with_timeout(self.fetch_task_objects(spec, &shared, from)).await?;
         self.fetch_shared(&shared, from).await?;
         let read = |cid, size_bytes| with_timeout(self.read_file(cid, from, size_bytes));
-        // Shared memory comes first for every task, so that none waits for another in a circle.
         let shared = self.shared_inputs.load(&shared, read).await?;
         let own = self.input_memory.acquire_many(kib).await.map_err(|_| NoResult::Cancelled)?;
         let (inputs, stdin) = with_timeout(self.read_task_input(spec, &shared, from)).await?;
@@ -341,7 +347,7 @@ impl Executor {
         runtime.prepared(program).await.ok_or(NoResult::Busy)
     }
 
-    /// Fetches shared inputs into the store, with the time for fetching for each gigabyte of them.
+    /// Fetches shared inputs into the store, allowing one more [`FETCH_TIMEOUT`] for each GiB.
     async fn fetch_shared(&self, files: &FileSet, from: &[PublicKey]) -> Result<(), NoResult> {
         let fetch = async {
             for (cid, size_bytes) in files {
@@ -445,6 +451,17 @@ impl Executor {
 
 /// Named inputs, and stdin.
 type TaskInput = (Vec<(String, Bytes)>, Option<Bytes>);
+
+/// The inputs that do not count towards a task's own memory. Every node that has a job's engine must
+/// accept the same tasks, or validators could not rule on them.
+fn shared_files(job: &Job, table: &TaskTable, spec: &TaskSpec) -> Result<FileSet, NoResult> {
+    let files = large_files(&table.common().inputs);
+    if files.is_empty() || job.kind.names_devices() || job.engine != kernel_fingerprint() {
+        return Ok(FileSet::new());
+    }
+    let size_bytes = spec.inputs.iter().map(|input| input.size_bytes).fold(0, u64::saturating_add);
+    kib_of(size_bytes, (limits::TASK_INPUT_BYTES / 1024) as u32).map(|_| files)
+}
 
 /// Whether a file consists of more than one block.
 fn has_many_blocks(root: &Cid) -> bool {

@@ -1,73 +1,80 @@
-//! Keeps the large inputs that all tasks of a job read, such as a model's weights, in memory once.
+//! Holds the large inputs that all tasks of a job read, such as a model's weights, once for a node.
+//!
+//! A file that finds no room in memory is mapped from the disk. So no task waits for another job's
+//! memory, and a small validator can rerun what a large worker ran.
 
 use bytes::Bytes;
-use concurrency::lock;
+use concurrency::{lock, try_blocking};
 use objects::Cid;
 use protocol::{Input, NoResult};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    pin::pin,
-    sync::{Arc, Mutex, Weak},
+    path::PathBuf,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 use tokio::{
     sync::{Notify, OnceCell, OwnedSemaphorePermit, Semaphore},
     task::JoinSet,
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 /// Each task reads smaller files by itself. Jobs that differ only in those share one set.
 const LARGE_BYTES: u64 = 4 << 20;
 /// How long a set stays after a task last asked for it, unless another set needs its memory.
 const IDLE_TIME: Duration = Duration::from_secs(120);
-/// How often a task that waits for memory asks the other sets to leave.
-const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Files with the sizes that a job claims for them.
 pub(super) type FileSet = BTreeSet<(Cid, u64)>;
 
+/// The inputs that are worth sharing.
+pub(super) fn large_files(common: &[Input]) -> FileSet {
+    let large = common.iter().filter(|input| input.size_bytes >= LARGE_BYTES);
+    large.map(|input| (input.cid, input.size_bytes)).collect()
+}
+
+/// Where mapped files go, and how much of that disk must stay free.
+#[derive(Clone)]
+pub(super) struct SpillDir {
+    pub(super) path: PathBuf,
+    pub(super) reserve_bytes: u64,
+}
+
 pub(super) struct SharedInputs {
-    limit_kib: u32,
+    pub(super) spill_dir: Option<SpillDir>,
     free_kib: Arc<Semaphore>,
-    sets: Mutex<BTreeMap<FileSet, Weak<SharedFiles>>>,
-    /// Each holds one set between its tasks.
-    keepers: Mutex<JoinSet<()>>,
-    evict: Arc<Notify>,
+    /// Only one file at a time passes through the memory on its way to the disk.
+    spill_turn: Semaphore,
+    sets: Arc<Mutex<BTreeMap<FileSet, Arc<SharedFiles>>>>,
+    /// Each removes one set once that is idle.
+    timers: Mutex<JoinSet<()>>,
 }
 
 /// The content of one set. Its memory stays reserved until the last holder drops it.
 #[derive(Default)]
 pub(super) struct SharedFiles {
-    content: OnceCell<(BTreeMap<Cid, Bytes>, OwnedSemaphorePermit)>,
-    used: Notify,
+    content: OnceCell<BTreeMap<Cid, (Bytes, Option<OwnedSemaphorePermit>)>>,
+    used: Arc<Notify>,
 }
 
 impl SharedFiles {
     pub(super) fn get(&self, cid: &Cid) -> Option<Bytes> {
-        self.content.get()?.0.get(cid).cloned()
+        Some(self.content.get()?.get(cid)?.0.clone())
     }
 }
 
 impl SharedInputs {
-    pub(super) fn new(limit_bytes: u64) -> Self {
-        let limit_kib = u32::try_from(limit_bytes / 1024).unwrap_or(u32::MAX);
+    pub(super) fn new(memory_bytes: u64) -> Self {
         Self {
-            limit_kib,
-            free_kib: Arc::new(Semaphore::new(limit_kib as usize)),
-            sets: Mutex::default(),
-            keepers: Mutex::default(),
-            evict: Arc::default(),
+            spill_dir: None,
+            free_kib: Arc::new(Semaphore::new((memory_bytes / 1024) as usize)),
+            spill_turn: Semaphore::new(1),
+            sets: Arc::default(),
+            timers: Mutex::default(),
         }
     }
 
-    /// The inputs that are worth sharing. Empty if they can never fit.
-    pub(super) fn choose(&self, common: &[Input]) -> FileSet {
-        let large = common.iter().filter(|input| input.size_bytes >= LARGE_BYTES);
-        let files = large.map(|input| (input.cid, input.size_bytes)).collect();
-        if size_kib(&files) <= self.limit_kib { files } else { FileSet::new() }
-    }
-
-    /// The content of a chosen set. Only the first task calls `read`, once there is room.
+    /// The content of a set. Only the first task calls `read`.
     pub(super) async fn load<F: Future<Output = Result<Bytes, NoResult>>>(
         &self,
         files: &FileSet,
@@ -76,67 +83,72 @@ impl SharedInputs {
         if files.is_empty() {
             return Ok(Arc::default());
         }
-        let shared = self.entry(files);
+        let shared = lock(&self.sets)
+            .entry(files.clone())
+            .or_insert_with(|| self.new_set(files.clone()))
+            .clone();
+        shared.used.notify_one();
         let load = || async {
-            let memory = self.reserve(size_kib(files)).await?;
             let mut content = BTreeMap::new();
-            for (cid, size_bytes) in files {
-                content.insert(*cid, read(*cid, *size_bytes).await?);
+            for &(cid, size_bytes) in files {
+                let memory = self.reserve(size_bytes);
+                let bytes = match memory {
+                    Some(_) => read(cid, size_bytes).await?,
+                    None => self.spill(read(cid, size_bytes)).await?,
+                };
+                content.insert(cid, (bytes, memory));
             }
-            self.keep(shared.clone());
-            Ok::<_, NoResult>((content, memory))
+            Ok::<_, NoResult>(content)
         };
         shared.content.get_or_try_init(load).await?;
-        shared.used.notify_one();
         Ok(shared)
     }
 
-    fn entry(&self, files: &FileSet) -> Arc<SharedFiles> {
-        let mut sets = lock(&self.sets);
-        sets.retain(|_, set| set.strong_count() > 0);
-        sets.get(files).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let shared = Arc::default();
-            sets.insert(files.clone(), Arc::downgrade(&shared));
-            shared
-        })
-    }
-
-    /// Waits until the running tasks of other sets have ended. Their wall time bounds that.
-    async fn reserve(&self, kib: u32) -> Result<OwnedSemaphorePermit, NoResult> {
-        if let Ok(memory) = self.free_kib.clone().try_acquire_many_owned(kib) {
-            return Ok(memory);
-        }
-        let mut memory = pin!(self.free_kib.clone().acquire_many_owned(kib));
-        loop {
-            // New tasks of loaded sets queue behind this one, so that a long job cannot starve it.
-            let is_loading = |set: Arc<SharedFiles>| !set.content.initialized();
-            lock(&self.sets).retain(|_, set| set.upgrade().is_some_and(is_loading));
-            self.evict.notify_waiters();
-            if let Ok(memory) = timeout(EVICTION_INTERVAL, &mut memory).await {
-                return memory.map_err(|_| NoResult::Cancelled);
-            }
-        }
-    }
-
-    fn keep(&self, shared: Arc<SharedFiles>) {
-        let evict = self.evict.clone();
-        let mut keepers = lock(&self.keepers);
-        while keepers.try_join_next().is_some() {}
-        keepers.spawn(async move {
-            loop {
-                tokio::select! {
-                    () = shared.used.notified() => {}
-                    () = evict.notified() => return,
-                    () = sleep(IDLE_TIME) => return,
+    fn new_set(&self, files: FileSet) -> Arc<SharedFiles> {
+        let shared = Arc::<SharedFiles>::default();
+        let (set, used, sets) = (Arc::downgrade(&shared), shared.used.clone(), self.sets.clone());
+        let mut timers = lock(&self.timers);
+        while timers.try_join_next().is_some() {}
+        timers.spawn(async move {
+            while set.strong_count() > 0 {
+                let is_idle = timeout(IDLE_TIME, used.notified()).await.is_err();
+                let mut sets = lock(&sets);
+                if is_idle && set.strong_count() == 1 {
+                    sets.remove(&files);
                 }
             }
         });
+        shared
     }
-}
 
-fn size_kib(files: &FileSet) -> u32 {
-    let kib = files.iter().map(|(_, bytes)| bytes.div_ceil(1024)).fold(0, u64::saturating_add);
-    u32::try_from(kib).unwrap_or(u32::MAX)
+    /// If there is no room, the sets that no task holds have to go.
+    fn reserve(&self, size_bytes: u64) -> Option<OwnedSemaphorePermit> {
+        let kib = u32::try_from(size_bytes.div_ceil(1024)).ok()?;
+        let reserve = || self.free_kib.clone().try_acquire_many_owned(kib).ok();
+        reserve().or_else(|| {
+            lock(&self.sets).retain(|_, set| Arc::strong_count(set) > 1);
+            reserve()
+        })
+    }
+
+    async fn spill(
+        &self,
+        read: impl Future<Output = Result<Bytes, NoResult>>,
+    ) -> Result<Bytes, NoResult> {
+        let SpillDir { path, reserve_bytes } =
+            self.spill_dir.clone().ok_or(NoResult::HostOutOfMemory)?;
+        let _turn = self.spill_turn.acquire().await;
+        let bytes = read.await?;
+        let map = move || {
+            let free_bytes = client::machine::free_bytes(&path)?.saturating_sub(reserve_bytes);
+            anyhow::ensure!(free_bytes >= bytes.len() as u64, "the disk is full");
+            Ok(execution::map_input(&bytes, &path)?)
+        };
+        try_blocking(map).await.unwrap_or_else(|panic| Err(panic.into())).map_err(|error| {
+            tracing::warn!(%error, "a large input fits neither into memory nor on the disk");
+            NoResult::HostOutOfMemory
+        })
+    }
 }
 
 #[cfg(test)]
@@ -146,8 +158,12 @@ mod tests {
     use objects::Codec;
     use std::cell::Cell;
 
-    fn input(name: &str, size_bytes: u64) -> Input {
-        Input { name: name.into(), cid: Cid::of(Codec::Raw, name.as_bytes()), size_bytes }
+    fn cid(name: &str) -> Cid {
+        Cid::of(Codec::Raw, name.as_bytes())
+    }
+
+    fn set(name: &str) -> FileSet {
+        [(cid(name), LARGE_BYTES)].into()
     }
 
     #[tokio::test(start_paused = true)]
@@ -157,27 +173,24 @@ mod tests {
             reads.set(reads.get() + 1);
             ready(Ok(Bytes::from("weights")))
         };
-        let [one, other] = ["one", "other"].map(|name| inputs.choose(&[input(name, LARGE_BYTES)]));
-        drop(join(inputs.load(&one, read), inputs.load(&one, read)).await);
-        let running = inputs.load(&one, read).await.unwrap();
-        assert_eq!(
-            (reads.get(), running.get(&input("one", 0).cid).unwrap()),
-            (1, "weights".into())
-        );
-
-        let mut waiting = pin!(inputs.load(&other, read));
-        assert!(timeout(IDLE_TIME / 4, &mut waiting).await.is_err(), "a task holds the memory");
-        drop(running);
-        drop(timeout(IDLE_TIME / 4, waiting).await.unwrap().unwrap());
+        drop(join(inputs.load(&set("a"), read), inputs.load(&set("a"), read)).await);
+        let content = inputs.load(&set("a"), read).await.unwrap().get(&cid("a"));
+        assert_eq!((reads.get(), content), (1, Some("weights".into())));
+        inputs.load(&set("b"), read).await.unwrap();
         assert_eq!((reads.get(), inputs.free_kib.available_permits()), (2, 0));
-        let all = inputs.free_kib.acquire_many(inputs.limit_kib);
-        assert!(timeout(2 * IDLE_TIME, all).await.is_ok());
+        assert!(timeout(2 * IDLE_TIME, inputs.free_kib.acquire()).await.is_ok());
     }
 
-    #[test]
-    fn small_files_and_sets_that_cannot_fit_are_not_shared() {
-        let inputs = SharedInputs::new(LARGE_BYTES);
-        assert_eq!(inputs.choose(&[input("a", LARGE_BYTES), input("b", 9)]).len(), 1);
-        assert!(inputs.choose(&[input("a", LARGE_BYTES), input("b", u64::MAX)]).is_empty());
+    #[tokio::test]
+    async fn a_set_goes_to_the_disk_while_another_holds_the_memory() {
+        let (mut inputs, dir) = (SharedInputs::new(LARGE_BYTES), tempfile::tempdir().unwrap());
+        let read = |cid: Cid, _| ready(Ok(cid.to_string().into()));
+        let _running = inputs.load(&set("a"), read).await.unwrap();
+        inputs.spill_dir = Some(SpillDir { path: dir.path().into(), reserve_bytes: u64::MAX });
+        assert_eq!(inputs.load(&set("b"), read).await.err(), Some(NoResult::HostOutOfMemory));
+        inputs.spill_dir = Some(SpillDir { path: dir.path().into(), reserve_bytes: 0 });
+        let mapped = inputs.load(&set("b"), read).await.unwrap();
+        assert_eq!(mapped.get(&cid("b")).unwrap(), cid("b").to_string());
+        assert_eq!(dir.path().read_dir().unwrap().count(), 0);
     }
 }

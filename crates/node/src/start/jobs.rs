@@ -26,7 +26,8 @@ pub(super) fn create_executor(
     boxes: containers::Boxes,
 ) -> Arc<Executor> {
     let SharedParts { store, unrevealed, fetcher, .. } = parts;
-    let executor = Executor::new(engine, store.clone(), fetcher.clone(), unrevealed.clone());
+    let executor = Executor::new(engine, store.clone(), fetcher.clone(), unrevealed.clone())
+        .with_spill_dir(startup.options.data.root().into(), startup.config.storage.reserve_bytes);
     let (chain, me, accept) =
         (parts.chain.clone(), startup.key.public(), startup.config.services.accept_boxes);
     let is_own = move |home: &_| accept.includes(true) && chain.has_same_owner(home, &me);
