@@ -23,7 +23,7 @@ _ERRORS = {121: PolityError, 122: PolityError, 123: VerificationError, 125: Usag
 def model(name: str, *, verify: str | None = None) -> Model:
     """The model that `polity model add` has named, such as "minilm" or "smol@^1".
 
-    `verify` is "single" or such as "2of3". The nodes that run the model see all its inputs.
+    `verify` is "single" or a quorum such as "2of3". The nodes that run the model see its inputs.
     """
     described = _ask("describe", "--", name)
     reference = "@".join(filter(None, [described["name"], described["version"]]))
@@ -125,6 +125,8 @@ class Model:
 def _ask(verb: str, *args: str) -> Any:
     done = command("model", verb, "--json", *args)
     if done.returncode == 0:
+        if "too large to be disputed" in done.stderr:
+            warnings.warn("the job was too large to be disputed; lower max_tokens", stacklevel=4)
         return json.loads(done.stdout)
     error = _ERRORS.get(done.returncode, TaskError)
     last_line = failure(done).splitlines()[-1]

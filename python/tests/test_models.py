@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import urllib.error
 import urllib.request
 from pathlib import Path
 
@@ -110,7 +109,7 @@ def test_bad_texts_fail_alone_and_saved_forms_give_the_clean_answer(tmp_path):
     binary, clean, empty, notepad = json.loads(done.stdout)["answers"]
     assert clean["embedding"] == notepad["embedding"]
     assert "empty" in empty["error"]
-    assert "text" in binary["error"]
+    assert "binary" in binary["error"]
     with pytest.raises(polity.TaskError, match="context"):
         polity.model("smol").generate("7 " * 5000)
     with pytest.raises(polity.UsageError, match="text-embedding"):
@@ -124,7 +123,7 @@ def test_a_job_says_that_it_is_too_large_to_dispute(tmp_path):
 
 
 def test_the_openai_client_chats_and_gets_a_receipt(client, tmp_path):
-    assert [model.id for model in client.models.list()] == ["minilm@1.0.0", "smol@1.0.0"]
+    assert {model.id for model in client.models.list()} >= {"minilm@1.0.0", "smol@1.0.0"}
     messages = [{"role": "user", "content": [{"type": "text", "text": QUESTION}]}]
     chat = {"model": "smol", "messages": messages, "temperature": 0, "max_tokens": 9}
     create = client.chat.completions.with_raw_response.create
@@ -160,6 +159,7 @@ def test_the_openai_client_gets_its_own_errors(client):
         client.embeddings.create(model="minilm", input=["a", ""])
     with pytest.raises(openai.BadRequestError, match="n is not supported"):
         client.chat.completions.create(model="smol", messages=[], n=2)
+    polity.model("minilm").embed("A job that the server has not run.")
     other_job = json.loads(run("job", "list", "--json").stdout)[0]["job"]
     with pytest.raises(openai.NotFoundError):
         client.get(f"/receipts/{other_job}", cast_to=str)

@@ -20,9 +20,10 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
 };
+use tokio::sync::Notify;
 
 /// The items of one job must fit into its task table.
-const MAX_ITEMS: usize = 30_000;
+const MAX_JOB_ITEMS: usize = 30_000;
 const ANSWER_SUFFIX: &str = ".json";
 
 /// A text, an image or a tensor.
@@ -51,11 +52,22 @@ pub struct AnswerFile {
 pub async fn fetch_model(
     node: &impl StorageApi,
     model: &Model,
-    on_progress: impl Fn(u64, Option<u64>),
+    on_progress: impl Fn(u64),
 ) -> Result<(), Failure> {
     let fetch =
         MaintenanceTask::Fetch { root: model.root, mode: PinMode::Recursive, from: Vec::new() };
-    maintenance::run(node, fetch, on_progress).await.map(drop)
+    // The blocks that link the content add far less than the margin.
+    let (max_bytes, too_large) =
+        (model.size_bytes() + model.size_bytes() / 8 + (1 << 20), Notify::new());
+    let on_progress =
+        |bytes, _| if bytes > max_bytes { too_large.notify_one() } else { on_progress(bytes) };
+    tokio::select! {
+        fetched = maintenance::run(node, fetch, on_progress) => fetched.map(drop),
+        () = too_large.notified() => {
+            let message = format!("{} is larger than its manifest says", model.reference());
+            Err(Failure::new(Exit::Unverified, message).next("ask its owner to add it again"))
+        }
+    }
 }
 
 impl Batch<'_> {
@@ -100,9 +112,9 @@ impl Batch<'_> {
 
     fn check(&self) -> Result<(), Failure> {
         let Options { max_tokens, temperature, top_p, ref stop, .. } = self.options;
-        if self.items.len() > MAX_ITEMS {
+        if self.items.len() > MAX_JOB_ITEMS {
             let [count, max] =
-                [self.items.len(), MAX_ITEMS].map(|it| text::format_number(it as u64));
+                [self.items.len(), MAX_JOB_ITEMS].map(|it| text::format_number(it as u64));
             return Err(Failure::usage(format!("{count} inputs; one job can have at most {max}"))
                 .next("split them into several runs"));
         }
@@ -127,7 +139,7 @@ impl Item {
             }
         };
         let (cause, next) = if size_bytes > MAX_FILE_BYTES {
-            ("has more than 1 GiB", "split it")
+            ("is larger than 1 GiB", "split it")
         } else if self.name.len() + ITEMS_DIR.len() + ANSWER_SUFFIX.len() > limits::NAME_BYTES {
             ("has too long a name", "rename it")
         } else {

@@ -5,7 +5,7 @@ use protocol::{Limits, limits};
 
 /// A group is full when its items may cost this many times as much as loading the model.
 const WORK_PER_START: u64 = 30;
-const MAX_ITEMS: usize = 256;
+const MAX_GROUP_ITEMS: usize = 256;
 const MAX_INPUT_BYTES: u64 = 256 << 20;
 /// Fuel for each millisecond of wall time. It gives a task of 10¹² fuel 20 minutes, and validators
 /// have 30 for a dispute.
@@ -35,7 +35,7 @@ impl Group {
     }
 
     fn fits(&self, dispute_fuel: u64) -> bool {
-        self.items <= MAX_ITEMS
+        self.items <= MAX_GROUP_ITEMS
             && self.input_bytes <= MAX_INPUT_BYTES
             && self.fuel() <= dispute_fuel
             && self.cost.item_fuel <= self.cost.start_fuel.saturating_mul(WORK_PER_START)

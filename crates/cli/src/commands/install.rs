@@ -41,7 +41,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// The language of your scripts, models, or an earlier interpreter for reruns
+    /// A script language, 'models', or an earlier interpreter for reruns
     #[arg(value_name = "LANGUAGE", value_parser = ["python", "javascript", "models", "python@f90a517"])]
     language: String,
     /// For models: a directory with llama.wasm and onnx.wasm

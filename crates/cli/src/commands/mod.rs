@@ -120,7 +120,7 @@ enum Command {
     Vouch(vouch::Args),
     /// Run a program once, for each file or parameter, or on each device
     Run(Box<run::Args>),
-    /// Install what runs Python scripts, JavaScript or models
+    /// Install the runtime for Python, JavaScript or models
     Install(install::Args),
     /// Print the script that runs a Jupyter notebook
     Notebook(notebook::Args),

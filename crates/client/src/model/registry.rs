@@ -61,7 +61,10 @@ impl Model {
         if !matches!(node, Ok((Node::Directory(_), _))) {
             return Err(invalid(&format!("it is not a directory with a {MANIFEST_FILE}")));
         }
-        let (entries, _invalid_names) = list::entries(&mut prefetcher, root).await?;
+        let (entries, invalid_names) = list::entries(&mut prefetcher, root).await?;
+        if let Some(error) = invalid_names.first() {
+            return Err(invalid(&error.to_string()));
+        }
         if entries.len() > MAX_FILES {
             return Err(invalid(&format!("it has more than {MAX_FILES} files")));
         }

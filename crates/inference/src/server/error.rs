@@ -2,7 +2,7 @@
 
 use super::{Reply, json_reply};
 use client::{Exit, Failure};
-use hyper::StatusCode;
+use hyper::{StatusCode, header::HeaderValue};
 use serde_json::json;
 
 #[derive(Debug)]
@@ -30,6 +30,10 @@ impl HttpError {
         let error = json!({ "message": self.message, "type": kind, "param": null, "code": null });
         let mut reply = json_reply(&json!({ "error": error }));
         *reply.status_mut() = self.status;
+        if matches!(self.status, StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT) {
+            // OpenAI's clients would otherwise hide a disagreement behind another job.
+            reply.headers_mut().insert("x-should-retry", HeaderValue::from_static("false"));
+        }
         reply
     }
 }

@@ -85,7 +85,7 @@ impl Server {
                  the header Polity-Verify: single",
             ));
         }
-        fetch_model(&session.node, &model, |_, _| {}).await?;
+        fetch_model(&session.node, &model, |_| {}).await?;
         let dir = private_dir::create("polity-answers-").map_err(Failure::internal)?;
         let files = AnswerFile::all(&plan.table, dir.path());
         let job = session.run(plan, &options, dir.path(), &mut ()).await?.job;

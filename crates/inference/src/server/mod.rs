@@ -103,6 +103,8 @@ impl Server {
         });
         // With a timer, hyper closes a connection that sends no request for 30 s.
         let mut builder = http1::Builder::new();
+        // A job keeps its slot after its client has left, so that retries cannot pile up jobs.
+        builder.half_close(true);
         builder.timer(TokioTimer::new()).serve_connection(TokioIo::new(stream), service).await
     }
 

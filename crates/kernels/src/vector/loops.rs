@@ -134,7 +134,7 @@ pub(super) unsafe fn multiply_row<V: Gather>(step: &Step) {
 /// Continues the dot products of `a` with `LANES` contiguous rows.
 #[inline(always)]
 unsafe fn dot_columns<V: Gather>(mut a: View, mut rows: View, squares: usize, mut sum: V) -> V {
-    // The next rows usually follow directly, but are too short for the processor to foresee.
+    // The next rows usually follow directly, but are too short for the hardware prefetcher.
     let mut ahead = rows.at(V::LANES, 0);
     for _ in 0..squares {
         for _ in 0..V::LANES * V::LANES * rows.element.size_bytes() / 64 {

@@ -10,7 +10,7 @@ use std::cell::RefCell;
 const TILE_ROWS: usize = 86 * STRIP_ROWS;
 /// The width of a tile: a multiple of every form's panel.
 const TILE_BYTES: usize = 768;
-/// Terms of one step. A strip of A then fits the first cache, and a block of B the second.
+/// Terms of one step. A strip of A then fits the L1 cache, and a block of B the L2 cache.
 const DEPTH: usize = 384;
 /// Rows of A that are copied together: whole strips and whole vectors.
 const COPIED_ROWS: usize = 4 * STRIP_ROWS;

@@ -9,7 +9,7 @@ use std::slice;
 
 /// Rows of inputs that share each load of weights.
 const STRIP_ROWS: usize = 4;
-/// Blocks of inputs that are rounded together; they fit the second cache.
+/// Blocks of inputs that are rounded together; they fit the L2 cache.
 const INPUT_BLOCKS: usize = 6144;
 /// Products of a block of inputs and a packed block in one tile.
 const TILE_BLOCKS: usize = 1 << 15;

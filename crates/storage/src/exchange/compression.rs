@@ -8,7 +8,7 @@ use std::io;
 const LEVEL: i32 = 1;
 /// On a faster link, compressing a model's weights takes longer than sending the bytes that it saves.
 const SLOW_BYTES_PER_MS: u64 = 40_000;
-/// The time for less data mostly measures latency.
+/// Timing a smaller transfer mostly measures latency.
 const MIN_MEASURED_BYTES: u64 = 4 << 20;
 const SAMPLE_BYTES: usize = 32 << 10;
 /// A blob must shrink by at least one part of this many.

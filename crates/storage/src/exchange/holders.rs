@@ -9,6 +9,7 @@ use identity::PublicKey;
 use objects::Cid;
 use std::{
     collections::HashSet,
+    hash::{BuildHasher, RandomState},
     pin::pin,
     sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed},
 };
@@ -63,12 +64,12 @@ impl Fetcher {
         }
     }
 
-    /// The caller's other sources, then the connected members. Each node begins with those whose
-    /// keys follow its own, so that the nodes of a job ask different ones.
+    /// The caller's other sources, then the connected peers in random order, so that the nodes of a
+    /// job ask different ones and no peer comes first by its key.
     fn candidates(&self, from: &[PublicKey]) -> Vec<PublicKey> {
-        let (me, mut others) = (self.inner.streams.me(), self.inner.streams.peers());
+        let (order, mut others) = (RandomState::new(), self.inner.streams.peers());
         others.retain(|peer| !from.contains(peer));
-        others.sort_by_key(|peer| (*peer < me, *peer));
+        others.sort_by_key(|peer| order.hash_one(peer));
         from.iter().skip(1).copied().chain(others).take(MAX_CANDIDATES).collect()
     }
 }

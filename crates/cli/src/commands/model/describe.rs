@@ -1,6 +1,6 @@
 //! `polity model describe`
 
-use super::{Context, word};
+use super::{Context, manifest_name};
 use crate::{connect, out};
 use client::{
     exit::Exit,
@@ -26,9 +26,9 @@ fn description(model: &Model) -> String {
     let state = program.find().map_or("missing; type: polity install models", |_| "installed");
     let mut fields = vec![
         ("model", model.reference()),
-        ("purpose", word(manifest.purpose)),
+        ("purpose", manifest_name(manifest.purpose)),
         ("parameters", text::format_number(manifest.parameters)),
-        ("precision", word(manifest.precision)),
+        ("precision", manifest_name(manifest.precision)),
         ("size", text::format_size(model.size_bytes())),
         ("licence", untrusted(manifest.licence.as_deref().unwrap_or("not stated"))),
         ("source", untrusted(&manifest.source)),

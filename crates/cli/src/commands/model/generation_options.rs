@@ -30,7 +30,7 @@ pub(super) struct GenerationOptions {
     /// From 0 to 2. Default: 0, which always takes the most likely token
     #[arg(long, value_name = "T")]
     temperature: Option<f32>,
-    /// Sample only from the most likely tokens that have this probability together. Default: 1
+    /// Sample only from the most likely tokens whose probabilities add up to P. Default: 1
     #[arg(long, value_name = "P")]
     top_p: Option<f32>,
     /// End an answer before this text. Can be given several times

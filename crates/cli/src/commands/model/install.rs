@@ -46,7 +46,7 @@ pub(in crate::commands) async fn program_file(
         return program.install(&bytes, &lock_directory(context)?.path);
     }
     let state = if program.all_versions().is_empty() { "not installed" } else { "outdated" };
-    let question = format!("The programs for models are {state}. Build them now (some minutes)?");
+    let question = format!("The programs for models are {state}. Build them now (a few minutes)?");
     let can_ask = !context.out.json && context.out.terminal && io::stdin().is_terminal();
     if can_ask && confirmed(false, &question, context)? {
         install_all(None, context).await?;
@@ -79,7 +79,7 @@ async fn install_all(
     }
     if !to_build.is_empty() {
         let locked = lock_directory(context)?;
-        context.out.print_message("Building the programs with cargo. That takes some minutes.");
+        context.out.print_message("Building the programs with cargo. That takes a few minutes.");
         let workspace = locked.path.join(BUILD_DIRECTORY);
         let built = sources::build(&workspace)?;
         for program in to_build {

@@ -71,14 +71,15 @@ async fn remove(models: Vec<String>, context: &Context<'_>) -> Result<Exit, Fail
         let entry = registry::entry(&node, model).await?;
         if entry.version.is_some() && !model.contains('@') {
             let highest = client::text::shell_quote(&entry.reference);
-            return Err(Failure::usage("name the version that you want to remove")
-                .next(format!("for the highest, type: polity model remove {highest}")));
+            return Err(Failure::usage("name the version that you want to remove").next(format!(
+                "to remove the highest version, run: polity model remove {highest}"
+            )));
         }
     }
     name::remove(models, context).await
 }
 
 /// A purpose or a precision, as the manifest spells it.
-fn word(value: impl Serialize) -> String {
+fn manifest_name(value: impl Serialize) -> String {
     serde_json::json!(value).as_str().unwrap_or_default().into()
 }

@@ -36,9 +36,8 @@ The nodes that run or check a task see its prompts and files, and any member of
 your network can fetch them.
 
 Each input gets a file NAME.json with its answer. Inputs are grouped into tasks;
-no answer depends on its group. The limits of fuel, memory, output and time
-follow from the model and the inputs, unless you set them. The exit codes are
-those of 'polity run': 1 says that the model refused an input.
+no answer depends on its group. The exit codes are those of 'polity run':
+1 says that the model refused an input.
 
 Examples:
   polity model run smol --prompt 'Why is the sky blue?' -o out
@@ -47,7 +46,7 @@ Examples:
 
 /// `polity model run`
 #[derive(Debug, clap::Args)]
-#[command(after_help = AFTER)]
+#[command(after_help = AFTER, mut_args = describe_computed_limit)]
 pub(in crate::commands) struct Args {
     /// NAME, NAME@VERSION or OWNER/NAME
     model: String,
@@ -68,6 +67,17 @@ pub(in crate::commands) struct Args {
     generation: GenerationOptions,
     #[command(flatten)]
     execution: ExecutionOptions,
+}
+
+fn describe_computed_limit(arg: clap::Arg) -> clap::Arg {
+    let is_limit = ["fuel", "memory", "output_limit", "wall"].contains(&arg.get_id().as_str());
+    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    match help.split_once("Default:").filter(|_| is_limit) {
+        Some((what, _)) => {
+            arg.help(format!("{what}Default: computed from the model and the inputs"))
+        }
+        None => arg,
+    }
 }
 
 impl Args {
@@ -115,7 +125,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 
     let bar = Bar::new(out, None);
     let fetched =
-        fetch_model(&*node, &model, |bytes, _| bar.set(bytes, Some(model.size_bytes()))).await;
+        fetch_model(&*node, &model, |bytes| bar.set(bytes, Some(model.size_bytes()))).await;
     bar.close();
     fetched?;
     out.print_message(match home.status.distinct {

@@ -100,7 +100,7 @@ mod tests {
             EngineNeed::of(Cid::of(Codec::Raw, &module), &module[..module.len() - cut])
         };
         assert_eq!(need(IMPORT_SECTION, 0), EngineNeed::Kernels);
-        assert_eq!(need(11, 0), EngineNeed::Plain, "the name in the data is no import");
+        assert_eq!(need(11, 0), EngineNeed::Plain, "the name in the data is not an import");
         assert!((1..30).all(|cut| need(IMPORT_SECTION, cut) == EngineNeed::Plain));
     }
 }

@@ -9,7 +9,7 @@ use std::sync::{Mutex, atomic::AtomicU64};
 const MIB: usize = 1 << 20;
 const BLOCKS: usize = 12;
 
-/// Every reading is so many milliseconds after the previous one, and no wait ends.
+/// Every reading adds the first field, in milliseconds, and no wait ends.
 struct SteppingClock(u64, AtomicU64);
 
 impl Clock for SteppingClock {
