@@ -117,9 +117,11 @@ class Model:
         if self.purpose == "image-classification" or isinstance(item, os.PathLike):
             shutil.copyfile(item, path)
         elif isinstance(item, str):
-            path.write_bytes(item.encode())
+            path.write_bytes(item.encode(errors="surrogatepass"))
         else:
-            raise UsageError(f"{path.name} is {type(item).__name__}, not str", "remove or convert it")
+            raise UsageError(
+                f"{path.name} is {type(item).__name__}, not str", "remove or convert it"
+            )
 
 
 def _ask(verb: str, *args: str) -> Any:

@@ -73,10 +73,14 @@ def test_an_answer_reruns_with_other_kernels_and_for_a_stranger(node, tmp_path):
     run("verify", out, "--rerun", env={**os.environ, "POLITY_KERNELS": "scalar"})
 
     stranger = {**os.environ, "XDG_DATA_HOME": str(tmp_path), "POLITY_KERNEL_THREADS": "1"}
-    rerun = ["verify", out, "--rerun", "--genesis", node / "genesis.polity"]
+    run("job", "get", "last", "-o", tmp_path / "again")
+    rerun = ["verify", tmp_path / "again", "--rerun", "--genesis", node / "genesis.polity"]
     assert "model/model.json" in run(*rerun, env=stranger, exit=125).stderr
     run("get", "smol@1.0.0", "-o", tmp_path / "smol")
     run(*rerun, "--inputs", tmp_path / "smol", env=stranger)
+    assert "name set" in run("model", "add", "copy@1.0.0", tmp_path / "smol", exit=125).stderr
+    run("name", "set", "copy@1.0.0", tmp_path / "smol", "--type", "model")
+    assert polity.model("copy").purpose == "text-generation"
 
 
 def test_embeddings_match_onnxruntime_in_any_group(reference_embeddings):
@@ -105,7 +109,9 @@ def test_bad_texts_fail_alone_and_saved_forms_give_the_clean_answer(tmp_path):
     }
     for name, content in files.items():
         (tmp_path / f"{name}.txt").write_bytes(content)
-    done = run("model", "run", "minilm", "--each", "*.txt", "--json", cwd=tmp_path, exit=1)
+    ask = ["model", "run", "minilm", "--json", "-o", "out", "--each"]
+    run(*ask, "clean.txt", cwd=tmp_path)
+    done = run(*ask, "*.txt", cwd=tmp_path, exit=1)
     binary, clean, empty, notepad = json.loads(done.stdout)["answers"]
     assert clean["embedding"] == notepad["embedding"]
     assert "empty" in empty["error"]

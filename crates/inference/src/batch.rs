@@ -71,8 +71,7 @@ pub async fn fetch_model(
 }
 
 impl Batch<'_> {
-    /// The options as the tasks get them.
-    pub fn options_file(&self) -> Bytes {
+    fn options_file(&self) -> Bytes {
         serde_json::to_vec(&self.options).expect("options are JSON").into()
     }
 

@@ -5,6 +5,8 @@ use protocol::{Limits, limits};
 
 /// A group is full when its items may cost this many times as much as loading the model.
 const WORK_PER_START: u64 = 30;
+/// A few seconds. Less work is not worth another task, however quickly the model loads.
+const SMALL_GROUP_FUEL: u64 = 25_000_000_000;
 const MAX_GROUP_ITEMS: usize = 256;
 const MAX_INPUT_BYTES: u64 = 256 << 20;
 /// Fuel for each millisecond of wall time. It gives a task of 10¹² fuel 20 minutes, and validators
@@ -38,7 +40,8 @@ impl Group {
         self.items <= MAX_GROUP_ITEMS
             && self.input_bytes <= MAX_INPUT_BYTES
             && self.fuel() <= dispute_fuel
-            && self.cost.item_fuel <= self.cost.start_fuel.saturating_mul(WORK_PER_START)
+            && self.cost.item_fuel
+                <= self.cost.start_fuel.saturating_mul(WORK_PER_START).max(SMALL_GROUP_FUEL)
             && self.cost.output_bytes <= limits::TASK_OUTPUT_BYTES / 4
     }
 }
@@ -88,8 +91,9 @@ mod tests {
 
     #[test]
     fn a_group_ends_when_loading_the_model_no_longer_matters() {
-        assert_eq!(sizes(&groups(&[1_000; 7], u64::MAX)), [3, 3, 1]);
-        assert_eq!(sizes(&groups(&[1; 300], u64::MAX)), [256, 44]);
+        let slow = Cost { start_fuel: 1 << 32, item_fuel: 10 << 32, ..Cost::default() };
+        assert_eq!(sizes(&divide([(1, slow); 7], u64::MAX)), [3, 3, 1]);
+        assert_eq!(sizes(&groups(&[1_000; 300], u64::MAX)), [256, 44]);
     }
 
     #[test]

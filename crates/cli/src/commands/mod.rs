@@ -342,6 +342,9 @@ fn word_after_program(args: &[OsString], error: &clap::Error) -> Option<String> 
     (is_word && command.is_some_and(|command| command == "run")).then(|| {
         let word = text::shell_quote(word);
         let word = text::escape(&word);
+        if args.windows(2).any(|words| words == ["model", "run"]) {
+            return format!("To give a text, write --prompt {word}. For files, use --each");
+        }
         format!("To run a task for this file, write --each {word}. To pass an argument, write --arg {word}")
     })
 }

@@ -32,7 +32,7 @@ use client::{
 };
 use objects::{CHUNK_BYTES, Cid};
 use protocol::{JobId, Placement, TaskSpec, Verification, limits};
-use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
+use std::{borrow::Cow, collections::BTreeSet, path::PathBuf, sync::Arc};
 
 /// What `run` or `rerun` asks for.
 pub(super) struct OrderRequest {
@@ -52,8 +52,17 @@ pub(super) struct OrderRequest {
 pub(super) async fn order(
     request: OrderRequest,
     data: &DataDir,
-    mut out: Out,
+    out: Out,
 ) -> Result<Exit, Failure> {
+    Ok(order_with_dir(request, data, out).await?.0)
+}
+
+/// As [`order`], and returns where the results are, unless the command did not wait for them.
+pub(super) async fn order_with_dir(
+    request: OrderRequest,
+    data: &DataDir,
+    mut out: Out,
+) -> Result<(Exit, Option<PathBuf>), Failure> {
     let OrderRequest {
         plan,
         execution,
@@ -78,7 +87,7 @@ pub(super) async fn order(
             results::check_output_dir(dir, &run)?;
             results::check_no_user_files(dir, &run)?;
         }
-        return describe(draft.request(), draft.known(), out);
+        return Ok((describe(draft.request(), draft.known(), out)?, None));
     }
     let (run, remaining) = draft.decide(&mut out).await?;
     let results = open_results(&run, &result_options, &name_base, out)?;
@@ -91,7 +100,7 @@ pub(super) async fn order(
     };
     let mut results = match results {
         Some(results) if !(result_options.detach && run.waits) => results,
-        results => return detach_from(run.job, results, data, out),
+        results => return Ok((detach_from(run.job, results, data, out)?, None)),
     };
     let run_context = RunContext {
         data,
@@ -115,15 +124,15 @@ pub(super) async fn order(
     if result_options.with_page && results.has_receipt() {
         super::verify::write_page(results.dir(), out)?;
     }
+    let dir = results.dir().to_path_buf();
     // Results are only spread if the run succeeded.
     if let (Some(durability), Exit::Success) = (result_options.durability, exit) {
         let node = Arc::new(connect::node(data)?);
-        let dir = results.dir().to_path_buf();
         // The lock file is not one of the results.
         drop(results);
         put_and_spread(node, &dir, durability, out).await?;
     }
-    Ok(exit)
+    Ok((exit, Some(dir)))
 }
 
 /// Opens the output directory. Returns `None` if `--detach` leaves that to the later `polity job get`.

@@ -10,6 +10,7 @@ mod run_context;
 pub(super) use replaced_results::announce;
 pub(super) use run_context::RunContext;
 
+use super::model::rerun_files;
 use crate::{
     advice::{command_line, path_arg},
     job::progress_display::ProgressDisplay,
@@ -90,6 +91,9 @@ pub(super) async fn conclude<N: NodeApi>(
         replaced_results::replace(&conclusion.followed_result, &mut run, out)?;
         let receipt = conclusion.receipt.is_some();
         conclusion.receipt = receipt.then(|| run.results.dir().join(layout::RECEIPT));
+        if let Err(failure) = rerun_files::save(node, run.table, run.results.dir()).await {
+            out.print_message(format!("The prompts are not saved for reruns: {}", failure.message));
+        }
     }
     if !conclusion.refuted.is_empty() && conclusion.followed_result.names.is_empty() {
         conclusion.followed_result.names = OwnerNames::fetch(node).await?;

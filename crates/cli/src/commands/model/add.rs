@@ -15,9 +15,9 @@ use client::{
     failure::Failure,
     machine,
     model::{Model, program, registry},
-    text,
+    text, text_file,
 };
-use model_format::{MAX_MODEL_BYTES, Manifest, Precision, Purpose};
+use model_format::{MANIFEST_FILE, MAX_MODEL_BYTES, Manifest, Precision, Purpose};
 use model_hub::{Download, Requirements, Source};
 use protocol::catalog::EntryType;
 use serde::de::DeserializeOwned;
@@ -45,6 +45,7 @@ Examples:
   polity model add tuned@0.1.0 ./checkpoint --quantize int8
   polity model add net@2.0.0 net.onnx --purpose tensors --licence MIT";
 
+const MAX_MANIFEST_BYTES: u64 = 8 << 20;
 const PRECISIONS: [&str; 5] = ["int8", "int4", "fp16", "bf16", "fp32"];
 const PURPOSES: [&str; 5] =
     ["text-generation", "text-embedding", "text-classification", "image-classification", "tensors"];
@@ -119,6 +120,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     context.out.print_message(format!(
         "Every member of the network can read this model. Its licence is {licence}."
     ));
+    if manifest.purpose == Purpose::Tensors {
+        context
+            .out
+            .print_message("It computes in 32 bits: int64 values wrap, and doubles are rounded.");
+    }
     if program::find(&manifest.architecture).is_none() {
         context.out.print_message("Before its first run, type: polity install models");
     }
@@ -128,6 +134,14 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 /// Writes the model's files and its manifest into an empty directory.
 async fn prepare(args: &Args, into: &Path, context: &Context<'_>) -> Result<Manifest, Failure> {
     let mut manifest = match args.source.metadata() {
+        Ok(_) if is_converted(&args.source) => {
+            let [name, path] =
+                [args.name.clone(), text::path(&args.source)].map(|it| text::shell_quote(&it));
+            return Err(Failure::usage(format!(
+                "{path} has a model that Polity has converted already"
+            ))
+            .next(format!("name it with: polity name set {name} {path} --type model")));
+        }
         Ok(_) => convert(&args.source, args, into, context)?,
         Err(error) => {
             let (source, Download { path, commit, .. }) = download(args, &error, context).await?;
@@ -138,6 +152,11 @@ async fn prepare(args: &Args, into: &Path, context: &Context<'_>) -> Result<Mani
     manifest.licence = args.licence.clone().or(manifest.licence);
     registry::write_manifest(&mut manifest, into)?;
     Ok(manifest)
+}
+
+fn is_converted(folder: &Path) -> bool {
+    let json = text_file::read(&folder.join(MANIFEST_FILE), MAX_MANIFEST_BYTES);
+    json.is_ok_and(|json| serde_json::from_str::<Manifest>(&json).is_ok())
 }
 
 /// `not_local` says why the source is not a file here.

@@ -77,6 +77,7 @@ impl<'a> Row<'a> {
     }
 
     fn cells(&self) -> Vec<String> {
+        let file = self.file.map_or_else(|| self.input.into(), text::path);
         let summary = match &self.answer {
             Answer::Text { text, .. } => text.split_whitespace().collect::<Vec<_>>().join(" "),
             Answer::Perplexity { perplexity, .. } => format!("perplexity {perplexity:.3}"),
@@ -87,9 +88,8 @@ impl<'a> Row<'a> {
                 .map(|best| format!("{:.3} {}", best.score, best.label))
                 .collect(),
             Answer::Tensors { tensors } => tensors.join(", "),
-            Answer::Failed { error } => format!("failed: {error}"),
+            Answer::Failed { error } => return vec![file, format!("failed: {error}")],
         };
-        let file = self.file.map_or_else(|| self.input.into(), text::path);
         vec![file, text::truncate(&summary, SUMMARY_WIDTH)]
     }
 }

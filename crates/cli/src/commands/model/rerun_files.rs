@@ -4,17 +4,16 @@ use crate::{
     commands::{Context, block_on},
     connect,
 };
+use api::NodeApi;
 use client::{
     exit::Exit,
     failure::Failure,
-    job::{content::Content, fetch, layout::OWN_DIR},
+    job::{fetch, layout::OWN_DIR},
     machine,
     verify::{Checked, RerunInputs},
-    whole_file,
 };
-use inference::Batch;
-use model_format::{MANIFEST_FILE, MAX_FILE_BYTES, MODEL_DIR, OPTIONS_FILE};
-use objects::Cid;
+use model_format::{ITEMS_DIR, MANIFEST_FILE, MAX_FILE_BYTES, MODEL_DIR, OPTIONS_FILE};
+use objects::Codec;
 use protocol::TaskTable;
 use std::{
     collections::BTreeSet,
@@ -23,37 +22,58 @@ use std::{
 };
 use tempfile::TempDir;
 
+const FILES_AT_ONCE: usize = 256;
+
 /// Where a directory of results has the options and the typed prompts of its job.
 pub(in crate::commands) fn saved_in(results: &Path) -> PathBuf {
     results.join(OWN_DIR).join("inputs")
 }
 
-pub(super) fn save(batch: &Batch<'_>, results: &Path) -> Result<(), Failure> {
+/// Does nothing unless the table is that of a model's job.
+pub(in crate::commands) async fn save(
+    node: &impl NodeApi,
+    table: &TaskTable,
+    results: &Path,
+) -> Result<(), Failure> {
     let dir = saved_in(results);
-    let write = || {
-        // Whoever gets the results must not find the prompts of an earlier run in them.
-        if dir.exists() {
-            fs::remove_dir_all(&dir)?;
-        }
-        fs::create_dir(&dir)?;
-        for item in &batch.items {
-            if let Content::Bytes(prompt) = &item.content {
-                whole_file::replace(&dir.join(&item.name), prompt, 0o644)?;
+    let failed = |error| Failure::file(&dir, &error);
+    // Whoever gets the results must not find the prompts of an earlier run in them.
+    if dir.exists() {
+        fs::remove_dir_all(&dir).map_err(failed)?;
+    }
+    if !runs_model(table) {
+        return Ok(());
+    }
+    fs::create_dir(&dir).map_err(failed)?;
+    let files: Vec<_> =
+        table.inputs().filter_map(|it| Some((saved_name(&it.name)?, it.cid))).collect();
+    for files in files.chunks(FILES_AT_ONCE) {
+        let single_blocks =
+            files.iter().map(|(_, cid)| *cid).filter(|cid| cid.codec() == Codec::Raw);
+        let blocks = fetch::together(node, single_blocks.collect()).await;
+        for (name, cid) in files {
+            match blocks.get(cid) {
+                Some(content) => fs::write(dir.join(name), content).map_err(failed)?,
+                None => fetch::to_file(node, *cid, MAX_FILE_BYTES, &dir.join(name)).await?,
             }
         }
-        whole_file::replace(&dir.join(OPTIONS_FILE), &batch.options_file(), 0o644)
-    };
-    write().map_err(|error| Failure::file(&dir, &error))
+    }
+    Ok(())
 }
 
-/// All inputs of the models' jobs in a receipt or in evidence.
-fn needed(checked: &Checked) -> BTreeSet<Cid> {
-    let manifest = format!("{MODEL_DIR}/{MANIFEST_FILE}");
-    let has_model = |table: &&TaskTable| {
-        let has = |name: &str| table.common().inputs.iter().any(|input| input.name == name);
-        has(&manifest) && has(OPTIONS_FILE)
+/// `None` for the model and for the user's own files. `--prompt` names its items `prompt-N`, and the
+/// server and the Python package name theirs `input-N`.
+fn saved_name(input: &str) -> Option<&str> {
+    let Some((ITEMS_DIR, item)) = input.split_once('/') else {
+        return (input == OPTIONS_FILE).then_some(input);
     };
-    checked.tables().into_iter().filter(has_model).flat_map(TaskTable::roots).collect()
+    let stem = item.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    ["prompt", "prompt-", "input-"].contains(&stem).then_some(item)
+}
+
+fn runs_model(table: &TaskTable) -> bool {
+    let has = |name: &str| table.common().inputs.iter().any(|input| input.name == name);
+    has(OPTIONS_FILE) && has(&format!("{MODEL_DIR}/{MANIFEST_FILE}"))
 }
 
 /// Adds the files of a model's job that `inputs` lacks, as temporary copies from the user's node.
@@ -63,7 +83,8 @@ pub(in crate::commands) fn complete(
     inputs: &mut RerunInputs,
     context: &Context<'_>,
 ) -> Result<Option<TempDir>, Failure> {
-    let needed = needed(checked);
+    let tables = checked.tables().into_iter().filter(|table| runs_model(table));
+    let needed: BTreeSet<_> = tables.flat_map(TaskTable::roots).collect();
     // A receipt of an unknown network must not make the node fetch anything.
     let is_wanted = !needed.is_empty() && checked.exit() == Exit::Success;
     let Some(data) = context.data().ok().filter(|data| is_wanted && data.has_node()) else {

@@ -1,11 +1,11 @@
 //! `polity model run`: orders a job that answers prompts or files with a model.
 
-use super::{answers, generation_options::GenerationOptions, install::program_file, rerun_files};
+use super::{answers, generation_options::GenerationOptions, install::program_file};
 use crate::{
     commands::{
         Context,
         job_plan::stem,
-        order_job::{OrderRequest, order},
+        order_job::{OrderRequest, order_with_dir},
         run_options::{ExecutionOptions, ResultOptions},
     },
     connect,
@@ -16,7 +16,7 @@ use client::{
     Session,
     exit::Exit,
     failure::Failure,
-    job::{content::Content, files, manifest::Manifest, order::Plan, results},
+    job::{content::Content, files, order::Plan, results},
     model::{Model, program::ModelProgram},
     run::Reuse,
 };
@@ -134,12 +134,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             "The executors see your prompts and files, and any member can fetch them."
         }
     });
-    let files = AnswerFile::all(&plan.table, &dir);
+    let table = plan.table.clone();
     let request = OrderRequest {
         plan,
         execution: args.execution,
         old_verification: false,
-        result_options: ResultOptions { output: Some(dir.clone()), ..ResultOptions::default() },
+        result_options: ResultOptions { output: Some(dir), ..ResultOptions::default() },
         origin: Origin::default(),
         name_base,
         reuse: if args.fresh { Reuse::Nothing } else { Reuse::Known },
@@ -148,12 +148,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     // The answers take the place of the job's own JSON.
     let mut messages_only = out;
     messages_only.json = false;
-    let exit = order(request, &data, messages_only).await?;
-    // After a run without any success, the directory may still have the results of an earlier one.
-    let has_answers = matches!(exit, Exit::Success | Exit::Program(_) | Exit::Stopped);
-    if has_answers && Manifest::read(&dir)?.is_some_and(|it| it.run == run) {
-        rerun_files::save(&batch, &dir)?;
-        answers::print(&model, &dir, &files, out)?;
+    let (exit, dir) = order_with_dir(request, &data, messages_only).await?;
+    if let (Exit::Success | Exit::Program(_) | Exit::Stopped, Some(dir)) = (exit, dir) {
+        answers::print(&model, &dir, &AnswerFile::all(&table, &dir), out)?;
     }
     Ok(exit)
 }
