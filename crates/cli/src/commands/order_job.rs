@@ -57,7 +57,7 @@ pub(super) async fn order(
     Ok(order_with_dir(request, data, out).await?.0)
 }
 
-/// As [`order`], and returns where the results are, unless the command did not wait for them.
+/// As [`order()`], and returns where the results are, unless the command did not wait for them.
 pub(super) async fn order_with_dir(
     request: OrderRequest,
     data: &DataDir,
