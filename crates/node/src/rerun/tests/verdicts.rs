@@ -109,7 +109,8 @@ async fn a_validator_rules_on_orders_for_every_released_engine() {
         let order = world.order_for(Engine::fingerprint_with(interface));
         let honest = world.honest(&order).await;
         world.block(vec![world.dispute(&order, &[(102, honest), (103, lie())])]).await;
-        assert!(world.rerun(104).step().await.unwrap());
+        let mut rerun = world.rerun(104);
+        while rerun.step().await.unwrap() {}
         assert_eq!(found(&world.sent()), Some(honest), "{interface:?}");
     }
 }
