@@ -34,7 +34,7 @@ TEMPLATE = """{% for message in messages %}
   {% if message.role == 'tool' or tools is iterable %}{{ raise_exception('no tools') }}{% endif %}
   {% generation %}{{ message.role.upper() + message.content }}{% endgeneration %}
 {% endfor %}
-{% if add_generation_prompt %}Z{% endif %}
+{% if add_generation_prompt %}{{ strftime_now('%b') }}{% endif %}
 """
 
 
@@ -148,7 +148,7 @@ def test_an_answer_ends_with_the_context_or_before_a_stop_text(tmp_path: Path) -
 def test_the_template_renders_or_refuses_messages(tmp_path: Path) -> None:
     chats = [json.dumps([{"role": role, "content": "hi"}]) for role in ("user", "tool")]
     user, tool = answers(tmp_path, chats, "--messages", "--max-tokens=8")
-    assert (user["text"], user["prompt_tokens"]) == (greedy("USERhiZ", 8), 7)
+    assert (user["text"], user["prompt_tokens"]) == (greedy("USERhiJul", 8), 9)
     assert "no tools" in tool["error"]
 
 

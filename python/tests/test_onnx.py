@@ -54,7 +54,8 @@ def answers(folder, good, bad):
 def test_tensors_match_onnxruntime_however_numpy_saved_them(tmp_path):
     graph = """(float[N, 4, 21, 23] x, int64[23] n) => (
         float[] same, float[] strided, float[] pooled, float[] attention, float[] flat,
-        float[] silu, int64[23] truth, float[23] sign, int64[1] first, float[] dot
+        float[] silu, int64[23] truth, float[23] sign, int64[1] first, float[] dot,
+        float[] shifted
     ) {
         same = Conv <pads = [1, 1, 1, 1]> (x, square, bias)
         strided = Conv <strides = [2, 3], dilations = [2, 1], pads = [0, 2, 1, 0], group = 2>
@@ -74,8 +75,11 @@ def test_tensors_match_onnxruntime_however_numpy_saved_them(tmp_path):
         sign = Sign(mask)
         first = ArgMax(sign)
         dot = MatMul(x, sign)
+        projected = MatMul(x, matrix)
+        shifted = Add(projected, offset)
     }"""
     weights = {"square": noise(9, 4, 3, 3), "bias": noise(9), "oblong": noise(6, 2, 2, 3)}
+    weights |= {"matrix": noise(23, 4), "offset": noise(1)}
     session = write_model(tmp_path, graph, weights)
     x, n = noise(2, 4, 21, 23), np.arange(23) - 3
     plain = saved(np.savez, x=x, n=n)
@@ -106,6 +110,8 @@ def test_images_are_prepared_as_pillow_prepares_them(tmp_path):
         exif[0x112], exif.endian = orientation, "<>"[orientation % 2]
         files.append(saved(image.save, "PNG", exif=exif))
     files += [saved(image.convert(mode).save, "JPEG", exif=exif) for mode in ("L", "CMYK", "RGB")]
+    # Some cameras pad the segments of the header.
+    files.append(files[-1].replace(b"\xff\xdb", bytes(8) + b"\xff\xdb", 1))
     bad = {
         "not a PNG": saved(image.save, "GIF"),
         "damaged": files[3][:-99],
