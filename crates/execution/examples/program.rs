@@ -1,9 +1,12 @@
 //! Runs a program with the kernels and without a node, to measure it or to compare processors.
 
+mod input_files;
+
 use bytes::Bytes;
 use execution::{Config, Engine, GuestInterface, RunOutput, RunRequest, RunResult};
 use futures::TryStreamExt;
 use identity::Digest;
+use input_files::read_files;
 use protocol::{End, Limits, port::Runtime};
 use std::{
     env,
@@ -82,17 +85,4 @@ fn report(output: &RunOutput, seconds: f64, out_dir: &Path) -> Result<(), Box<dy
     let digest = Digest::of("outputs", &parts);
     println!("end={:?} fuel={} digest={digest} seconds={seconds:.6}", output.end, output.fuel_used);
     if output.end == End::Exit(0) { Ok(()) } else { Err("the program failed".into()) }
-}
-
-fn read_files(directory: &Path, prefix: &str, files: &mut Vec<(String, Bytes)>) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        let name = format!("{prefix}{}", path.file_name().unwrap_or_default().to_string_lossy());
-        if path.is_dir() {
-            read_files(&path, &format!("{name}/"), files)?;
-        } else {
-            files.push((name, fs::read(&path)?.into()));
-        }
-    }
-    Ok(())
 }

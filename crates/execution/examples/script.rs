@@ -1,13 +1,15 @@
 //! Runs one script with an interpreter that was compiled ahead, without a node. The libraries' test
 //! suites in `python/suites` run this way.
 
+mod input_files;
+
 use bytes::Bytes;
 use execution::{Config, Engine, GuestInterface, RunRequest, RunResult};
 use identity::Digest;
+use input_files::read_files;
 use protocol::{End, Limits, port::Runtime};
 use std::{
     error::Error,
-    fs,
     io::{self, Read, Write},
     path::Path,
 };
@@ -60,17 +62,4 @@ async fn main() -> Result<(), Box<dyn Error>> {
         End::Exit(0) => Ok(()),
         end => Err(format!("{end:?}").into()),
     }
-}
-
-fn read_files(directory: &Path, prefix: &str, files: &mut Vec<(String, Bytes)>) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        let name = format!("{prefix}{}", path.file_name().unwrap_or_default().to_string_lossy());
-        if path.is_dir() {
-            read_files(&path, &format!("{name}/"), files)?;
-        } else {
-            files.push((name, fs::read(&path)?.into()));
-        }
-    }
-    Ok(())
 }
