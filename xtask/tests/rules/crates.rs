@@ -26,9 +26,11 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 34] = [
+pub(crate) const CRATES: [(&str, Layer); 42] = [
     ("disk", Layer::Base),
     ("kernels", Layer::Base),
+    ("secure-sum", Layer::Base),
+    ("tables", Layer::Base),
     ("identity", Layer::Values),
     ("objects", Layer::Values),
     ("protocol", Layer::Values),
@@ -37,6 +39,7 @@ pub(crate) const CRATES: [(&str, Layer); 34] = [
     ("ledger", Layer::StateMachines),
     ("work", Layer::StateMachines),
     ("catalog", Layer::StateMachines),
+    ("trust", Layer::StateMachines),
     ("sim", Layer::Simulation),
     ("network", Layer::Adapters),
     ("consensus", Layer::Adapters),
@@ -46,6 +49,7 @@ pub(crate) const CRATES: [(&str, Layer); 34] = [
     ("dataflow", Layer::Adapters),
     ("native", Layer::Adapters),
     ("containers", Layer::Adapters),
+    ("tpm", Layer::Adapters),
     ("gateway", Layer::Interfaces),
     ("offline", Layer::Interfaces),
     ("client", Layer::Interfaces),
@@ -53,9 +57,13 @@ pub(crate) const CRATES: [(&str, Layer); 34] = [
     ("model-hub", Layer::Interfaces),
     ("model-import", Layer::Interfaces),
     ("inference", Layer::Interfaces),
+    ("statistics", Layer::Interfaces),
+    ("anonymize", Layer::Interfaces),
     ("cli", Layer::Interfaces),
     ("node-core", Layer::Core),
     ("node-catalog", Layer::Capabilities),
+    ("node-trust", Layer::Capabilities),
+    ("node-datasets", Layer::Capabilities),
     ("node-fleet", Layer::Capabilities),
     ("node-flows", Layer::Capabilities),
     ("node-services", Layer::Capabilities),

@@ -22,7 +22,7 @@ fn may_depend(from: &str, to: &str) -> bool {
                 || matches!(
                     (from, to),
                     ("cli" | "snapshot", "client")
-                        | ("cli", "snapshot")
+                        | ("cli", "anonymize" | "snapshot" | "statistics")
                         | ("client", "offline")
                         | ("cli", "inference" | "model-hub" | "model-import")
                         | ("inference", "client" | "model-import")
@@ -34,8 +34,10 @@ fn may_depend(from: &str, to: &str) -> bool {
             other == Layer::Values || (other == Layer::StateMachines && from == "cluster")
         }
         Layer::Core | Layer::Capabilities => match other {
-            // Services write names.
-            Layer::Capabilities => (from, to) == ("node-services", "node-catalog"),
+            // Services write names, and opinions are records of the catalog.
+            Layer::Capabilities => {
+                matches!((from, to), ("node-services" | "node-trust", "node-catalog"))
+            }
             Layer::Core => own == Layer::Capabilities,
             Layer::Simulation | Layer::Node | Layer::Xtask => false,
             _ => to != "cli",

@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// Libraries by the start of their names, and the crates that may use them.
-const OWNERS: [(&str, &[&str]); 19] = [
+const OWNERS: [(&str, &[&str]); 21] = [
     ("libp2p", &["network"]),
     ("commonware-", &["consensus"]),
     ("openraft", &["cluster"]),
@@ -18,6 +18,8 @@ const OWNERS: [(&str, &[&str]); 19] = [
     ("rumqttc", &["dataflow"]),
     ("rusty-s3", &["dataflow"]),
     ("tokio-postgres", &["dataflow"]),
+    ("prio", &["secure-sum"]),
+    ("elastic-elgamal", &["secure-sum"]),
     ("landlock", &["native"]),
     ("axum", &["gateway"]),
     // Services serve HTTP to boxes, and the client speaks it to services. `inference` serves models.
@@ -34,9 +36,11 @@ const OWNERS: [(&str, &[&str]); 19] = [
             "cli",
             "node-core",
             "node-catalog",
+            "node-datasets",
             "node-fleet",
             "node-flows",
             "node-services",
+            "node-trust",
             "polity",
             "xtask",
         ],
