@@ -3,13 +3,7 @@
 
 use crate::{failure::Failure, text, whole_file};
 use std::path::Path;
-
-/// Byte-order marks (Unicode Standard, section 23.8).
-const UTF_8: &[u8] = b"\xef\xbb\xbf";
-const UTF_16_LE: &[u8] = b"\xff\xfe";
-const UTF_16_BE: &[u8] = b"\xfe\xff";
-/// First bytes of workbooks: ZIP archives, and the compound files of older programs.
-const WORKBOOKS: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0"];
+use tables::encoding::{BOM, Signature, from_utf_16};
 
 /// Advice for a file that cannot be read as text.
 pub const SAVE_AS: &str = "save the file as UTF-8 text; in a spreadsheet choose 'CSV UTF-8'";
@@ -101,30 +95,19 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
 /// # Errors
 /// Why the bytes are no text.
 pub fn without_byte_order_mark(mut bytes: Vec<u8>) -> Result<Vec<u8>, String> {
-    if WORKBOOKS.iter().any(|begins| bytes.starts_with(begins)) {
-        return Err("this is a workbook or an archive, not text".into());
-    }
-    if bytes.starts_with(UTF_16_LE) {
-        bytes = from_utf_16(&bytes[2..], u16::from_le_bytes)?;
-    } else if bytes.starts_with(UTF_16_BE) {
-        bytes = from_utf_16(&bytes[2..], u16::from_be_bytes)?;
-    } else if bytes.starts_with(UTF_8) {
-        bytes.drain(..UTF_8.len());
+    match Signature::of(&bytes) {
+        Signature::Workbook => return Err("this is a workbook or an archive, not text".into()),
+        Signature::Utf16(unit) => {
+            bytes = from_utf_16(&bytes[2..], unit).ok_or("the text is damaged UTF-16")?.into();
+        }
+        Signature::Utf8 => drop(bytes.drain(..BOM.len())),
+        Signature::Compressed | Signature::None => {}
     }
     // Without any line feed, carriage returns end lines, as on old Macs.
     if !bytes.contains(&b'\n') {
         bytes.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
     }
     Ok(bytes)
-}
-
-fn from_utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>, String> {
-    let (units, rest) = bytes.as_chunks::<2>();
-    let units: Vec<u16> = units.iter().map(|bytes| unit(*bytes)).collect();
-    match String::from_utf16(&units) {
-        Ok(text) if rest.is_empty() => Ok(text.into_bytes()),
-        _ => Err("the text is damaged UTF-16".into()),
-    }
 }
 
 /// The number of the line that follows these bytes.

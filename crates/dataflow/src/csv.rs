@@ -2,13 +2,19 @@
 //!
 //! The parser is strict about quotes, so that a stray one costs its own line and not the rows after it.
 
-use crate::decode::{BOM, Output, Undecodable, defect_of, too_long};
-use memchr::{memchr, memchr2, memchr3};
+use crate::decode::{Output, Undecodable, defect_of, too_long};
+use memchr::memchr2;
 use protocol::flow::{LINE_BYTES, POSITION_BYTES};
-use std::{collections::HashSet, ops::Range};
+use std::collections::HashSet;
+use tables::{
+    comments::{Reading, after_comments, first_line, is_comment, leading_lines, reading_of},
+    encoding::BOM,
+    split::{
+        Cell, Row, after_line_break, declared_delimiter, delimiter_of, is_blank, is_title,
+        split_row,
+    },
+};
 
-/// In a tie the last one wins.
-const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
 /// Bytes of a header as a JSON text. A position contains it.
 const HEADER_BYTES: usize = POSITION_BYTES / 2;
 
@@ -17,28 +23,6 @@ pub(crate) struct Table {
     delimiter: u8,
     /// What stands before the value of each column, such as `,"price":`.
     keys: Vec<Vec<u8>>,
-}
-
-/// The place of a cell in its row, without the quotes around it.
-struct Cell {
-    range: Range<usize>,
-    quoted: bool,
-}
-
-enum Row {
-    /// The row has so many bytes before its line break.
-    Whole(usize),
-    Unfinished,
-    StrayQuote,
-}
-
-/// What a first row that begins with `#` is.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Reading {
-    Header,
-    /// It looks like a comment, but no row below rules it out as the header.
-    Doubtful,
-    Comment,
 }
 
 impl Table {
@@ -164,8 +148,7 @@ pub(crate) fn find_header<'a>(
             }
         };
         rest = after_line_break(&rest[row.len()..]);
-        // Excel announces the delimiter in a line such as `sep=;`.
-        if is_blank(row, delimiter) || matches!(row, [b's', b'e', b'p', b'=', _]) {
+        if is_blank(row, delimiter) || declared_delimiter(row).is_some() {
             continue;
         }
         if is_title(row, delimiter) {
@@ -190,104 +173,6 @@ pub(crate) fn find_header<'a>(
     Ok((None, rest))
 }
 
-/// A spreadsheet puts a comment in quotes if it contains the delimiter.
-fn is_comment(bytes: &[u8]) -> bool {
-    bytes.starts_with(b"#") || bytes.starts_with(b"\"# ")
-}
-
-fn first_line(bytes: &[u8]) -> &[u8] {
-    &bytes[..memchr2(b'\n', b'\r', bytes).unwrap_or(bytes.len())]
-}
-
-/// The bytes from the start of each line on, up to the first line that is neither blank nor a comment.
-fn leading_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    std::iter::successors(Some(bytes), |&rest| {
-        let line = first_line(rest);
-        let is_skipped = is_comment(line) || line.iter().all(|byte| b" \t;,".contains(byte));
-        (is_skipped && !rest.is_empty()).then(|| after_line_break(&rest[line.len()..]))
-    })
-}
-
-/// Compares a first row that begins with `#` with the rows below, up to the first one without `#`.
-fn reading_of(bytes: &[u8], complete: bool) -> Reading {
-    let (delimiter, mut names, mut cells) = (delimiter_of(bytes, true), Vec::new(), Vec::new());
-    let Row::Whole(length) = split_row(bytes, delimiter, complete, usize::MAX, &mut names) else {
-        return Reading::Comment;
-    };
-    let (line, is_wide) = (&bytes[..length], names.len() > 1);
-    let is_filled_up = is_wide && names[1..].iter().all(|cell| cell.range.is_empty());
-    if is_title(line, delimiter) || (is_filled_up && line.contains(&b' ')) {
-        return Reading::Comment;
-    }
-    let (mut has_row, mut has_plain_row, mut has_prose) = (false, false, false);
-    let below = leading_lines(after_line_break(&bytes[length..]));
-    for rest in below.filter(|rest| !is_blank(first_line(rest), delimiter)) {
-        let delimiter = if is_wide { delimiter } else { delimiter_of(rest, true) };
-        match split_row(rest, delimiter, complete, usize::MAX, &mut cells) {
-            Row::Whole(_) if cells.len() == names.len() => {}
-            Row::Unfinished if !is_comment(rest) || first_line(rest) == rest => break,
-            _ => return Reading::Comment,
-        }
-        (has_row, has_plain_row) = (true, !is_comment(rest));
-        has_prose |= rest.starts_with(b"# ");
-    }
-    let is_setting = line.windows(2).any(|pair| pair == b": ");
-    if is_setting && !is_wide && !has_plain_row {
-        return Reading::Comment;
-    }
-    // A message can have the header alone, and all rows of a growing file can begin with `#`.
-    let is_alone = complete && line.len() > 1 && !bytes[names[0].range.clone()].contains(&b' ');
-    let has_names = is_wide && names.iter().all(|cell| is_name(&bytes[cell.range.clone()]));
-    let fits = has_plain_row || is_alone || (has_row && has_names);
-    if fits && !is_setting && !has_prose { Reading::Header } else { Reading::Doubtful }
-}
-
-/// Skips the comments above a header. A header can begin with `#` too, which shows in the row below
-/// the comments. `None` until that row is whole.
-fn after_comments(bytes: &[u8], complete: bool) -> Option<&[u8]> {
-    let below = leading_lines(bytes).last()?;
-    if !complete && first_line(below).len() == below.len() {
-        return None;
-    }
-    let (mut row, mut names) = (Vec::new(), Vec::new());
-    let delimiter = delimiter_of(below, true);
-    split_row(below, delimiter, true, usize::MAX, &mut row);
-    let is_data = row.first().is_some_and(|cell| begins_with_number(&below[cell.range.clone()]));
-    let has_number = row.iter().any(|cell| begins_with_number(&below[cell.range.clone()]));
-    let is_padded = row.iter().any(|cell| below[cell.range.clone()].starts_with(b" "));
-    // Data needs a header, so above data the last comment of its width is one in any case.
-    let mut header = below;
-    for rest in leading_lines(bytes).filter(|rest| is_comment(rest)) {
-        let line = first_line(rest);
-        let delimiter = if below.is_empty() { delimiter_of(line, true) } else { delimiter };
-        split_row(line, delimiter, true, usize::MAX, &mut names);
-        if names.len() != row.len() && !below.is_empty() {
-            continue;
-        }
-        if names.len() > 1 && names.iter().all(|cell| is_name(&line[cell.range.clone()])) {
-            return Some(rest);
-        }
-        // Names can be years or padded. Two cells are more likely a setting, as in `#height,51`.
-        let begins_with_word = names
-            .first()
-            .is_some_and(|cell| !line[cell.range.clone()].iter().any(|byte| b" :".contains(byte)));
-        let is_like_row = is_padded && names.len() > 1 || has_number && names.len() > 2;
-        if is_data || begins_with_word && is_like_row && !line.ends_with(&[delimiter]) {
-            header = rest;
-        }
-    }
-    Some(header)
-}
-
-fn begins_with_number(cell: &[u8]) -> bool {
-    matches!(cell.trim_ascii_start(), [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..])
-}
-
-/// Whether a cell looks like the name of a column, and not like a value or a part of a sentence.
-fn is_name(cell: &[u8]) -> bool {
-    !matches!(cell, [] | [b' ' | b'0'..=b'9', ..]) && !cell.contains(&b':')
-}
-
 /// The bytes after the header, if they begin with it, or with comments and then with it.
 pub(crate) fn without_header<'a>(bytes: &'a [u8], header: &str) -> &'a [u8] {
     let mut rests = leading_lines(bytes).filter_map(|rest| rest.strip_prefix(header.as_bytes()));
@@ -303,80 +188,6 @@ pub(crate) fn header_names(header: &[u8]) -> Vec<String> {
     split_row(header, b',', true, usize::MAX, &mut cells);
     let name = |cell: Cell| String::from_utf8_lossy(&header[cell.range]).replace("\"\"", "\"");
     cells.into_iter().map(name).collect()
-}
-
-fn after_line_break(bytes: &[u8]) -> &[u8] {
-    bytes.strip_prefix(b"\r\n").or(bytes.get(1..)).unwrap_or_default()
-}
-
-fn is_blank(row: &[u8], delimiter: u8) -> bool {
-    row.iter().all(|byte| *byte == delimiter || *byte == b' ')
-}
-
-/// A spreadsheet fills the row of a title with empty cells.
-fn is_title(row: &[u8], delimiter: u8) -> bool {
-    let mut cells = Vec::new();
-    split_row(row, delimiter, true, usize::MAX, &mut cells);
-    cells.len() > 2 && cells[1..].iter().all(|cell| cell.range.is_empty())
-}
-
-/// The delimiter that splits the first row into most cells.
-fn delimiter_of(bytes: &[u8], complete: bool) -> u8 {
-    let mut cells = Vec::new();
-    let count =
-        |delimiter: &u8| match split_row(bytes, *delimiter, complete, usize::MAX, &mut cells) {
-            Row::Whole(_) => cells.len(),
-            Row::Unfinished => usize::MAX,
-            Row::StrayQuote => 0,
-        };
-    DELIMITERS.into_iter().max_by_key(count).unwrap_or(b',')
-}
-
-/// Finds the cells of the first row. After `most_cells`, a line break between quotes means a stray quote.
-/// Otherwise rows such as `a","b` would each be searched to the end of the table.
-fn split_row(
-    bytes: &[u8],
-    delimiter: u8,
-    complete: bool,
-    most_cells: usize,
-    cells: &mut Vec<Cell>,
-) -> Row {
-    cells.clear();
-    let mut start = 0;
-    loop {
-        let quoted = bytes.get(start) == Some(&b'"');
-        let end = if quoted {
-            match after_closing_quote(bytes, start + 1) {
-                Some(end) => end,
-                None if complete => return Row::StrayQuote,
-                None => return Row::Unfinished,
-            }
-        } else {
-            memchr3(delimiter, b'\n', b'\r', &bytes[start..]).map_or(bytes.len(), |at| start + at)
-        };
-        let range = if quoted { start + 1..end - 1 } else { start..end };
-        if cells.len() >= most_cells && memchr2(b'\n', b'\r', &bytes[start..end]).is_some() {
-            return Row::StrayQuote;
-        }
-        cells.push(Cell { range, quoted });
-        match bytes.get(end) {
-            Some(byte) if *byte == delimiter => start = end + 1,
-            Some(b'\n' | b'\r') => return Row::Whole(end),
-            Some(_) => return Row::StrayQuote,
-            None if complete => return Row::Whole(end),
-            None => return Row::Unfinished,
-        }
-    }
-}
-
-fn after_closing_quote(bytes: &[u8], mut at: usize) -> Option<usize> {
-    loop {
-        at += memchr(b'"', &bytes[at..])? + 1;
-        if bytes.get(at) != Some(&b'"') {
-            return Some(at);
-        }
-        at += 1;
-    }
 }
 
 /// Writes the text of a cell as the inside of a JSON string.

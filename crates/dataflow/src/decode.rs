@@ -7,8 +7,8 @@ use crate::{
 use memchr::{memchr, memchr2, memrchr};
 use protocol::flow::{Format, LINE_BYTES};
 use serde::{Deserialize, Serialize};
+use tables::encoding::BOM;
 
-pub(crate) const BOM: &[u8] = b"\xef\xbb\xbf";
 /// What a dead line counts for in the size of a chunk, besides its texts.
 const DEAD_LINE_BYTES: usize = 32;
 

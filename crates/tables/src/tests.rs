@@ -1,0 +1,140 @@
+//! Tables as programs save them give the clean values, or the cause.
+
+use crate::{Category, Error, NumberColumn, Reader, encoding::CHUNK_BYTES, write_row};
+
+/// The header and the rows, with `|` between cells.
+fn read(bytes: impl AsRef<[u8]>) -> Result<Vec<String>, Error> {
+    let mut reader = Reader::new(bytes.as_ref())?;
+    let (width, mut rows) = (reader.columns().len(), vec![reader.columns().join("|")]);
+    while let Some(row) = reader.next_row()? {
+        rows.push((0..width).map(|at| row.text(at)).collect::<Vec<_>>().join("|"));
+    }
+    Ok(rows)
+}
+
+fn numbers(delimiter: char, cells: &[&str]) -> Result<Vec<f64>, Error> {
+    let rows: Vec<_> = cells.iter().map(|cell| format!("a{delimiter}\"{cell}\"")).collect();
+    let table = format!("id{delimiter}x\n{}", rows.join("\n"));
+    let mut reader = Reader::new(table.as_bytes())?;
+    let (mut column, mut found) = (NumberColumn::new(&reader, "x")?, Vec::new());
+    while let Some(row) = reader.next_row()? {
+        found.extend(column.read(&row)?);
+    }
+    column.finish().map(|()| found)
+}
+
+fn utf_16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    format!("\u{feff}{text}").encode_utf16().flat_map(bytes).collect()
+}
+
+#[test]
+fn every_way_to_save_a_table_gives_the_same_values() {
+    let clean = "a,b,c\n1,Köln,€\n";
+    let texts = [
+        clean,
+        "\u{feff}a,b,c\r\n1,Köln,€",
+        "a;b;c\r1;Köln;€\r;;\r\r",
+        "a\tb\tc\n  \n1\tKo\u{308}ln\t€\n\u{1a}",
+        "sep=|\r\na|b|c\r\n1|Köln|€\r\n",
+        "\"a\"; \"b\" ;c \n1; \"Köln\"; €\n\"\";\"\";\"\"\n",
+        "Patients,,\n,,\na,b,c\n1,Köln,€\n",
+        "# exported today\na,b,c\n1,Köln,€\n",
+    ];
+    let encoded = [
+        utf_16(clean, u16::to_le_bytes),
+        utf_16(clean, u16::to_be_bytes),
+        b"a,b,c\n1,K\xf6ln,\x80\n".to_vec(),
+    ];
+    for bytes in texts.map(Vec::from).into_iter().chain(encoded) {
+        assert_eq!(read(&bytes).unwrap(), ["a|b|c", "1|Köln|€"], "{}", bytes.escape_ascii());
+    }
+    assert_eq!(read(",2019,2020,2021\n").unwrap(), ["column_1|2019|2020|2021"]);
+}
+
+#[test]
+fn a_chunk_may_end_anywhere_in_a_row() {
+    for shift in 0..24 {
+        let table =
+            |chars: usize| format!("a,b\r\n1,{}\r\n\"👩\"\"\n.\",2\r\n", "x".repeat(chars - shift));
+        let encodings = |end: &str| {
+            [
+                (table(CHUNK_BYTES - 2) + end).into(),
+                utf_16(&(table(CHUNK_BYTES / 2) + end), u16::to_le_bytes),
+            ]
+        };
+        for bytes in encodings("3,4") {
+            let mut reader = Reader::new(&bytes[..]).unwrap();
+            for expected in [(2, "1"), (3, "👩\"\n."), (5, "3")] {
+                let row = reader.next_row().unwrap().unwrap();
+                assert_eq!((row.line(), row.text(0)), expected);
+            }
+        }
+    }
+}
+
+#[test]
+fn errors_name_the_cause_and_no_value() {
+    let endless = format!("a,b\n\"SECRET{}", "1,2\n".repeat(1_200_000));
+    for (table, cause) in [
+        ("", "is empty"),
+        ("PK\x03\x04SECRET", "workbook"),
+        ("a\0,\0b\0", "not text"),
+        ("SECRET,47\nb,52\n", "row of names"),
+        ("SECRET,1970-01-31\n", "row of names"),
+        ("a,b\n\nSECRET\n", "line 3 has fewer cells"),
+        ("a,b\nSECRET,1,\n", "line 2 has more cells"),
+        ("a,b\n\"SECRET\"x,1\n", "line 2 has a stray quote"),
+        ("a,b\nSECRET,1\nTotal,1\n\n", "line 3 holds the totals"),
+        (&endless, "line 2 is longer"),
+    ] {
+        let error = read(table).unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
+        assert!(!format!("{error:?}").contains("SECRET") && !error.for_others().contains("line"));
+    }
+    let reader = Reader::new(&b"SECRET,Blood group,x,x\n"[..]).unwrap();
+    let message = |name| reader.column(name).unwrap_err().to_string();
+    assert!(message("blood_group").ends_with("it has 'Blood group'"));
+    assert!(!message("SECRE").contains("SECRET"));
+    assert!(message("x").contains("two columns"));
+}
+
+#[test]
+fn numbers_are_read_in_the_notation_of_their_column_or_refused() {
+    for (delimiter, cells) in [
+        (',', ["1.234", "-1.2345e3", "TRUE", "NA"]),
+        (',', ["1.234", "-1,234.5", "1.0", "nan"]),
+        (';', ["1,234", "-1.234,5", "1", "#DIV/0!"]),
+        (';', ["1.234", "-1234.5", "+1", "None"]),
+        ('\t', ["1,234", "-1\u{a0}234,5", "1", ""]),
+    ] {
+        assert_eq!(numbers(delimiter, &cells).unwrap(), [1.234, -1234.5, 1.0], "{cells:?}");
+    }
+    for (delimiter, cells) in [
+        (',', ["1,234", "7"]),
+        (',', ["1,234", "1,5"]),
+        (';', ["1.234", "7"]),
+        (';', ["1.234", "1,5"]),
+    ] {
+        assert!(numbers(delimiter, &cells).unwrap_err().to_string().contains("thousands"));
+    }
+    for cell in ["12 kg", "<5", "inf", "1e999", "31.01.2024", "1,2,3", "(5)"] {
+        assert!(numbers(',', &[cell]).unwrap_err().to_string().contains("not a plain number"));
+    }
+}
+
+#[test]
+fn spellings_of_a_category_are_equal_and_codes_are_not() {
+    for spelling in ["1.0", "1,0", " 1 ", "True"] {
+        assert_eq!(Category::new(spelling), Category::new("1"));
+    }
+    for (a, b) in [("01", "1"), ("250.10", "250.1"), ("C50.0", "C50"), ("1e1", "10")] {
+        assert_ne!(Category::new(a), Category::new(b));
+    }
+}
+
+#[test]
+fn written_cells_are_read_back_and_none_is_a_formula() {
+    let mut table = "a;b;c;d\n".to_string();
+    write_row(["x;\"y\"\nz", "-1,5", "=1+1", "-"], b';', &mut table);
+    assert_eq!(read(table).unwrap()[1], "x;\"y\"\nz|-1,5|'=1+1|-");
+}
