@@ -1,0 +1,117 @@
+//! Lays out the counters of a query, and divides its epsilon among them.
+//!
+//! Two tables are neighbours if one has one more row. Each distinct measure gets an equal part of
+//! epsilon. Groups cost nothing, because a row belongs to at most one.
+
+use crate::{
+    Error,
+    measure::{Grid, Measure},
+    selector::positions,
+};
+use protocol::datasets::question::{Axis, Decimal, Query};
+use secure_sum::{Counter, Scale};
+
+/// With these, a counter stays below 2⁶⁰.
+const SHARED: Limits = Limits { counters: 16_000, rows: 100_000_000, steps: 10_000_000_000 };
+/// Decrypting an encrypted total takes a search, so its counters are coarser.
+const CHECKED: Limits = Limits { counters: 1000, rows: 10_000_000, steps: 10_000 };
+
+struct Limits {
+    counters: usize,
+    /// Of one site.
+    rows: u64,
+    steps: u64,
+}
+
+/// The counters of a query: for each group, those of each measure.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    pub(crate) query: Query,
+    pub(crate) parts: Vec<Part>,
+    /// For each statistic, the positions of its parts.
+    pub(crate) inputs: Vec<Vec<usize>>,
+    pub(crate) groups: usize,
+    /// The number of counters in each group.
+    pub(crate) width: usize,
+    pub(crate) max_rows: u64,
+}
+
+/// A measure, and its place among the counters of a group.
+#[derive(Clone, Debug)]
+pub(crate) struct Part {
+    pub(crate) measure: Measure,
+    pub(crate) grid: Grid,
+    pub(crate) start: usize,
+    pub(crate) width: usize,
+}
+
+impl Layout {
+    /// `checked` says whether the counters will be encrypted rather than shared.
+    ///
+    /// # Errors
+    /// If the query is invalid, or too large.
+    pub fn new(query: &Query, checked: bool) -> Result<Self, Error> {
+        query.check()?;
+        let limits = if checked { CHECKED } else { SHARED };
+        let (mut parts, mut start) = (Vec::<Part>::new(), 0);
+        let mut place = |measure: Measure| {
+            parts.iter().position(|part| part.measure == measure).unwrap_or_else(|| {
+                let width = measure.width(query.epsilon.is_some());
+                parts.push(Part { grid: measure.grid(limits.steps), measure, start, width });
+                start += width;
+                parts.len() - 1
+            })
+        };
+        let measures = query.statistics.iter().map(Measure::needed_by);
+        let inputs = measures.map(|needed| needed.into_iter().map(&mut place).collect()).collect();
+        let groups = query.group.as_ref().map_or(1, Axis::cells);
+        let needed = groups.saturating_mul(start);
+        if needed > limits.counters {
+            return Err(Error::TooLarge { needed, max: limits.counters });
+        }
+        let axes = parts.iter().flat_map(|part| match &part.measure {
+            Measure::Histogram(axis) => vec![axis],
+            Measure::CrossTable(rows, columns) => vec![rows, columns],
+            _ => Vec::new(),
+        });
+        axes.chain(&query.group).try_for_each(check_distinct)?;
+        Ok(Self {
+            query: query.clone(),
+            parts,
+            inputs,
+            groups,
+            width: start,
+            max_rows: limits.rows,
+        })
+    }
+
+    /// The bound and the noise of each counter.
+    pub fn counters(&self) -> Vec<Counter> {
+        let counters = |part: &Part| {
+            let counter = Counter { max: self.max_rows * part.grid.steps, noise: self.noise(part) };
+            std::iter::repeat_n(counter, part.width)
+        };
+        self.parts.iter().flat_map(counters).collect::<Vec<_>>().repeat(self.groups)
+    }
+
+    /// The sensitivity of a part, divided by its part of epsilon.
+    pub(crate) fn noise(&self, part: &Part) -> Option<Scale> {
+        self.query.epsilon.map(|epsilon| Scale {
+            numerator: u128::from(part.grid.steps)
+                * self.parts.len() as u128
+                * Decimal::SCALE as u128,
+            denominator: epsilon.millionths().unsigned_abs().into(),
+        })
+    }
+}
+
+fn check_distinct(axis: &Axis) -> Result<(), Error> {
+    let Axis::Categories(categories) = axis else { return Ok(()) };
+    match positions(categories).windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        None => Ok(()),
+        Some(pair) => Err(Error::RepeatedCategory {
+            column: categories.column.clone(),
+            value: categories.values[pair[1].1].clone(),
+        }),
+    }
+}
