@@ -21,8 +21,9 @@ const PACKAGES: &str = "python3 python3-venv";
 /// Files beside the package that belong into its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that follow the rules of the package, from its directory.
-const SCRIPTS: [&str; 10] = [
+const SCRIPTS: [&str; 12] = [
     "../bench/models",
+    "../crates/client/src/training",
     "../crates/node/tests/systemd_filter.py",
     "../examples/edge",
     "../examples/streams/blocks",
@@ -30,6 +31,7 @@ const SCRIPTS: [&str; 10] = [
     "../examples/streams/learning",
     "../xtask/src/bench/baselines/hyperqueue_tasks.py",
     "../xtask/src/bench/fleet",
+    "../xtask/src/bench/privacy",
     "../xtask/src/bench/scale",
     "../xtask/src/bench/streams",
 ];
@@ -46,6 +48,8 @@ const LIBRARIES: [&str; 8] = [
 ];
 /// The time of all files in a wheel, so that the same sources give the same bytes: 1 January 2000.
 const TIME: &str = "946684800";
+/// Not in `requirements.txt`, because it demands older versions of numpy and pandas than it needs.
+const PYCANON: &str = "pycanon==1.3.6";
 
 /// Checks and tests the package with the program that the tests before built.
 pub(crate) fn test(
@@ -77,6 +81,8 @@ pub(crate) fn test(
         let args = ["--cache-dir=/dev/null", "--ignore-missing-imports", sources];
         run(steps, &format!("types of {sources}"), "mypy", &args)?;
     }
+    let args = ["install", "--quiet", "--disable-pip-version-check", "--no-deps", PYCANON];
+    run(steps, "a checker of k-anonymity", "pip", &args)?;
     run(steps, "tests of Python", "pytest", &["-p", "no:cacheprovider"])
 }
 

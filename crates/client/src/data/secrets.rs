@@ -1,7 +1,7 @@
 //! Passwords and tokens that flows name: one file each, which only its owner can read.
 
 use super::{DataDir, Error, check_private, exists};
-use crate::whole_file::{read_bounded, replace};
+use crate::whole_file::{create_new, read_bounded, replace};
 use disk::{Disk, RealDisk};
 use protocol::flow::check_name;
 use std::{fs, io, path::PathBuf};
@@ -38,6 +38,23 @@ impl DataDir {
         let dir = self.root.join(SECRETS);
         RealDisk.make_dir(&dir).map_err(|error| Error::io(dir, error))?;
         replace(&path, value.as_bytes(), 0o600).map_err(|error| Error::io(path, error))
+    }
+
+    /// The value of a secret, which becomes `value` unless another process has set it first.
+    ///
+    /// # Errors
+    /// As for [`Self::secret`] and [`Self::set_secret`].
+    pub fn secret_or_new(&self, name: &str, value: &str) -> Result<Zeroizing<String>, Error> {
+        let path = self.secret_path(name)?;
+        let dir = self.root.join(SECRETS);
+        RealDisk.make_dir(&dir).map_err(|error| Error::io(dir, error))?;
+        match create_new(&path, value.as_bytes(), 0o600) {
+            Ok(()) => Ok(Zeroizing::new(value.into())),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                self.secret(name)?.ok_or_else(|| Error::io(path, error))
+            }
+            Err(error) => Err(Error::io(path, error)),
+        }
     }
 
     /// Deletes a secret, and returns whether it existed.
@@ -87,6 +104,7 @@ mod tests {
         assert!(data.secret("pg").unwrap().is_none());
         data.set_secret("pg", "first").unwrap();
         data.set_secret("pg", "second").unwrap();
+        assert_eq!(data.secret_or_new("pg", "third").unwrap().as_str(), "second");
         assert_eq!(data.secret("pg").unwrap().unwrap().as_str(), "second");
         assert_eq!(data.secret_names().unwrap(), ["pg"]);
         let mode = |path| fs::metadata(data.root.join(path)).unwrap().permissions().mode() & 0o777;
