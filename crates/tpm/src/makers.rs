@@ -1,0 +1,90 @@
+//! Checks the certificate of an endorsement key against those of TPM makers.
+
+use crate::{EndorsementKey, Error};
+use rustls::pki_types::{CertificateDer, pem::PemObject};
+use std::time::Duration;
+use x509_cert::{
+    Certificate,
+    der::{self, AnyRef, Decode, EncodeValue, Reader, SliceReader, oid::ObjectIdentifier},
+    ext::pkix::ExtendedKeyUsage,
+};
+
+/// `tcg-kp-EKCertificate`.
+const ENDORSEMENT_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.23.133.8.1");
+
+/// Authorities that the verifier trusts to certify only genuine TPMs. A TPM presents no chain, so one
+/// of them must be the direct issuer.
+pub struct Makers(Vec<Certificate>);
+
+impl Makers {
+    /// # Errors
+    /// If the text has no certificate, or a damaged one.
+    pub fn from_pem(pem: &str) -> Result<Self, Error> {
+        let mut all = Vec::new();
+        for der in CertificateDer::pem_slice_iter(pem.as_bytes()) {
+            let der = der.map_err(|_| Error::Makers("its PEM is damaged or cut short".into()))?;
+            all.push(Certificate::from_der(&der).map_err(|it| Error::Makers(it.to_string()))?);
+        }
+        if all.is_empty() {
+            return Err(Error::Makers("there is no line with BEGIN CERTIFICATE".into()));
+        }
+        Ok(Self(all))
+    }
+
+    /// Gives the name of the maker that has certified `key`. `now` counts from 1970.
+    ///
+    /// # Errors
+    /// If none has.
+    pub fn check(
+        &self,
+        key: &EndorsementKey,
+        stored: &[u8],
+        now: Duration,
+    ) -> Result<String, Error> {
+        let refuse = |reason: &str| Err(Error::Certificate(reason.into()));
+        if stored.is_empty() {
+            return refuse("is missing; use the TPM's fingerprint instead");
+        }
+        let damaged = |error| Error::Certificate(format!("cannot be read: {error}"));
+        let (certificate, signed) = read(stored).map_err(damaged)?;
+        let fields = &certificate.tbs_certificate;
+        if fields.subject_public_key_info.subject_public_key.raw_bytes() != key.rsa {
+            return refuse("belongs to another TPM");
+        }
+        let usage = fields.get::<ExtendedKeyUsage>().map_err(damaged)?;
+        if usage.is_some_and(|(_, usage)| !usage.0.contains(&ENDORSEMENT_USAGE)) {
+            return refuse("was issued for another purpose");
+        }
+        let (from, until) = (fields.validity.not_before, fields.validity.not_after);
+        if !(from.to_unix_duration()..=until.to_unix_duration()).contains(&now) {
+            return refuse(&format!("is valid only from {from} to {until}"));
+        }
+        let issuer = fields.issuer.to_string();
+        if self.0.iter().any(|maker| has_signed(maker, &certificate, signed) == Ok(true)) {
+            return Ok(issuer);
+        }
+        refuse(&format!("is signed by none of the given makers; it names the issuer '{issuer}'"))
+    }
+}
+
+/// The certificate and its signed bytes. A TPM may store padding after it.
+fn read(stored: &[u8]) -> der::Result<(Certificate, &[u8])> {
+    let bytes = SliceReader::new(stored)?.tlv_bytes()?;
+    let signed = SliceReader::new(AnyRef::from_der(bytes)?.value())?.tlv_bytes()?;
+    Ok((Certificate::from_der(bytes)?, signed))
+}
+
+fn has_signed(maker: &Certificate, certificate: &Certificate, signed: &[u8]) -> der::Result<bool> {
+    let key = &maker.tbs_certificate.subject_public_key_info;
+    let (mut key_id, mut signature_id) = (Vec::new(), Vec::new());
+    key.algorithm.encode_value(&mut key_id)?;
+    certificate.tbs_certificate.signature.encode_value(&mut signature_id)?;
+    let (key, signature) = (key.subject_public_key.raw_bytes(), certificate.signature.raw_bytes());
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
+    Ok(maker.tbs_certificate.subject == certificate.tbs_certificate.issuer
+        && provider.signature_verification_algorithms.all.iter().any(|it| {
+            *it.public_key_alg_id() == key_id[..]
+                && *it.signature_alg_id() == signature_id[..]
+                && it.verify_signature(key, signed, signature).is_ok()
+        }))
+}
