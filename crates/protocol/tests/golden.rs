@@ -5,6 +5,8 @@
 
 #[path = "decoders/command.rs"]
 mod command;
+#[path = "decoders/dataset.rs"]
+mod dataset;
 mod fixture;
 #[path = "decoders/protected_object.rs"]
 mod protected_object;
@@ -133,6 +135,10 @@ fn encodings() -> String {
     durability_messages(t);
     standing_orders(t);
     commands(t);
+    line(t, "dataset delivery", &dataset::delivery());
+    line(t, "dataset offers", &dataset::offers());
+    line(t, "dataset proceed", &dataset::proceed());
+    line(t, "dataset request", &dataset::request());
     text
 }
 
@@ -229,6 +235,16 @@ fn disputed(t: &mut String) {
     line(t, "event sealed", &admitted(None));
     line(t, "event held", &JobEvent::Held { after: vec![job] });
     line(t, "unsettled", &NotAgreed::After(job));
+    let Job { program, seed, .. } = order().payload;
+    let terms = protocol::PrivateTerms {
+        salt: identity::Digest([5; 32]),
+        program,
+        seed,
+        public: [program].into(),
+    };
+    let private = protocol::TaskTable::of(Vec::new(), Vec::new()).with_private(Some(terms));
+    line(t, "private table", &private);
+    line(t, "private job", &order().payload.concealed_by(&private));
     let trial = Job { kind: Kind::Trial, ..order().payload };
     line(t, "job of another kind", &Signed::new(trial, network(), &key(1)));
     let vote = Signed::new(RulesVote { rules: 2, issued: Time(9) }, network(), &key(101));

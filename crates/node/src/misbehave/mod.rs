@@ -33,6 +33,7 @@ use node_core::{
     messenger::MessageLoss,
     worker::{FaultInjection, Honest, UnrevealedOutputs},
 };
+use node_datasets::Fault;
 use protocol::Genesis;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -76,6 +77,12 @@ pub(crate) enum Misbehaviour {
     Withholding,
     /// Loses a random tenth of the messages between homes and workers, of every kind.
     Lossy,
+    /// As a site, shares a counter above its bound.
+    OutOfRangeShare,
+    /// As an aggregator, signs a corrupt part of the total.
+    LyingAggregator,
+    /// As an aggregator, takes the shares and releases nothing.
+    VanishingAggregator,
 }
 
 /// Refuses misbehaviour in a network that is no demonstration.
@@ -118,6 +125,9 @@ pub(crate) fn fault_injection(
         | Misbehaviour::Spoiler
         | Misbehaviour::Censor
         | Misbehaviour::Lossy
+        | Misbehaviour::OutOfRangeShare
+        | Misbehaviour::LyingAggregator
+        | Misbehaviour::VanishingAggregator
         | Misbehaviour::TwoSets
         | Misbehaviour::Withholding => Arc::new(Honest),
     }
@@ -143,6 +153,16 @@ pub(crate) fn hosting(misbehaviour: Option<Misbehaviour>) -> Arc<dyn HomeFaultIn
         Some(Misbehaviour::TwoSets) => Arc::new(two_sets::TwoSets),
         Some(Misbehaviour::Withholding) => Arc::new(withholding::Withholding),
         _ => Arc::new(HonestHome),
+    }
+}
+
+/// The behaviour of this node in questions about datasets.
+pub(crate) fn in_questions(misbehaviour: Option<Misbehaviour>) -> Option<Fault> {
+    match misbehaviour? {
+        Misbehaviour::OutOfRangeShare => Some(Fault::OutOfRangeShare),
+        Misbehaviour::LyingAggregator => Some(Fault::LyingAggregator),
+        Misbehaviour::VanishingAggregator => Some(Fault::VanishingAggregator),
+        _ => None,
     }
 }
 

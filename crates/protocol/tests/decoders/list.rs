@@ -13,6 +13,7 @@ use protocol::{
     PeerInfo, PeerReport, PeerStatus, Profile, ProgressReply, ProgressRequest, ProvenLeaf, Receipt,
     RecoveryReport, Reveal, RevealBatch, Reveals, TaskTable, ToHome, ToWorker, Tx, Verdicts,
     Verification, VotePair,
+    datasets::{message, receipt::QuestionReceipt},
     durability::{KeepReply, KeepRequest, Placement, slot_of},
     fleet::{CommandReceipt, GrantChain, HolderProof, JournalEntry},
     limits,
@@ -49,6 +50,10 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("command_receipt_content", command_receipt_content),
     ("commit_batch", decodes::<CommitBatch>),
     ("commit_quote", proven_leaf::<Commits, Commitment>),
+    ("dataset_delivery", decodes::<message::Delivery>),
+    ("dataset_offers", decodes::<message::Reply<Vec<message::Offer>>>),
+    ("dataset_proceed", decodes::<message::Proceed>),
+    ("dataset_request", decodes::<message::Request>),
     ("directory", unixfs),
     ("dispute", dispute),
     ("edge_message", edge_message),
@@ -82,6 +87,7 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("placement", placement),
     ("progress_reply", decodes::<ProgressReply>),
     ("progress_request", decodes::<ProgressRequest>),
+    ("question_receipt", question_receipt),
     ("receipt", receipt),
     ("receipt_content", receipt_content),
     ("recovery_report", decodes::<RecoveryReport>),
@@ -230,6 +236,14 @@ fn cid(bytes: &[u8]) -> bool {
     assert_eq!(cid.to_bytes(), bytes);
     assert_eq!(cid.to_string().parse(), Ok(cid));
     true
+}
+
+/// The content without the file's checksum.
+fn question_receipt(bytes: &[u8]) -> bool {
+    let Some(receipt) = read::<QuestionReceipt>(bytes) else { return false };
+    assert_eq!(QuestionReceipt::decode(&receipt.encode()).ok().as_ref(), Some(&receipt));
+    assert!(receipt.verify_signers(Some(NETWORK)).is_err(), "not of the pinned network");
+    receipt.verify_signers(None).is_ok()
 }
 
 fn command_receipt(bytes: &[u8]) -> bool {

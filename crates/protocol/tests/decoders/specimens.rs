@@ -2,6 +2,8 @@
 
 #[path = "command.rs"]
 mod command;
+#[path = "dataset.rs"]
+mod dataset;
 #[path = "disputed.rs"]
 mod disputed;
 #[path = "protected_object.rs"]
@@ -96,6 +98,10 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         }),
         "job" => canonical::encode(&sample.order),
         "host_reply" => canonical::encode(&service::reply()),
+        "dataset_delivery" => canonical::encode(&dataset::delivery()),
+        "dataset_offers" => canonical::encode(&dataset::offers()),
+        "dataset_proceed" => canonical::encode(&dataset::proceed()),
+        "dataset_request" => canonical::encode(&dataset::request()),
         "host_request" => canonical::encode(&service::request()),
         "image_page" => canonical::encode(&service::image_page()),
         "service" => canonical::encode(&service::service()),
@@ -107,6 +113,11 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         "manifest" => canonical::encode(&protected_object::manifest()),
         "outcome" => canonical::encode(&sample.outcome(TaskIndex(0))),
         "placement" => canonical::encode(&protected_object::placement()),
+        "question_receipt" => {
+            let file = include_bytes!("../../../statistics/tests/golden/shares/receipt.polity");
+            let receipt = protocol::datasets::receipt::QuestionReceipt::decode(file);
+            canonical::encode(&receipt.expect("a genuine receipt"))
+        }
         "receipt" => sample.receipt().encode(),
         "receipt_content" => canonical::encode(&sample.receipt()),
         "reveal_batch" => canonical::encode(&sample.batches(TaskIndex(0), 0).1),

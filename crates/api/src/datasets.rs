@@ -1,0 +1,167 @@
+//! Datasets that stay at their sites, and the answers to questions about them.
+
+use bytes::Bytes;
+use data_encoding::BASE64;
+use identity::PublicKey;
+use protocol::{
+    Time,
+    datasets::{message::Offer, question::Decimal},
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// What a site's operator decides. An absent field keeps its value, or gets its default in a new
+/// dataset. Owners are given by name or key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct DatasetSettings {
+    /// The epsilon of all questions together, including past ones. Default: 0.
+    pub epsilon_budget: Option<Decimal>,
+    /// Further owners that may ask. The site's own owner always may.
+    pub allow: Vec<String>,
+    /// Owners that may no longer ask.
+    pub deny: Vec<String>,
+    /// Further owners that may be other sites and aggregators. A new dataset without any accepts
+    /// the owners that are members at that time.
+    pub partners: Vec<String>,
+    pub remove_partners: Vec<String>,
+    /// Consents to exact answers with this minimum cell size, for one set of sites. 0 withdraws
+    /// the consent.
+    pub min_cell: Option<u32>,
+}
+
+/// A dataset of this node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DatasetInfo {
+    pub name: String,
+    pub path: String,
+    /// The columns that the file had when it was added.
+    pub columns: Vec<String>,
+    pub epsilon_budget: Decimal,
+    pub epsilon_spent: Decimal,
+    pub allow: Vec<NamedKey>,
+    pub partners: Vec<NamedKey>,
+    pub min_cell: Option<u32>,
+    /// Why the file cannot be read now.
+    pub problem: Option<String>,
+    /// What the operator should know about the request that this answers.
+    pub notes: Vec<String>,
+    /// The latest questions, oldest first. Lists leave them out.
+    pub log: Vec<DatasetLogEntry>,
+}
+
+/// An owner or a node, with the name of the owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct NamedKey {
+    pub key: PublicKey,
+    pub name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DatasetLogEntry {
+    pub time: Time,
+    /// The owner that asked.
+    pub asker: NamedKey,
+    pub question: String,
+    /// What the question cost.
+    pub epsilon: Decimal,
+    pub refusal: Option<String>,
+}
+
+/// The datasets that this owner may ask about.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DatasetOffers {
+    pub offers: Vec<SiteOffer>,
+    /// The nodes that gave no answer.
+    pub unanswered: Vec<LeftOutSite>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SiteOffer {
+    pub site: NamedKey,
+    pub offer: Offer,
+}
+
+/// Chooses the nodes of a question, each by its key or by its owner's name or key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct SiteChoice {
+    /// Default: every node that offers the dataset to this owner.
+    pub sites: BTreeSet<String>,
+    pub without: BTreeSet<String>,
+    /// Default: two of the sites.
+    pub aggregators: BTreeSet<String>,
+    /// Goes on without sites that refuse or are offline. Otherwise one of them ends the question
+    /// before any budget is spent.
+    pub partial: bool,
+}
+
+/// The nodes that took part in a question.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Participants {
+    /// The sites that are in the total.
+    pub sites: Vec<NamedKey>,
+    pub aggregators: Vec<NamedKey>,
+    pub left_out: Vec<LeftOutSite>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LeftOutSite {
+    pub site: NamedKey,
+    pub cause: String,
+}
+
+/// A dry run has no totals, table or receipt.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct StatisticsAnswer {
+    pub participants: Participants,
+    pub time: Time,
+    /// Whether this is the kept answer to an earlier request, which cost nothing now.
+    pub repeated: bool,
+    /// The smallest budget that a site had left after this question.
+    pub epsilon_left: Decimal,
+    /// The total of each counter, in decimal digits, because it can exceed 64 bits.
+    pub totals: Vec<String>,
+    /// The estimates with their 95% intervals.
+    pub csv: String,
+    pub notes: Vec<String>,
+    /// The content of the receipt's file.
+    pub receipt: Base64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RoundAnswer {
+    pub participants: Participants,
+    pub totals: Vec<u64>,
+}
+
+/// Bytes as Base64 text with padding.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(try_from = "String", into = "String")]
+pub struct Base64(#[cfg_attr(feature = "schema", schemars(with = "String"))] pub Bytes);
+
+impl TryFrom<String> for Base64 {
+    type Error = data_encoding::DecodeError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        BASE64.decode(text.as_bytes()).map(|bytes| Self(bytes.into()))
+    }
+}
+
+impl From<Base64> for String {
+    fn from(bytes: Base64) -> Self {
+        BASE64.encode(&bytes.0)
+    }
+}

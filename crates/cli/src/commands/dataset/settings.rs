@@ -1,0 +1,142 @@
+//! `polity dataset add`, `set` and `remove`
+
+use super::{super::Context, dataset_name, show};
+use crate::connect;
+use api::{
+    datasets::DatasetSettings,
+    request::{
+        call,
+        list::{AddDataset, ChangeDataset, RemoveDataset},
+    },
+};
+use client::{exit::Exit, failure::Failure};
+use protocol::datasets::question::Decimal;
+use std::path::PathBuf;
+
+const AFTER_ADD: &str = "\
+The file needs a header, and one row for each person. Your node reads it again
+for each question. Every answer spends its epsilon from the budget, which bounds
+what all answers together reveal about one row.
+
+Partners are the owners that may be the other sites, and that may add up your
+shares. If all aggregators of a question collude, they see your site's counts
+without noise. The default is every owner that is a member today.
+
+Examples:
+  polity dataset add patients patients.csv --epsilon-budget 3 --allow 'Lab A'
+  polity dataset add trial trial.csv --exact --min-cell 10 --allow ana
+  polity dataset add beds beds.csv --epsilon-budget 1 --partner bo --partner cy";
+
+const AFTER_SET: &str = "\
+The budget is a total that includes what is spent. Exact answers are given with
+one set of sites only; repeat --exact to allow a new set.
+
+Examples:
+  polity dataset set patients --epsilon-budget 5
+  polity dataset set patients --allow 'Lab C' --deny 'Lab A'
+  polity dataset set patients --partner 'Hospital F'";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_ADD)]
+pub(in crate::commands) struct AddArgs {
+    /// The name of the dataset, the same at all sites
+    #[arg(value_name = "NAME", value_parser = dataset_name)]
+    dataset: String,
+    /// A CSV file on the node's machine
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_SET)]
+pub(in crate::commands) struct SetArgs {
+    /// The name of the dataset
+    #[arg(value_name = "NAME", value_parser = dataset_name)]
+    dataset: String,
+    #[command(flatten)]
+    consent: Consent,
+    /// Stop answering this owner
+    #[arg(long, value_name = "OWNER")]
+    deny: Vec<String>,
+    /// Stop accepting this owner as a site or aggregator
+    #[arg(long, value_name = "OWNER")]
+    remove_partner: Vec<String>,
+    /// Stop giving exact answers
+    #[arg(long, conflicts_with = "exact")]
+    no_exact: bool,
+}
+
+#[derive(Debug, clap::Args)]
+struct Consent {
+    /// The epsilon that all questions together may spend
+    #[arg(long, value_name = "TOTAL")]
+    epsilon_budget: Option<Decimal>,
+    /// Let this owner ask; may be repeated
+    #[arg(long, value_name = "OWNER")]
+    allow: Vec<String>,
+    /// Accept this owner as another site or aggregator; may be repeated
+    #[arg(long, value_name = "OWNER")]
+    partner: Vec<String>,
+    /// Also answer without noise. Two such answers can reveal one person, so trust all who may ask
+    #[arg(long, requires = "min_cell")]
+    exact: bool,
+    /// Refuse an exact answer if a cell has fewer of your rows
+    #[arg(long, value_name = "ROWS", requires = "exact", value_parser = clap::value_parser!(u32).range(1..))]
+    min_cell: Option<u32>,
+}
+
+impl From<Consent> for DatasetSettings {
+    fn from(consent: Consent) -> Self {
+        let Consent { epsilon_budget, allow, partner: partners, exact, min_cell } = consent;
+        Self {
+            epsilon_budget,
+            allow,
+            partners,
+            min_cell: min_cell.filter(|_| exact),
+            ..Self::default()
+        }
+    }
+}
+
+pub(super) async fn add(args: AddArgs, context: &Context<'_>) -> Result<Exit, Failure> {
+    let AddArgs { dataset, file, consent } = args;
+    let path = std::path::absolute(&file).map_err(|error| Failure::file(&file, &error))?;
+    let path = path.into_os_string().into_string();
+    let path =
+        path.map_err(|_| Failure::usage("the file's path is not UTF-8").next("rename the file"))?;
+    let node = connect::node(&context.data()?)?;
+    let mut info = call(&node, AddDataset { dataset, path, settings: consent.into() }).await?;
+    let set = format!("polity dataset set {}", info.name);
+    if info.allow.is_empty() {
+        info.notes.push(format!("Only you may ask. Allow others with: {set} --allow OWNER"));
+    }
+    if info.epsilon_budget == Decimal::ZERO && info.min_cell.is_none() {
+        info.notes.push(format!("Statistics need a budget: {set} --epsilon-budget 3"));
+    }
+    show::print_own(&info, context)
+}
+
+pub(super) async fn set(args: SetArgs, context: &Context<'_>) -> Result<Exit, Failure> {
+    let SetArgs { dataset, consent, deny, remove_partner: remove_partners, no_exact } = args;
+    let mut settings = DatasetSettings { deny, remove_partners, ..consent.into() };
+    settings.min_cell = settings.min_cell.or(no_exact.then_some(0));
+    if settings == DatasetSettings::default() {
+        return Err(
+            Failure::usage("no option says what to change").next("see: polity dataset set --help")
+        );
+    }
+    let node = connect::node(&context.data()?)?;
+    show::print_own(&call(&node, ChangeDataset { dataset, settings }).await?, context)
+}
+
+pub(super) async fn remove(dataset: String, context: &Context<'_>) -> Result<Exit, Failure> {
+    let node = connect::node(&context.data()?)?;
+    call(&node, RemoveDataset { dataset: dataset.clone() }).await?;
+    context.out.data(&serde_json::json!({ "removed": dataset }), String::new)?;
+    context.out.print_message(format!(
+        "Removed {dataset}. Its file stays, and its spent budget counts if you add it again."
+    ));
+    Ok(Exit::Success)
+}

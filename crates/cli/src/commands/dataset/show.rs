@@ -1,0 +1,126 @@
+//! `polity dataset list` and `describe`
+
+use super::{super::Context, dataset_name};
+use crate::{connect, out};
+use api::{
+    Code,
+    datasets::{DatasetInfo, DatasetLogEntry, DatasetOffers, NamedKey, SiteOffer},
+    request::{
+        call,
+        list::{GetDataset, ListDatasetOffers},
+    },
+};
+use client::{exit::Exit, failure::Failure, text};
+
+/// `describe` shows more of the columns.
+const LISTED_COLUMNS_CHARS: usize = 60;
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct DescribeArgs {
+    /// Your dataset, or one that other sites offer you
+    #[arg(value_name = "NAME", value_parser = dataset_name)]
+    dataset: String,
+    /// Show this many of the latest questions
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    last: usize,
+}
+
+pub(super) async fn list(context: &Context<'_>) -> Result<Exit, Failure> {
+    let node = connect::node(&context.data()?)?;
+    let found = call(&node, ListDatasetOffers {}).await?;
+    if found.offers.is_empty() {
+        context.out.print_message(
+            "No site offers you a dataset. Offer your own with: polity dataset add NAME FILE",
+        );
+    }
+    print_offers(&found, LISTED_COLUMNS_CHARS, context)
+}
+
+pub(super) async fn describe(args: DescribeArgs, context: &Context<'_>) -> Result<Exit, Failure> {
+    let node = connect::node(&context.data()?)?;
+    match call(&node, GetDataset { dataset: args.dataset.clone() }).await {
+        Ok(mut info) => {
+            let all = info.log.len();
+            if all > args.last {
+                info.log.drain(..all - args.last);
+                info.notes.push(format!("See the earlier questions with --last {all}."));
+            }
+            print_own(&info, context)
+        }
+        Err(error) if error.code == Code::NotFound => {
+            let mut found = call(&node, ListDatasetOffers {}).await?;
+            found.offers.retain(|it| it.offer.dataset == args.dataset);
+            if found.offers.is_empty() {
+                Err(error.into())
+            } else {
+                print_offers(&found, usize::MAX, context)
+            }
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn print_offers(
+    found: &DatasetOffers,
+    columns_chars: usize,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let row = |SiteOffer { site, offer }: &SiteOffer| {
+        vec![
+            offer.dataset.clone(),
+            site.name.clone(),
+            offer.epsilon_left.to_string(),
+            offer.min_cell.map_or("no".into(), |rows| format!("{rows}+ rows")),
+            text::truncate(&offer.columns.join(", "), columns_chars),
+        ]
+    };
+    let rows: Vec<_> = found.offers.iter().map(row).collect();
+    let head = ["DATASET", "SITE", "EPSILON LEFT", "EXACT", "COLUMNS"];
+    context
+        .out
+        .data(found, || if rows.is_empty() { String::new() } else { out::table(&head, &rows) })?;
+    for silent in &found.unanswered {
+        context
+            .out
+            .print_message(format!("No answer from {}: {}.", silent.site.name, silent.cause));
+    }
+    Ok(Exit::Success)
+}
+
+pub(super) fn print_own(info: &DatasetInfo, context: &Context<'_>) -> Result<Exit, Failure> {
+    let exact = |rows| format!("yes, if each cell has at least {rows} rows or none");
+    let mut fields = vec![
+        ("dataset", info.name.clone()),
+        ("file", info.path.clone()),
+        ("columns", info.columns.join(", ")),
+        ("budget", format!("epsilon {} of {} spent", info.epsilon_spent, info.epsilon_budget)),
+        ("exact answers", info.min_cell.map_or("no".into(), exact)),
+        (
+            "may ask",
+            if info.allow.is_empty() {
+                "only you".into()
+            } else {
+                format!("you, {}", names(&info.allow))
+            },
+        ),
+        ("partners", names(&info.partners)),
+    ];
+    fields.extend(info.problem.clone().map(|problem| ("problem", problem)));
+    let log: String = info.log.iter().map(log_entry).collect();
+    context.out.data(info, || out::fields(&fields) + &log)?;
+    info.notes.iter().for_each(|note| context.out.print_message(note));
+    Ok(Exit::Success)
+}
+
+fn log_entry(entry: &DatasetLogEntry) -> String {
+    let result = match &entry.refusal {
+        Some(cause) => format!("not answered: {cause}"),
+        None => format!("answered, and spent epsilon {}", entry.epsilon),
+    };
+    let details = format!("{}: {}\n{result}", entry.asker.name, entry.question);
+    format!("\n{}", out::fields(&[(&text::format_time(entry.time), details)]))
+}
+
+pub(super) fn names(all: &[NamedKey]) -> String {
+    all.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,112 @@
+//! An aggregator's part in a question: takes one share from each site, and releases its part of the
+//! total once.
+//!
+//! Shares stay in memory, and only while the asker's stream is open. After a restart they are gone,
+//! and no site sends them again.
+
+use crate::{
+    Datasets, Fault,
+    session::{Message, Session, position},
+    wire::{ASKER_TIMEOUT, Failure, Link, STEP_TIMEOUT},
+};
+use concurrency::lock;
+use identity::Digest;
+use protocol::datasets::{Plan, message::Delivery, receipt::Step};
+use secure_sum::{Aggregator, Share};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, Weak, atomic::Ordering},
+};
+
+/// By the digest of their plans.
+pub(crate) type Inboxes = Mutex<BTreeMap<Digest, Weak<Inbox>>>;
+
+pub(crate) struct Inbox {
+    session: Session,
+    /// One place for each site, and none once the shares are collected.
+    deliveries: Mutex<Vec<Option<Delivery>>>,
+}
+
+impl Datasets {
+    pub(crate) async fn aggregate(&self, asker: &mut Link, plan: Plan) -> Result<(), Failure> {
+        let index = position(&plan.aggregators, self.context.me())?;
+        let inbox = self.open_inbox(Session::new(self, plan)?)?;
+        let session = &inbox.session;
+        asker.limit_bytes = session.limit_bytes(session.plan.aggregators.len());
+        let (mut aggregator, opening) =
+            session.compute(|sum| Aggregator::open(sum, index, &mut rand::rng()))?;
+        let openings = exchange(asker, session, Step::Open, opening).await?;
+
+        // The inbox closes before the next message reveals the verification key.
+        let deliveries = std::mem::take(&mut *lock(&inbox.deliveries));
+        let split = |Delivery { public, private, .. }| {
+            (Share { public: public.payload.bytes.clone(), private: private.into() }, public)
+        };
+        let (shares, public): (Vec<_>, Vec<_>) =
+            deliveries.into_iter().map(|it| it.map(split).unzip()).unzip();
+        let collected =
+            session.compute(|_| aggregator.collect(&openings, shares, &mut rand::rng()))?;
+        let collected = exchange(asker, session, Step::Collect, collected).await?;
+        let check = session.compute(|_| aggregator.check(&collected))?;
+        let checks = exchange(asker, session, Step::Check, check).await?;
+        let mut released = session.compute(|_| aggregator.release(&checks, &mut rand::rng()))?;
+        match self.fault {
+            Some(Fault::VanishingAggregator) => return Err(Failure::offline()),
+            Some(Fault::LyingAggregator) => released.reverse(),
+            Some(Fault::OutOfRangeShare) | None => {}
+        }
+        self.aggregated.fetch_add(1, Ordering::Relaxed);
+        asker.done(session.sign(Step::Release, released)).await?;
+        // The receipt needs the public parts, even of a site that has gone offline since.
+        if index == 0 { asker.done(public).await } else { Ok(()) }
+    }
+
+    fn open_inbox(&self, session: Session) -> Result<Arc<Inbox>, Failure> {
+        let mut inboxes = lock(&self.inboxes);
+        inboxes.retain(|_, inbox| inbox.strong_count() > 0);
+        if inboxes.contains_key(&session.digest) {
+            return Err(Failure::refused("it is adding the shares of this plan already"));
+        }
+        let deliveries = Mutex::new(vec![None; session.plan.sites.len()]);
+        let inbox = Arc::new(Inbox { session, deliveries });
+        inboxes.insert(inbox.session.digest, Arc::downgrade(&inbox));
+        Ok(inbox)
+    }
+
+    pub(crate) async fn receive_share(&self, site: &mut Link, plan: Digest) -> Result<(), Failure> {
+        let closed = || Failure::refused("it takes no more shares for this plan");
+        let inbox = lock(&self.inboxes).get(&plan).and_then(Weak::upgrade).ok_or_else(closed)?;
+        let session = &inbox.session;
+        let index = position(&session.plan.sites, site.peer)?;
+        let _role = self.reserve_role(site.peer)?;
+        site.limit_bytes = session.limit_bytes(2);
+        site.done(()).await?;
+        let delivery: Delivery = site.receive(STEP_TIMEOUT).await?;
+        session.check(&delivery.public, Step::Share, site.peer)?;
+        if delivery.spending.payload.dataset != session.plan.dataset {
+            return Err(Failure::refused("the spent budget is that of another dataset"));
+        }
+        self.spending.keep(self.owner_of(site.peer)?, delivery.spending.clone())?;
+        match lock(&inbox.deliveries).get_mut(index) {
+            Some(place @ None) => *place = Some(delivery),
+            _ => return Err(closed()),
+        }
+        site.done(()).await
+    }
+}
+
+/// Sends this aggregator's message of a step, and returns the messages of all aggregators.
+async fn exchange(
+    asker: &mut Link,
+    session: &Session,
+    step: Step,
+    bytes: Vec<u8>,
+) -> Result<Vec<Vec<u8>>, Failure> {
+    let own = session.sign(step, bytes);
+    asker.done(&own).await?;
+    let all: Vec<Message> = asker.receive(ASKER_TIMEOUT).await?;
+    if !all.contains(&own) {
+        return Err(Failure::refused("the asker relayed the messages of another run"));
+    }
+    session.read(&all, step)
+}

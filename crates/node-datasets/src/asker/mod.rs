@@ -1,0 +1,132 @@
+//! Leads the questions of this node's owner, and keeps their answers.
+
+mod discovery;
+mod lead;
+mod selection;
+
+use crate::{Datasets, receipt, records::Records, session::Message};
+use api::{
+    ApiError,
+    datasets::{Base64, RoundAnswer, StatisticsAnswer},
+    request::list::{AskStatistics, RunRound},
+};
+use bytes::Bytes;
+use concurrency::{block_in_place, lock};
+use identity::{Digest, PublicKey, Signed, canonical};
+use node_core::errors::{internal, refused};
+use protocol::datasets::{Plan, Question};
+use serde::{Deserialize, Serialize};
+use statistics::Layout;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    sync::{Arc, Mutex, Weak},
+};
+use tokio::sync::Semaphore;
+
+/// Further questions wait, which keeps this node within the limits of the sites.
+const CONCURRENT_QUESTIONS: usize = 4;
+
+pub(crate) struct Asker {
+    answers: Records<KeptAnswer>,
+    /// Equal requests take turns, so that only the first one spends budget.
+    turns: Mutex<BTreeMap<Digest, Weak<tokio::sync::Mutex<()>>>>,
+    running: Semaphore,
+    /// The datasets that each node last offered, so that a site's absence is noticed.
+    offered: Mutex<BTreeMap<PublicKey, BTreeSet<String>>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct KeptAnswer {
+    /// Without its receipt, whose proofs of membership need the ledger and may have to wait.
+    answer: StatisticsAnswer,
+    plan: Signed<Plan>,
+    messages: Vec<Message>,
+}
+
+impl Asker {
+    pub(crate) fn at(dir: PathBuf) -> Self {
+        let running = Semaphore::new(CONCURRENT_QUESTIONS);
+        Self {
+            answers: Records::at(dir),
+            turns: Mutex::default(),
+            running,
+            offered: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        self.running.available_permits() < CONCURRENT_QUESTIONS
+    }
+
+    fn turn(&self, key: Digest) -> Arc<tokio::sync::Mutex<()>> {
+        let mut turns = lock(&self.turns);
+        turns.retain(|_, turn| turn.strong_count() > 0);
+        let turn = turns.get(&key).and_then(Weak::upgrade).unwrap_or_default();
+        turns.insert(key, Arc::downgrade(&turn));
+        turn
+    }
+}
+
+impl Datasets {
+    pub(crate) async fn ask(&self, request: AskStatistics) -> Result<StatisticsAnswer, ApiError> {
+        let AskStatistics { dataset, query, choice, checked, fresh, dry_run } = request;
+        let layout = Layout::new(&query, checked).map_err(refused)?;
+        let question = Question::Statistics { query, checked };
+        let identity = (&dataset, &question, &choice.sites, &choice.without, &choice.aggregators);
+        let key = Digest::plain(&canonical::encode(&identity));
+        let turn = self.asker.turn(key).lock_owned().await;
+        if !fresh && let Some(mut kept) = self.asker.answers.get(&key.0).map_err(internal)? {
+            kept.answer.repeated = true;
+            return self.with_receipt(kept).await;
+        }
+        let _running = self.asker.running.acquire().await.map_err(internal)?;
+        let prepared = self.prepare(dataset, question, &choice, Bytes::new()).await?;
+        let (time, epsilon_left) = (self.now(), prepared.epsilon_left);
+        let blank = StatisticsAnswer { time, epsilon_left, ..StatisticsAnswer::default() };
+        if dry_run {
+            let (participants, mut notes) = prepared.withdraw().await;
+            notes.extend(layout.accuracy(participants.aggregators.len()));
+            return Ok(StatisticsAnswer { participants, notes, ..blank });
+        }
+        // From here on the sites spend, so the answer is kept even if the client goes away.
+        let datasets = self.clone();
+        let finishing = tokio::spawn(async move {
+            let lead::Outcome { participants, totals, mut notes, plan, messages } =
+                prepared.finish().await?;
+            let (sites, aggregators) = (participants.sites.len(), participants.aggregators.len());
+            let estimates = block_in_place(|| layout.estimate(&totals, sites, aggregators))
+                .map_err(internal)?;
+            let (csv, totals) = (estimates.to_csv(), totals.iter().map(i128::to_string).collect());
+            notes.extend(estimates.notes);
+            let answer = StatisticsAnswer { participants, totals, csv, notes, ..blank };
+            let mut kept = KeptAnswer { answer, plan, messages };
+            if let Err(error) = datasets.asker.answers.put(&key.0, &kept) {
+                kept.answer.notes.push(format!(
+                    "Your node could not keep this answer ({error}). Asking again costs budget."
+                ));
+            }
+            drop(turn);
+            Ok::<_, ApiError>(kept)
+        });
+        self.with_receipt(finishing.await.map_err(internal)??).await
+    }
+
+    async fn with_receipt(&self, kept: KeptAnswer) -> Result<StatisticsAnswer, ApiError> {
+        let receipt = receipt::build(&self.context.home.chain, kept.plan, kept.messages).await;
+        let receipt = receipt.map_err(|error| {
+            error.next("the answer is kept; ask again without --fresh, at no cost")
+        })?;
+        Ok(StatisticsAnswer { receipt: Base64(receipt.encode().into()), ..kept.answer })
+    }
+
+    pub(crate) async fn run_round(&self, request: RunRound) -> Result<RoundAnswer, ApiError> {
+        let RunRound { dataset, round, model: Base64(model), choice } = request;
+        round.check().and(round.check_model(&model)).map_err(refused)?;
+        let _running = self.asker.running.acquire().await.map_err(internal)?;
+        let prepared = self.prepare(dataset, Question::Training(round), &choice, model).await?;
+        let outcome = prepared.finish().await?;
+        let totals = outcome.totals.into_iter().map(u64::try_from).collect::<Result<_, _>>();
+        Ok(RoundAnswer { participants: outcome.participants, totals: totals.map_err(internal)? })
+    }
+}

@@ -1,0 +1,214 @@
+//! What a site keeps about one dataset, and the operator's rules for a plan.
+
+use crate::{members, summary, wire::Failure};
+use api::{
+    ApiError, Code,
+    datasets::{DatasetLogEntry, DatasetSettings},
+};
+use identity::{Digest, PublicKey};
+use protocol::{
+    Roster, Time,
+    datasets::{Plan, Question, question::Decimal},
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// In a cell of two, each person learns the value of the other.
+const MIN_CELL: u32 = 3;
+/// The log keeps this many paid, free and refused questions of each asker. So nobody can push out
+/// the entries of another owner, or hide paid questions behind free ones.
+const LOG_ENTRIES: usize = 1_000;
+/// The maximum number of one party's answered plans that have not expired.
+const MAX_ANSWERED: usize = 5_000;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Dataset {
+    pub(crate) name: String,
+    pub(crate) path: String,
+    /// The file's digest when it was added, which identifies a copy under another name.
+    pub(crate) content: Option<Digest>,
+    pub(crate) columns: Vec<String>,
+    /// False after its removal. The record stays, so that adding it again refills no budget.
+    pub(crate) is_offered: bool,
+    pub(crate) budget: Decimal,
+    pub(crate) spent: Decimal,
+    pub(crate) allow: BTreeSet<PublicKey>,
+    pub(crate) partners: BTreeSet<PublicKey>,
+    pub(crate) min_cell: Option<u32>,
+    /// The owners of the sites of all exact answers since the operator's consent.
+    exact_sites: BTreeSet<PublicKey>,
+    answered: Vec<AnsweredPlan>,
+    pub(crate) log: Vec<DatasetLogEntry>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct AnsweredPlan {
+    party: PublicKey,
+    nonce: Digest,
+    expires: Time,
+}
+
+/// A plan whose signature and parties are checked, as one site sees it.
+pub(crate) struct Inquiry<'a> {
+    pub(crate) plan: &'a Plan,
+    /// The owner that asks.
+    pub(crate) asker: PublicKey,
+    /// The owner of this site.
+    pub(crate) operator: PublicKey,
+    pub(crate) roster: &'a Roster,
+    pub(crate) now: Time,
+}
+
+impl Dataset {
+    pub(crate) fn apply(
+        &mut self,
+        settings: &DatasetSettings,
+        roster: &Roster,
+    ) -> Result<(), ApiError> {
+        let owners = |texts: &[String]| -> Result<BTreeSet<_>, ApiError> {
+            texts.iter().map(|text| members::find_owner(roster, text)).collect()
+        };
+        self.allow = &(&self.allow | &owners(&settings.allow)?) - &owners(&settings.deny)?;
+        self.partners =
+            &(&self.partners | &owners(&settings.partners)?) - &owners(&settings.remove_partners)?;
+        self.budget = settings.epsilon_budget.unwrap_or(self.budget);
+        if self.budget < Decimal::ZERO {
+            return Err(ApiError::new(Code::Malformed, "a budget cannot be negative")
+                .next("give one such as: --epsilon-budget 3"));
+        }
+        if let Some(rows) = settings.min_cell {
+            if (1..MIN_CELL).contains(&rows) {
+                return Err(ApiError::new(
+                    Code::Malformed,
+                    "cells that small would show single rows",
+                )
+                .next(format!("choose --min-cell {MIN_CELL} or more")));
+            }
+            self.min_cell = (rows > 0).then_some(rows);
+            self.exact_sites.clear();
+        }
+        Ok(())
+    }
+
+    /// Ends the offer and every consent.
+    pub(crate) fn withdraw(&mut self) {
+        (self.is_offered, self.budget, self.min_cell) = (false, Decimal::ZERO, None);
+        self.allow.clear();
+        self.partners.clear();
+    }
+
+    pub(crate) fn is_offered_to(&self, asker: PublicKey, operator: PublicKey) -> bool {
+        self.is_offered && (asker == operator || self.allow.contains(&asker))
+    }
+
+    /// The budget that remains after spending `more`.
+    pub(crate) fn left_after(&self, more: Decimal) -> Decimal {
+        let left = self.budget.millionths() - self.spent.millionths() - more.millionths();
+        Decimal::from_millionths(left.max(0))
+    }
+
+    /// Checks every rule of the operator.
+    pub(crate) fn admit(&self, inquiry: &Inquiry<'_>) -> Result<(), Failure> {
+        let Inquiry { plan, asker, operator, roster, now } = *inquiry;
+        if !self.is_offered_to(asker, operator) {
+            return Err(not_offered(&plan.dataset, roster, &asker));
+        }
+        let refuse = |cause: &str, options: &str| {
+            let command = format!("polity dataset set {} {options}", self.name);
+            Err(Failure::Refused(format!(
+                "{cause}; to change that, its operator can run: {command}"
+            )))
+        };
+        let owners = &inquiry.owners(&plan.sites) | &inquiry.owners(&plan.aggregators);
+        if let Some(other) = owners.difference(&self.partners).find(|it| **it != operator) {
+            let other = members::quoted(roster, other);
+            let cause = format!("it does not accept {other} as a site or aggregator");
+            return refuse(&cause, &format!("--partner {other}"));
+        }
+        let (cost, left) = (plan.question.cost(), self.left_after(Decimal::ZERO));
+        if cost > left {
+            let cause =
+                format!("its budget has epsilon {left} left, and the question needs {cost}");
+            return refuse(&cause, "--epsilon-budget TOTAL");
+        }
+        if plan.question.is_exact() {
+            let consent = "--exact --min-cell ROWS";
+            if self.min_cell.is_none() {
+                return refuse("it answers only with noise (--epsilon)", consent);
+            }
+            if !self.exact_sites.is_empty() && self.exact_sites != inquiry.owners(&plan.sites) {
+                let cause = "it has given exact answers with another set of sites, and the \
+                             difference would reveal single sites";
+                return refuse(cause, consent);
+            }
+        }
+        if self.answered.iter().any(|answered| answered.nonce == plan.nonce) {
+            return Err(Failure::refused("it has answered this plan already"));
+        }
+        let party = roster.party(&asker);
+        let open = self.answered.iter().filter(|it| it.party == party && it.expires >= now);
+        if open.count() >= MAX_ANSWERED {
+            return Err(Failure::refused(
+                "you have asked too many questions; try again in an hour",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks the rules again, because they may have changed, and records the answer.
+    pub(crate) fn spend(&mut self, inquiry: &Inquiry<'_>) -> Result<(), Failure> {
+        self.admit(inquiry)?;
+        let Plan { question, nonce, expires, sites, .. } = inquiry.plan;
+        self.spent =
+            Decimal::from_millionths(self.spent.millionths() + question.cost().millionths());
+        if question.is_exact() {
+            self.exact_sites = inquiry.owners(sites);
+        }
+        // The trainer keeps its own record of answered rounds.
+        if matches!(question, Question::Statistics { .. }) {
+            let party = inquiry.roster.party(&inquiry.asker);
+            self.answered.retain(|answered| answered.expires >= inquiry.now);
+            self.answered.push(AnsweredPlan { party, nonce: *nonce, expires: *expires });
+        }
+        self.record(inquiry.log_entry(None));
+        Ok(())
+    }
+
+    pub(crate) fn record(&mut self, entry: DatasetLogEntry) {
+        let kind =
+            |it: &DatasetLogEntry| (it.asker.key, it.epsilon > Decimal::ZERO, it.refusal.is_some());
+        let is_alike = |it: &DatasetLogEntry| kind(it) == kind(&entry);
+        if self.log.iter().filter(|it| is_alike(it)).count() >= LOG_ENTRIES
+            && let Some(oldest) = self.log.iter().position(is_alike)
+        {
+            self.log.remove(oldest);
+        }
+        self.log.push(entry);
+    }
+}
+
+impl Inquiry<'_> {
+    fn owners(&self, nodes: &[PublicKey]) -> BTreeSet<PublicKey> {
+        // A node without an owner stands for itself, so it is nobody's partner.
+        nodes.iter().map(|node| members::owner_of(self.roster, node).unwrap_or(*node)).collect()
+    }
+
+    pub(crate) fn log_entry(&self, refusal: Option<String>) -> DatasetLogEntry {
+        DatasetLogEntry {
+            time: self.now,
+            asker: members::named(self.roster, &self.asker),
+            question: summary::of(self.plan),
+            epsilon: if refusal.is_some() { Decimal::ZERO } else { self.plan.question.cost() },
+            refusal,
+        }
+    }
+}
+
+/// The same refusal whether or not the dataset exists.
+pub(crate) fn not_offered(dataset: &str, roster: &Roster, asker: &PublicKey) -> Failure {
+    Failure::Refused(format!(
+        "it offers you no dataset '{dataset}'; if it has one, its operator can run: polity dataset \
+         set {dataset} --allow {}",
+        members::quoted(roster, asker)
+    ))
+}

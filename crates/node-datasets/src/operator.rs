@@ -1,0 +1,170 @@
+//! Answers the requests with which a node's operator manages its datasets.
+
+use crate::{Datasets, dataset::Dataset, members, registry::MAX_DATASETS};
+use api::{
+    ApiError, Code,
+    datasets::DatasetInfo,
+    request::list::{AddDataset, ChangeDataset},
+};
+use client::text::plural;
+use concurrency::{block_in_place, blocking};
+use identity::{Digest, Hasher};
+use node_core::errors::{internal, refused};
+use protocol::datasets::{MIN_SITES, check_name, question::Decimal};
+use std::{
+    collections::BTreeSet,
+    fs::File,
+    io::{self, Read},
+    path::{Path, PathBuf},
+};
+
+const CHUNK_BYTES: u64 = 1 << 20;
+
+impl Datasets {
+    pub(crate) async fn add(&self, request: AddDataset) -> Result<DatasetInfo, ApiError> {
+        let AddDataset { dataset: name, path, settings } = request;
+        check_name(&name).map_err(refused)?;
+        let file = PathBuf::from(&path);
+        let (survey, content) = blocking(move || inspect(&file)).await.map_err(internal)??;
+        let ledger = self.context.home.chain.ledger();
+        let roster = ledger.roster();
+        let mut notes = describe_survey(&survey);
+        let added = self.registry.change(&name, internal, |dataset| {
+            if dataset.is_offered {
+                return Err(ApiError::new(Code::Duplicate, format!("this node has a dataset '{name}' already"))
+                    .next(format!("change it with 'polity dataset set', or first run: polity dataset remove {name}")));
+            }
+            let all = self.registry.all();
+            if all.len() >= MAX_DATASETS && dataset.content.is_none() {
+                return Err(refused(format!("a node keeps the budgets of {MAX_DATASETS} datasets"))
+                    .next("use the name of a removed dataset"));
+            }
+            for same in all.iter().filter(|it| it.path == path || it.content == Some(content)) {
+                dataset.spent = dataset.spent.max(same.spent);
+                notes.extend(same.is_offered.then(|| {
+                    format!("'{}' has the same rows. What the two datasets reveal adds up.", same.name)
+                }));
+            }
+            if settings.partners.is_empty() {
+                dataset.partners = roster.nodes().map(|(_, node)| node.owner).collect();
+            }
+            dataset.columns = survey.columns.iter().map(|column| column.name.clone()).collect();
+            (dataset.path, dataset.content, dataset.is_offered) = (path, Some(content), true);
+            dataset.apply(&settings, roster)
+        })?;
+        notes.extend((added.spent > Decimal::ZERO).then(|| {
+            format!("Earlier questions about this name or file have spent epsilon {}, which still counts.", added.spent)
+        }));
+        let mut info = self.info(&added);
+        info.notes.splice(..0, notes);
+        Ok(info)
+    }
+
+    pub(crate) fn change(&self, request: &ChangeDataset) -> Result<DatasetInfo, ApiError> {
+        let ledger = self.context.home.chain.ledger();
+        let changed = self.registry.change(&request.dataset, internal, |dataset| {
+            require_offered(dataset, &request.dataset)?;
+            dataset.apply(&request.settings, ledger.roster())
+        })?;
+        Ok(self.info(&changed))
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Result<(), ApiError> {
+        let withdraw = |dataset: &mut Dataset| {
+            require_offered(dataset, name)?;
+            dataset.withdraw();
+            self.trainer.forget(name).map_err(internal)
+        };
+        self.registry.change(name, internal, withdraw).map(drop)
+    }
+
+    pub(crate) fn list(&self) -> Vec<DatasetInfo> {
+        self.registry.offered().map(|dataset| self.info(&dataset)).collect()
+    }
+
+    pub(crate) fn describe(&self, name: &str) -> Result<DatasetInfo, ApiError> {
+        let dataset = self.registry.get(name);
+        require_offered(&dataset, name)?;
+        Ok(DatasetInfo { log: dataset.log.clone(), ..self.info(&dataset) })
+    }
+
+    fn info(&self, dataset: &Dataset) -> DatasetInfo {
+        let ledger = self.context.home.chain.ledger();
+        let (roster, me, name) = (ledger.roster(), self.context.me(), &dataset.name);
+        let named = |owners: &BTreeSet<_>| {
+            let mut all: Vec<_> = owners.iter().map(|key| members::named(roster, key)).collect();
+            all.sort_by(|a, b| a.name.cmp(&b.name));
+            all
+        };
+        let partners =
+            roster.nodes().filter(|(key, it)| **key == me || dataset.partners.contains(&it.owner));
+        let parties: BTreeSet<_> =
+            partners.filter_map(|(key, _)| roster.party_of_node(key)).collect();
+        let too_few = (parties.len() < MIN_SITES).then(|| {
+            format!(
+                "A question needs {MIN_SITES} independent sites, and you and your partners count as \
+                 {}. An invited owner becomes independent with 'polity vouch'. Accept owners that \
+                 join later with: polity dataset set {name} --partner OWNER",
+                parties.len()
+            )
+        });
+        let opened = block_in_place(|| tables::Reader::open(Path::new(&dataset.path)).map(drop));
+        DatasetInfo {
+            name: name.clone(),
+            path: dataset.path.clone(),
+            columns: dataset.columns.clone(),
+            epsilon_budget: dataset.budget,
+            epsilon_spent: dataset.spent,
+            allow: named(&dataset.allow),
+            partners: named(&dataset.partners),
+            min_cell: dataset.min_cell,
+            problem: opened.err().map(|error| error.to_string()),
+            notes: too_few.into_iter().collect(),
+            log: Vec::new(),
+        }
+    }
+}
+
+fn require_offered(dataset: &Dataset, name: &str) -> Result<(), ApiError> {
+    check_name(name).map_err(refused)?;
+    if dataset.is_offered {
+        return Ok(());
+    }
+    Err(ApiError::new(Code::NotFound, format!("this node has no dataset '{name}'"))
+        .next("see all datasets with: polity dataset list"))
+}
+
+/// Reads the whole file, so that its operator learns of a fault before any asker does.
+fn inspect(path: &Path) -> Result<(tables::Survey, Digest), ApiError> {
+    let shown = path.display();
+    let unreadable = |error: io::Error| {
+        refused(format!("the node cannot read {shown}: {error}"))
+            .next("the file must be on the node's machine, and readable by the node's user")
+    };
+    if !path.is_absolute() || !path.metadata().map_err(unreadable)?.is_file() {
+        return Err(refused(format!("{shown} is not the absolute path of a regular file"))
+            .next("save the table as one CSV file; the node reads it again for each question"));
+    }
+    let survey = tables::survey(path).map_err(|error| refused(format!("{shown}: {error}")))?;
+    Ok((survey, digest_of(path).map_err(unreadable)?))
+}
+
+fn digest_of(path: &Path) -> io::Result<Digest> {
+    let (file, mut hasher, mut chunk) =
+        (File::open(path)?, Hasher::new("polity dataset"), Vec::new());
+    while (&file).take(CHUNK_BYTES).read_to_end(&mut chunk)? > 0 {
+        hasher.part(&chunk);
+        chunk.clear();
+    }
+    Ok(hasher.finish())
+}
+
+fn describe_survey(survey: &tables::Survey) -> Vec<String> {
+    let size = match survey.rows {
+        0 => "The file has no rows, so this site refuses questions until it has some.".into(),
+        rows => {
+            format!("The file has {}, and stays on this machine.", plural(rows as usize, "row"))
+        }
+    };
+    [size].into_iter().chain(survey.warnings.iter().cloned()).collect()
+}

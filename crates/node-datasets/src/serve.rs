@@ -1,0 +1,160 @@
+//! Accepts the streams of other nodes, and checks who asks before any work.
+
+use crate::{
+    Datasets, members,
+    reservations::Reservation,
+    wire::{DATASETS, Failure, Link, PROMPT_TIMEOUT},
+};
+use concurrency::{StreamLimits, StreamPermits};
+use futures::{FutureExt, future::BoxFuture};
+use identity::{PublicKey, Signed};
+use protocol::{
+    datasets::{
+        Plan,
+        message::{Offer, Reply, Request},
+        question::Decimal,
+    },
+    port::{Incoming, StreamError, Streams},
+};
+use std::sync::Arc;
+
+const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 1_024, strangers: 0, per_peer: 256 };
+const STREAMS_PER_PARTY: i64 = 128;
+/// Bounds the streams that cost memory or computation: those to a site, to an aggregator, or with a
+/// share. One question takes up to three.
+const ROLES_PER_PARTY: i64 = 24;
+/// A node accepts twice as much, because clocks differ.
+pub(crate) const PLAN_LIFETIME_MS: u64 = 3_600_000;
+/// An offer names this many columns at most. Questions may use the others too.
+const OFFERED_COLUMNS: usize = 200;
+
+impl Datasets {
+    pub(crate) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
+        let network = Arc::new(self.context.network.clone());
+        let incoming = network.accept(DATASETS)?;
+        let permits =
+            StreamPermits::new(network, self.context.home.chain.is_admitted(), STREAM_LIMITS);
+        let handle = move |Incoming { peer, stream }, permit| {
+            self.clone().answer(self.link(peer, stream)).map(move |()| drop(permit))
+        };
+        Ok(async move {
+            permits.serve(incoming, |next| next.peer, handle).await;
+            Ok(())
+        })
+    }
+
+    /// Boxed, because an answer can open a stream to this node itself.
+    pub(crate) fn answer(self, mut link: Link) -> BoxFuture<'static, ()> {
+        async move {
+            let Ok(party) = self.party_of(link.peer) else { return };
+            let Some(_stream) = self.streams.take(party, 1, || STREAMS_PER_PARTY) else { return };
+            let sent = match self.dispatch(&mut link).await {
+                Err(Failure::Refused(cause)) => link.send(&Reply::<()>::Refused(cause)).await,
+                other => other,
+            };
+            match sent {
+                // Dropping the stream first could discard the last message.
+                Ok(()) => drop(link.ended(PROMPT_TIMEOUT).await),
+                Err(error) => {
+                    tracing::debug!(peer = %link.peer.short(), %error, "a question ended early")
+                }
+            }
+        }
+        .boxed()
+    }
+
+    async fn dispatch(&self, link: &mut Link) -> Result<(), Failure> {
+        let owner = self.owner_of(link.peer)?;
+        match link.receive(PROMPT_TIMEOUT).await? {
+            Request::Offers => link.done(self.offers_to(owner)?).await,
+            Request::Spending { dataset } => link.done(self.spending.get(owner, &dataset)?).await,
+            Request::Prepare(plan) => {
+                let _role = self.take_role(link.peer, &plan).await?;
+                self.act_as_site(link, &plan.payload).await
+            }
+            Request::Aggregate(plan) => {
+                let _role = self.take_role(link.peer, &plan).await?;
+                self.aggregate(link, plan.payload).await
+            }
+            Request::Deliver { plan } => self.receive_share(link, plan).await,
+        }
+    }
+
+    fn offers_to(&self, asker: PublicKey) -> Result<Vec<Offer>, Failure> {
+        let operator = self.owner_of(self.context.me())?;
+        let offered = self.registry.offered().filter(|it| it.is_offered_to(asker, operator));
+        let offers = offered.map(|dataset| Offer {
+            dataset: dataset.name.clone(),
+            columns: dataset.columns.iter().take(OFFERED_COLUMNS).cloned().collect(),
+            epsilon_left: dataset.left_after(Decimal::ZERO),
+            min_cell: dataset.min_cell,
+        });
+        Ok(offers.collect())
+    }
+
+    async fn take_role(
+        &self,
+        asker: PublicKey,
+        plan: &Signed<Plan>,
+    ) -> Result<Reservation<'_, PublicKey>, Failure> {
+        self.context.restrictions.known().await;
+        self.check_plan(asker, plan)?;
+        self.reserve_role(asker)
+    }
+
+    pub(crate) fn reserve_role(
+        &self,
+        node: PublicKey,
+    ) -> Result<Reservation<'_, PublicKey>, Failure> {
+        self.roles.take(self.party_of(node)?, 1, || ROLES_PER_PARTY).ok_or_else(|| {
+            Failure::refused("it is busy with your other questions; try again when they have ended")
+        })
+    }
+
+    /// Checks a plan from the node `asker` against this node's own copy of the roster.
+    pub(crate) fn check_plan(
+        &self,
+        asker: PublicKey,
+        signed: &Signed<Plan>,
+    ) -> Result<(), Failure> {
+        if [asker, self.owner_of(asker)?]
+            .iter()
+            .any(|key| self.context.restrictions.of(key).is_blocked)
+        {
+            return Err(Failure::refused("its operator has blocked you"));
+        }
+        if signed.by != asker || signed.check(self.network_id()).is_err() {
+            return Err(Failure::refused("the plan lacks the signature of the node that sent it"));
+        }
+        let (plan, now) = (&signed.payload, self.now());
+        if !(now..=now.after_ms(2 * PLAN_LIFETIME_MS)).contains(&plan.expires) {
+            return Err(Failure::refused(
+                "its clock and yours differ by an hour or more; see: polity doctor",
+            ));
+        }
+        plan.check().map_err(Failure::refused)?;
+        plan.check_parties(asker, |node| self.party_of(*node).ok()).map_err(Failure::refused)
+    }
+
+    pub(crate) fn owner_of(&self, node: PublicKey) -> Result<PublicKey, Failure> {
+        members::owner_of(self.context.home.chain.ledger().roster(), &node)
+            .ok_or_else(|| no_member(node))
+    }
+
+    pub(crate) fn party_of(&self, node: PublicKey) -> Result<PublicKey, Failure> {
+        self.context
+            .home
+            .chain
+            .ledger()
+            .roster()
+            .party_of_node(&node)
+            .ok_or_else(|| no_member(node))
+    }
+}
+
+fn no_member(node: PublicKey) -> Failure {
+    Failure::Refused(format!(
+        "…{} is not a member of the network; see: polity node list",
+        node.short()
+    ))
+}

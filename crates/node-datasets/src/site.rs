@@ -1,0 +1,201 @@
+//! A site's part in a question, in two steps.
+//!
+//! First it checks the plan, reserves the budget and computes its vector. Only when the asker
+//! proceeds does it spend the budget, durably, and then send its shares.
+
+use crate::{
+    Datasets, Fault,
+    dataset::{Dataset, Inquiry, not_offered},
+    session::{Session, position},
+    wire::{
+        ASKER_TIMEOUT, COMPUTE_TIMEOUT, Failure, Link, MESSAGE_BYTES, PROMPT_TIMEOUT, STEP_TIMEOUT,
+        TEXT_CHARS,
+    },
+};
+use bytes::Bytes;
+use concurrency::blocking;
+use futures::future::{join_all, try_join_all};
+use identity::PublicKey;
+use protocol::{
+    datasets::{
+        Plan, Question,
+        message::{Delivery, Proceed, Request, Shared, Spending},
+        question::Decimal,
+        receipt::Step,
+        training::MAX_MODEL_BYTES,
+    },
+    printable,
+};
+use statistics::{Layout, Tally};
+use std::{path::PathBuf, sync::atomic::Ordering};
+
+/// For training at a site whose operator has chosen no minimum.
+const DEFAULT_MIN_ROWS: u32 = 5;
+
+/// Shares whose cost is on the disk.
+struct PaidShares {
+    session: Session,
+    deliveries: Vec<(Link, Delivery)>,
+    notes: Vec<String>,
+}
+
+impl Datasets {
+    pub(crate) async fn act_as_site(&self, asker: &mut Link, plan: &Plan) -> Result<(), Failure> {
+        position(&plan.sites, self.context.me())?;
+        // An owner that may not ask cannot even make this node write to the log.
+        self.inquire(plan, |it| {
+            let is_allowed = self.registry.get(&plan.dataset).is_offered_to(it.asker, it.operator);
+            is_allowed.then_some(()).ok_or_else(|| not_offered(&plan.dataset, it.roster, &it.asker))
+        })?;
+        let failure = match self.prepare_and_pay(asker, plan).await {
+            Ok(shares) => {
+                self.answered.fetch_add(1, Ordering::Relaxed);
+                return asker.done(shares.deliver().await?).await;
+            }
+            Err(failure) => failure,
+        };
+        self.unanswered.fetch_add(1, Ordering::Relaxed);
+        let cause = match &failure {
+            Failure::Refused(cause) => printable(cause, TEXT_CHARS),
+            Failure::Lost(_) => "the asker's node went away".into(),
+        };
+        let entry = self.inquire(plan, |it| Ok(it.log_entry(Some(cause))))?;
+        self.registry.change(&plan.dataset, Failure::internal, |dataset| {
+            dataset.record(entry);
+            Ok(())
+        })?;
+        Err(failure)
+    }
+
+    async fn prepare_and_pay(&self, asker: &mut Link, plan: &Plan) -> Result<PaidShares, Failure> {
+        let (cost, dataset) = (plan.question.cost(), || self.registry.get(&plan.dataset));
+        if cost > Decimal::ZERO {
+            self.recall_spending(plan).await?;
+        }
+        self.inquire(plan, |it| dataset().admit(it))?;
+        let left = || dataset().left_after(Decimal::ZERO).millionths();
+        let _reserved =
+            self.budgets.take(plan.dataset.clone(), cost.millionths(), left).ok_or_else(|| {
+                Failure::refused(
+                    "running questions have reserved the rest of its budget; try again",
+                )
+            })?;
+        let tally = self.compute(asker, plan, &dataset()).await?;
+        asker.done(dataset().left_after(cost)).await?;
+
+        let proceed: Option<Proceed> = asker.receive(ASKER_TIMEOUT).await?;
+        let proceed =
+            proceed.ok_or_else(|| Failure::refused("a dry run, or the asker withdrew it"))?;
+        self.check_plan(asker.peer, &proceed.plan)?;
+        let Plan { sites, aggregators, .. } = proceed.plan.payload.clone();
+        if proceed.plan.payload != (Plan { sites, aggregators, ..plan.clone() }) {
+            return Err(Failure::refused("the asker changed the question between the steps"));
+        }
+        self.pay(proceed, tally).await
+    }
+
+    async fn compute(
+        &self,
+        asker: &mut Link,
+        plan: &Plan,
+        dataset: &Dataset,
+    ) -> Result<Tally, Failure> {
+        let file = PathBuf::from(&dataset.path);
+        let min_cell = dataset.min_cell.unwrap_or(DEFAULT_MIN_ROWS).into();
+        match &plan.question {
+            Question::Statistics { query, checked } => {
+                let layout = Layout::new(query, *checked).map_err(Failure::refused)?;
+                let tally = blocking(move || layout.tally_file(&file, min_cell)).await;
+                tally.map_err(Failure::internal)?.map_err(Failure::refused)
+            }
+            Question::Training(round) => {
+                self.trainer.check(&dataset.name, round).map_err(Failure::Refused)?;
+                asker.done(()).await?;
+                asker.limit_bytes = MESSAGE_BYTES + MAX_MODEL_BYTES;
+                let model: Bytes = asker.receive(STEP_TIMEOUT).await?;
+                tokio::select! {
+                    values = self.trainer.contribute(&dataset.name, &file, min_cell, round, model) => {
+                        Ok(Tally { values: values.map_err(Failure::Refused)?, notes: Vec::new() })
+                    }
+                    failure = asker.ended(COMPUTE_TIMEOUT) => Err(failure),
+                }
+            }
+        }
+    }
+
+    /// Does everything that can fail before it spends the budget.
+    async fn pay(&self, proceed: Proceed, tally: Tally) -> Result<PaidShares, Failure> {
+        let session = Session::new(self, proceed.plan.payload)?;
+        let plan = &session.plan;
+        self.inquire(plan, |it| self.registry.get(&plan.dataset).admit(it))?;
+        if let Question::Training(round) = &plan.question {
+            self.trainer
+                .check_sites(&plan.dataset, round, plan.sites.len())
+                .map_err(Failure::Refused)?;
+        }
+        let index = position(&plan.sites, self.context.me())?;
+        let openings = session.read(&proceed.openings, Step::Open)?;
+        let shares = session.compute(|sum| match self.fault {
+            Some(Fault::OutOfRangeShare) => {
+                sum.share_out_of_range(index, &tally.values, &openings, &mut rand::rng())
+            }
+            _ => sum.share(index, &tally.values, &openings, &mut rand::rng()),
+        })?;
+        let links =
+            try_join_all(plan.aggregators.iter().map(|node| self.announce(&session, *node)))
+                .await?;
+
+        let spend = |dataset: &mut Dataset| self.inquire(plan, |it| dataset.spend(it));
+        let epsilon = self.registry.change(&plan.dataset, Failure::internal, spend)?.spent;
+        let spending = self.sign(Spending { dataset: plan.dataset.clone(), epsilon });
+        let public = session.sign(Step::Share, shares.public);
+        let deliveries = shares.private.into_iter().map(|private| Delivery {
+            public: public.clone(),
+            private: private.into(),
+            spending: spending.clone(),
+        });
+        Ok(PaidShares {
+            deliveries: links.into_iter().zip(deliveries).collect(),
+            session,
+            notes: tally.notes,
+        })
+    }
+
+    async fn announce(&self, session: &Session, aggregator: PublicKey) -> Result<Link, Failure> {
+        let announcing = async {
+            let mut link =
+                self.open(aggregator, &Request::Deliver { plan: session.digest }).await?;
+            link.reply::<()>(PROMPT_TIMEOUT).await.map(|()| link)
+        };
+        announcing.await.map_err(|failure| undelivered(&session.name(&aggregator), &failure))
+    }
+
+    /// Runs `decide` with the current roster and time.
+    fn inquire<T>(
+        &self,
+        plan: &Plan,
+        decide: impl FnOnce(&Inquiry<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let (asker, operator) = (self.owner_of(plan.asker)?, self.owner_of(self.context.me())?);
+        let ledger = self.context.home.chain.ledger();
+        decide(&Inquiry { plan, asker, operator, roster: ledger.roster(), now: self.now() })
+    }
+}
+
+impl PaidShares {
+    async fn deliver(self) -> Result<Shared, Failure> {
+        let deliver = |(mut link, delivery): (Link, Delivery)| async move {
+            link.send(&delivery).await?;
+            link.reply::<()>(STEP_TIMEOUT).await
+        };
+        let results = join_all(self.deliveries.into_iter().map(deliver)).await;
+        for (result, aggregator) in results.into_iter().zip(&self.session.plan.aggregators) {
+            result.map_err(|failure| undelivered(&self.session.name(aggregator), &failure))?;
+        }
+        Ok(Shared { notes: self.notes })
+    }
+}
+
+fn undelivered(aggregator: &str, failure: &Failure) -> Failure {
+    Failure::Refused(format!("its share did not reach the aggregator {aggregator} ({failure})"))
+}

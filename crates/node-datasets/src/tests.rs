@@ -1,0 +1,190 @@
+//! A site's rules and records, without a network.
+
+use crate::{
+    dataset::{Dataset, Inquiry},
+    members,
+    registry::Registry,
+    reservations::Reservations,
+    wire::Failure,
+};
+use api::datasets::DatasetSettings;
+use identity::{Digest, PublicKey};
+use protocol::{
+    Height, NodeRecord, OwnerRecord, Roster, Time,
+    datasets::{
+        Plan, Question,
+        question::{Query, Statistic},
+    },
+};
+use std::{collections::BTreeSet, fs, thread};
+
+fn owner(n: u8) -> PublicKey {
+    PublicKey([n; 32])
+}
+
+fn node(n: u8) -> PublicKey {
+    PublicKey([100 + n; 32])
+}
+
+/// Owner 1 asks, and has invited owner 7. Owner 2 is the site.
+fn roster() -> Roster {
+    let mut roster = Roster::default();
+    for n in 1..=7 {
+        let (name, sponsor) = (format!("lab{n}"), (n == 7).then(|| owner(1)));
+        roster.set_owner(
+            owner(n),
+            OwnerRecord { name, sponsor, seconds: BTreeSet::new(), barred: None },
+        );
+        roster.set_node(node(n), NodeRecord { owner: owner(n), since: Height(0) });
+    }
+    roster
+}
+
+fn dataset() -> Dataset {
+    let mut dataset = Dataset::default();
+    (dataset.name, dataset.is_offered, dataset.budget) = ("a".into(), true, "1".parse().unwrap());
+    (dataset.allow, dataset.partners) = ([owner(1)].into(), [3, 4, 5].map(owner).into());
+    dataset
+}
+
+/// An `epsilon` that is not a number asks for an exact answer.
+fn plan(epsilon: &str, sites: &[u8], aggregators: [u8; 2]) -> Plan {
+    let query = Query {
+        statistics: vec![Statistic::Count],
+        epsilon: epsilon.parse().ok(),
+        ..Query::default()
+    };
+    Plan {
+        asker: node(1),
+        nonce: Digest(rand::random()),
+        expires: Time(10),
+        dataset: "a".into(),
+        question: Question::Statistics { query, checked: false },
+        sites: sites.iter().copied().map(node).collect(),
+        aggregators: aggregators.map(node).into(),
+    }
+}
+
+fn inquiry<'a>(plan: &'a Plan, roster: &'a Roster) -> Inquiry<'a> {
+    Inquiry { plan, asker: owner(1), operator: owner(2), roster, now: Time(5) }
+}
+
+fn spend(dataset: &mut Dataset, plan: &Plan) -> Result<(), Failure> {
+    dataset.spend(&inquiry(plan, &roster()))
+}
+
+#[track_caller]
+fn assert_refused(dataset: &mut Dataset, plan: &Plan, cause: &str) {
+    let spent = dataset.spent;
+    let refusal = spend(dataset, plan).unwrap_err().to_string();
+    assert!(refusal.contains(cause), "{refusal}");
+    assert_eq!(dataset.spent, spent);
+}
+
+#[test]
+fn a_plan_needs_independent_members() {
+    let roster = roster();
+    let check = |signer, plan: Plan| {
+        plan.check().and(plan.check_parties(node(signer), |it| roster.party_of_node(it)))
+    };
+    check(1, plan("1", &[1, 2, 3], [2, 3])).unwrap();
+    assert!(check(4, plan("1", &[1, 2, 3], [2, 3])).is_err());
+    for sites in [&[2, 3][..], &[2, 3, 3], &[1, 2, 7], &[2, 3, 9]] {
+        assert!(check(1, plan("1", sites, [2, 3])).is_err(), "{sites:?}");
+    }
+    for aggregators in [[1, 2], [2, 7], [3, 3], [2, 9]] {
+        assert!(check(1, plan("1", &[2, 3, 4], aggregators)).is_err(), "{aggregators:?}");
+    }
+}
+
+#[test]
+fn no_plan_can_be_released_for_two_sets_of_sites() {
+    assert_eq!(plan("1", &[1, 2, 3, 4, 5, 6], [2, 3]).min_sites(), 4);
+    assert_eq!(plan("exact", &[1, 2, 3, 4, 5, 6], [2, 3]).min_sites(), 6);
+}
+
+#[test]
+fn a_site_accepts_only_its_partners_and_askers() {
+    let dataset = &mut dataset();
+    assert_refused(dataset, &plan("1", &[2, 3, 6], [2, 3]), "--partner lab6");
+    assert_refused(dataset, &plan("1", &[2, 3, 4], [3, 6]), "--partner lab6");
+    dataset.allow.clear();
+    assert_refused(dataset, &plan("1", &[2, 3, 4], [3, 4]), "--allow lab1");
+}
+
+#[test]
+fn exact_answers_need_consent_and_one_set_of_sites() {
+    let (dataset, exact) = (&mut dataset(), |sites: &[u8]| plan("exact", sites, [3, 4]));
+    let consent = |rows| DatasetSettings { min_cell: Some(rows), ..DatasetSettings::default() };
+    assert_refused(dataset, &exact(&[2, 3, 4]), "only with noise");
+    assert!(dataset.apply(&consent(2), &roster()).is_err());
+    dataset.apply(&consent(5), &roster()).unwrap();
+    spend(dataset, &exact(&[2, 3, 4, 5])).unwrap();
+    spend(dataset, &exact(&[5, 4, 3, 2])).unwrap();
+    assert_refused(dataset, &exact(&[2, 3, 4]), "another set of sites");
+    dataset.apply(&consent(5), &roster()).unwrap();
+    spend(dataset, &exact(&[2, 3, 4])).unwrap();
+}
+
+#[test]
+fn concurrent_questions_stay_within_a_budget_that_survives_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || Registry::open(dir.path().into());
+    let registry = open().unwrap();
+    let add = |new: &mut Dataset| {
+        *new = dataset();
+        Ok(())
+    };
+    registry.change("a", Failure::internal, add).unwrap();
+    let ask = |plan: &Plan| registry.change("a", Failure::internal, |it| spend(it, plan)).is_ok();
+    let first = plan("0.01", &[2, 3, 4], [3, 4]);
+    assert!(ask(&first));
+    let answered = thread::scope(|scope| {
+        [(); 8]
+            .map(|()| scope.spawn(|| ask(&plan("0.3", &[2, 3, 4], [3, 4]))))
+            .map(|it| it.join().unwrap())
+    });
+    assert_eq!(answered.iter().filter(|it| **it).count(), 3);
+
+    let restarted = &mut Dataset::clone(&open().unwrap().get("a"));
+    assert_refused(restarted, &plan("0.1", &[2, 3, 4], [3, 4]), "epsilon 0.09 left");
+    assert_refused(restarted, &first, "answered this plan already");
+
+    let file = fs::read_dir(dir.path()).unwrap().next().unwrap().unwrap().path();
+    let mut bytes = fs::read(&file).unwrap();
+    let spent = bytes.windows(4).position(|text| text == b"0.91").unwrap();
+    bytes[spent + 2] = b'1';
+    fs::write(file, bytes).unwrap();
+    assert!(open().is_err_and(|error| error.to_string().contains("damaged")));
+}
+
+#[test]
+fn a_reservation_holds_its_amount_until_it_is_dropped() {
+    let all = Reservations::new();
+    let first = all.take("a", 2, || 3);
+    assert!(
+        first.is_some() && all.take("a", 2, || 3).is_none() && all.take("b", 2, || 3).is_some()
+    );
+    drop(first);
+    assert!(all.is_empty() && all.take("a", 3, || 3).is_some());
+}
+
+#[test]
+fn refusals_do_not_push_answers_out_of_the_log() {
+    let (mut dataset, plan) = (dataset(), plan("1", &[2, 3, 4], [3, 4]));
+    spend(&mut dataset, &plan).unwrap();
+    let refusal = inquiry(&plan, &roster()).log_entry(Some("no".into()));
+    (0..1_010).for_each(|_| dataset.record(refusal.clone()));
+    assert_eq!((dataset.log.len(), &dataset.log[0].refusal), (1_001, &None));
+}
+
+#[test]
+fn an_owner_cannot_pass_for_another_by_its_name() {
+    for name in ["lab2".into(), owner(2).short(), owner(2).to_string()] {
+        let mut roster = roster();
+        let record = OwnerRecord { name: name.clone(), ..roster.owner(&owner(6)).unwrap().clone() };
+        roster.set_owner(owner(6), record);
+        assert_ne!(members::find_owner(&roster, &name), Ok(owner(6)));
+        assert_eq!(members::name(&roster, &node(6)), owner(6).short());
+    }
+}

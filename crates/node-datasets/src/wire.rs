@@ -1,0 +1,164 @@
+//! One stream between two nodes of a question, with bounded and timed messages.
+
+mod observer;
+
+use crate::Datasets;
+use bytes::Bytes;
+use identity::{PublicKey, canonical};
+use observer::Observer;
+use protocol::{
+    datasets::message::{Reply, Request},
+    port::{Protocol, Stream, StreamError, Streams, read_frame, write_frame},
+    printable,
+};
+use serde::{Serialize, de::DeserializeOwned};
+use std::time::Duration;
+use tokio::time::timeout;
+use tokio_util::{compat::TokioAsyncReadCompatExt, task::AbortOnDropHandle};
+
+pub(crate) const DATASETS: Protocol = Protocol("/polity/datasets/1");
+/// The maximum size of a message without its shares or its model.
+pub(crate) const MESSAGE_BYTES: usize = 2 << 20;
+/// The maximum length of a text from another node.
+pub(crate) const TEXT_CHARS: usize = 600;
+const LOOPBACK_BYTES: usize = 256 << 10;
+
+// These timeouts end the wait for a node that stays connected. A lost one is noticed in seconds.
+/// For an answer that needs no computation.
+pub(crate) const PROMPT_TIMEOUT: Duration = Duration::from_secs(15);
+/// For one step of a sum.
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_mins(5);
+/// For a site to read its file, or to run a script.
+pub(crate) const COMPUTE_TIMEOUT: Duration = Duration::from_mins(11);
+/// For the asker's node, which waits for the slowest of the others.
+pub(crate) const ASKER_TIMEOUT: Duration = Duration::from_mins(20);
+
+/// Why a node does not do its part. The text never contains a path, or a value of a row.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Failure {
+    #[error("{0}")]
+    Refused(String),
+    /// The node is offline, silent, or breaks the protocol.
+    #[error("{0}")]
+    Lost(String),
+}
+
+impl Failure {
+    pub(crate) fn refused(cause: impl ToString) -> Self {
+        Self::Refused(cause.to_string())
+    }
+
+    pub(crate) fn offline() -> Self {
+        Self::Lost("it is offline".into())
+    }
+
+    /// Keeps the details of a local error on this machine.
+    pub(crate) fn internal(error: impl std::fmt::Display) -> Self {
+        tracing::error!(%error, "a question about a dataset failed");
+        Self::refused("its node failed; its operator finds the cause in the node's log")
+    }
+
+    fn disconnected() -> Self {
+        Self::Lost("its connection ended".into())
+    }
+
+    fn silent(wait: Duration) -> Self {
+        Self::Lost(format!("it did not answer within {} seconds", wait.as_secs()))
+    }
+}
+
+pub(crate) struct Link {
+    pub(crate) peer: PublicKey,
+    /// The maximum size of the next messages from the peer.
+    pub(crate) limit_bytes: usize,
+    stream: Stream,
+    observer: Option<Observer>,
+    /// The other end, if the peer is this node.
+    _loopback: Option<AbortOnDropHandle<()>>,
+}
+
+impl Datasets {
+    /// Opens a stream with its first message. It dials the peer if there is no connection.
+    pub(crate) async fn open(&self, peer: PublicKey, request: &Request) -> Result<Link, Failure> {
+        let mut link = if peer == self.context.me() {
+            let (near, far) = tokio::io::duplex(LOOPBACK_BYTES);
+            let task = tokio::spawn(self.clone().answer(self.link(peer, Box::new(far.compat()))));
+            Link {
+                _loopback: Some(AbortOnDropHandle::new(task)),
+                ..self.link(peer, Box::new(near.compat()))
+            }
+        } else {
+            let stream =
+                self.context.network.open(peer, DATASETS).await.map_err(|error| match error {
+                    StreamError::Unsupported(..) => Failure::refused(
+                        "it runs a version of Polity without datasets; its operator must update it",
+                    ),
+                    StreamError::Unreachable(_) | StreamError::Timeout(_) => Failure::offline(),
+                    other => Failure::Lost(other.to_string()),
+                })?;
+            self.link(peer, stream)
+        };
+        link.send(request).await?;
+        Ok(link)
+    }
+
+    pub(crate) fn link(&self, peer: PublicKey, stream: Stream) -> Link {
+        let observer = Observer::of(&self.context);
+        Link { peer, limit_bytes: MESSAGE_BYTES, stream, observer, _loopback: None }
+    }
+
+    /// Whether a node is online. It answers at once for a node that was offline a moment ago.
+    pub(crate) async fn is_online(&self, node: PublicKey) -> bool {
+        node == self.context.me() || self.context.network.connect(node).await
+    }
+}
+
+impl Link {
+    pub(crate) async fn send(&mut self, message: &(impl Serialize + Sync)) -> Result<(), Failure> {
+        let frame = canonical::encode(message);
+        let written = timeout(STEP_TIMEOUT, write_frame(&mut self.stream, &frame)).await;
+        written.map_err(|_| Failure::silent(STEP_TIMEOUT))?.map_err(|_| Failure::disconnected())
+    }
+
+    /// Sends the answer that the peer reads with [`Self::reply`].
+    pub(crate) async fn done(
+        &mut self,
+        answer: impl Serialize + Send + Sync,
+    ) -> Result<(), Failure> {
+        self.send(&Reply::Done(answer)).await
+    }
+
+    pub(crate) async fn receive<T: DeserializeOwned>(
+        &mut self,
+        wait: Duration,
+    ) -> Result<T, Failure> {
+        let malformed = || Failure::Lost("it sent a malformed message".into());
+        let read = timeout(wait, read_frame(&mut self.stream, self.limit_bytes)).await;
+        let frame: Bytes = match read.map_err(|_| Failure::silent(wait))? {
+            Ok(Some(frame)) => frame,
+            Err(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+                return Err(malformed());
+            }
+            Ok(None) | Err(_) => return Err(Failure::disconnected()),
+        };
+        if let Some(observer) = &self.observer {
+            observer.save(self.peer, &frame).map_err(Failure::internal)?;
+        }
+        canonical::parse(&frame, self.limit_bytes).map_err(|_| malformed())
+    }
+
+    pub(crate) async fn reply<T: DeserializeOwned>(
+        &mut self,
+        wait: Duration,
+    ) -> Result<T, Failure> {
+        match self.receive(wait).await? {
+            Reply::Done(answer) => Ok(answer),
+            Reply::Refused(cause) => Err(Failure::Refused(printable(&cause, TEXT_CHARS))),
+        }
+    }
+
+    /// Waits until the peer ends the stream, or speaks out of turn.
+    pub(crate) async fn ended(&mut self, wait: Duration) -> Failure {
+        self.receive::<()>(wait).await.err().unwrap_or_else(Failure::disconnected)
+    }
+}
