@@ -17,9 +17,11 @@ mod selector;
 mod simulation;
 mod sum;
 mod tally;
+mod verify;
 
 pub use error::Error;
 pub use estimates::{Estimate, Estimates, RESULT_FILE};
 pub use layout::Layout;
 pub use sum::sum_of;
 pub use tally::Tally;
+pub use verify::check_sum;

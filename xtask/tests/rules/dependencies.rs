@@ -23,7 +23,7 @@ fn may_depend(from: &str, to: &str) -> bool {
                     (from, to),
                     ("cli" | "snapshot", "client")
                         | ("cli", "anonymize" | "snapshot" | "statistics")
-                        | ("client", "offline")
+                        | ("client" | "statistics", "offline")
                         | ("cli", "inference" | "model-hub" | "model-import")
                         | ("inference", "client" | "model-import")
                 )

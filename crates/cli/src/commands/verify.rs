@@ -13,7 +13,7 @@ use client::{
     failure::Failure,
     job::{interpreter, script::notebook},
     pins, text,
-    verify::{self, RerunInputs, RerunOrder},
+    verify::{self, NetworkPins, QuestionCheck, RerunInputs, RerunOrder},
 };
 use std::path::{Path, PathBuf};
 
@@ -36,6 +36,10 @@ its stream steps.
 If some results come from earlier runs, the directory has several receipts. The
 command checks all of them, shows every level of agreement, and fails if they
 come from different programs.
+
+For the answer of 'polity dataset stats' it checks who signed, computes the
+table again, and compares it with result.csv. If the question had --checked, it
+also proves that the total is the sum of what the sites signed, plus noise.
 
 With --rerun the tasks also run on this machine, so that you need not trust
 anybody. The command finds the program and the inputs by their content; they may
@@ -102,6 +106,9 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         None => [DataDir::own(), DataDir::embedded()].into_iter().flatten().collect(),
     };
     let pins = pins::load(args.genesis.as_deref(), &data)?;
+    if let Some(receipt) = QuestionCheck::find(&args.file) {
+        return verify_question(&receipt, &args, &pins, context.out);
+    }
     let mut checked = verify::check_at(&args.file, args.outputs.as_deref(), &pins)?;
     let directory = args.file.parent().filter(|_| !args.file.is_dir()).unwrap_or(&args.file);
     if args.rerun {
@@ -155,6 +162,32 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     if args.file.is_dir() && checked.compared_files().is_empty() {
         caveats.push("the receipt covers no file in this directory".into());
     }
+    print_headline(exit, &caveats, out);
+    Ok(exit)
+}
+
+fn verify_question(
+    receipt: &Path,
+    args: &Args,
+    pins: &NetworkPins,
+    out: Out,
+) -> Result<Exit, Failure> {
+    if args.rerun {
+        return Err(Failure::usage("a question cannot run again here: its rows stay at the sites")
+            .next("leave out --rerun"));
+    }
+    if args.with_page {
+        return Err(Failure::usage("verify.html cannot check the receipt of a question")
+            .next("leave out --with-page"));
+    }
+    let outputs = args.outputs.as_deref().or(args.file.is_dir().then_some(args.file.as_path()));
+    let checked = QuestionCheck::new(receipt, outputs, pins, statistics::check_sum)?;
+    out.data(&checked.json(), || checked.text())?;
+    print_headline(checked.exit(), &checked.caveats(), out);
+    Ok(checked.exit())
+}
+
+fn print_headline(exit: Exit, caveats: &[String], out: Out) {
     out.print_message(match exit {
         Exit::Success if caveats.is_empty() => out.paint(Tone::Good, "OK"),
         Exit::Success => format!("{}, but {}", out.paint(Tone::Warn, "OK"), caveats.join("; ")),
@@ -166,5 +199,4 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         }
         _ => out.paint(Tone::Bad, "FAIL"),
     });
-    Ok(exit)
 }

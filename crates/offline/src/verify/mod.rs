@@ -9,17 +9,21 @@ mod file_index;
 mod files;
 mod owners;
 mod pins;
+mod query_text;
+mod question;
 mod receipt_groups;
 mod receipt_report;
 mod receipt_set;
 mod rerun;
 pub mod single_owner;
+mod skips;
 mod unsuccessful_tasks;
 
 pub use command::{CommandCheck, ValidCommand};
 pub use evidence::{EvidenceCheck, ValidEvidence, verify_evidence};
 pub use files::{Difference, Files};
 pub use pins::NetworkPins;
+pub use question::{CheckSum, QuestionCheck, RecomputedAnswer};
 pub use receipt_set::ReceiptSet;
 pub use rerun::{OnProgress, Rerun, RerunInputs, RerunOrder, RunTask};
 
