@@ -52,6 +52,9 @@ pub struct Config {
     /// How long a voter may be silent before another member replaces it, in milliseconds. Default
     /// 30,000.
     pub replace_ms: u64,
+    /// The machines that should lead, the best first, each by its label `name`, its key, or the end
+    /// of its key. Default: none.
+    pub prefer: Vec<String>,
 }
 
 impl Default for Config {
@@ -73,6 +76,7 @@ impl Default for Config {
             follow_ms: 30_000,
             domains: ["zone", "rack", "host"].map(String::from).into(),
             replace_ms: 30_000,
+            prefer: Vec::new(),
         }
     }
 }

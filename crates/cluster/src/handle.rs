@@ -182,6 +182,14 @@ impl<M: Replicated> Cluster<M> {
         if self.is_detached() { T::default() } else { self.read_local(f).0 }
     }
 
+    /// Hands this node's lead to a voter or a spare.
+    ///
+    /// # Errors
+    /// If this node does not lead, or the other one is a worker, lags or does not answer.
+    pub async fn promote_to_leader(&self, to: identity::PublicKey) -> Result<(), Error> {
+        self.inner.log_client.promote_to_leader(to).await
+    }
+
     /// Makes a worker follow the log. Proposals and linearizable reads do this by themselves.
     pub fn follow(&self) -> Following {
         self.inner.log_client.attachment.follow()
@@ -219,6 +227,15 @@ impl<M: Replicated> Cluster<M> {
         let mut detached = self.inner.log_client.attachment.detached.subscribe();
         // This cannot fail, because `self` holds the sender.
         drop(detached.wait_for(|detached| !*detached).await);
+    }
+
+    /// Whether the cluster has removed a machine, by a linearizable read.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub async fn has_removed(&self, node: &PublicKey) -> Result<bool, Error> {
+        self.read(|_| ()).await?;
+        Ok(self.inner.state.read().is_removed(node))
     }
 
     /// The workers with their labels, whether they follow the log now or not.

@@ -10,7 +10,7 @@ use crate::{
 };
 use identity::PublicKey;
 use openraft::async_runtime::watch::WatchReceiver;
-use std::{cmp::Reverse, time::Duration};
+use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 use tokio::time::{Instant, timeout, timeout_at};
 
 impl<M: Replicated> LogClient<M> {
@@ -48,6 +48,23 @@ impl<M: Replicated> LogClient<M> {
             Ok(Role::Follows(leader)) => Err(Error::NotLeader { leader }),
             _ => Err(self.failure.error()),
         }
+    }
+
+    /// Makes `to` the leader. A spare gets a vote first; as leader it then chooses the voters again.
+    pub(crate) async fn promote_to_leader(&self, to: PublicKey) -> Result<(), Error> {
+        let _permit = self.begin_change().await?;
+        let metrics = self.engine.metrics().borrow_watched().clone();
+        let (history, silence_ms) = (&self.wire.member_history, self.voter_policy.silence_ms);
+        let members = candidates(history, &metrics, Member(self.wire.me), silence_ms);
+        let is_ready_spare = members.iter().any(|it| it.key == to && it.ready && !it.votes)
+            && !self.state.read().workers.has(&to);
+        if is_ready_spare && self.first_alive(&[to]).await?.is_some() {
+            let voters = members.iter().filter(|it| it.votes || it.key == to);
+            let voters: BTreeSet<_> = voters.map(|it| Member(it.key)).collect();
+            let changed = self.engine.change_membership(voters, true).await;
+            changed.map_err(|error| self.change_error(error))?;
+        }
+        self.transfer_own_leadership(Some(to)).await
     }
 
     async fn choose_successor(&self, to: Option<PublicKey>) -> Result<PublicKey, Error> {

@@ -89,3 +89,18 @@ async fn a_transfer_is_not_repeated_if_only_its_answer_was_lost() {
     let after = members[2].cluster.status();
     assert_eq!((after.leader, after.term), (Some(key(2)), term + 1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_spare_gets_a_vote_and_the_lead() {
+    let test_cluster = TestCluster::new();
+    let members = [test_cluster.found().await, test_cluster.join(2).await];
+    members[1].add(7).await;
+    until(&members, || {
+        let status = members[0].cluster.status();
+        status.at_rest && status.members.iter().all(|member| member.has == Some(status.last))
+    })
+    .await;
+    members[0].cluster.promote_to_leader(key(2)).await.unwrap();
+    until(&members, || members[1].voters() == 1 && members[1].cluster.status().at_rest).await;
+    assert_eq!(members[1].cluster.status().leader, Some(key(2)));
+}
