@@ -3,9 +3,11 @@
 
 use crate::test_network;
 
+mod advice;
 mod chaos;
 mod failover;
 mod maintenance;
+mod private_job;
 mod recovery;
 mod removal;
 mod standing_order;

@@ -27,7 +27,8 @@ LABELS     what the node's owner set as labels in config.toml
 NAME       the name of the owner
 
 Examples:
-  polity node list --label zone=north --label gpu=yes";
+  polity node list --label zone=north --label gpu=yes
+  polity node list --groups";
 
 /// `polity node list`
 #[derive(Debug, clap::Args)]
@@ -36,12 +37,20 @@ pub(in crate::commands) struct Args {
     /// List only nodes with this label; repeat the option to require several
     #[arg(long, value_name = "NAME=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
+    /// Group the nodes by processor and round trip: local up to 10 ms, regional up to 60 ms, and remote
+    #[arg(long)]
+    groups: bool,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let mut nodes = node.nodes().await?;
     nodes.retain(|node| has_labels(node, &args.label));
+    if args.groups {
+        let groups = super::groups::groups(&nodes);
+        context.out.data(&groups, || super::groups::table(&groups))?;
+        return Ok(Exit::Success);
+    }
     let names = DeviceNames::fetch(&node).await?;
     context.out.data(&nodes, || table(&nodes, &names))?;
     Ok(Exit::Success)
@@ -119,12 +128,12 @@ fn sanctions(nodes: &[NodeInfo]) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use identity::PublicKey;
     use protocol::Profile;
 
-    fn node(n: u8, labels: &[(&str, &str)]) -> NodeInfo {
+    pub(in crate::commands) fn node(n: u8, labels: &[(&str, &str)]) -> NodeInfo {
         let key = PublicKey([n; 32]);
         let labels = labels.iter().map(|(name, value)| (name.to_string(), value.to_string()));
         let profile = Profile { labels: labels.collect(), ..Profile::default() };

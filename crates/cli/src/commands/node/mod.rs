@@ -1,6 +1,8 @@
 //! `polity node …`: lists the nodes of the network, and takes nodes out of service.
 
 mod describe;
+pub(super) mod groups;
+mod history;
 pub(super) mod list;
 mod maintenance;
 mod remove;
@@ -23,6 +25,8 @@ pub(super) enum Command {
     List(list::Args),
     /// Show everything about your node, or about another one
     Describe(describe::Args),
+    /// Show the load, speed and traffic of your node by the hour
+    History(history::Args),
     /// Give a node no new tasks
     Cordon(maintenance::CordonArgs),
     /// Give a node new tasks again
@@ -39,6 +43,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     match command {
         Command::List(args) => list::run(args, context).await,
         Command::Describe(args) => describe::run(args, context).await,
+        Command::History(args) => history::run(args, context).await,
         Command::Cordon(args) => maintenance::cordon(args, context).await,
         Command::Uncordon(args) => maintenance::uncordon(args, context).await,
         Command::Drain(args) => maintenance::drain(args, context).await,
