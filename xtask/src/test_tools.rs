@@ -19,13 +19,16 @@ const SERVERS: [&str; 3] = ["mosquitto", "nginx", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl logrotate";
 /// What the tests of services put into boxes, and what builds and runs these.
 const FOR_BOXES: [&str; 6] = ["busybox-static", "buildah", "runc", "runsc", "sqlite3", "uidmap"];
-/// Debian packages for the tests of the edge client and the systemd units, each with one of its paths.
-const FOR_DEVICES: [(&str, &str); 5] = [
+/// Debian packages for the tests of the edge client, the systemd units and TPMs, each with one path.
+const FOR_DEVICES: [(&str, &str); 8] = [
     ("python3-cbor2", "/usr/lib/python3/dist-packages/cbor2"),
     ("python3-cryptography", "/usr/lib/python3/dist-packages/cryptography"),
     ("python3-paho-mqtt", "/usr/lib/python3/dist-packages/paho"),
     ("python3-seccomp", "/usr/share/doc/python3-seccomp"),
+    ("swtpm", "/usr/bin/swtpm"),
+    ("swtpm-tools", "/usr/bin/swtpm_setup"),
     ("systemd", "/usr/bin/systemd-analyze"),
+    ("tpm2-tools", "/usr/bin/tpm2"),
 ];
 /// Debian asks this program before an installation starts a service.
 const SERVICE_POLICY: &str = "/usr/sbin/policy-rc.d";

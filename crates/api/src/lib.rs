@@ -9,12 +9,14 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod backup;
+mod boot;
 mod catalog;
 mod chain;
 pub mod client;
 mod cluster;
 mod compilation;
 mod csv_table;
+pub mod datasets;
 pub mod defaults;
 mod disputes;
 mod error;
@@ -27,6 +29,7 @@ mod job_order;
 mod json_object;
 mod line;
 mod live;
+mod load_history;
 mod members;
 #[cfg(feature = "schema")]
 mod name_schemas;
@@ -41,9 +44,11 @@ mod service;
 mod status;
 mod storage;
 mod task_result;
+mod trust;
 mod validators;
 mod verify_text;
 
+pub use boot::{BootInfo, BootState, BootValue, TpmInfo};
 pub use catalog::{
     AttestedRequest, CatalogStatus, EntryInfo, Metadata, NameInfo, NamePage, RecordPage,
     ReplicaAgreement, ReplicaInfo, SIGNER_PREFIX, SignedRecord,
@@ -76,9 +81,10 @@ pub use live::{
     BlockSummary, ChangeEvents, Changes, Faults, ReadOnlyToken, Rights, SimulatedNode,
     SimulationInfo, Topic,
 };
+pub use load_history::HourlyLoad;
 pub use members::{Exclusion, ExpulsionInfo, InvitationInfo, InvitationState, NamedOwner};
 pub use node_api::{JobEvents, NodeApi, Reply};
-pub use owner_keys::OwnerKeysInfo;
+pub use owner_keys::{KeySchedule, OwnerKeysInfo};
 pub use program_name::{InterpreterName, ProgramName};
 pub use protocol::{
     AuditCount, Factors, Ineligible, JobTimes, NodeLoad, Quota, QuotaInfo, ReplicaDetail,
@@ -94,6 +100,7 @@ pub use storage::{
     PinMode, Progress, ProtectedObjectInfo, Received, StorageApi, StoredFile, USER_LABEL,
 };
 pub use task_result::TaskResult;
+pub use trust::{OwnerTrust, TrustChange, TrustInfo};
 pub use validators::{
     NextValidators, RecoveryInfo, ValidatorInfo, ValidatorProposal, ValidatorsInfo,
 };

@@ -6,18 +6,21 @@ use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
         AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, AppendLines, Attest, CancelJob,
-        ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, ChangeService, CheckGrants, CheckName,
-        CloseJob, CompareTrial, ElectValidators, EndorseOwner, ExpelOwner, FindResults, GetBlock,
-        GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock,
-        GetFlow, GetHead, GetJob, GetMetrics, GetName, GetOwnerKeys, GetReceipt, GetRights,
-        GetService, GetServiceLog, GetSimulation, GetStatus, GetStoreStats, GetTx, GetValidators,
-        GrantReading, HasBlocks, Invite, ListBlocks, ListCommands, ListCompilations, ListDevices,
-        ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListInvitations, ListJobs,
-        ListNodes, ListPins, ListProtected, ListRecords, ListRecoveries, ListResults,
+        ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, ChangeService, ChangeTrust, CheckBoot,
+        CheckGrants, CheckName, CloseJob, CompareTrial, ElectValidators, EndKeySchedule,
+        EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob, GetBlock, GetBlocks, GetBoxes,
+        GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob,
+        GetKeySchedule, GetLoadHistory, GetMetrics, GetName, GetOwnerKeys, GetOwnerTrust,
+        GetPrivateBlocks, GetPrivateFile, GetReceipt, GetRights, GetService, GetServiceLog,
+        GetServiceTrust, GetSimulation, GetStatus, GetStoreStats, GetTpm, GetTrust, GetTx,
+        GetValidators, GrantReading, HasBlocks, Invite, ListBlocks, ListCommands, ListCompilations,
+        ListDevices, ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListInvitations,
+        ListJobs, ListNodes, ListPins, ListProtected, ListRecords, ListRecoveries, ListResults,
         ListSanctions, ListServices, LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob,
-        ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode,
-        RemovePin, RemoveService, RemoveSigner, RepeatJob, ResumeJob, RevokeGrant, RunService,
-        SearchNames, SetFaults, SetName, StartFlow, SyncCatalog, TraceLine, WithdrawInvitation,
+        PinBoot, ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode,
+        RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant,
+        RunService, SearchNames, SetFaults, SetKeySchedule, SetName, StartFlow, SyncCatalog,
+        TraceLine, WithdrawInvitation,
     },
     visit_requests,
 };
@@ -79,6 +82,13 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         (PauseJob { job }.into_any(), "PUT /v1/jobs/CID/pause", ""),
         (ResumeJob { job }.into_any(), "DELETE /v1/jobs/CID/pause", ""),
         (GetReceipt { job }.into_any(), "GET /v1/jobs/CID/receipt", ""),
+        (
+            GetPrivateBlocks { job, cids: vec![cid] }.into_any(),
+            "POST /v1/jobs/CID/blocks",
+            r#"{"cids":["CID"]}"#,
+        ),
+        (GetPrivateFile { job, cid }.into_any(), "GET /v1/jobs/CID/files/CID", ""),
+        (ForgetJob { job }.into_any(), "DELETE /v1/jobs/CID/files", ""),
         (GetBlock { cid }.into_any(), "GET /v1/blobs/CID", ""),
         (GetBlocks { cids: vec![cid] }.into_any(), "POST /v1/blobs", r#"["CID"]"#),
         (HasBlocks { cids: vec![cid] }.into_any(), "POST /v1/blobs/has", r#"["CID"]"#),
@@ -95,6 +105,23 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         (GetEvidence { id: digest }.into_any(), "GET /v1/ledger/evidence/DIGEST", ""),
         (EndorseOwner { owner }.into_any(), "POST /v1/secondings", r#"{"owner":"KEY"}"#),
         (RemoveNode { node: owner }.into_any(), "DELETE /v1/nodes/KEY", ""),
+        (GetKeySchedule {}.into_any(), "GET /v1/key-schedule", ""),
+        (SetKeySchedule { every_ms: 9 }.into_any(), "POST /v1/key-schedule", r#"{"every_ms":9}"#),
+        (EndKeySchedule {}.into_any(), "DELETE /v1/key-schedule", ""),
+        (GetTpm {}.into_any(), "GET /v1/boot/tpm", ""),
+        (
+            EnrolTpm { node: owner, fingerprint: Some("ab".into()), makers: None }.into_any(),
+            "POST /v1/boot/nodes/KEY",
+            r#"{"fingerprint":"ab"}"#,
+        ),
+        (
+            PinBoot { node: owner, values: vec![api::BootValue { pcr: 4, sha256: "ab".into() }] }
+                .into_any(),
+            "POST /v1/boot/nodes/KEY/values",
+            r#"{"values":[{"pcr":4,"sha256":"ab"}]}"#,
+        ),
+        (CheckBoot { node: Some(owner) }.into_any(), "POST /v1/boot/checks", r#"{"node":"KEY"}"#),
+        (RemoveTpm { node: owner }.into_any(), "DELETE /v1/boot/nodes/KEY", ""),
         (ListRecoveries {}.into_any(), "GET /v1/ledger/recoveries", ""),
         (
             ProposeRecovery { validators: vec![owner], dry_run: true }.into_any(),
@@ -154,6 +181,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     forms.extend(fleet_forms());
     forms.extend(catalog_forms());
     forms.extend(live_forms());
+    forms.extend(dataset_forms());
     forms
 }
 
@@ -238,6 +266,57 @@ fn catalog_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     ]
 }
 
+fn dataset_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
+    use api::{
+        datasets::{Base64, DatasetSettings, SiteChoice},
+        request::list,
+    };
+    use protocol::datasets::{
+        question::{Query, Statistic},
+        training::{Learner, Round},
+    };
+    let (name, settings, choice) =
+        (|| "a".to_string(), DatasetSettings::default, SiteChoice::default);
+    let query = Query { statistics: vec![Statistic::Count], ..Query::default() };
+    let (checked, fresh, dry_run, model) = (false, false, true, Base64(vec![1].into()));
+    let round = Round {
+        fit: Digest([7; 32]),
+        number: 1,
+        learner: Learner::Linear,
+        model: cid(),
+        counters: 2,
+    };
+    let ask =
+        list::AskStatistics { dataset: name(), query, choice: choice(), checked, fresh, dry_run };
+    vec![
+        (
+            list::AddDataset { dataset: name(), path: "/a".into(), settings: settings() }
+                .into_any(),
+            "POST /v1/datasets",
+            r#"{"dataset":"a","path":"/a","settings":{"epsilon_budget":null,"allow":[],"deny":[],"partners":[],"remove_partners":[],"min_cell":null}}"#,
+        ),
+        (list::ListDatasets {}.into_any(), "GET /v1/datasets", ""),
+        (list::GetDataset { dataset: name() }.into_any(), "GET /v1/datasets/a", ""),
+        (
+            list::ChangeDataset { dataset: name(), settings: settings() }.into_any(),
+            "POST /v1/datasets/a/changes",
+            r#"{"settings":{"epsilon_budget":null,"allow":[],"deny":[],"partners":[],"remove_partners":[],"min_cell":null}}"#,
+        ),
+        (list::RemoveDataset { dataset: name() }.into_any(), "DELETE /v1/datasets/a", ""),
+        (list::ListDatasetOffers {}.into_any(), "GET /v1/dataset-offers", ""),
+        (
+            ask.into_any(),
+            "POST /v1/datasets/a/statistics",
+            r#"{"query":{"statistics":["count"]},"choice":{"sites":[],"without":[],"aggregators":[],"partial":false},"checked":false,"fresh":false,"dry_run":true}"#,
+        ),
+        (
+            list::RunRound { dataset: name(), round, model, choice: choice() }.into_any(),
+            "POST /v1/datasets/a/rounds",
+            r#"{"round":{"fit":"DIGEST","number":1,"learner":"linear","model":"CID","counters":2},"model":"AQ==","choice":{"sites":[],"without":[],"aggregators":[],"partial":false}}"#,
+        ),
+    ]
+}
+
 fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     let faults = api::Faults { lies: true, ..api::Faults::default() };
     vec![
@@ -249,7 +328,17 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "GET /v1/compilations?job=CID",
             "",
         ),
+        (GetTrust {}.into_any(), "GET /v1/trust", ""),
+        (GetOwnerTrust { owner: PublicKey([3; 32]) }.into_any(), "GET /v1/trust/owners/KEY", ""),
+        (GetServiceTrust { cid: cid() }.into_any(), "GET /v1/trust/services/CID", ""),
+        (
+            ChangeTrust { change: api::TrustChange::Unblock { owner: PublicKey([3; 32]) } }
+                .into_any(),
+            "POST /v1/trust",
+            r#"{"change":{"unblock":{"owner":"KEY"}}}"#,
+        ),
         (GetRights {}.into_any(), "GET /v1/rights", ""),
+        (GetLoadHistory {}.into_any(), "GET /v1/status/history", ""),
         (GrantReading {}.into_any(), "POST /v1/grants/readers", "{}"),
         (GetSimulation {}.into_any(), "GET /v1/simulation", ""),
         (
@@ -453,7 +542,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 89);
+    assert_eq!(decoder.types, 113);
 }
 
 #[test]

@@ -11,7 +11,11 @@ use api::{
 };
 use identity::{PublicKey, SecretKey};
 use protocol::{KeyChange, KeyPurpose};
-use std::{fs::File, os::unix::fs::OpenOptionsExt};
+use std::{
+    fs::{File, TryLockError},
+    os::unix::fs::OpenOptionsExt,
+    time::Duration,
+};
 
 /// What to do on a machine whose `owner.key` the ledger no longer accepts.
 pub const REPLACED_ADVICE: &str = "copy owner.key from the machine on which you replaced it; if that \
@@ -35,8 +39,27 @@ pub fn replaced(data: &DataDir) -> Failure {
     })
 }
 
+/// Waits until nothing else changes the owner's keys in this directory. The file holds the lock.
+///
+/// # Errors
+/// An error of the file system.
+pub async fn lock(data: &DataDir) -> Result<File, Failure> {
+    const RETRY: Duration = Duration::from_millis(100);
+    let path = data.root().join("keys.lock");
+    let file = File::options().create(true).append(true).mode(0o600).open(&path);
+    let file = file.map_err(|error| Failure::file(&path, &error))?;
+    // A thread that blocks on the lock would keep a node from stopping.
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::WouldBlock) => tokio::time::sleep(RETRY).await,
+            Err(TryLockError::Error(error)) => return Err(Failure::file(&path, &error)),
+        }
+    }
+}
+
 /// Changes the keys of the owner of a data directory.
-pub struct KeyChanger<'a, N> {
+pub struct KeyChanger<'a, N: ?Sized> {
     node: &'a N,
     data: &'a DataDir,
     /// The key that signs the changes: `owner.key`, or a recovery key.
@@ -47,7 +70,7 @@ pub struct KeyChanger<'a, N> {
     _lock: File,
 }
 
-impl<'a, N: RequestHandler> KeyChanger<'a, N> {
+impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
     /// Finds the owner of a recovery line, or without one that of `owner.key`.
     ///
     /// # Errors
@@ -66,11 +89,7 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
             )
             .next("settle that first: polity validator recover"));
         }
-        let path = data.root().join("keys.lock");
-        let file = File::options().create(true).append(true).mode(0o600).open(&path);
-        let _lock = file
-            .and_then(|file| file.lock().map(|()| file))
-            .map_err(|error| Failure::file(&path, &error))?;
+        let _lock = lock(data).await?;
         let dir = text::path(data.root());
         let is_recovery = line.is_some();
         let stored = data.owner_key().map_err(|error| match is_recovery {
@@ -113,6 +132,11 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
     /// # Errors
     /// If the ledger refuses the change or takes too long, or the disk fails.
     pub async fn rotate(mut self, purpose: KeyPurpose) -> Result<OwnerKeysInfo, Failure> {
+        if self.authorizer.public() == self.keys.present_key
+            && self.data.has_stale_next_owner_key()?
+        {
+            self.data.discard_next_owner_key()?;
+        }
         // The ledger may still take the key of an interrupted call, so that key comes first. It is not
         // enough for a revocation, because a thief of the directory has it too.
         let is_resumed = self.data.has_next_owner_key() && self.install_next_key(purpose).await?;
@@ -128,7 +152,11 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
         if !self.data.has_next_owner_key() {
             self.check_can_submit().await?;
         }
-        let next = self.data.next_owner_key(machine::entropy()?)?;
+        // Older versions cannot read a key file with an authority. The engine with kernels is ready
+        // exactly when no node runs one of them.
+        let all_updated = self.status.kernel_engine.as_ref().is_some_and(|engine| engine.ready);
+        let keeps_authority = all_updated && purpose == KeyPurpose::Rotation;
+        let next = self.data.next_owner_key(machine::entropy()?, keeps_authority)?;
         let is_recovering = self.is_recovering();
         self.keys = match self.submit(purpose, &next).await {
             Ok(keys) => keys,
@@ -209,7 +237,7 @@ impl<'a, N: RequestHandler> KeyChanger<'a, N> {
 
 /// The keys of the owner that has this key, or had it.
 pub(crate) async fn keys_of(
-    node: &impl RequestHandler,
+    node: &(impl RequestHandler + ?Sized),
     key: PublicKey,
 ) -> Result<Option<OwnerKeysInfo>, ApiError> {
     match call(node, GetOwnerKeys { key }).await {

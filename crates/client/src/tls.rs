@@ -1,12 +1,12 @@
 //! TLS for the API beyond loopback: the certificate authority of an owner, and clients that trust one.
 //!
 //! The authority's key follows from the owner's key. So every machine of the owner has the same one
-//! without a further secret, and a new owner key ends it. It is an ECDSA key, because browsers refuse
-//! certificates of Ed25519.
+//! without a further secret, and a revocation ends it. A plain rotation passes it on in `owner.key`. It is
+//! an ECDSA key, because browsers refuse certificates of Ed25519.
 
 use crate::failure::Failure;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair as _};
-use identity::{Digest, SecretKey};
+use identity::{Digest, PublicKey, SecretKey};
 use protocol::Time;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType,
@@ -29,6 +29,20 @@ const BACKDATED_MS: u64 = 86_400_000;
 const KEY_START: [u8; 7] = [0x30, 0x31, 0x02, 0x01, 0x01, 0x04, 0x20];
 const KEY_END: [u8; 12] = [0xa0, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
 
+/// All that an authority is made from. It does not reveal the owner's key.
+pub struct AuthoritySeed {
+    /// The owner's key with which the authority began.
+    pub origin: PublicKey,
+    pub(crate) secret: Zeroizing<[u8; 32]>,
+}
+
+impl AuthoritySeed {
+    pub fn of(owner: &SecretKey) -> Self {
+        let secret = Zeroizing::new(Digest::of("polity tls authority", &[owner.seed()]).0);
+        Self { origin: owner.public(), secret }
+    }
+}
+
 pub struct Authority {
     certificate: Certificate,
     key: KeyPair,
@@ -37,8 +51,8 @@ pub struct Authority {
 impl Authority {
     /// # Errors
     /// If a library fails.
-    pub fn of(owner: &SecretKey) -> Result<Self, Failure> {
-        let mut secret = Zeroizing::new(Digest::of("polity tls authority", &[owner.seed()]).0);
+    pub fn of(seed: &AuthoritySeed) -> Result<Self, Failure> {
+        let mut secret = seed.secret.clone();
         // This keeps the number below the order of the curve.
         secret[0] &= 0x7f;
         let key = Zeroizing::new([&KEY_START[..], &*secret, &KEY_END].concat());
@@ -53,7 +67,7 @@ impl Authority {
         let key = key.map_err(Failure::internal)?.to_pkcs8v1().map_err(Failure::internal)?;
         let key = KeyPair::try_from(key.as_ref()).map_err(Failure::internal)?;
         let mut params = CertificateParams::default();
-        params.distinguished_name = named(format!("Polity owner {}", owner.public().short()));
+        params.distinguished_name = named(format!("Polity owner {}", seed.origin.short()));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];

@@ -65,6 +65,11 @@ impl Ledger {
         self.keys.0.get(owner).map_or(&[], |keys| &keys.recovery_keys)
     }
 
+    /// Whether an owner has replaced this key, and has not revoked it.
+    pub fn is_retired_key(&self, owner: &PublicKey, key: &PublicKey) -> bool {
+        self.keys.0.get(owner).is_some_and(|keys| keys.retired.iter().any(|(it, _)| it == key))
+    }
+
     /// How often an owner has revoked its earlier keys.
     pub fn key_revocations(&self, owner: &PublicKey) -> usize {
         let changes = self.keys.0.get(owner).into_iter().flat_map(|keys| &keys.changes);

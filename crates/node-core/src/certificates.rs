@@ -40,7 +40,7 @@ struct Current {
     key: Arc<CertifiedKey>,
     checked: Time,
     issued: Time,
-    /// The owner's key and the names for which it was issued; nothing for given files.
+    /// The authority's origin and the names for which it was issued; nothing for given files.
     made_from: Option<(identity::PublicKey, Vec<String>)>,
 }
 
@@ -73,17 +73,17 @@ impl Certificates {
                 (chain, key, None)
             }
             (None, None) => {
-                let owner = self.data.owner_key()?.context(
+                let seed = self.data.authority()?.context(
                     "this machine does not have owner.key; copy it here, or set certificate and key \
                      under [gateway.tls]",
                 )?;
-                let made_from = Some((owner.public(), self.names()));
+                let made_from = Some((seed.origin, self.names()));
                 let is_fresh =
                     |it: &Current| now.0.abs_diff(it.issued.0) < CERTIFICATE_LIFETIME_MS / 3;
                 if current.as_ref().is_some_and(|it| is_fresh(it) && it.made_from == made_from) {
                     return Ok(());
                 }
-                let (certificate, key) = Authority::of(&owner)?.issue(self.names(), now)?;
+                let (certificate, key) = Authority::of(&seed)?.issue(self.names(), now)?;
                 (vec![certificate], key, made_from)
             }
             _ => {

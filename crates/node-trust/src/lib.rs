@@ -1,3 +1,87 @@
 //! Collects evidence, opinions and boot quotes, and applies this owner's judgement of the others.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod boot;
+mod driver;
+mod metrics;
+pub mod overview;
+mod own_records;
+mod records;
+mod requests;
+pub mod rotation;
+mod signs;
+mod state;
+mod stored;
+
+pub use trust::Config;
+
+use api::{ApiError, NodeApi, Reply};
+use concurrency::{block_in_place, blocking, lock};
+use futures::FutureExt;
+use node_catalog::CatalogReplica;
+use node_core::{
+    Capability, NodeContext, Routes, TaskSet, errors::internal, peer_info_cache::PeerInfoCache,
+};
+use objects::Cid;
+use state::State;
+use std::sync::{Arc, Mutex};
+
+/// The capability. Cheap to clone.
+#[derive(Clone)]
+pub struct Trust {
+    context: NodeContext,
+    catalog: CatalogReplica,
+    peer_info: PeerInfoCache,
+    config: Config,
+    /// `None` until the ledger says who owns this node.
+    state: Arc<Mutex<Option<State>>>,
+}
+
+impl Trust {
+    pub fn new(context: NodeContext, catalog: CatalogReplica, config: Config) -> Self {
+        let peer_info = context.objects.peer_info.clone();
+        Self { context, catalog, peer_info, config, state: Arc::default() }
+    }
+
+    /// Brings the judgement up to date, and reads it.
+    async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&mut State) -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        // The worker waits for restrictions, also on a node that has no owner.
+        let unrestricted = |_: &ApiError| self.context.restrictions.set([].into());
+        let (parts, me) = (self.clone(), self.catalog.owner().inspect_err(unrestricted)?);
+        let update = move || {
+            let mut state = lock(&parts.state);
+            let state = state.get_or_insert_with(|| State::load(&parts, me));
+            state.update(&parts);
+            read(state)
+        };
+        blocking(update).await.map_err(internal)
+    }
+}
+
+impl Capability for Trust {
+    fn routes(self: Arc<Self>, routes: &mut Routes) {
+        requests::routes(&mut routes.to(self));
+    }
+
+    fn spawn(self: Arc<Self>, _: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
+        tasks.spawn("the judgement of other owners", Self::clone(&self).run());
+        Ok(())
+    }
+
+    fn gc_roots(&self) -> Reply<'_, Vec<Cid>> {
+        async { Ok(Vec::new()) }.boxed()
+    }
+
+    fn is_busy(&self) -> Reply<'_, bool> {
+        async { Ok(false) }.boxed()
+    }
+
+    fn metrics(&self) -> String {
+        let summary = block_in_place(|| lock(&self.state).as_ref().map(State::summary));
+        summary.as_ref().map(metrics::text).unwrap_or_default()
+    }
+}

@@ -68,6 +68,10 @@ pub struct Config {
     pub(crate) fleet: node_fleet::Config,
     /// Names for content.
     pub catalog: catalog::Config,
+    /// The TPM with which this node proves what it has booted.
+    pub(crate) tpm: node_trust::boot::Config,
+    /// The judgement of other owners.
+    pub(crate) trust: node_trust::Config,
     /// The local API.
     pub gateway: gateway::Config,
 }
@@ -96,6 +100,8 @@ impl Default for Config {
             boxes: containers::Config::default(),
             fleet: node_fleet::Config::default(),
             catalog: catalog::Config::default(),
+            trust: node_trust::Config::default(),
+            tpm: node_trust::boot::Config::default(),
             gateway: gateway::Config::default(),
         }
     }
@@ -123,6 +129,7 @@ impl Config {
         self.consensus.check()?;
         self.cluster.check()?;
         self.work.check()?;
+        self.trust.check()?;
         self.storage.check()?;
         self.execution.check()?;
         native::AccessRules::new(&self.fleet.access, data_dir)?;

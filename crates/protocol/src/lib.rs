@@ -19,6 +19,7 @@ extern crate self as protocol;
 mod batch_check;
 pub mod catalog;
 mod chain;
+pub mod datasets;
 mod disputes;
 pub mod durability;
 mod encoding;
@@ -41,6 +42,7 @@ mod store_stats;
 mod table;
 mod time;
 pub mod transient;
+pub mod trust;
 
 pub use chain::beacon;
 pub use chain::block::{Block, Finality, HashedTx, Header, Tx, validators_digest};
@@ -50,7 +52,8 @@ pub use chain::genesis::{Distinct, Founder, Genesis, Params};
 pub use chain::hashed_block::HashedBlock;
 pub use chain::recovery::{Recovery, RecoveryReport};
 pub use chain::rules::{
-    ADOPTION_BLOCKS, KERNEL_MODULE, KERNEL_RULES, PROOF_RULES, RULES, RulesAdoption, RulesVote,
+    ADOPTION_BLOCKS, KERNEL_MODULE, KERNEL_RULES, PROOF_RULES, ROTATION_RULES, RULES,
+    RulesAdoption, RulesVote,
 };
 pub use chain::tx_pool::{PoolSize, TxPool, TxTicket};
 pub use chain::validators::{
@@ -75,6 +78,7 @@ pub use jobs::event::JobEvent;
 pub use jobs::job::{Job, Limits, Placement, Verification};
 pub use jobs::job_tables::JobTables;
 pub use jobs::kind::Kind;
+pub use jobs::private::PrivateTerms;
 pub use jobs::progress::{
     AuditCount, Factors, Ineligible, JobTimes, NodeLoad, Quota, QuotaInfo, ReplicaDetail,
     ReplicaState, Totals,

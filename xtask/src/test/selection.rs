@@ -17,6 +17,7 @@ const NEEDS: &[(&str, &[Tool])] = &[
     ("polity/processes/edge::", &[Tool::PythonTools]),
     ("polity/processes/helia::", &[Tool::Helia]),
     ("polity/processes/newcomer::", &[Tool::Guests]),
+    ("tpm/swtpm/", &[Tool::Servers]),
 ];
 
 /// The tests whose names contain one of the given substrings.

@@ -10,21 +10,26 @@ use super::{
 #[cfg(doc)]
 use crate::Code;
 use crate::{
-    AddedTasks, ApiError, AppendedLines, AttestedRequest, BlockSummary, CatalogStatus,
-    ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary, CompilationInfo,
-    DisputeInfo, EntryInfo, EvidenceInfo, ExpulsionInfo, Faults, FinalBlock, FlowChange, FlowInfo,
-    FlowOrderInfo, GrantStatus, InvitationInfo, JobDetail, JobOrder, JobSummary, JoinLine,
-    KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage, NodeInfo, OrderedJob,
-    OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, ReadOnlyToken, RecordPage, RecoveryInfo,
-    Rights, SanctionInfo, ServiceChange, ServiceInfo, ServiceOrder, SimulationInfo, Status,
-    StoreStats, StreamPage, TaskOrder, TaskResult, TrialComparison, ValidatorsInfo,
+    AddedTasks, ApiError, AppendedLines, AttestedRequest, BlockSummary, BootInfo, BootValue,
+    CatalogStatus, ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary,
+    CompilationInfo, DisputeInfo, EntryInfo, EvidenceInfo, ExpulsionInfo, Faults, FinalBlock,
+    FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, InvitationInfo, JobDetail, JobOrder,
+    JobSummary, JoinLine, KeySchedule, KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage,
+    NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, ReadOnlyToken,
+    RecordPage, RecoveryInfo, Rights, SanctionInfo, ServiceChange, ServiceInfo, ServiceOrder,
+    SimulationInfo, Status, StoreStats, StreamPage, TaskOrder, TaskResult, TpmInfo,
+    TrialComparison, TrustChange, TrustInfo, ValidatorsInfo,
+    datasets::{
+        Base64, DatasetInfo, DatasetOffers, DatasetSettings, RoundAnswer, SiteChoice,
+        StatisticsAnswer,
+    },
     path::{
         self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, BOXES_PATH, CATALOG_PATH, CLUSTER_PATH,
         COMMANDS_PATH, COMPILATIONS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH,
         EXPULSIONS_PATH, FLOWS_PATH, GRANTS_PATH, HAS_PATH, HEAD_PATH, INVITATIONS_PATH, JOBS_PATH,
         KEYS_PATH, KNOWN_PATH, METRICS_PATH, NAMES_PATH, NODES_PATH, PINS_PATH, RECOVERIES_PATH,
         RIGHTS_PATH, SANCTIONS_PATH, SECONDINGS_PATH, SERVICES_PATH, SIGNERS_PATH, SIMULATION_PATH,
-        STATUS_PATH, STOCK_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
+        STATUS_PATH, STOCK_PATH, TRUST_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
 };
@@ -34,8 +39,10 @@ use objects::Cid;
 use protocol::{
     Header, Height, InvitationKind, Job, JobId, KeyChange, TaskIndex, TaskKey, Time,
     catalog::{AttestationType, EntryType},
+    datasets::{question::Query, training::Round},
     fleet::{DeviceInfo, GrantChain, Labels, Revocation},
     flow::FlowSpec,
+    trust::{OwnerAssessment, Reputation},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -126,6 +133,21 @@ requests! {
     /// Gets the receipt file of a finished job; [`Code::NotFinished`] before that. A command to
     /// devices has one at any time, with the records so far.
     GetReceipt { job: JobId } -> Bytes as Raw, Read, "GET", JOBS_PATH "/{job}/receipt";
+
+    /// Gets the first of these blocks of a private job: at least one, and as many as fit into
+    /// [`path::BLOBS_BYTES`]. Never ask for them at another path, where the node would send their CIDs to
+    /// its peers.
+    GetPrivateBlocks { job: JobId, cids: Vec<Cid> }
+        -> Vec<Bytes> as DagCbor, Submit, "POST", JOBS_PATH "/{job}/blocks",
+        check few_private_blocks, check_answer first_private_blocks;
+
+    /// Gets a file of a private job, such as a result.
+    GetPrivateFile { job: JobId, cid: Cid }
+        -> Bytes as Raw, Submit, "GET", JOBS_PATH "/{job}/files/{cid}";
+
+    /// Deletes a finished private job with its inputs, results and receipt from this node's cluster.
+    /// Answers with the members that have not confirmed it; they delete their copies when they return.
+    ForgetJob { job: JobId } -> Vec<PublicKey> as Json, Submit, "DELETE", JOBS_PATH "/{job}/files";
 
     /// Gets one block of content, from the node's store or from a peer. A file over 1 MiB has
     /// several; its CID names the one that lists them.
@@ -249,6 +271,42 @@ requests! {
     /// [`Code::Unavailable`] the change may still become final.
     ChangeKey { change: Box<Signed<KeyChange>> }
         -> OwnerKeysInfo as Json, Manage, "POST", KEYS_PATH "";
+
+    /// Gives the schedule on which this owner's key is replaced; `null` if there is none.
+    GetKeySchedule {} -> Option<KeySchedule> as Json, Read, "GET", "/v1/key-schedule" "";
+
+    /// Lets this node, and no other, replace the owner's key whenever it is `every_ms` old.
+    /// [`Code::Refused`] if the owner has no recovery key.
+    SetKeySchedule { every_ms: u64 } -> KeySchedule as Json, Manage, "POST", "/v1/key-schedule" "";
+
+    /// Ends the schedule, whichever machine of this owner follows it.
+    EndKeySchedule {} -> () as Json, Manage, "DELETE", "/v1/key-schedule" "";
+
+    /// Reads the fingerprint and the boot values of this node's TPM.
+    GetTpm {} -> TpmInfo as Json, Manage, "GET", "/v1/boot" "/tpm";
+
+    /// Ties a node to its TPM, for all machines of this owner. It needs `fingerprint`, `makers`, or
+    /// both. [`Code::Refused`] if the node cannot prove that it has such a TPM.
+    EnrolTpm {
+        node: PublicKey,
+        /// The fingerprint that the TPM must have.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fingerprint: Option<String>,
+        /// Certificates in PEM, one of which must have signed that of the TPM.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        makers: Option<String>,
+    } -> BootInfo as Json, Manage, "POST", "/v1/boot" "/nodes/{node}";
+
+    /// Replaces the boot values that an enrolled node must show, and checks the node.
+    PinBoot { node: PublicKey, values: Vec<BootValue> }
+        -> BootInfo as Json, Manage, "POST", "/v1/boot" "/nodes/{node}/values";
+
+    /// Asks one enrolled node, or all of them, for a fresh quote.
+    CheckBoot { #[serde(default, skip_serializing_if = "Option::is_none")] node: Option<PublicKey> }
+        -> Vec<BootInfo> as Json, Manage, "POST", "/v1/boot" "/checks";
+
+    /// Forgets the TPM and the pinned values of a node.
+    RemoveTpm { node: PublicKey } -> () as Json, Manage, "DELETE", "/v1/boot" "/nodes/{node}";
 
     /// Creates a join line, with which one owner, or one more machine of this owner, can join
     /// within `lifetime_ms`.
@@ -585,6 +643,64 @@ requests! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         job: Option<JobId>,
     } -> Vec<CompilationInfo> as Json, Read, "GET", COMPILATIONS_PATH "";
+
+    /// Lists this node's load, speed and traffic for each hour of the last four weeks, the oldest first.
+    GetLoadHistory {} -> Vec<crate::HourlyLoad> as Json, Read, "GET", STATUS_PATH "/history";
+
+    /// Lists all owners with the level and the trust that this node's owner gives them.
+    GetTrust {} -> TrustInfo as Json, Read, "GET", TRUST_PATH "";
+
+    /// Explains the level of an owner: its suspicion by part, the evidence, and its earlier levels.
+    GetOwnerTrust { owner: PublicKey }
+        -> OwnerAssessment as Json, Read, "GET", TRUST_PATH "/owners/{owner}";
+
+    /// Tells how far this node's owner trusts a packed service, and whose opinions count.
+    GetServiceTrust { cid: Cid } -> Reputation as Json, Read, "GET", TRUST_PATH "/services/{cid}";
+
+    /// Sets an opinion, or blocks or unblocks an owner, for all machines of this node's owner.
+    /// Every member can read the change. Returns once the queue of jobs follows it.
+    ChangeTrust { change: TrustChange } -> TrustInfo as Json, Manage, "POST", TRUST_PATH "";
+
+    /// Offers a table on this node's machine for questions. The file stays at its absolute `path`,
+    /// and never enters the store.
+    AddDataset { dataset: String, path: String, #[serde(default)] settings: DatasetSettings }
+        -> DatasetInfo as Json, Manage, "POST", "/v1/datasets" "";
+
+    /// Lists the datasets of this node.
+    ListDatasets {} -> Vec<DatasetInfo> as Json, Manage, "GET", "/v1/datasets" "";
+
+    /// Describes a dataset of this node, with the log of its questions.
+    GetDataset { dataset: String } -> DatasetInfo as Json, Manage, "GET", "/v1/datasets" "/{dataset}";
+
+    /// Changes a dataset's budget, or who may ask.
+    ChangeDataset { dataset: String, settings: DatasetSettings }
+        -> DatasetInfo as Json, Manage, "POST", "/v1/datasets" "/{dataset}/changes";
+
+    /// Stops offering a dataset. The file and the record of its spent budget stay.
+    RemoveDataset { dataset: String } -> () as Json, Manage, "DELETE", "/v1/datasets" "/{dataset}";
+
+    /// Asks all nodes which datasets they offer to this owner.
+    ListDatasetOffers {} -> DatasetOffers as Json, Submit, "GET", "/v1/dataset-offers" "";
+
+    /// Asks the sites of a dataset for statistics. The same request gets the same answer again at
+    /// no cost, unless it is `fresh`. A dry run spends nothing.
+    ///
+    /// [`Code::Refused`] if a site refuses, and [`Code::Unavailable`] if a node is offline or fails.
+    AskStatistics {
+        dataset: String,
+        query: Query,
+        #[serde(default)] choice: SiteChoice,
+        #[serde(default)] checked: bool,
+        #[serde(default)] fresh: bool,
+        #[serde(default)] dry_run: bool,
+    } -> StatisticsAnswer as Json, Submit, "POST", "/v1/datasets" "/{dataset}/statistics";
+
+    /// Runs one round of federated learning, and adds the updates of the sites.
+    ///
+    /// [`Code::Refused`] if a site refuses, and [`Code::Unavailable`] if a node is offline or fails.
+    RunRound { dataset: String, round: Round, model: Base64, #[serde(default)] choice: SiteChoice }
+        -> RoundAnswer as Json, Submit, "POST", "/v1/datasets" "/{dataset}/rounds",
+        body_bytes ORDER_BYTES;
 
     /// Tells what the caller may do.
     GetRights {} -> Rights as Json, Read, "GET", RIGHTS_PATH "";

@@ -1,7 +1,12 @@
 //! Reads and writes secret keys: files with three lines of text that only their owner can read.
+//!
+//! An owner's key that has inherited the TLS authority of an earlier one has it in a fourth line.
 
 use super::{Error, check_private};
-use crate::whole_file::{create_new, read_bounded};
+use crate::{
+    tls::AuthoritySeed,
+    whole_file::{create_new, read_bounded},
+};
 use data_encoding::BASE32_NOPAD;
 use identity::{PublicKey, SecretKey};
 use std::{io, path::Path};
@@ -9,8 +14,17 @@ use zeroize::Zeroizing;
 
 const FILE_BYTES: u64 = 4096;
 
+pub(super) struct KeyFile {
+    pub(super) key: SecretKey,
+    pub(super) inherited: Option<AuthoritySeed>,
+}
+
 /// Reads a key of this `kind` (`owner` or `node`). `None` if the file is missing.
 pub(super) fn read(path: &Path, kind: &str) -> Result<Option<SecretKey>, Error> {
+    Ok(read_whole(path, kind)?.map(|file| file.key))
+}
+
+pub(super) fn read_whole(path: &Path, kind: &str) -> Result<Option<KeyFile>, Error> {
     if !super::exists(path)? {
         return Ok(None);
     }
@@ -27,13 +41,13 @@ pub(super) fn read_or_new(path: &Path, kind: &str, entropy: [u8; 32]) -> Result<
     if let Some(key) = read(path, kind)? {
         return Ok(key);
     }
-    keep(path, kind, SecretKey::from_seed(entropy))
+    keep(path, kind, KeyFile { key: SecretKey::from_seed(entropy), inherited: None })
 }
 
 /// Writes a key and returns the key of the file. An existing file never changes.
-pub(super) fn keep(path: &Path, kind: &str, key: SecretKey) -> Result<SecretKey, Error> {
-    match create_new(path, text(&key, kind).as_bytes(), 0o600) {
-        Ok(()) => Ok(key),
+pub(super) fn keep(path: &Path, kind: &str, file: KeyFile) -> Result<SecretKey, Error> {
+    match create_new(path, text(&file, kind).as_bytes(), 0o600) {
+        Ok(()) => Ok(file.key),
         // Another process created the file first: its key counts.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             read(path, kind)?.ok_or_else(|| Error::io(path, error))
@@ -42,17 +56,20 @@ pub(super) fn keep(path: &Path, kind: &str, key: SecretKey) -> Result<SecretKey,
     }
 }
 
-fn text(key: &SecretKey, kind: &str) -> Zeroizing<String> {
-    let secret = Zeroizing::new(BASE32_NOPAD.encode(key.seed()).to_ascii_lowercase());
-    let public = key.public();
+pub(super) fn text(file: &KeyFile, kind: &str) -> Zeroizing<String> {
+    let encode = |seed: &[u8; 32]| Zeroizing::new(BASE32_NOPAD.encode(seed).to_ascii_lowercase());
+    let (public, secret) = (file.key.public(), encode(file.key.seed()));
+    let line = |it: &AuthoritySeed| format!("authority {} {}\n", it.origin, *encode(&it.secret));
+    let authority = Zeroizing::new(file.inherited.as_ref().map(line).unwrap_or_default());
     Zeroizing::new(format!(
         "polity {kind} key 1: secret, whoever reads this file is this {kind}\n\
-         public {public}\nsecret {}\n",
-        secret.as_str()
+         public {public}\nsecret {}\n{}",
+        secret.as_str(),
+        authority.as_str()
     ))
 }
 
-fn parse(bytes: &[u8], kind: &str) -> Result<SecretKey, &'static str> {
+pub(super) fn parse(bytes: &[u8], kind: &str) -> Result<KeyFile, &'static str> {
     let text = std::str::from_utf8(bytes).map_err(|_| "it is not text")?;
     let mut lines = text.lines();
     let head = lines.next().unwrap_or_default();
@@ -73,9 +90,22 @@ fn parse(bytes: &[u8], kind: &str) -> Result<SecretKey, &'static str> {
     let seed = Zeroizing::new(
         <[u8; 32]>::try_from(seed.as_slice()).map_err(|_| "its secret is cut short")?,
     );
+    let damaged = "it has more than three lines, and the rest is not a TLS authority";
+    let inherited = lines.next().map(|line| parse_authority(line).ok_or(damaged)).transpose()?;
     if lines.next().is_some() {
-        return Err("it has more than three lines");
+        return Err(damaged);
     }
     let key = SecretKey::from_seed(*seed);
-    if key.public() == public { Ok(key) } else { Err("its public key is not that of its secret") }
+    if key.public() == public {
+        Ok(KeyFile { key, inherited })
+    } else {
+        Err("its public key is not that of its secret")
+    }
+}
+
+fn parse_authority(line: &str) -> Option<AuthoritySeed> {
+    let (origin, secret) = line.strip_prefix("authority ")?.split_once(' ')?;
+    let secret = Zeroizing::new(BASE32_NOPAD.decode(secret.to_ascii_uppercase().as_bytes()).ok()?);
+    let secret = Zeroizing::new(secret.as_slice().try_into().ok()?);
+    Some(AuthoritySeed { origin: origin.parse().ok()?, secret })
 }

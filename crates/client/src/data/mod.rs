@@ -27,6 +27,7 @@ mod error;
 mod grants;
 mod invitations;
 mod key_file;
+mod key_succession;
 mod process;
 mod revocations;
 mod secrets;
@@ -195,13 +196,8 @@ impl DataDir {
         key_file::read_or_new(&self.root.join("owner.key"), "owner", entropy)
     }
 
-    /// The key that is to replace the owner's key. If there is none, it is created from `entropy`.
-    pub(crate) fn next_owner_key(&self, entropy: [u8; 32]) -> Result<SecretKey, Error> {
-        key_file::read_or_new(&self.root.join(NEXT_OWNER_KEY), "owner", entropy)
-    }
-
     /// Whether a replacement of the owner's key has begun and not ended.
-    pub(crate) fn has_next_owner_key(&self) -> bool {
+    pub fn has_next_owner_key(&self) -> bool {
         self.root.join(NEXT_OWNER_KEY).exists()
     }
 
@@ -223,14 +219,14 @@ impl DataDir {
     /// # Errors
     /// If the file contains no key, others can read it, or this directory has another owner's key.
     pub fn keep_owner_key(&self, file: &Path) -> Result<(), Error> {
-        let key = key_file::read(file, "owner")?;
-        let key = key.ok_or_else(|| Error::io(file, io::ErrorKind::NotFound.into()))?;
-        let (path, given) = (self.root.join("owner.key"), key.public());
+        let copy = key_file::read_whole(file, "owner")?;
+        let copy = copy.ok_or_else(|| Error::io(file, io::ErrorKind::NotFound.into()))?;
+        let (path, given) = (self.root.join("owner.key"), copy.key.public());
         if let Some(kept) = self.owner_key()?.map(|key| key.public()).filter(|key| *key != given) {
             return Err(Error::OtherOwner { path, kept, given });
         }
         self.create()?;
-        key_file::keep(&path, "owner", key).map(drop)
+        key_file::keep(&path, "owner", copy).map(drop)
     }
 
     /// The node's key, if this directory has one.

@@ -20,13 +20,15 @@ use api::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
             AddTasks, AgreeToRecovery, AppendLines, CancelJob, ChangeCluster, ChangeFlow,
-            ChangeKey, CloseJob, CompareTrial, ElectValidators, EndorseOwner, ExpelOwner,
-            FindResults, GetBlock, GetBlocks, GetCluster, GetEvidence, GetFinalBlock, GetFlow,
-            GetHead, GetJob, GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTx,
+            ChangeKey, CheckBoot, CloseJob, CompareTrial, ElectValidators, EndKeySchedule,
+            EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob, GetBlock, GetBlocks,
+            GetCluster, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob, GetKeySchedule,
+            GetMetrics, GetOwnerKeys, GetReceipt, GetStatus, GetStoreStats, GetTpm, GetTx,
             GetValidators, HasBlocks, Invite, ListDisputes, ListEvidence, ListFlowOrders,
             ListFlows, ListInvitations, ListJobs, ListNodes, ListPins, ListRecoveries, ListResults,
-            ListSanctions, LocateObject, OrderJob, PauseJob, ProposeRecovery, ReadStream,
-            RemoveFlow, RemoveNode, RemovePin, ResumeJob, StartFlow, TraceLine, WithdrawInvitation,
+            ListSanctions, LocateObject, OrderJob, PauseJob, PinBoot, ProposeRecovery, ReadStream,
+            RemoveFlow, RemoveNode, RemovePin, RemoveTpm, ResumeJob, SetKeySchedule, StartFlow,
+            TraceLine, WithdrawInvitation,
         },
         unsupported,
     },
@@ -280,6 +282,7 @@ impl RequestHandler for FakeNode {
             Any::CancelJob(CancelJob { job }) => CancelJob::reply(self.cancel(job)),
             Any::PauseJob(PauseJob { job }) => PauseJob::reply(self.pause(job, true)),
             Any::ResumeJob(ResumeJob { job }) => ResumeJob::reply(self.pause(job, false)),
+            Any::ForgetJob(_) => ForgetJob::reply(async { Ok(Vec::new()) }),
             Any::GetReceipt(GetReceipt { job }) => GetReceipt::reply(self.receipt(job)),
             Any::GetBlock(GetBlock { cid }) => GetBlock::reply(self.blob(cid)),
             Any::GetBlocks(GetBlocks { cids }) => GetBlocks::reply(self.blobs(cids)),
@@ -302,6 +305,16 @@ impl RequestHandler for FakeNode {
             Any::ProposeRecovery(_) => ProposeRecovery::reply(reply(recovery())),
             Any::AgreeToRecovery(_) => AgreeToRecovery::reply(reply(recovery())),
             Any::GetOwnerKeys(_) => GetOwnerKeys::reply(reply(owner_keys())),
+            Any::GetKeySchedule(_) => {
+                GetKeySchedule::reply(reply(Some(crate::boot::key_schedule())))
+            }
+            Any::SetKeySchedule(_) => SetKeySchedule::reply(reply(crate::boot::key_schedule())),
+            Any::EndKeySchedule(_) => EndKeySchedule::reply(reply(())),
+            Any::GetTpm(_) => GetTpm::reply(reply(crate::boot::tpm())),
+            Any::EnrolTpm(_) => EnrolTpm::reply(reply(crate::boot::checked())),
+            Any::PinBoot(_) => PinBoot::reply(reply(crate::boot::checked())),
+            Any::CheckBoot(_) => CheckBoot::reply(reply(vec![crate::boot::checked()])),
+            Any::RemoveTpm(_) => RemoveTpm::reply(reply(())),
             Any::ChangeKey(_) => ChangeKey::reply(reply(owner_keys())),
             Any::RemoveNode(RemoveNode { .. }) => RemoveNode::reply(reply(())),
             Any::GetValidators(GetValidators {}) => GetValidators::reply(reply(validators())),
@@ -347,6 +360,8 @@ impl RequestHandler for FakeNode {
             other => fleet::answer(&other)
                 .or_else(|| catalog::answer(other.clone()))
                 .or_else(|| services::answer(&other))
+                .or_else(|| crate::trust::answer(&other))
+                .or_else(|| crate::datasets::answer(&other))
                 .or_else(|| live::answer(other))
                 .unwrap_or_else(unsupported),
         }

@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod boot;
 mod catalog;
 mod cluster;
+mod datasets;
 mod fake;
 mod files;
 mod fleet;
@@ -16,6 +18,7 @@ mod orders;
 mod schema;
 mod services;
 mod storage;
+mod trust;
 
 use api::{ApiError, Code, NodeApi, Submission, blobs_of, frame::Frame, path};
 use bytes::Bytes;

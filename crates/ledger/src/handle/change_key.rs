@@ -8,7 +8,7 @@ use crate::{
     Ledger, Quota, Refusal,
     keys::{KEY_CHANGE_RULES, OwnerKeys},
 };
-use identity::Signed;
+use identity::{PublicKey, Signed};
 use protocol::{KeyChange, KeyPurpose, Time, limits::RECOVERY_KEYS};
 
 /// Changes of one owner after which its present key can make no more.
@@ -65,4 +65,11 @@ pub(crate) fn apply(
     keys.changes.push(change.clone());
     ledger.keys.0.insert(owner, keys);
     Ok(())
+}
+
+impl Ledger {
+    /// How many more changes the present key of an owner and its successors can sign.
+    pub fn key_changes_left(&self, owner: &PublicKey) -> usize {
+        CHANGES.saturating_sub(self.keys.0.get(owner).map_or(0, |keys| keys.changes.len()))
+    }
 }

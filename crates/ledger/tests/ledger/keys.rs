@@ -44,8 +44,26 @@ fn after_a_rotation_the_old_key_only_finishes_its_jobs() {
         |by| Tx::Remove(Signed::new(Removal { node: public(101) }, polity.network(), &key(by)));
     assert_eq!(polity.refusal(removal(1)), replaced);
     assert_eq!(polity.refusal(removal(11)), Some(Refusal::StillVotes(public(101))));
-    assert_eq!(polity.refusal(polity.admission(InvitationKind::Machine, 1, 1, 106)), replaced);
     assert_eq!(polity.refusal(polity.key_change(1, Rotation, 12)), replaced);
+}
+
+#[test]
+fn an_invitation_survives_a_rotation_if_it_may_be_older() {
+    // The invitation expires after 50 s.
+    let refusal = |rules, purpose, lifetime_ms| {
+        let mut polity = Polity::with(|params| {
+            (params.rules, params.invitation_lifetime_ms) = (rules, lifetime_ms);
+        });
+        polity.change_key(1, purpose, 11);
+        polity.change_key(11, Rotation, 12);
+        polity.block_at(Time(40_000), vec![]);
+        polity.refusal(polity.admission(InvitationKind::Machine, 1, 1, 106))
+    };
+    let replaced = Some(Refusal::ReplacedKey(public(1)));
+    assert_eq!(refusal(RULES, Rotation, 50_000), None);
+    assert_eq!(refusal(RULES, Rotation, 20_000), replaced, "signed after the rotation");
+    assert_eq!(refusal(RULES, Revocation, 50_000), replaced);
+    assert_eq!(refusal(7, Rotation, 50_000), replaced);
 }
 
 #[test]

@@ -9,6 +9,7 @@ pub(super) struct Changes {
     pub(super) flows: watch::Sender<()>,
     pub(super) services: watch::Sender<()>,
     tasks: watch::Sender<()>,
+    admissions: watch::Sender<()>,
 }
 
 impl Home {
@@ -20,6 +21,11 @@ impl Home {
         self.changes.services.subscribe()
     }
 
+    /// Signals that a job has entered the queue.
+    pub fn watch_admissions(&self) -> watch::Receiver<()> {
+        self.changes.admissions.subscribe()
+    }
+
     /// Signals that some task has got its result, or has ended without one.
     pub fn watch_tasks(&self) -> watch::Receiver<()> {
         self.changes.tasks.subscribe()
@@ -28,6 +34,9 @@ impl Home {
 
 impl Changes {
     pub(super) fn on_event(&self, event: &JobEvent) {
+        if matches!(event, JobEvent::Admitted { .. }) {
+            self.admissions.send_replace(());
+        }
         if matches!(
             event,
             JobEvent::Agreed { .. }

@@ -130,7 +130,7 @@ impl ApiService {
 fn state_of(invitation: &Signed<Invitation>, ledger: &Ledger) -> InvitationState {
     let sponsor = Invitation::sponsor(invitation);
     let open = ledger.check_invitation_is_open(&sponsor, &invitation.payload.key);
-    match open.and_then(|()| ledger.check_present_key(&sponsor, &invitation.by)) {
+    match open.and_then(|()| ledger.check_invitation_key(invitation)) {
         Ok(()) => InvitationState::Open,
         Err(Refusal::Spent) => InvitationState::Used,
         Err(_) => InvitationState::Withdrawn,

@@ -1,12 +1,14 @@
 //! Starts the capabilities of a node. This is the only list of them.
 
-use crate::startup::StartupContext;
+use crate::{misbehave, startup::StartupContext};
 use execution::Engine;
 use node_catalog::CatalogReplica;
 use node_core::{Capability, NodeContext, TaskSet, peer_info_cache::PeerInfoCache};
+use node_datasets::Datasets;
 use node_fleet::Fleet;
 use node_flows::Flows;
 use node_services::{OpenBoxes, Services};
+use node_trust::{Trust, boot::MeasuredBoot, rotation::KeyRotation};
 use std::sync::Arc;
 
 pub(super) struct Capabilities {
@@ -28,6 +30,9 @@ impl Capabilities {
         let flows = Flows::new(context.clone(), engine);
         let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
         let catalog = CatalogReplica::start(context.clone(), config.catalog, tasks).await?;
+        let trust = Trust::new(context.clone(), catalog.clone(), config.trust.clone());
+        let boot = MeasuredBoot::new(context.clone(), catalog.clone(), &config.tpm);
+        let rotation = KeyRotation::new(context.clone(), catalog.clone());
         let parts = node_services::Parts {
             catalog: catalog.clone(),
             peer_info: peer_info.clone(),
@@ -36,11 +41,17 @@ impl Capabilities {
             tls: config.gateway.tls.clone(),
         };
         let services = Services::new(context.clone(), config.services.clone(), parts)?;
+        let fault = misbehave::in_questions(config.misbehave);
+        let datasets = Datasets::start(context.clone(), fault, tasks)?;
         let all: Vec<Arc<dyn Capability>> = vec![
             Arc::new(fleet.clone()),
             Arc::new(catalog),
             Arc::new(services.clone()),
             Arc::new(flows),
+            Arc::new(datasets),
+            Arc::new(trust),
+            Arc::new(boot),
+            Arc::new(rotation),
         ];
         Ok(Self { all: all.into(), fleet, services })
     }

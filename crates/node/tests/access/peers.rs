@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 28] = [
+const STREAMS: [(&str, Audience); 32] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -45,7 +45,10 @@ const STREAMS: [(&str, Audience); 28] = [
     ("/polity/heads/1", Members),
     ("/polity/blob/1", Members),
     ("/polity/keep/1", Members),
+    ("/polity/private/1", Members),
     ("/polity/catalog/1", Members),
+    ("/polity/datasets/1", Members),
+    ("/polity/boot/1", Members),
     ("/polity/work/1", Members),
     ("/polity/work/2", Members),
     ("/polity/progress/1", Members),
@@ -61,6 +64,7 @@ const STREAMS: [(&str, Audience); 28] = [
     ("/polity/bft-mempool/2", Validators),
     ("/polity/cluster/1", OwnMachines),
     ("/polity/mirror/1", OwnMachines),
+    ("/polity/owner-key/1", OwnMachines),
     ("/ipfs/bitswap/1.2.0", Guests),
     ("/ipfs/bitswap/1.1.0", Guests),
 ];

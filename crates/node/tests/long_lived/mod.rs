@@ -1,6 +1,8 @@
 //! A network over the years: validators and keys change, and old blocks go.
 
+mod key_schedule;
 mod keys;
+mod measured_boot;
 mod members;
 mod new_rules;
 mod pruning;

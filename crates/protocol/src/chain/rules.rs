@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 /// ([`crate::service`]). 8: agreements that their home signs, headers that name their rules, owners
 /// that are expelled, bounds for each party, and the rights of a device's owner over its commands;
 /// also CSV sinks and the remarks of steps in a cluster's log, and the engine with kernels.
+/// Private jobs ([`crate::Kind::Private`]) belong to 8, too.
 pub const RULES: u32 = 8;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and commits
@@ -26,6 +27,9 @@ pub const PROOF_RULES: u32 = 8;
 
 /// The first rules under which every node has the engine with kernels.
 pub const KERNEL_RULES: u32 = 8;
+
+/// The first rules under which invitations and the TLS authority survive a rotation of the owner's key.
+pub const ROTATION_RULES: u32 = 8;
 
 /// The module from which programs import the kernels.
 pub const KERNEL_MODULE: &str = "polity_kernels";

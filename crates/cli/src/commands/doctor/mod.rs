@@ -2,14 +2,18 @@
 
 mod check;
 mod clock;
+mod datasets;
 mod directory;
 mod flows;
+mod history;
+mod key_schedule;
 mod machine;
 mod models;
 mod ports;
 mod python;
 mod running;
 mod services;
+mod trust;
 
 use super::Context;
 use api::{ClusterApi, ClusterInfo, Code, FlowInfo, NodeApi, NodeInfo, Status};
@@ -111,7 +115,16 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
     checks.push(clock::check(&facts));
     checks.extend(running::checks(&facts));
     checks.extend(facts.node.iter().flat_map(|node| flows::checks(&node.flows)));
-    if let (Some(_), Ok(node)) = (&facts.node, client::connect::running(data)) {
+    if let (Some(answers), Ok(node)) = (&facts.node, client::connect::running(data)) {
+        let rotation = key_schedule::check(&node);
+        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, rotation).await.unwrap_or_default());
+        let datasets = datasets::checks(&node);
+        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, datasets).await.unwrap_or_default());
+        let history = history::checks(&node, answers.status.clock);
+        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, history).await.unwrap_or_default());
+        checks.extend(
+            tokio::time::timeout(ANSWER_TIMEOUT, trust::checks(&node)).await.unwrap_or_default(),
+        );
         checks.extend(
             tokio::time::timeout(ANSWER_TIMEOUT, services::checks(&node)).await.unwrap_or_default(),
         );

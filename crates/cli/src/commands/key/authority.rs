@@ -6,7 +6,8 @@ use serde_json::json;
 
 pub(super) const AFTER: &str = "\
 Your nodes show certificates of this authority when their API answers with TLS
-([gateway.tls] in config.toml). It follows from owner.key, and changes with it.
+([gateway.tls] in config.toml). It is part of owner.key. A plain rotation keeps
+it; 'polity key rotate' with --revoke or --recovery replaces it.
 A browser that trusts it believes you about every site, so give it to single
 tools, or to a browser profile that is only for Polity.
 
@@ -15,8 +16,8 @@ Examples:
 
 pub(super) fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.data()?;
-    let key = data.owner_key()?.ok_or_else(|| owner_key::missing(&data))?;
-    let pem = Authority::of(&key)?.pem();
+    let seed = data.authority()?.ok_or_else(|| owner_key::missing(&data))?;
+    let pem = Authority::of(&seed)?.pem();
     context.out.data(&json!({ "certificate": pem }), || pem.clone())?;
     Ok(Exit::Success)
 }

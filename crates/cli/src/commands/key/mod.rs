@@ -4,6 +4,7 @@ pub(super) mod addresses;
 mod authority;
 mod recovery;
 mod rotate;
+mod schedule;
 mod show;
 mod vouch;
 
@@ -29,6 +30,8 @@ pub(super) enum Command {
     Recovery(recovery::Args),
     /// Replace owner.key by a new key
     Rotate(rotate::Args),
+    /// Show or end the schedule on which owner.key is replaced
+    Schedule(schedule::Args),
     /// Print the certificate that clients of your API trust
     #[command(after_help = authority::AFTER)]
     Authority,
@@ -41,6 +44,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Show(args) => show::run(args, context).await,
         Command::Recovery(args) => recovery::run(args, context).await,
         Command::Rotate(args) => rotate::run(args, context).await,
+        Command::Schedule(args) => schedule::run(args, context).await,
         Command::Authority => authority::run(context),
         Command::Vouch(args) => vouch::run(args, context).await,
     }
