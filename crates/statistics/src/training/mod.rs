@@ -1,0 +1,58 @@
+//! The arithmetic of federated learning: a site's counters for one round, and the next model from
+//! their total.
+//!
+//! Scripts use [`averaging`]. A regression has a [`Design`], whose sums drive [`Newton`].
+
+pub mod averaging;
+mod design;
+mod fixed_point;
+mod newton;
+mod plain_table;
+#[cfg(test)]
+mod tests;
+
+pub use design::{Design, Family, Variable};
+pub use fixed_point::Total;
+pub use newton::{Coefficient, Newton, Regression};
+pub use plain_table::plain_table;
+
+/// The minimum number of rows in a site's table and in each of its categories, as in DataSHIELD.
+pub const MIN_CELL: u64 = 3;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Table(#[from] tables::Error),
+    /// The text holds no value and no count of a site.
+    #[error("{0}")]
+    Refused(String),
+    #[error(
+        "the total is impossible, so a site or an aggregator sent wrong numbers; choose others with \
+         --site or --aggregator"
+    )]
+    ImpossibleTotal,
+}
+
+impl Error {
+    /// The cause as a site may tell it to the asker.
+    pub fn for_others(&self) -> String {
+        match self {
+            Self::Table(error) => error.for_others(),
+            other => other.to_string(),
+        }
+    }
+}
+
+fn refuse<T>(reason: impl Into<String>) -> Result<T, Error> {
+    Err(Error::Refused(reason.into()))
+}
+
+/// `None` unless the bytes are whole little-endian doubles.
+fn doubles(bytes: &[u8]) -> Option<Vec<f64>> {
+    let (whole, rest) = bytes.as_chunks();
+    rest.is_empty().then(|| whole.iter().copied().map(f64::from_le_bytes).collect())
+}
+
+fn dot(left: &[f64], right: &[f64]) -> f64 {
+    left.iter().zip(right).map(|(left, right)| left * right).sum()
+}
