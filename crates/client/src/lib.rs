@@ -34,6 +34,7 @@ pub mod session;
 pub mod stall;
 pub mod text_file;
 pub mod tls;
+pub mod training;
 pub mod whole_file;
 
 pub use data::DataDir;

@@ -1,0 +1,168 @@
+//! The learners that a site's operator has approved for a dataset.
+//!
+//! Approvals are files in the data directory, like secrets, so no API token can approve code.
+
+use super::Script;
+use crate::{DataDir, Failure, text, whole_file};
+use disk::{Disk, RealDisk, if_present};
+use identity::Digest;
+use protocol::datasets::training::{Learner, Round};
+use serde::{Deserialize, Serialize};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+const DIRECTORY: &str = "training";
+const ROUNDS: &str = "rounds";
+/// The number of fits whose latest round a site remembers.
+const MAX_FITS: usize = 1_000;
+const LAST_RUN: &str = "last-run.txt";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Approval {
+    pub learner: Learner,
+    /// `None` for a regression.
+    pub script: Option<Script>,
+    /// The only columns that the learner gets; empty for all.
+    pub columns: Vec<String>,
+    /// The site joins no round with fewer sites.
+    pub min_sites: usize,
+}
+
+/// The approvals of one dataset, the rounds that it has answered, and the output of the last one.
+#[derive(Clone, Debug)]
+pub struct Approvals {
+    dir: PathBuf,
+}
+
+impl Approvals {
+    pub fn of(data: &DataDir, dataset: &str) -> Self {
+        Self { dir: data.root().join(DIRECTORY).join(file_name(dataset)) }
+    }
+
+    pub fn get(&self, learner: Learner) -> Result<Option<Approval>, Failure> {
+        read(&self.path_of(learner))
+    }
+
+    pub fn all(&self) -> Result<Vec<Approval>, Failure> {
+        let failed = |error| Failure::file(&self.dir, &error);
+        let mut approvals = Vec::new();
+        for entry in if_present(fs::read_dir(&self.dir)).map_err(failed)?.into_iter().flatten() {
+            let path = entry.map_err(failed)?.path();
+            if path.extension().is_some_and(|extension| extension == "json") {
+                approvals.extend(read(&path)?);
+            }
+        }
+        approvals.sort_by_key(|approval| approval.learner);
+        Ok(approvals)
+    }
+
+    /// Replaces an earlier approval of the same learner.
+    pub fn add(&self, approval: &Approval) -> Result<(), Failure> {
+        let json = serde_json::to_vec(approval).map_err(Failure::internal)?;
+        self.write(&self.path_of(approval.learner), &json)
+    }
+
+    pub fn withdraw(&self, learner: Learner) -> Result<(), Failure> {
+        let path = self.path_of(learner);
+        let removed = fs::remove_file(&path).and_then(|()| RealDisk.sync_dir(&self.dir));
+        removed.map_err(|error| Failure::file(&path, &error))
+    }
+
+    /// Also deletes the output of the last round.
+    pub fn withdraw_all(&self) -> io::Result<()> {
+        match if_present(fs::remove_dir_all(&self.dir))? {
+            Some(()) => RealDisk.sync_dir(disk::parent_dir(&self.dir)),
+            None => Ok(()),
+        }
+    }
+
+    /// Records a round durably. Returns false if this round, or a later one of its fit, began before.
+    pub fn begin(&self, round: &Round) -> Result<bool, Failure> {
+        let path = self.dir.join(ROUNDS);
+        let bytes = if_present(fs::read(&path)).map_err(|error| Failure::file(&path, &error))?;
+        let mut fits: Vec<(Digest, u32)> =
+            serde_json::from_slice(bytes.as_deref().unwrap_or(b"[]"))
+                .map_err(|error| Failure::file(&path, &error.into()))?;
+        if fits.iter().any(|(fit, number)| *fit == round.fit && *number >= round.number) {
+            return Ok(false);
+        }
+        fits.retain(|(fit, _)| *fit != round.fit);
+        fits.insert(0, (round.fit, round.number));
+        fits.truncate(MAX_FITS);
+        self.write(&path, &serde_json::to_vec(&fits).map_err(Failure::internal)?)?;
+        Ok(true)
+    }
+
+    /// The text may hold values of rows, so it never goes into the node's log.
+    pub fn set_last_run(&self, output: &str) -> Result<(), Failure> {
+        self.write(&self.dir.join(LAST_RUN), output.as_bytes())
+    }
+
+    pub fn last_run(&self) -> Result<Option<String>, Failure> {
+        let path = self.dir.join(LAST_RUN);
+        if_present(fs::read_to_string(&path)).map_err(|error| Failure::file(&path, &error))
+    }
+
+    fn path_of(&self, learner: Learner) -> PathBuf {
+        self.dir.join(match learner {
+            Learner::Linear => "linear.json".into(),
+            Learner::Logistic => "logistic.json".into(),
+            Learner::Script(cid) => format!("{cid}.json"),
+        })
+    }
+
+    fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+        let made = RealDisk.make_dir(&self.dir);
+        let written = made.and_then(|()| whole_file::replace(path, bytes, 0o600));
+        written.map_err(|error| Failure::file(path, &error))
+    }
+}
+
+/// A digest, because the name comes from the asker.
+fn file_name(dataset: &str) -> String {
+    Digest::plain(dataset.as_bytes()).to_string()
+}
+
+fn read(path: &Path) -> Result<Option<Approval>, Failure> {
+    let bytes = if_present(fs::read(path)).map_err(|error| Failure::file(path, &error))?;
+    let Some(bytes) = bytes else { return Ok(None) };
+    let is_intact = |approval: &Approval| match approval.learner {
+        Learner::Script(cid) => approval.script.as_ref().map(Script::cid) == Some(cid),
+        Learner::Linear | Learner::Logistic => approval.script.is_none(),
+    };
+    serde_json::from_slice(&bytes).ok().filter(is_intact).map(Some).ok_or_else(|| {
+        Failure::usage(format!("the approval {} is damaged", text::path(path)))
+            .next("delete that file, and approve again with: polity dataset approve")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_begins_once_and_an_edited_script_is_not_approved() {
+        let dir = tempfile::tempdir().unwrap();
+        let approvals = || Approvals::of(&DataDir::at(dir.path()), "../patients");
+        let script = Script { name: "train.py".into(), source: "rate = 1".into() };
+        let (model, learner) = (script.cid(), Learner::Script(script.cid()));
+        let begin = |(fit, number)| {
+            let round = Round { fit: Digest::plain(&[fit]), number, learner, model, counters: 1 };
+            approvals().begin(&round).unwrap()
+        };
+        let begun = [(1, 2), (2, 1), (1, 2), (1, 1), (1, 3)].map(begin);
+        assert_eq!(begun, [true, true, false, false, true]);
+
+        let approval = Approval { learner, script: Some(script), columns: vec![], min_sites: 3 };
+        approvals().add(&approval).unwrap();
+        assert_eq!(approvals().all().unwrap(), [approval]);
+        let path = approvals().path_of(learner);
+        fs::write(&path, fs::read_to_string(&path).unwrap().replace("= 1", "= 2")).unwrap();
+        assert!(approvals().get(learner).unwrap_err().message.contains("damaged"));
+        approvals().withdraw_all().unwrap();
+        assert_eq!(approvals().get(learner), Ok(None));
+    }
+}
