@@ -15,7 +15,7 @@ use client::{
 use futures::future::LocalBoxFuture;
 use identity::Digest;
 use objects::Cid;
-use protocol::Outcome;
+use protocol::{Outcome, port::Runtime};
 use std::{net::SocketAddr, path::Path, sync::Arc};
 
 /// How `polity up` runs a node.
@@ -110,6 +110,12 @@ pub trait Launch: Sync {
     /// # Errors
     /// Why there is no comparable outcome, for instance that the wall time is over.
     fn rerun(&self, order: RerunOrder) -> anyhow::Result<Outcome>;
+
+    /// The engine with kernels, for programs that run on this machine without a node.
+    ///
+    /// # Errors
+    /// Why no engine runs on this machine.
+    fn runtime(&self) -> anyhow::Result<Arc<dyn Runtime>>;
 
     /// What a node in this directory would do. The directory may be missing.
     ///

@@ -22,6 +22,12 @@ use std::sync::{Arc, Mutex};
 pub struct LocalEngines(Mutex<Vec<(GuestInterface, Arc<Engine>)>>);
 
 impl LocalEngines {
+    /// # Errors
+    /// Why no engine runs on this machine.
+    pub fn with_kernels(&self) -> anyhow::Result<Arc<dyn Runtime>> {
+        Ok(self.get(GuestInterface::V5)?)
+    }
+
     fn get(&self, interface: GuestInterface) -> anyhow::Result<Arc<Engine>> {
         let mut engines = lock(&self.0);
         if let Some((_, engine)) = engines.iter().find(|(known, _)| *known == interface) {

@@ -15,7 +15,7 @@ use futures::future::LocalBoxFuture;
 use identity::Digest;
 use node::{Confirm, LocalEngines, Node, NodeOptions, NodePlan, RestartedCluster, compile_ahead};
 use objects::Cid;
-use protocol::Outcome;
+use protocol::{Outcome, port::Runtime};
 use std::{
     io::IsTerminal,
     net::SocketAddr,
@@ -111,6 +111,10 @@ impl Launch for NodeLauncher {
     fn rerun(&self, order: RerunOrder) -> anyhow::Result<Outcome> {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         runtime.block_on(node::run_task(&self.engines, order))
+    }
+
+    fn runtime(&self) -> anyhow::Result<Arc<dyn Runtime>> {
+        self.engines.with_kernels()
     }
 
     fn simulate(&self, options: SimulationOptions) -> anyhow::Result<Arc<dyn NodeApi>> {

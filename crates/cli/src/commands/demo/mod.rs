@@ -5,6 +5,7 @@ mod example;
 mod liars;
 mod model;
 mod network;
+mod private;
 mod tamper;
 
 use super::{
@@ -51,6 +52,7 @@ airports, one week for each task.
 Examples:
   polity demo
   polity demo --model
+  polity demo --private
   polity demo --nodes 7 --liars 2 --keep
   polity demo --program fit.wasm --each 'data/*.csv' --arg {}";
 
@@ -74,6 +76,9 @@ pub(super) struct Args {
         default_missing_value = model::DEFAULT_SOURCE
     )]
     model: Option<String>,
+    /// Study the patients of five hospitals instead, and show what each party could see
+    #[arg(long, conflicts_with_all = ["nodes", "liars", "model", "program"])]
+    private: bool,
     /// Another program to run
     #[arg(long, value_name = "PROGRAM.wasm", env = "POLITY_DEMO_PROGRAM", requires = "each")]
     program: Option<PathBuf>,
@@ -91,6 +96,7 @@ enum Subject {
     Sweep(Box<run_command::Args>),
     /// The source of a language model.
     Model(String),
+    Hospitals,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -104,6 +110,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let dir = DemoDir { path: dir.keep(), keep: args.keep };
     let subject = match args.model {
         Some(source) => Subject::Model(source),
+        None if args.private => Subject::Hospitals,
         None => {
             let (program, each) = match args.program {
                 Some(program) => (program, args.each),
@@ -131,7 +138,10 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         shown = demo.run_steps(args.nodes, args.liars, subject, context) => shown,
     };
     if shown == Ok(Exit::Success) {
-        demo.print_next_steps(&dir, args.liars > 0);
+        match args.private {
+            true => demo.print_private_next_steps(dir.keep),
+            false => demo.print_next_steps(&dir, args.liars > 0),
+        }
     }
     dir.remove(context.out).await;
     shown
@@ -203,6 +213,7 @@ impl Demo<'_> {
         context: &Context<'_>,
     ) -> Result<Exit, Failure> {
         match subject {
+            Subject::Hospitals => self.run_private().await,
             Subject::Sweep(order) => {
                 let plan = run_command::check(&order, context.launch, context.out)?;
                 let inputs = rerun_inputs(&plan, &order);

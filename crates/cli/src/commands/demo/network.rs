@@ -36,7 +36,7 @@ const TAIL_BYTES: u64 = 2_000;
 pub(super) struct DemoNetwork {
     pub(super) genesis: Genesis,
     genesis_path: PathBuf,
-    homes: Vec<DataDir>,
+    pub(super) homes: Vec<DataDir>,
     /// The nodes that were configured to lie.
     pub(super) liars: Vec<Liar>,
 }

@@ -69,6 +69,10 @@ fn restarted_cluster() -> RestartedCluster {
 }
 
 impl Launch for FakeLaunch {
+    fn runtime(&self) -> anyhow::Result<std::sync::Arc<dyn protocol::port::Runtime>> {
+        anyhow::bail!("this launcher has no engine")
+    }
+
     fn simulate(
         &self,
         _: client::node::SimulationOptions,

@@ -1,0 +1,149 @@
+//! `polity dataset fit`: trains a model on a dataset that stays at its sites.
+
+mod regression;
+mod rounds;
+mod script;
+
+use super::{super::Context, approve::read_learner, dataset_name};
+use client::{Exit, Failure, text, whole_file};
+use protocol::datasets::training::Learner;
+use rounds::Rounds;
+use serde::Serialize;
+use statistics::training::{self, Family, Variable};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+const AFTER: &str = "\
+Each site's operator must approve the learner first; a refusal says how. You
+learn only totals over at least three sites. They have no noise, so training
+protects sites, not individual people. See docs/federated.md.
+
+A script defines initial(), which returns the model as numbers, arrays, lists or
+dicts, and train(model, path), which returns (model, rows) or (model, rows, loss).
+
+Examples:
+  polity dataset fit patients logistic --outcome died --features age sex=F,M
+  polity dataset fit patients linear --outcome weight --features age --l2 1
+  polity dataset fit patients train.py --try sample.csv
+  polity dataset fit patients train.py --rounds 20 -o out
+  polity dataset fit patients train.py --from out/model.json -o out";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// The name of the dataset at its sites
+    #[arg(value_name = "NAME", value_parser = dataset_name)]
+    dataset: String,
+    /// A Python script, 'linear' or 'logistic'
+    #[arg(value_name = "LEARNER")]
+    learner: String,
+    /// The rounds of a script (default: 10), or the maximum for a regression (default: 50)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    rounds: Option<u32>,
+    /// Train on this local table instead, and show the script's output. Needs no node
+    #[arg(long = "try", value_name = "FILE", conflicts_with_all = ["site", "without", "aggregator"])]
+    trial: Option<PathBuf>,
+    /// The directory for model.json, which is replaced after every round, or for coefficients.csv
+    #[arg(short, long, value_name = "DIR")]
+    output: Option<PathBuf>,
+    /// Use only this site; repeatable. Default: all that offer the dataset
+    #[arg(long, value_name = "OWNER")]
+    site: Vec<String>,
+    /// Leave out this site; repeatable
+    #[arg(long, value_name = "OWNER")]
+    without: Vec<String>,
+    /// Let this owner add the shares; give two or three. Default: two of the sites
+    #[arg(long, value_name = "OWNER")]
+    aggregator: Vec<String>,
+    /// The column to predict: a number, or two categories as in died=no,yes
+    #[arg(long, value_name = "COLUMN", help_heading = "Regressions")]
+    outcome: Option<Variable>,
+    /// Numbers such as age, or all categories with the reference first: stage=I,II,III
+    #[arg(long, value_name = "COLUMN", num_args = 1.., requires = "outcome", help_heading = "Regressions")]
+    features: Vec<Variable>,
+    /// The ridge penalty: scikit-learn's alpha, or 1/C
+    #[arg(
+        long,
+        value_name = "X",
+        default_value_t = 0.0,
+        requires = "outcome",
+        help_heading = "Regressions"
+    )]
+    l2: f64,
+    /// The maximum Euclidean length of a site's change to the model in one round
+    #[arg(
+        long,
+        value_name = "X",
+        default_value_t = 10.0,
+        conflicts_with = "outcome",
+        help_heading = "Scripts"
+    )]
+    clip: f64,
+    /// Continue from this model.json instead of initial()
+    #[arg(long, value_name = "FILE", conflicts_with = "outcome", help_heading = "Scripts")]
+    from: Option<PathBuf>,
+}
+
+pub(super) async fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (learner, script) = read_learner(&args.learner, context)?;
+    if script.is_some() == args.outcome.is_some() {
+        return Err(Failure::usage("a regression needs --outcome, and a script takes none")
+            .next("see the examples with: polity dataset fit --help"));
+    }
+    if let Some(dir) = &args.output {
+        fs::create_dir_all(dir).map_err(|error| Failure::file(dir, &error))?;
+    }
+    let rounds = Rounds::new(args, learner, context)?;
+    match (script, learner) {
+        (Some(script), _) => script::fit(args, &script, rounds, context).await?,
+        (None, Learner::Linear) => regression::fit(args, Family::Linear, rounds).await?,
+        (None, _) => regression::fit(args, Family::Logistic, rounds).await?,
+    }
+    Ok(Exit::Success)
+}
+
+/// The output of `--json`.
+#[derive(Serialize)]
+struct Report<'a, T> {
+    #[serde(flatten)]
+    result: T,
+    /// The sites of the last round.
+    sites: &'a [String],
+    warnings: &'a [String],
+}
+
+impl Args {
+    /// A model can reveal the rows that it was trained on, so only the user may read the file.
+    fn save(&self, name: &str, content: impl FnOnce() -> String) -> Result<(), Failure> {
+        let Some(path) = self.output.as_ref().map(|dir| dir.join(name)) else { return Ok(()) };
+        let written = whole_file::replace(&path, content().as_bytes(), 0o600);
+        written.map_err(|error| Failure::file(&path, &error))
+    }
+}
+
+fn failure(error: training::Error) -> Failure {
+    match error {
+        training::Error::ImpossibleTotal => Failure::new(Exit::Unverified, error.to_string()),
+        _ => Failure::usage(error.to_string()),
+    }
+}
+
+/// Reads the table of `--try`.
+fn read_table<T>(
+    path: &Path,
+    read: impl FnOnce(tables::Reader) -> Result<T, training::Error>,
+) -> Result<T, Failure> {
+    let result = tables::Reader::open(path).map_err(Into::into).and_then(read);
+    result.map_err(|error| Failure::usage(format!("{}: {error}", text::path(path))))
+}
+
+/// At least four significant digits.
+fn number(value: f64) -> String {
+    match value.abs() {
+        0.0 => "0".into(),
+        size @ 1e-4..1e7 => format!("{value:.*}", (3.0 - size.log10().floor()).max(0.0) as usize),
+        _ => format!("{value:.3e}"),
+    }
+}

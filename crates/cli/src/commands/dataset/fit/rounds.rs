@@ -1,0 +1,125 @@
+//! Sends the rounds of one fit to the sites, and goes on without those that drop out.
+
+use super::{Args, Context, Report};
+use crate::connect;
+use api::{
+    Code,
+    datasets::{Base64, LeftOutSite, RoundAnswer, SiteChoice},
+    request::{call, list::RunRound},
+};
+use bytes::Bytes;
+use client::{Failure, machine, text};
+use identity::Digest;
+use objects::{Cid, Codec};
+use protocol::datasets::training::{Learner, Round};
+use serde::Serialize;
+use statistics::training::Total;
+
+/// How often a round is repeated after a node has died in the middle of it.
+const MAX_RETRIES: u32 = 2;
+
+pub(super) struct Rounds<'a> {
+    context: &'a Context<'a>,
+    dataset: &'a str,
+    learner: Learner,
+    fit: Digest,
+    /// Sites answer each number once, so a repeated round takes the next one.
+    number: u32,
+    choice: SiteChoice,
+    site_names: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl<'a> Rounds<'a> {
+    pub(super) fn new(
+        args: &'a Args,
+        learner: Learner,
+        context: &'a Context<'a>,
+    ) -> Result<Self, Failure> {
+        // A site that refuses the first round ends the fit, so that the user can mend the cause.
+        let choice = SiteChoice {
+            sites: args.site.iter().cloned().collect(),
+            without: args.without.iter().cloned().collect(),
+            aggregators: args.aggregator.iter().cloned().collect(),
+            partial: false,
+        };
+        Ok(Self {
+            context,
+            dataset: &args.dataset,
+            learner,
+            fit: machine::nonce()?,
+            number: 0,
+            choice,
+            site_names: Vec::new(),
+            warnings: Vec::new(),
+        })
+    }
+
+    pub(super) async fn total(
+        &mut self,
+        model: Vec<u8>,
+        counters: usize,
+    ) -> Result<Total, Failure> {
+        let counters = u32::try_from(counters).map_err(Failure::internal)?;
+        let RoundAnswer { participants, totals } = self.ask(model.into(), counters).await?;
+        for LeftOutSite { site, cause } in &participants.left_out {
+            self.warn(format!("{} is left out for the rest of the fit: {cause}", site.name));
+        }
+        // A lost site stays out: waiting for it would delay every round, and totals with and
+        // without it would show its updates.
+        self.choice.sites = participants.sites.iter().map(|site| site.key.to_string()).collect();
+        self.choice.partial = true;
+        self.site_names = participants.sites.into_iter().map(|site| site.name).collect();
+        self.site_names.sort();
+        let counters = totals.into_iter().map(i128::from).collect();
+        Ok(Total { counters, sites: self.site_names.len() })
+    }
+
+    async fn ask(&mut self, model: Bytes, counters: u32) -> Result<RoundAnswer, Failure> {
+        let node = connect::node(&self.context.data()?)?;
+        let (cid, last_number) = (Cid::of(Codec::Raw, &model), self.number + 1 + MAX_RETRIES);
+        loop {
+            self.number += 1;
+            let Self { fit, number, learner, .. } = *self;
+            let request = RunRound {
+                dataset: self.dataset.into(),
+                round: Round { fit, number, learner, model: cid, counters },
+                model: Base64(model.clone()),
+                choice: self.choice.clone(),
+            };
+            match call(&node, request).await {
+                Err(error)
+                    if error.code == Code::Unavailable
+                        && self.choice.partial
+                        && number < last_number =>
+                {
+                    self.say(&format!("Repeating the round: {}", error.message));
+                }
+                answer => return Ok(answer?),
+            }
+        }
+    }
+
+    pub(super) fn say(&self, message: &str) {
+        self.context.out.print_message(text::escape_lines(message));
+    }
+
+    pub(super) fn warn(&mut self, warning: String) {
+        if !self.context.out.json {
+            self.say(&format!("warning: {warning}"));
+        }
+        self.warnings.push(warning);
+    }
+
+    pub(super) fn report(
+        &self,
+        result: impl Serialize,
+        text: impl FnOnce() -> String,
+    ) -> Result<(), Failure> {
+        let Self { site_names: sites, warnings, .. } = self;
+        if !sites.is_empty() {
+            self.say(&format!("Sites: {}", sites.join(", ")));
+        }
+        self.context.out.data(&Report { result, sites, warnings }, text)
+    }
+}
