@@ -1,5 +1,6 @@
 """Runs Python on machines whose owners do not have to trust each other, with receipts."""
 
+from . import datasets, federated
 from ._errors import (
     CannotTravelError,
     NodeError,
@@ -27,6 +28,8 @@ __all__ = [
     "UsageError",
     "Verification",
     "VerificationError",
+    "datasets",
+    "federated",
     "job",
     "model",
     "run",

@@ -1,0 +1,192 @@
+"""Trains models on a dataset that stays at its sites. See docs/federated.md.
+
+Each site's operator approves the learner first. Totals have no noise and spend no budget, so
+training protects sites, not individual people.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import tempfile
+import warnings
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from ._errors import PolityError, UsageError
+from ._sites import Columns, FilePath, Owners, ask, columns, options, require_pandas
+
+if TYPE_CHECKING:
+    import pandas
+
+__all__ = ["Fit", "IncompleteFitError", "Regression", "fit", "linear", "logistic"]
+
+
+@dataclass(frozen=True)
+class Fit:
+    """The result of a script. Lists of numbers in `model` are arrays if numpy is installed.
+
+    `history` has a dict for each round: `round`, `sites`, `rows`, `loss`, `clipped_sites` and
+    `seconds`. `sites` are those of the last round.
+    """
+
+    model: Any
+    sites: list[str]
+    history: list[dict[str, Any]] = field(repr=False)
+
+
+class IncompleteFitError(PolityError):
+    """A later round failed. To continue, pass `start=error.fit.model`."""
+
+    fit: Fit
+
+
+def fit(
+    dataset: str,
+    script: FilePath,
+    *,
+    rounds: int = 10,
+    clip: float = 10.0,
+    start: Any = None,
+    try_on: FilePath | None = None,
+    sites: Owners = (),
+    without: Owners = (),
+    aggregators: Owners = (),
+    output: FilePath | None = None,
+    progress: bool = True,
+) -> Fit:
+    """Trains by federated averaging.
+
+    The script defines `initial()`, which returns the model as numbers, arrays, lists or dicts, and
+    `train(model, path)`, which returns `(model, rows)` or `(model, rows, loss)`.
+
+    `clip` bounds the Euclidean length of a site's change in one round. `start` is a model to
+    continue from. `try_on` trains on that local table instead, and shows the script's output.
+    `output` names a directory whose model.json is replaced after every round.
+    """
+    if script in ("linear", "logistic"):
+        raise UsageError(f"{script} is not a script", f"call polity.federated.{script}()")
+    args = options(rounds=rounds, clip=clip, try_=try_on, output=output)
+    args += options(site=sites, without=without, aggregator=aggregators)
+    with tempfile.TemporaryDirectory(prefix="polity-") as directory:
+        if start is not None:
+            path = Path(directory, "start")
+            path.write_text(json.dumps(start, default=_as_list))
+            args += options(from_=path)
+        answer, error = ask("fit", *args, "--", dataset, os.fspath(script), progress=progress)
+    if error and not answer:
+        raise error
+    result = Fit(_with_arrays(answer["model"]), answer["sites"], answer["history"])
+    if error:
+        message = f"round {len(result.history) + 1} failed; this error's .fit has the model so far"
+        incomplete = IncompleteFitError(f"{message}\n{error.message}", error.next)
+        incomplete.fit = result
+        raise incomplete from error
+    for warning in answer["warnings"]:
+        warnings.warn(warning, stacklevel=2)
+    return result
+
+
+def _as_list(part: Any) -> Any:
+    if not hasattr(part, "tolist"):
+        raise UsageError(f"start contains a {type(part).__name__}", "pass the .model of a fit")
+    return part.tolist()
+
+
+def _with_arrays(model: Any) -> Any:
+    if isinstance(model, dict):
+        return {key: _with_arrays(part) for key, part in model.items()}
+    if not isinstance(model, list):
+        return model
+    try:
+        import numpy
+
+        return numpy.array(model, float)
+    except (ImportError, TypeError, ValueError):
+        return [_with_arrays(part) for part in model]
+
+
+@dataclass(frozen=True, eq=False)
+class Regression:
+    """A regression that equals the fit of all sites' pooled rows.
+
+    `coefficients` has a row for each term: `estimate`, `std_error`, and the 95% confidence interval
+    `low` to `high`. A penalised fit has only estimates.
+    """
+
+    family: str
+    features: list[str]
+    coefficients: pandas.DataFrame
+    rows: int
+    deviance: float
+    sites: list[str]
+
+    def __repr__(self) -> str:
+        return f"{self.family} regression of {self.rows:,} rows\n{self.coefficients}"
+
+    def predict(self, table: pandas.DataFrame) -> pandas.Series:
+        """Each row's expected value or probability; NaN for missing values and new categories."""
+        import numpy
+
+        estimates = iter(self.coefficients["estimate"])
+        total = require_pandas().Series(next(estimates), index=table.index)
+        for feature in self.features:
+            name, _, categories = feature.partition("=")
+            values = table[name.strip()]
+            if categories:
+                reference, *others = map(_category, categories.split(","))
+                effects = {reference: 0.0} | {other: next(estimates) for other in others}
+                total += [effects.get(_category(value), numpy.nan) for value in values]
+            else:
+                total += values.astype(float) * next(estimates)
+        return total if self.family == "linear" else (1 + numpy.tanh(total / 2)) / 2
+
+
+def _category(value: Any) -> Any:
+    """As at the sites, 1, 1.0 and TRUE are one category."""
+    text = str(value).strip()
+    return {"true": "1", "false": "0"}.get(text.lower(), text.removesuffix(".0"))
+
+
+def linear(dataset: str, outcome: Columns, features: Columns, **more: Any) -> Regression:
+    """Least squares, with the arguments of `logistic`. `l2` is the `alpha` of `Ridge`."""
+    return _regression("linear", dataset, outcome, features, **more)
+
+
+def logistic(dataset: str, outcome: Columns, features: Columns, **more: Any) -> Regression:
+    """Logistic regression of an outcome that is 0 or 1, or has two categories.
+
+        logistic("patients", "died=no,yes", ["age", {"stage": ["I", "II", "III"]}])
+
+    The first category is the reference. Features need no scaling. `l2` is a penalty: scikit-learn's
+    `1 / C`. `rounds` is a maximum. `try_on`, `sites`, `without`, `aggregators` and `output` are as
+    in `fit`.
+    """
+    return _regression("logistic", dataset, outcome, features, **more)
+
+
+def _regression(
+    family: str,
+    dataset: str,
+    outcome: Columns,
+    features: Columns,
+    *,
+    l2: float = 0.0,
+    rounds: int | None = None,
+    try_on: FilePath | None = None,
+    sites: Owners = (),
+    without: Owners = (),
+    aggregators: Owners = (),
+    output: FilePath | None = None,
+) -> Regression:
+    frame_of, terms = require_pandas().DataFrame, columns(features)
+    args = options(outcome=columns(outcome), features=terms, l2=l2, rounds=rounds, try_=try_on)
+    args += options(site=sites, without=without, aggregator=aggregators, output=output)
+    answer, error = ask("fit", *args, "--", dataset, family)
+    if error:
+        raise error
+    for warning in answer["warnings"]:
+        warnings.warn(warning, stacklevel=3)
+    table = frame_of(answer["coefficients"]).set_index("term").astype(float)
+    return Regression(family, terms, table, answer["rows"], answer["deviance"], answer["sites"])

@@ -1,0 +1,229 @@
+"""Statistics and federated learning on five real nodes, against pooled pandas and scikit-learn."""
+
+import contextlib
+import json
+import os
+import re
+import socket
+import subprocess
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+import numpy
+import pytest
+from sklearn.datasets import load_breast_cancer
+from sklearn.linear_model import LogisticRegression
+
+import polity
+from polity import federated
+
+# Each site needs three rows for each of 31 coefficients.
+BOUNDS = [0, 94, 190, 290, 390, 512]
+PLANTED = "Zebulon-Quillfeather"
+# Its model converges to the mean radius. It misbehaves when the model's "mode" says so.
+SCRIPT = """
+import sys
+
+def initial():
+    return {"radius": [0.0], "mode": 0}
+
+def train(model, path):
+    rows = [line.split(",") for line in open(path)][1:]
+    print(rows[0])
+    if model["mode"] == 1:
+        raise KeyError(rows[0])
+    if model["mode"] == 2:
+        sys.exit(77)
+    mean = sum(float(row[1]) for row in rows) / len(rows)
+    model["radius"] = [float("nan") if model["mode"] == 3 else mean]
+    return model, len(rows), mean
+"""
+
+
+@dataclass
+class Site:
+    name: str
+    data: Path
+    file: Path
+    process: subprocess.Popen | None = None
+
+    def command(self, *args):
+        return [os.environ["POLITY"], "--data", self.data, *args]
+
+    def run(self, *args):
+        done = subprocess.run(self.command("--json", *args), capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    def founding_line(self, port):
+        listen = f"--listen=/ip4/127.0.0.1/udp/{port}/quic-v1"
+        shown = self.run("key", "show", "--name", self.name, "--address=127.0.0.1", listen)
+        return shown["founding_line"]
+
+    def wait_for_parties(self, parties):
+        deadline = time.monotonic() + 120
+        is_up = (self.data / "api.json").exists
+        while not is_up() or self.run("node", "describe")["parties"] < parties:
+            assert self.process.poll() is None
+            assert time.monotonic() < deadline
+            time.sleep(0.1)
+
+
+@pytest.fixture(scope="module")
+def cancer():
+    table = load_breast_cancer(as_frame=True).frame
+    return table.assign(arm=[["a", "b", "c"][row % 3] for row in table.index])
+
+
+@pytest.fixture(scope="module")
+def pooled(cancer):
+    """The rows at the sites. Every tenth row is held out."""
+    return cancer[cancer.index % 10 > 0]
+
+
+@pytest.fixture(scope="module")
+def sites(tmp_path_factory, pooled):
+    """Sites of different sizes. The first one asks."""
+    home = tmp_path_factory.mktemp("sites")
+    sites = [Site(f"Lab{n}", home / f"node-{n}", home / f"{n}.csv") for n in range(5)]
+    with contextlib.ExitStack() as stack:
+        probes = [stack.enter_context(socket.socket(type=socket.SOCK_DGRAM)) for _ in sites]
+        lines = []
+        for site, probe in zip(sites, probes, strict=True):
+            probe.bind(("127.0.0.1", 0))
+            lines.append(site.founding_line(probe.getsockname()[1]))
+    (home / "lines").write_text("\n".join(lines))
+    sites[0].run("found", home / "lines", "--demonstration", "-o", home / "genesis")
+    with contextlib.ExitStack() as stack:
+        for site in sites:
+            (site.data / "observed").mkdir()
+            up = site.command("up", "--exit-with-stdin", "--genesis", home / "genesis")
+            log = stack.enter_context((site.data / "log").open("w"))
+            process = subprocess.Popen(up, stdin=subprocess.PIPE, stdout=log, stderr=log)
+            site.process = stack.enter_context(process)
+            stack.callback(process.kill)
+        for n, site in enumerate(sites):
+            rows = pooled[BOUNDS[n] : BOUNDS[n + 1]].assign(name=PLANTED)
+            german = {"sep": ";", "decimal": ",", "encoding": "utf-16"}
+            rows.to_csv(site.file, index=False, **(german if n == 1 else {}))
+            site.wait_for_parties(len(sites))
+            site.run("dataset", "add", "patients", site.file, "--epsilon-budget=9", "--allow=Lab0")
+        stack.enter_context(pytest.MonkeyPatch.context()).setenv("POLITY_DATA", str(sites[0].data))
+        yield sites
+
+
+@pytest.fixture
+def script(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("train.py").write_text(f"{SCRIPT}# {tmp_path.name}\n")
+    return "train.py"
+
+
+def approve(sites, *args):
+    for site in sites:
+        site.run("dataset", "approve", "patients", *args)
+
+
+def test_statistics_come_as_a_data_frame(sites, pooled):
+    question = {"count": True, "mean": {"mean radius": (0, 30)}, "histogram": {"target": [0, 1]}}
+    frame = polity.datasets.stats("patients", **question, epsilon=8)
+    frame = frame[(frame.statistic != "n") & ~frame.cell.isin(["(other)", "(missing)"])]
+    truth = [len(pooled), pooled["mean radius"].mean(), *numpy.bincount(pooled.target)]
+    assert list(frame.statistic) == ["count", "mean", "histogram", "histogram"]
+    assert all(abs(frame.value - truth) <= 5 * (frame.high - frame.low))
+    assert len(frame.attrs["sites"]) == 5
+    with pytest.raises(polity.PolityError, match="budget"):
+        polity.datasets.stats("patients", count=True, epsilon=4 / 3)
+
+
+def test_logistic_regression_equals_pooled_scikit_learn(sites, cancer, pooled):
+    features, held_out = list(cancer.columns[:30]), cancer.drop(pooled.index)
+    with pytest.raises(polity.PolityError, match="polity dataset approve patients logistic"):
+        federated.logistic("patients", "target", features)
+    approve(sites, "logistic")
+    ours = federated.logistic("patients", "target", features, l2=1)
+    theirs = LogisticRegression(solver="newton-cholesky", tol=1e-10)
+    theirs.fit(pooled[features], pooled.target)
+    accuracy = ((ours.predict(held_out) > 0.5) == held_out.target).mean()
+    assert accuracy == pytest.approx(theirs.score(held_out[features], held_out.target), abs=0.01)
+    expected = [*theirs.intercept_, *theirs.coef_[0]]
+    assert list(ours.coefficients.estimate) == pytest.approx(expected, abs=1e-5)
+    assert (ours.rows, len(ours.sites)) == (len(pooled), 5)
+
+
+def test_linear_regression_has_standard_errors_and_obeys_its_approval(sites, pooled):
+    approve(sites, "linear", "--columns=mean texture,mean area,arm", "--min-sites=5")
+    model = ("patients", "mean texture", ["mean area", {"arm": ["a", "b", "c"]}])
+    ours = federated.linear(*model)
+    x = numpy.c_[numpy.ones(len(pooled)), pooled["mean area"], pooled.arm == "b", pooled.arm == "c"]
+    estimates, squares, *_ = numpy.linalg.lstsq(x, pooled["mean texture"])
+    variances = numpy.linalg.inv(x.T @ x).diagonal() * squares / (len(x) - 4)
+    assert list(ours.coefficients.std_error) == pytest.approx(variances**0.5)
+    assert list(ours.predict(pooled)) == pytest.approx(x @ estimates)
+    with pytest.raises(polity.PolityError, match="approved only the columns"):
+        federated.linear("patients", "mean texture", "target")
+    with pytest.raises(polity.PolityError, match="at least 5 sites"):
+        federated.linear(*model, without="Lab4")
+    sites[2].run("dataset", "withdraw", "patients", "linear")
+    with pytest.raises(polity.PolityError, match=r"Lab2.*not approved"):
+        federated.linear(*model)
+
+
+def test_an_approved_script_runs_and_its_output_stays_at_the_site(sites, pooled, script):
+    with pytest.raises(polity.PolityError, match="polity dataset approve patients") as refusal:
+        federated.fit("patients", script)
+    cid = re.search(r"--cid (\w+)", str(refusal.value))[1]
+    approve(sites, script, f"--cid={cid}", "--columns=name,mean radius")
+    with pytest.warns(UserWarning, match="clipped .* in 1 of 2 rounds"):
+        fitted = federated.fit("patients", script, rounds=2)
+    mean = pytest.approx(pooled["mean radius"].mean())
+    assert (fitted.model["radius"][0], fitted.history[1]["loss"]) == (mean, mean)
+
+    causes = set()
+    for mode, detail in [(1, "KeyError"), (2, "exit 77"), (3, "NaN")]:
+        with pytest.raises(polity.PolityError, match="no usable update") as failure:
+            federated.fit("patients", script, start=fitted.model | {"mode": mode})
+        causes.add("".join(sorted(str(failure.value))))
+        assert detail in sites[3].run("dataset", "approvals", "patients")["last_run"]
+    assert len(causes) == 1, "the asker cannot tell how a script failed"
+    for site in sites:
+        assert any((site.data / "observed").iterdir())
+        found = subprocess.run(["grep", "-rl", PLANTED, site.data], capture_output=True, text=True)
+        (file,) = map(Path, found.stdout.splitlines())
+        assert (file.name, file.stat().st_mode & 0o777) == ("last-run.txt", 0o600)
+
+
+def test_a_trial_needs_no_node_and_shows_the_traceback(script, monkeypatch):
+    monkeypatch.setenv("POLITY_DATA", "no-node")
+    Path("sample.csv").write_text("name;radius\nAnn;1,5\nBob;2\nCy;2,5\n")
+    Path(script).write_text(SCRIPT.replace("    return model,", "    return model | {'mode': 1},"))
+    with pytest.raises(federated.IncompleteFitError, match=r"KeyError.*Ann") as failure:
+        federated.fit("patients", script, try_on="sample.csv", clip=8)
+    assert failure.value.fit.model["radius"] == pytest.approx([2])
+    assert not Path("no-node").exists()
+
+
+@pytest.mark.scientific
+def test_the_script_of_the_manual_learns_with_numpy_and_pandas(sites, cancer, script):
+    page = (Path(__file__).parents[2] / "docs/federated.md").read_text()
+    Path(script).write_text(re.search(r"```python\n(# train.py.*?)```", page, re.DOTALL)[1])
+    approve(sites, script)
+    model = polity.federated.fit("patients", "train.py", rounds=20).model
+    x = (cancer[["mean radius", "mean texture"]] - [14, 19]) / 4
+    assert ((x @ model["weights"] + model["bias"] > 0) == cancer.target).mean() > 0.87
+
+
+# This test comes last, because it ends a node.
+def test_a_fit_goes_on_without_a_site_that_dies(sites, pooled, script):
+    approve(sites, script, "--columns=name,mean radius")
+    fit = sites[0].command("--json", "dataset", "fit", "patients", script, "--rounds=5")
+    with subprocess.Popen(fit, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as asker:
+        assert asker.stderr.readline().startswith("round 1: 5 sites")
+        sites[4].process.kill()
+        stdout, stderr = asker.communicate()
+    assert asker.returncode == 0, stderr
+    answer = json.loads(stdout)
+    assert answer["sites"] == [site.name for site in sites[:4]]
+    assert sum("Lab4" in warning for warning in answer["warnings"]) == 1
+    assert answer["model"]["radius"] == pytest.approx([pooled["mean radius"][: BOUNDS[4]].mean()])
