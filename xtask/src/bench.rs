@@ -21,6 +21,7 @@ pub(crate) mod local_network;
 mod machine;
 mod models;
 mod pool;
+mod privacy;
 pub(crate) mod process;
 mod programs;
 mod queue;
@@ -37,6 +38,7 @@ mod summary;
 mod sweep;
 mod table;
 pub(crate) mod trivial;
+mod trust;
 mod verdict;
 mod warm;
 mod web;
@@ -50,7 +52,7 @@ use std::{path::PathBuf, time::Instant};
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 25] = [
+const BENCHES: [(&str, Bench); 27] = [
     ("scale", scale::run),
     ("crowd", crowd::run),
     ("warm", warm::run),
@@ -72,13 +74,15 @@ const BENCHES: [(&str, Bench); 25] = [
     ("catalog", catalog::run),
     ("snapshots", snapshots::run),
     ("services", services::run),
+    ("privacy", privacy::run),
     ("queue", queue::run),
+    ("trust", trust::run),
     ("cluster", cluster::run),
     ("size", size::run),
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 12] = [
+const ONLY_IF_NAMED: [&str; 14] = [
     "web",
     "build",
     "programs",
@@ -88,9 +92,11 @@ const ONLY_IF_NAMED: [&str; 12] = [
     "fleet",
     "snapshots",
     "services",
+    "privacy",
     "junk",
     "scale",
     "crowd",
+    "trust",
 ];
 
 #[derive(Debug, PartialEq, Eq)]
@@ -172,6 +178,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             ("models", models::IMPORTER),
             ("queue", queue::EXAMPLE),
             ("fleet", fleet::EXAMPLE),
+            ("trust", trust::EXAMPLE),
             ("catalog", catalog::EXAMPLE),
         ];
         let examples = examples.iter().filter(|(name, _)| options.includes(name));

@@ -81,7 +81,7 @@ pub(super) fn run_with_long_wall_time(
 /// Runs one sweep. Returns the time, and whether there were output files, which are checked after
 /// the clock has stopped. With `--wait outcome` the client may end without files, because no other
 /// node has confirmed the first outcomes yet.
-fn run_sweep(
+pub(super) fn run_sweep(
     env: &BenchEnv,
     network: &LocalNetwork,
     tasks: u64,
