@@ -15,7 +15,7 @@ use bytes::Bytes;
 use concurrency::lock;
 use identity::Digest;
 use objects::Cid;
-use protocol::NoResult;
+use protocol::{NoResult, port::MEMORY_ONLY_CODEC};
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     path::Path,
@@ -230,7 +230,9 @@ impl ProgramCache {
     fn compile_new(&self, name: Cid, bytes: &Bytes) -> Result<LinkedProgram, NoResult> {
         match self.compile(bytes) {
             Ok((program, code)) => {
-                if let Some(cache) = &self.cache {
+                if let Some(cache) = &self.cache
+                    && name.codec() != MEMORY_ONLY_CODEC
+                {
                     cache.store(self.file_name(name), &code, &program.carried);
                 }
                 Ok(program)

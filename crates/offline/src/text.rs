@@ -290,9 +290,7 @@ pub fn escape_controls(text: &str) -> Cow<'_, str> {
 /// Why a task ended without agreement, as text.
 pub fn reason_text(why: &NotAgreed) -> &'static str {
     match why {
-        NotAgreed::Dissent => {
-            "not agreed: nodes gave different results, and the validators have not decided"
-        }
+        NotAgreed::Dissent => "not agreed: nodes gave different results, and there is no verdict",
         NotAgreed::Undecided => {
             "not agreed: nodes gave different results, and the validators could not decide"
         }

@@ -11,19 +11,23 @@ use crate::{
     step::StepContext,
 };
 use identity::PublicKey;
-use protocol::{Dispute, JobEvent, JobId, OutcomeDigest, TaskIndex, draw::SkipReason};
+use protocol::{Dispute, JobEvent, JobId, NotAgreed, OutcomeDigest, TaskIndex, draw::SkipReason};
 use std::collections::BTreeSet;
 
 impl Work {
     /// Compares a new reveal with the other replicas and with the verdict.
     pub(crate) fn compare(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let ruled = record.ruling(task);
+        let (ruled, is_private) = (record.ruling(task), record.order.payload.kind.is_private());
         let Some((attempts, _)) = record.attempts_mut(task) else { return };
         let mut outcomes = attempts.revealed_outcomes();
         outcomes.extend(ruled);
         if outcomes.len() < 2 {
             return;
+        }
+        // Validators may not see the task, so nobody can say which outcome is right.
+        if is_private {
+            return self.unsettle(job, task, NotAgreed::Dissent, step);
         }
         let first = !std::mem::replace(&mut attempts.dissent, true);
         if first {
@@ -128,6 +132,11 @@ impl Work {
             let Some((attempts, _)) = record.attempts_mut(task) else { return };
             attempts.skips.remove(&candidate);
             attempts.replica_mut(attempt).live = true;
+            // A probe that was right replaces the only replica, which no draw chose.
+            if self.judgements.is_some() && attempts.candidate_order.is_empty() {
+                (attempts.first, attempts.reassign) = (Some(candidate), false);
+                return;
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{JobRecord, Work};
 use identity::PublicKey;
-use protocol::{Class, Ineligible, NodeRequirements, Roster};
+use protocol::{Class, Ineligible, Job, NodeRequirements, Roster};
 
 impl Work {
     pub fn is_cordoned(&self, node: &PublicKey) -> bool {
@@ -41,6 +41,13 @@ impl Work {
         record: &JobRecord,
         node: &PublicKey,
     ) -> Option<Ineligible> {
+        let runs_alone = record.order.payload.verification.k == 1;
+        self.unmet_need(record, node).or_else(|| self.distrust(record, node)).or_else(|| {
+            (runs_alone && !self.may_be_first(record, node)).then_some(Ineligible::Observed)
+        })
+    }
+
+    fn unmet_need(&self, record: &JobRecord, node: &PublicKey) -> Option<Ineligible> {
         let needs = &record.order.payload.terms.needs;
         if let Some(reason) = self.workers.cordon(node) {
             return Some(Ineligible::Cordoned { reason: reason.into() });
@@ -57,6 +64,9 @@ impl Work {
         let owner = roster.and_then(|roster| roster.node(node)).map(|node| node.owner);
         if !kind.may_run(owner == Some(record.submitter())) {
             return Some(Ineligible::Owner);
+        }
+        if roster.is_some_and(|roster| !Job::is_open_to(&record.order, roster, node)) {
+            return Some(Ineligible::Class);
         }
         let wrong_owner =
             roster.and_then(|roster| self.wrong_owner(needs, &record.submitter(), roster, node));

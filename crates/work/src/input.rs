@@ -5,9 +5,10 @@ use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
 use protocol::{
     Addition, Agreements, Attempt, CommitBatch, Cover, Height, Job, JobId, NoResult, Outcome,
-    OutcomeDigest, Profile, Quota, RevealBatch, Roster, TaskIndex,
+    OutcomeDigest, Profile, Quota, RevealBatch, Roster, TaskIndex, trust::Judgement,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// One entry of the cluster's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -207,4 +208,17 @@ pub enum Input {
     /// From here on, the class of a job also excludes the other owners of the submitter's party.
     /// Earlier versions cannot read this input, so the leader submits it only once all are updated.
     StrictClasses,
+    /// Replaces the owner's judgements of nodes; all others have the default. Earlier versions cannot
+    /// read this input, so the leader waits for [`protocol::trust::TRUST_RULES`].
+    Judgements(Vec<(PublicKey, Judgement)>),
+    /// Replaces the nodes that have proven their boot values for a job that asks for it. Such a job
+    /// starts nothing before this input.
+    Boot {
+        job: JobId,
+        nodes: BTreeSet<PublicKey>,
+    },
+    /// Drops the summary of a finished private job. Every version that has such jobs can read it.
+    Forget {
+        job: JobId,
+    },
 }

@@ -44,12 +44,15 @@ mod first_replica;
 pub mod flow;
 mod handle;
 mod input;
+mod judgements;
 mod keyed_nonce;
 mod lease;
 mod outbox;
 mod place;
+mod probe;
 mod queue_snapshot;
 mod quota;
+mod reliability;
 mod reservation;
 mod runtime_stats;
 mod score;
@@ -134,6 +137,8 @@ pub struct Work {
     heartbeats: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     strict_classes: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    judgements: Option<judgements::Judgements>,
     #[serde(default, skip_serializing_if = "flow::Flows::is_unused")]
     flows: flow::Flows,
     #[serde(default, skip_serializing_if = "service::ServiceTable::is_unused")]
@@ -169,6 +174,7 @@ impl Work {
             reservations: BTreeMap::new(),
             heartbeats: false,
             strict_classes: false,
+            judgements: None,
             flows: flow::Flows::default(),
             services: service::ServiceTable::default(),
         }
@@ -255,6 +261,7 @@ impl Machine for Work {
 
     fn step(&mut self, now: Time, input: Input, effects: &mut Vec<Effect>) {
         self.follow(now);
+        self.fade_histories();
         let mut step = StepContext::new(self.now, effects);
         match input {
             Input::Roster { height, roster } => self.on_roster(height, roster, &mut step),
@@ -267,7 +274,7 @@ impl Machine for Work {
                 self.on_drawn(job, drawn, beacon, roster, &mut step);
             }
             Input::Connected(node) => self.on_connected(node, &mut step),
-            Input::Disconnected(node) => self.on_disconnected(node, &step),
+            Input::Disconnected(node) => self.on_disconnected(node, &mut step),
             Input::Committed { node, batch } => self.on_committed(node, batch, &mut step),
             Input::Revealed { node, batch, outcomes } => {
                 self.on_revealed(node, batch, outcomes, &mut step);
@@ -276,7 +283,7 @@ impl Machine for Work {
                 self.on_no_result(node, job, &replicas, &mut step);
             }
             Input::Heartbeat { node, replicas } => self.on_heartbeat(node, &replicas, &step),
-            Input::Unconnected(nodes) => self.on_unconnected(nodes),
+            Input::Unconnected(nodes) => self.on_unconnected(nodes, &mut step),
             Input::Gone(node) => self.on_gone(node, &mut step),
             Input::Included { job, tx, height, .. } => self.on_included(job, tx, height, &mut step),
             Input::Found { agreements, height } => self.on_found(*agreements, height, &mut step),
@@ -296,6 +303,7 @@ impl Machine for Work {
                     AddedTasks { id: addition.id(&job), addition, tasks, size_bytes, cover };
                 self.on_add_tasks(job, added, &mut step);
             }
+            Input::Forget { job } => self.on_forget(job),
             Input::Close { job } => self.on_close(job, &mut step),
             Input::Pause { job } => self.on_pause(job, &mut step),
             Input::Resume { job } => self.on_resume(job, &mut step),
@@ -312,6 +320,8 @@ impl Machine for Work {
             Input::Led { by } => self.on_led(by, &mut step),
             Input::Tick => self.on_tick(&mut step),
             Input::StrictClasses => self.strict_classes = true,
+            Input::Judgements(all) => self.on_judgements(all, &mut step),
+            Input::Boot { job, nodes } => self.on_boot(job, nodes, &mut step),
         }
         self.end_step(step);
     }

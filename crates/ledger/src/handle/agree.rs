@@ -61,7 +61,7 @@ pub(crate) fn apply(
     let recent = Arc::make_mut(&mut ledger.audits.recent);
     for task in settled {
         ledger.settled.push(&canonical::encode(&(id, task.task, task.outcome)));
-        if !job.kind.is_compared() {
+        if !job.kind.is_audited() {
             continue;
         }
         recent.push(RecentTask {
@@ -116,7 +116,10 @@ fn check_owners(roster: &Roster, order: &Signed<Job>, settled: &Settled) -> Resu
     let submitter = Job::submitter(order);
     let is_own = |node: &PublicKey| roster.node(node).is_some_and(|node| node.owner == submitter);
     let mut executors = settled.executors.iter();
-    match executors.find(|node| !order.payload.kind.may_run(is_own(node))) {
+    let may_run = |node: &PublicKey| {
+        order.payload.kind.may_run(is_own(node)) && Job::is_open_to(order, roster, node)
+    };
+    match executors.find(|node| !may_run(node)) {
         Some(node) => Err(Refusal::NotEligible { task: settled.task, node: *node }),
         None => Ok(()),
     }

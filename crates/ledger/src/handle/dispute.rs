@@ -53,7 +53,7 @@ fn check(
     order::check(ledger, &dispute.order, time)?;
     order::check_drawn(ledger, &job.id(), job, dispute.drawn, height)?;
     order::check_additions(ledger, job, dispute.addition.as_slice())?;
-    if !job.kind.is_compared() {
+    if !job.kind.is_audited() {
         return Err(Refusal::NotCompared(job.id()));
     }
     if job.limits.fuel > ledger.params.verdict_fuel {

@@ -17,6 +17,7 @@ mod fixture;
 mod fleet;
 mod keys;
 mod parties;
+mod private_jobs;
 mod proofs;
 mod random;
 mod recoveries;

@@ -234,7 +234,7 @@ impl Flows {
         let env = code.environment.clone().into_iter().chain(end).collect();
         let literal_args = (0..).take(code.arguments.len()).collect();
         let table = TaskTable::of(code.arguments.clone(), tasks);
-        let table = table.with_common(Common { inputs, env, literal_args, cover: None });
+        let table = table.with_common(Common { inputs, env, literal_args, ..Common::default() });
         table.check().map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
         Ok(table)
     }

@@ -18,6 +18,9 @@ impl Checked {
         if receipts.iter().any(|valid| agreed_steps::has_unproven_signers(valid)) {
             caveats.insert("the receipt does not prove that members signed all its steps".into());
         }
+        if receipts.iter().any(|valid| valid.receipt.body.order.payload.kind.is_private()) {
+            caveats.insert("the job was private, so nobody audited it".into());
+        }
         let levels = || receipts.iter().map(|valid| valid.receipt.body.order.payload.verification);
         if let Some(lowest) = levels().min_by_key(|level| level.k)
             && levels().any(|level| level.k > lowest.k)

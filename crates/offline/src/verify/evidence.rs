@@ -169,6 +169,7 @@ impl ValidEvidence {
                     "that no validator lied: with fewer than four, one liar is enough".into()
                 }
                 Warning::Recovered => breaks::NOT_PROVEN.into(),
+                Warning::Unaudited => super::receipt_report::UNAUDITED.into(),
                 Warning::Single => "that results were compared: only one node computed them".into(),
             });
         }

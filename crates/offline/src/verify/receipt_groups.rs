@@ -86,7 +86,8 @@ fn key_of<'a>(part: &ReceiptPart, valid: &'a ValidReceipt) -> GroupKey<'a> {
 
 /// The code of each task that a receipt contributes to the run.
 fn code_of(part: &ReceiptPart, valid: &ValidReceipt) -> BTreeSet<Code> {
-    let (program, tables) = (valid.receipt.body.order.payload.program, valid.receipt.body.tables());
+    let body = &valid.receipt.body;
+    let (program, tables) = (body.order.payload.program_for(&body.table), body.tables());
     let script = |covered: &CoveredTask| {
         let (table, _) = tables.find(covered.task)?;
         let name = table.args.iter().find(|arg| !arg.starts_with('-'))?;

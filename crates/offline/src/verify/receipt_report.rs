@@ -6,7 +6,7 @@ use super::{
     breaks::{self, Break},
     deciding_validators, item, missing_finality, network_lines,
     owners::{self, OwnerNames},
-    row, single_owner,
+    row, single_owner, skips,
     unsuccessful_tasks::UnsuccessfulTasks,
 };
 use crate::{exit::Exit, text};
@@ -22,6 +22,9 @@ use std::{
 const LISTED: usize = 20;
 /// The most task names that are listed for one node.
 const NAMED: usize = 3;
+
+pub(super) const UNAUDITED: &str =
+    "that other owners would get the same results: the job was private, so nobody audited it";
 
 impl ValidReceipt {
     pub(super) fn text(&self) -> String {
@@ -41,6 +44,7 @@ impl ValidReceipt {
             }
         });
         lines.extend(self.chosen_by_home());
+        lines.extend(skips::lines(self));
         self.bytes(&mut lines);
         self.signed(&mut lines);
         self.accepted(&mut lines);
@@ -75,7 +79,12 @@ impl ValidReceipt {
     /// The program, its arguments and its inputs, as the submitter signed them.
     fn what_ran(&self) -> Vec<String> {
         let (job, tables) = (&self.receipt.body.order.payload, self.receipt.body.tables());
-        let mut lines = vec![format!("program   {}", job.program)];
+        let mut lines = vec![format!("program   {}", job.program_for(&self.receipt.body.table))];
+        if job.kind.is_private() {
+            let note = "only the submitter and the owners that it named ran the tasks. This receipt \
+                        shows names, arguments and CIDs, with which a reader can confirm a guess.";
+            lines.insert(0, row("private", note));
+        }
         let args: BTreeSet<_> = tables.tables().map(|table| &table.args).collect();
         for args in args.iter().filter(|args| !args.is_empty()).take(LISTED) {
             let args: Vec<_> = args.iter().map(|arg| text::shell_quote(arg)).collect();
@@ -223,6 +232,7 @@ impl ValidReceipt {
                     "that no validator lied: with fewer than four, one liar is enough".into()
                 }
                 Warning::Recovered => breaks::NOT_PROVEN.into(),
+                Warning::Unaudited => UNAUDITED.into(),
                 Warning::Single => "that the results are right: only one node computed them".into(),
             });
         }
@@ -347,11 +357,12 @@ impl ValidReceipt {
             "pinned_by": self.pinned_by,
             "job": job,
             "submitter": submitter,
-            "program": self.receipt.body.order.payload.program,
+            "program": self.receipt.body.order.payload.program_for(&self.receipt.body.table),
             "verification": self.receipt.body.order.payload.verification.to_string(),
             "placement": placement,
             "shows": self.single_owner_note(),
             "refuted": refuted,
+            "skipped": skips::json(self),
             "rerun": self.rerun.as_ref().map(Rerun::json),
             "tasks": tasks,
             "agreed": agreed,

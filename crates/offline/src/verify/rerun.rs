@@ -319,7 +319,9 @@ pub(super) fn receipt(
     }
     let outcomes: Vec<_> = tasks.iter().filter_map(settled).collect();
     let tasks: Vec<_> = outcomes.iter().map(|outcome| outcome.task).collect();
-    let job = &body.order.payload;
+    let order = &body.order.payload;
+    let (program, seed) = (order.program_for(&body.table), order.seed_for(&body.table));
+    let job = &Job { program, seed, ..order.clone() };
     let (tables, ids) = (body.tables(), body.statement_ids());
     let context = RerunContext::prepare(run_task, inputs, job, tables, ids, &tasks)?;
     let mut all = Vec::new();
@@ -327,8 +329,12 @@ pub(super) fn receipt(
         on_progress(done, outcomes.len());
         let task = outcome.task;
         let others = valid.report.refuted.get(&task).into_iter().flatten();
-        let here = context.run(task)?;
-        let found = context.compare(&here).unwrap_or_else(|| match differences(outcome, &here) {
+        let mut here = context.run(task)?;
+        let other_engine = context.compare(&here);
+        if other_engine.is_none() {
+            here.fingerprint = order.fingerprint_for(&body.table);
+        }
+        let found = other_engine.unwrap_or_else(|| match differences(outcome, &here) {
             differs if differs.is_empty() => Comparison::Same,
             differs => Comparison::Other { differs },
         });

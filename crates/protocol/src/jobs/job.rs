@@ -130,7 +130,7 @@ pub struct Job {
     pub network: NetworkId,
     /// The node that coordinates the job.
     pub home: PublicKey,
-    /// The program: a Wasm module.
+    /// The program: a Wasm module. A private job has its program and its seed in its table.
     pub program: Cid,
     /// Its tasks: the CID of a [`TaskTable`].
     pub table: Cid,
@@ -177,6 +177,13 @@ impl Job {
     /// The owner in whose name an order is signed.
     pub fn submitter(order: &Signed<Self>) -> PublicKey {
         order.payload.owner.unwrap_or(order.by)
+    }
+
+    /// The first rules of the ledger under which every node can read this order.
+    pub fn rules(&self) -> u32 {
+        let of_needs =
+            if self.terms.needs.asks_for_trust() { crate::trust::TRUST_RULES } else { 1 };
+        self.kind.rules().max(of_needs)
     }
 
     /// Whether the job can have this task. Tasks can be added to a standing order.
@@ -273,6 +280,7 @@ impl Job {
             (None, false) => {}
             _ => return wrong("orders of the kind fleet name devices, and no others do".into()),
         }
+        job.check_privacy()?;
         job.terms.check(job.issued, job.expires)
     }
 }

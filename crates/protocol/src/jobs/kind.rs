@@ -25,6 +25,8 @@ pub enum Kind {
     Service,
     /// Runs each task once, in a box on a node of the submitter. The outcome is that node's word.
     Box,
+    /// A sweep whose content reaches only the nodes of the submitter and of the owners that it names.
+    Private,
 }
 
 /// Everything in which kinds differ.
@@ -34,9 +36,10 @@ struct Answers {
     only_in_demonstrations: bool,
     /// Whether only nodes of the submitter may run it.
     own_nodes: bool,
-    /// Whether as many replicas must agree as the order says, and other nodes may dispute and
-    /// audit the outcome. If not, the one replica's outcome stands.
+    /// Whether as many replicas must agree as the order says. If not, the one replica's outcome stands.
     compared: bool,
+    /// Whether its content is kept from all owners that the order does not name.
+    private: bool,
     /// Whether a later job may take its results instead of running the same task again.
     reusable: bool,
     /// Whether its order is on the ledger before any task starts, also without sealed placement.
@@ -55,6 +58,7 @@ impl Kind {
                 only_in_demonstrations: false,
                 own_nodes: false,
                 compared: true,
+                private: false,
                 reusable: true,
                 ordered_first: false,
                 grows: false,
@@ -65,6 +69,7 @@ impl Kind {
                 only_in_demonstrations: true,
                 own_nodes: true,
                 compared: false,
+                private: false,
                 reusable: false,
                 ordered_first: true,
                 grows: false,
@@ -75,6 +80,7 @@ impl Kind {
                 only_in_demonstrations: false,
                 own_nodes: false,
                 compared: true,
+                private: false,
                 reusable: true,
                 ordered_first: false,
                 grows: true,
@@ -85,6 +91,7 @@ impl Kind {
                 only_in_demonstrations: false,
                 own_nodes: false,
                 compared: false,
+                private: false,
                 reusable: false,
                 ordered_first: true,
                 grows: false,
@@ -95,16 +102,24 @@ impl Kind {
                 only_in_demonstrations: false,
                 own_nodes: false,
                 compared: false,
+                private: false,
                 reusable: false,
                 ordered_first: true,
                 grows: false,
                 names_devices: false,
+            },
+            Self::Private => Answers {
+                rules: super::private::PRIVATE_RULES,
+                reusable: false,
+                private: true,
+                ..Self::Sweep.answers()
             },
             Self::Box => Answers {
                 rules: crate::service::SERVICE_RULES,
                 only_in_demonstrations: false,
                 own_nodes: true,
                 compared: false,
+                private: false,
                 reusable: false,
                 ordered_first: false,
                 grows: false,
@@ -128,10 +143,18 @@ impl Kind {
         is_own || !self.answers().own_nodes
     }
 
-    /// Whether the outcomes of several replicas are compared, and validators and auditors may run
-    /// its tasks again. If not, a task has one replica.
+    /// Whether the outcomes of several replicas are compared. If not, a task has one replica.
     pub fn is_compared(self) -> bool {
         self.answers().compared
+    }
+
+    /// Whether validators and auditors may run its tasks again.
+    pub fn is_audited(self) -> bool {
+        self.is_compared() && !self.is_private()
+    }
+
+    pub fn is_private(self) -> bool {
+        self.answers().private
     }
 
     /// Whether the order has a [`crate::fleet::Command`], which names the devices that run it. Such a job

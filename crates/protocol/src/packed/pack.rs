@@ -218,7 +218,7 @@ fn pack_outcome(
     let (stdout, stderr) = (cids.index_of(outcome.stdout), cids.index_of(outcome.stderr));
     PackedOutcome {
         job: unless_computed(outcome.job, Some(ids.of_task(outcome.task))),
-        fingerprint: unless_computed(outcome.fingerprint, Some(order.engine)),
+        fingerprint: unless_computed(outcome.fingerprint, Some(order.fingerprint_for(&body.table))),
         content: (outcome.task, outcome.end, outcome.fuel, outputs, stdout, stderr),
     }
 }

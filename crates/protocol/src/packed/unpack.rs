@@ -216,6 +216,8 @@ fn unpack_outcome(
     cids: &mut CidReader<'_>,
 ) -> Unpacked<Outcome> {
     let PackedOutcome { job, fingerprint, content } = outcome;
+    let usual_fingerprint =
+        tables.tables().next().map_or(order.engine, |table| order.fingerprint_for(table));
     let (task, end, fuel, outputs, stdout, stderr) = content;
     let task_name = tables.name(task);
     let unpack = |(path, at, size_bytes): PackedFile| {
@@ -231,7 +233,7 @@ fn unpack_outcome(
         task,
         end,
         fuel,
-        fingerprint: stored_or_computed(fingerprint, Some(order.engine))?,
+        fingerprint: stored_or_computed(fingerprint, Some(usual_fingerprint))?,
         outputs: outputs.into_iter().map(unpack).collect::<Unpacked<_>>()?,
         stdout: cids.at(stdout)?,
         stderr: cids.at(stderr)?,

@@ -23,7 +23,8 @@ pub use parallel::{Parallel, Sequential};
 pub use presence::{Hold, Presence, reachable};
 pub use providers::{ProvideError, Providers};
 pub use runtime::{
-    Preparation, PreparedProgram, ProgramInfo, RunOutput, RunRequest, RunResult, Runtime,
+    MEMORY_ONLY_CODEC, Preparation, PreparedProgram, ProgramInfo, RunOutput, RunRequest, RunResult,
+    Runtime,
 };
 pub use streams::{
     Duplex, Incoming, Offence, PeerEvent, Protocol, Stream, StreamError, Streams, read_frame,

@@ -4,8 +4,11 @@ use super::{Answer, Events, HostChange, HostView};
 use crate::{End, Limits, NoResult};
 use bytes::Bytes;
 use identity::Digest;
-use objects::Cid;
+use objects::{Cid, Codec};
 use std::{collections::BTreeMap, sync::Arc};
+
+/// A runtime never writes a program to its disk whose CID has this codec, which no file has.
+pub const MEMORY_ONLY_CODEC: Codec = Codec::DagCbor;
 
 /// Runs programs under limits. Cheap to share.
 pub trait Runtime: Send + Sync + 'static {

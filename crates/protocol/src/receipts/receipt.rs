@@ -154,6 +154,8 @@ pub enum Warning {
     Single,
     /// The validators changed without a quorum: see [`crate::Recovery`].
     Recovered,
+    /// A private job: no auditor or validator could run its tasks.
+    Unaudited,
 }
 
 /// One settled task in a [`Report`].
@@ -250,7 +252,10 @@ impl Receipt {
         Job::check(&body.order, network)?;
         let job = &body.order.payload;
         body.table.check()?;
-        if body.table.cid() != job.table || body.table.len() != job.tasks as usize {
+        if body.table.cid() != job.table
+            || body.table.len() != job.tasks as usize
+            || !job.matches_privacy_of(&body.table)
+        {
             return Err(ReceiptError::Table);
         }
         let tables = body.checked_tables()?;
@@ -347,6 +352,9 @@ impl Body {
         let mut warnings = warnings_of(validators, pinned);
         if self.order.payload.verification.k == 1 {
             warnings.push(Warning::Single);
+        }
+        if self.order.payload.kind.is_private() {
+            warnings.push(Warning::Unaudited);
         }
         warnings
     }
@@ -545,7 +553,7 @@ impl Body {
     pub(crate) fn fits(&self, outcome: &Outcome, task: TaskIndex, ids: &StatementIds) -> bool {
         outcome.task == task
             && Some(outcome.job) == ids.get(task)
-            && outcome.fingerprint == self.order.payload.engine
+            && self.order.payload.accepts_fingerprint(&outcome.fingerprint)
             && outcome.check().is_ok()
     }
 

@@ -159,7 +159,7 @@ pub struct Outcome {
     pub task: TaskIndex,
     pub end: End,
     pub fuel: u64,
-    /// Version and configuration of the engine.
+    /// Version and configuration of the engine. In a private job it also depends on a secret salt.
     pub fingerprint: Digest,
     /// The files it wrote, sorted by path.
     pub outputs: Vec<Output>,

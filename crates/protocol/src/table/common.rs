@@ -1,7 +1,7 @@
 //! What all tasks of a job have in common besides its arguments, and the checks of their files.
 
 use super::{Input, TaskSpec, check_file_name};
-use crate::{Cover, Error, limits};
+use crate::{Cover, Error, PrivateTerms, limits};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -24,6 +24,9 @@ pub struct Common {
     /// In a step of a flow: the outcomes of earlier steps. The program does not see it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cover: Option<Cover>,
+    /// Only in a private job. The program does not see it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub private: Option<Box<PrivateTerms>>,
 }
 
 impl Common {

@@ -8,6 +8,7 @@ mod cordon;
 mod disconnected;
 mod dispute_refused;
 mod drawn;
+mod forget;
 mod found;
 mod gone;
 mod heartbeat;

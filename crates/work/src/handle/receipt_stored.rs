@@ -47,6 +47,7 @@ impl Work {
             left: record.unfinished,
             receipt,
             of_flow,
+            private: record.order.payload.kind.is_private().then(|| Box::new(record.order)),
         });
         if of_flow {
             self.record_flow_receipt(job, receipt, step);

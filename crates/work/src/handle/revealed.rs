@@ -154,6 +154,10 @@ impl Work {
             self.check_speed(&node, fuel, took_ms);
         }
         for task in tasks {
+            let attempts = self.jobs.get(&job).and_then(|record| record.attempts(task));
+            if attempts.is_some_and(|attempts| attempts.probe == Some(candidate)) {
+                self.end_probe(job, task, step);
+            }
             self.compare(job, task, step);
             self.readmit_and_place(job, task, Readmission::Responded(node), step);
             self.advance(job, task, step);
@@ -192,7 +196,7 @@ fn check_leaf(
     // Outcomes of another engine cannot be compared.
     let is_valid = outcome.job == statement_id
         && outcome.task == leaf.task
-        && outcome.fingerprint == record.order.payload.engine
+        && record.order.payload.accepts_fingerprint(&outcome.fingerprint)
         && outcome.check().is_ok();
     let size_bytes = if attempts.outcomes.contains_key(&digest) { 0 } else { bytes.len() as u64 };
     if is_valid && size_bytes <= free_bytes {

@@ -1,9 +1,9 @@
 //! The summary that a home keeps of a finished job.
 
 use super::UnfinishedTask;
-use identity::{Digest, PublicKey};
+use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
-use protocol::{JobId, JobTimes, Time};
+use protocol::{Job, JobId, JobTimes, Time};
 use serde::{Deserialize, Serialize};
 
 /// What the home keeps of a job whose receipt is stored.
@@ -41,6 +41,9 @@ pub struct Summary {
     /// Whether its tasks were steps of a flow, which decides how long their files stay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub of_flow: bool,
+    /// The order of a private job, which says who may get its content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub private: Option<Box<Signed<Job>>>,
 }
 
 impl Summary {

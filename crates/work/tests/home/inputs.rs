@@ -87,6 +87,7 @@ fn inputs() -> Vec<Input> {
         Input::Cancel { job },
         Input::AddTasks { job, addition, tasks: 2, size_bytes: 9, cover: None },
         Input::Close { job },
+        Input::Forget { job },
         Input::Pause { job },
         Input::Resume { job },
         Input::Profile { node, profile: Box::new(Profile::default()), rtt_ms: Some(3) },
@@ -107,6 +108,10 @@ fn inputs() -> Vec<Input> {
         record: None,
     })])
     .chain([Input::StrictClasses, Input::Unconnected(vec![node])])
+    .chain([
+        Input::Judgements(vec![(node, Default::default())]),
+        Input::Boot { job, nodes: [node].into() },
+    ])
     .collect()
 }
 
@@ -139,6 +144,7 @@ fn name(input: &Input) -> &'static str {
         Input::Cancel { .. } => "cancel",
         Input::AddTasks { .. } => "add_tasks",
         Input::Close { .. } => "close",
+        Input::Forget { .. } => "forget",
         Input::Pause { .. } => "pause",
         Input::Resume { .. } => "resume",
         Input::Profile { .. } => "profile",
@@ -153,6 +159,8 @@ fn name(input: &Input) -> &'static str {
         Input::Tick => "tick",
         Input::Unconnected(_) => "unconnected",
         Input::StrictClasses => "strict_classes",
+        Input::Judgements(_) => "judgements",
+        Input::Boot { .. } => "boot",
     }
 }
 

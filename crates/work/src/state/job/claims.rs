@@ -34,7 +34,7 @@ impl JobRecord {
         // A home that restarted from an older state may have added another task at this index.
         let is_same_task = outcome.job == agreements.statement_ids()?.get(task)?;
         let outcome = outcome.digest();
-        if outcome == agreed.outcome || !is_same_task || !self.order.payload.kind.is_compared() {
+        if outcome == agreed.outcome || !is_same_task || !self.order.payload.kind.is_audited() {
             return None;
         }
         let mut claims = agreements.claims(task);
