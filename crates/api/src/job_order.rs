@@ -21,6 +21,10 @@ pub struct JobOrder {
     /// has no `tasks`, `arguments`, `inputs` or `environment` of its own.
     #[serde(default, skip_serializing_if = "is_default")]
     pub kind: Kind,
+    /// For the kind `private`: the name under which its files went to `POST /v1/uploads/{upload}`. The job
+    /// runs on nodes of this owner and of `needs.owners`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upload: Option<String>,
     /// Arguments after the program's name. `{}` stands for the name of the task, and `{x}` for its
     /// parameter `x`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -225,6 +229,7 @@ impl JobOrder {
             deadline: None,
             needs: NodeRequirements::default(),
             idempotency_key: None,
+            upload: None,
         }
     }
 

@@ -44,6 +44,11 @@ pub trait NodeApi: StorageApi + ClusterApi {
         unsupported()
     }
 
+    /// As [`Self::events`], for a caller who may lack the right to see private jobs.
+    fn events_for(&self, _caller: Caller, job: JobId) -> Reply<'_, JobEvents> {
+        self.events(job)
+    }
+
     /// News of what changes in the node, so that a view knows when to ask again.
     fn changes(&self) -> Reply<'_, crate::ChangeEvents> {
         unsupported()

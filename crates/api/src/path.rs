@@ -22,6 +22,8 @@ use serde::{Deserialize, Serialize};
 
 /// Jobs: submit one, or list them.
 pub const JOBS_PATH: &str = "/v1/jobs";
+/// Files for a private job that is not ordered yet. Append `/{upload}`.
+pub const UPLOADS_PATH: &str = "/v1/uploads";
 /// Blocks of content. Append `/{cid}` for a single one. A large file consists of many blocks: see
 /// [`FILES_PATH`].
 pub const BLOBS_PATH: &str = "/v1/blobs";
@@ -51,6 +53,8 @@ pub const EVENTS_PATH: &str = "/v1/events";
 pub const RIGHTS_PATH: &str = "/v1/rights";
 /// Programs that are being compiled.
 pub const COMPILATIONS_PATH: &str = "/v1/compilations";
+/// The judgement of the node's owner about the others.
+pub const TRUST_PATH: &str = "/v1/trust";
 /// A simulated network.
 pub const SIMULATION_PATH: &str = "/v1/simulation";
 /// Whether the node runs boxes.

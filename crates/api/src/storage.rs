@@ -29,6 +29,11 @@ pub trait StorageApi: RequestHandler {
         unsupported()
     }
 
+    /// Keeps blocks outside the store, for the private order that names this [`crate::JobOrder::upload`].
+    fn put_private(&self, _upload: String, _blocks: Blocks) -> Reply<'_, ()> {
+        unsupported()
+    }
+
     /// Runs a maintenance task and reports its progress. Dropping the stream stops the task; its
     /// effects so far remain.
     fn maintain(&self, _task: MaintenanceTask) -> Reply<'_, MaintenanceEvents> {

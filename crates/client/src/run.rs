@@ -11,6 +11,7 @@ use crate::{
         known::{self, KnownResults, ResultQuery},
         manifest::Manifest,
         order::{JobOptions, Plan},
+        private::unsalted,
         results::{self, ResultsDir, TaskResult},
     },
     session::Session,
@@ -114,6 +115,9 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
         let is_fresh = matches!(reuse, Reuse::Nothing);
         let (known, rerun_of) = match reuse {
             Reuse::Nothing => (KnownResults::default(), None),
+            _ if whole.kind.is_private() => (KnownResults::default(), None),
+            // A receipt shows neither the trust in its nodes nor their boot values.
+            Reuse::Known if whole.terms.needs.asks_for_trust() => (KnownResults::default(), None),
             Reuse::Known => (find_known(session, &request.plan, &whole, observer).await?, None),
             Reuse::Only { known, rerun_of } => (known, Some(rerun_of)),
         };
@@ -163,7 +167,8 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
         if indexes.is_empty() {
             return Ok((known, Work::Nothing));
         }
-        if !is_fresh && let Some(job) = find_running(session, &whole, &after, observer).await? {
+        let asked = unsalted(&whole, &plan.table);
+        if !is_fresh && let Some(job) = find_running(session, &asked, &after, observer).await? {
             let work = Work::Running { job, table: Box::new(plan.table), sealed };
             return Ok((KnownResults::default(), work));
         }

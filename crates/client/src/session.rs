@@ -11,6 +11,7 @@ use crate::{
         job_progress::Wait,
         manifest::Manifest,
         order::{Home, JobOptions, Plan, verification},
+        private::unsalted,
         receipt,
         reruns::Reruns,
         results::ResultsDir,
@@ -114,14 +115,16 @@ impl<N: NodeApi> Session<N> {
     pub async fn submit(
         &self,
         job: Job,
-        plan: Plan,
+        mut plan: Plan,
         after: &[JobId],
         missing: BTreeSet<Cid>,
         observer: &mut dyn Observer,
     ) -> Result<FollowedJob, Failure> {
-        let (id, digest) = (job.id(), duplicate_order::order_digest(&job, after));
+        let (id, digest) =
+            (job.id(), duplicate_order::order_digest(&unsalted(&job, &plan.table), after));
         let sealed = job.placement == Placement::Sealed;
         let order = self.home.sign(job)?;
+        plan.store_public_files(&self.node).await?;
         let table = plan.table.clone();
         let blobs = upload::missing_blocks(plan, missing);
         let submission = Submission { order, after: after.to_vec(), blobs };
@@ -190,7 +193,7 @@ impl<N: NodeApi> Session<N> {
         observer: &mut dyn Observer,
     ) -> Result<FollowedJob, Failure> {
         let job = plan.job(&self.home, options)?;
-        if let Some(running) = self.find_running(&job, &[]).await? {
+        if let Some(running) = self.find_running(&unsalted(&job, &plan.table), &[]).await? {
             let events = self.node.events(running).await?;
             let sealed = job.placement == Placement::Sealed;
             return Ok(FollowedJob { job: running, table: plan.table, sealed, events });

@@ -105,7 +105,7 @@ pub(crate) async fn job_events(
 ) -> HandlerResult {
     caller.check(Scope::Read)?;
     let job: JobId = job.parse().map_err(malformed)?;
-    Ok(events_response(state.api.events(job).await?))
+    Ok(events_response(state.api.events_for(caller, job).await?))
 }
 
 pub(crate) async fn changes(

@@ -225,6 +225,7 @@ fn stream_routes() -> Vec<StreamRoute> {
         ("GET", events, get(handlers::job_events)),
         ("GET", path::EVENTS_PATH.into(), get(handlers::changes)),
         ("POST", path::FILES_PATH.into(), post(upload::file)),
+        ("POST", format!("{}/{{upload}}", path::UPLOADS_PATH), post(upload::private_file)),
         ("GET", files, get(files::file)),
         ("POST", path::PUT_PATH.into(), post(storage::put)),
         ("POST", path::CHORES_PATH.into(), post(storage::maintain)),

@@ -2,13 +2,19 @@
 
 use crate::{
     body::BodyChunks,
-    handlers::{ApiState, HandlerResult},
+    handlers::{ApiState, HandlerResult, malformed},
 };
 use api::{
-    ApiError, Code, StoredFile, path,
+    ApiError, Blocks, Code, Reply, StoredFile, path,
     request::{Caller, Format, Json, Scope},
 };
-use axum::{Extension, body::Body, extract::State, http::header, response::IntoResponse};
+use axum::{
+    Extension,
+    body::Body,
+    extract::{Path, State, rejection::PathRejection},
+    http::header,
+    response::IntoResponse,
+};
 use concurrency::lock;
 use futures::{StreamExt, TryStreamExt, stream};
 use objects::{Block, FileBuilder, FileRoot};
@@ -24,6 +30,18 @@ pub(crate) async fn file(
     Ok(([(header::CONTENT_TYPE, path::JSON)], answer).into_response())
 }
 
+pub(crate) async fn private_file(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    upload: Result<Path<String>, PathRejection>,
+    body: Body,
+) -> HandlerResult {
+    caller.check(Scope::Submit)?;
+    let Path(upload) = upload.map_err(|rejection| malformed(rejection.body_text()))?;
+    let stored = cut(&state, body, |blocks| state.api.put_private(upload, blocks)).await?;
+    Ok(([(header::CONTENT_TYPE, path::JSON)], Json::encode(&stored)?).into_response())
+}
+
 /// Stores a body as a file, and shows each of its pieces to `see`.
 pub(crate) async fn store(
     state: &ApiState,
@@ -31,6 +49,15 @@ pub(crate) async fn store(
     see: impl Fn(&[u8]) + Send + 'static,
 ) -> Result<StoredFile, ApiError> {
     let body = Body::from_stream(body.into_data_stream().inspect_ok(move |piece| see(piece)));
+    cut(state, body, |blocks| state.api.put(blocks)).await
+}
+
+/// Cuts a body into the blocks of a file, and gives them to `put`.
+async fn cut<'a, T>(
+    state: &ApiState,
+    body: Body,
+    put: impl FnOnce(Blocks) -> Reply<'a, T>,
+) -> Result<StoredFile, ApiError> {
     let root = Arc::new(Mutex::new(None));
     let upload = Upload {
         body: BodyChunks::new(body, state.idle_timeout),
@@ -47,7 +74,7 @@ pub(crate) async fn store(
     });
     let blocks = blocks.flat_map(|blocks: Vec<Result<Block, ApiError>>| stream::iter(blocks));
     let blocks = blocks.map(|block| block.map(|block| (block.cid, block.bytes)));
-    state.api.put(blocks.boxed()).await?;
+    put(blocks.boxed()).await?;
     let root = lock(&root).take();
     let FileRoot { cid, size_bytes, .. } = root
         .ok_or_else(|| ApiError::new(Code::Internal, "the node stored only a part of the file"))?;

@@ -24,6 +24,8 @@ pub mod measure;
 pub mod messenger;
 pub mod metrics;
 pub mod peer_info_cache;
+pub mod private;
+pub mod restrictions;
 mod routes;
 pub mod rules_upgrade;
 pub mod sources;

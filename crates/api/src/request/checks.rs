@@ -1,8 +1,8 @@
 //! The checks that rows of the list name: of a request's bounds, and of an answer against its request.
 
 use super::list::{
-    AddEdgeDevices, AddTasks, CheckGrants, FindResults, GetBlock, GetBlocks, HasBlocks, ListPins,
-    OrderJob,
+    AddEdgeDevices, AddTasks, CheckGrants, FindResults, GetBlock, GetBlocks, GetPrivateBlocks,
+    HasBlocks, ListPins, OrderJob,
 };
 use crate::{ApiError, Code, KnownTask, error::malformed_answer, path};
 use bytes::Bytes;
@@ -89,4 +89,15 @@ pub(super) fn first_blocks(request: &GetBlocks, blocks: &[Bytes]) -> Result<(), 
     }
     let mut pairs = request.cids.iter().zip(blocks);
     pairs.try_for_each(|(cid, bytes)| matches_cid(&GetBlock { cid: *cid }, bytes))
+}
+
+pub(super) fn few_private_blocks(request: &GetPrivateBlocks) -> Result<(), ApiError> {
+    at_most(request.cids.len(), path::CIDS, "CIDs")
+}
+
+pub(super) fn first_private_blocks(
+    request: &GetPrivateBlocks,
+    blocks: &[Bytes],
+) -> Result<(), ApiError> {
+    first_blocks(&GetBlocks { cids: request.cids.clone() }, blocks)
 }

@@ -18,5 +18,5 @@ pub use progress::{compilation, follow, job_progress, names, receipt};
 pub(crate) use reuse::duplicate_order;
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
-pub use submission::{deadline, eligibility, engine, order, program, standing, upload};
+pub use submission::{deadline, eligibility, engine, order, private, program, standing, upload};
 pub use tasks::{argument, files, inputs, path_list, pattern};

@@ -50,7 +50,15 @@ fn files(operations: &mut Operations) {
     let mut store = operation("StoreFile", about, stored);
     // An empty file has no body.
     store["requestBody"] = json!({ "required": false, "content": { path::BYTES: binary() } });
-    operations.add("POST", path::FILES_PATH, store);
+    operations.add("POST", path::FILES_PATH, store.clone());
+    store["operationId"] = json!("StorePrivateFile");
+    store["summary"] = json!("Stores a file for a private job");
+    store["description"] = json!(
+        "Stores a file for the private order that names this upload. Choose a new name for each \
+         job. The node keeps an upload for ten minutes after its last file."
+    );
+    store["parameters"] = json!([in_path("upload", json!({ "type": "string", "minLength": 1 }))]);
+    operations.add("POST", &format!("{}/{{upload}}", path::UPLOADS_PATH), store);
     let cid = in_path("cid", operations.schema::<Cid>());
     let name = in_path("path", json!({ "type": "string", "minLength": 1 }));
     let below = " Everything but `/` in the path is escaped as in URLs.";

@@ -82,6 +82,10 @@ fn done() -> Progress {
 }
 
 impl StorageApi for FakeNode {
+    fn put_private(&self, _upload: String, blocks: Blocks) -> Reply<'_, ()> {
+        self.put(blocks).map(|received| received.map(drop)).boxed()
+    }
+
     fn put(&self, mut blocks: Blocks) -> Reply<'_, Received> {
         async move {
             let mut received = Received::default();

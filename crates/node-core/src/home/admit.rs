@@ -5,7 +5,8 @@ use super::{Home, HomeError, mirror::copy_to_majority};
 use crate::{
     chain::Chain,
     engine_settings::kernel_fingerprint,
-    errors::{blob_error, refused_key, unavailable},
+    errors::{blob_error, refused, refused_key, unavailable},
+    private::PrivateStore,
 };
 use api::{ApiError, Code, Submission};
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use protocol::{
     limits,
     port::{Blobs, Clock},
 };
+use std::collections::BTreeSet;
 use work::Work;
 
 /// Bytes of blocks that are written together.
@@ -86,6 +88,9 @@ impl OrderChecker<'_> {
         if job.kind.names_devices() {
             return self.check_command(order);
         }
+        if job.kind.is_private() {
+            self.check_private(&order)?;
+        }
         let parties = ledger.roster().parties();
         let needed = usize::from(job.verification.k);
         if parties < needed {
@@ -97,13 +102,33 @@ impl OrderChecker<'_> {
         Ok(AdmittedOrder { order })
     }
 
+    /// Checks that the job may be on this node, and that enough parties may run it.
+    fn check_private(&self, order: &Signed<Job>) -> Result<(), Refused> {
+        let (roster, job) = (self.chain.ledger().roster().clone(), &order.payload);
+        let is_own = roster.node(&self.me).is_some_and(|me| me.owner == Job::submitter(order));
+        if !is_own || !Job::is_open_to(order, &roster, &self.me) {
+            return Err(refused("this private job is closed to the node that is to take it")
+                .next("submit it to a node of your own, with the class internal"));
+        }
+        if let Some(owner) = job.terms.needs.owners.iter().find(|it| roster.owner(it).is_none()) {
+            return Err(refused(format!("{owner} is not an owner in this network"))
+                .next("see the owners with: polity node list"));
+        }
+        let open = roster.nodes().filter(|(node, _)| Job::is_open_to(order, &roster, node));
+        let parties: BTreeSet<_> = open.map(|(node, _)| roster.party_of_node(node)).collect();
+        let asked = Some(job.verification);
+        client::job::private::verification(asked, parties.len())
+            .map(drop)
+            .map_err(|failure| refused(failure.message).next(failure.next.unwrap_or_default()))
+    }
+
     fn check_kind(&self, job: &Job) -> Result<(), Refused> {
         let ledger = self.chain.ledger();
         if !job.kind.is_allowed(ledger.params()) {
             let message = format!("this network accepts no jobs of the kind {:?}", job.kind);
             return Err(ApiError::new(Code::Refused, message));
         }
-        self.check_rules(job.kind.rules())
+        self.check_rules(job.rules())
     }
 
     /// Checks rights and devices as the validators will.
@@ -203,7 +228,7 @@ impl Home {
                 format!("services are run at {}", api::path::SERVICES_PATH),
             ));
         }
-        self.require_rules(kind.rules()).await?;
+        self.require_rules(submission.order.payload.rules()).await?;
         if submission.order.payload.engine == kernel_fingerprint() {
             self.require_rules(KERNEL_RULES).await?;
         }
@@ -241,9 +266,16 @@ impl Home {
                 .next("see which there are with: polity job list"));
         }
         capacity.map_err(queue_refusal)?;
-        self.store_blobs(submission.blobs).await?;
-        let objects = self.check_objects(&admitted.order().payload).await?;
-        self.copy_to_majority(&objects).await?;
+        let private = self.private.open(admitted.order()).await.map_err(blob_error)?;
+        store_blobs(self.blobs_of(private.as_deref()), submission.blobs).await?;
+        let (public, others) =
+            self.check_objects(&admitted.order().payload, private.as_deref()).await?;
+        self.copy_to_majority(&public).await?;
+        if private.is_some() {
+            copy_to_majority(&others, private.as_deref(), &self.cluster, self.streams.as_ref())
+                .await
+                .map_err(too_few_copies)?;
+        }
         self.submit_order(admitted, after).await?;
         Ok(id)
     }
@@ -257,13 +289,13 @@ impl Home {
         let Some(command) = order.payload.command.clone() else {
             return Err(ApiError::new(Code::Refused, "the order names no devices"));
         };
-        self.require_rules(order.payload.kind.rules()).await?;
+        self.require_rules(order.payload.rules()).await?;
         let admitted = self.with_checker(|checker| checker.check(order))?;
         if !without_files {
             let job = &admitted.order.payload;
-            self.check_objects(job).await?;
+            self.check_objects(job, None).await?;
             if let Some(Undo { program, table, .. }) = command.undo {
-                self.check_objects(&Job { program, table, ..job.clone() }).await?;
+                self.check_objects(&Job { program, table, ..job.clone() }, None).await?;
             }
         }
         Ok(admitted)
@@ -300,33 +332,19 @@ impl Home {
 
     /// Copies files of this machine to a majority of the cluster.
     pub async fn copy_to_majority(&self, roots: &[Cid]) -> Result<(), Refused> {
-        copy_to_majority(roots, &self.cluster, self.streams.as_ref()).await.map_err(too_few_copies)
-    }
-
-    async fn store_blobs(
-        &self,
-        mut blobs: protocol::port::Events<Result<(Cid, Bytes), ApiError>>,
-    ) -> Result<(), Refused> {
-        let (mut batch, mut size_bytes) = (Vec::new(), 0);
-        while let Some(next) = blobs.next().await {
-            let (cid, bytes) = next?;
-            size_bytes += bytes.len();
-            batch.push((cid, bytes));
-            if size_bytes >= BATCH_BYTES {
-                self.store.put(std::mem::take(&mut batch)).await.map_err(blob_error)?;
-                size_bytes = 0;
-            }
-        }
-        if !batch.is_empty() {
-            self.store.put(batch).await.map_err(blob_error)?;
-        }
-        Ok(())
+        copy_to_majority(roots, None, &self.cluster, self.streams.as_ref())
+            .await
+            .map_err(too_few_copies)
     }
 
     /// Checks that the task table matches the order, and that the program and every object of the
-    /// table are complete. Gives all these objects.
-    async fn check_objects(&self, job: &Job) -> Result<Vec<Cid>, Refused> {
-        let bytes = self.store.get(job.table).await.map_err(blob_error)?;
+    /// table are complete. Gives the objects in the ordinary store, and those in `private`.
+    async fn check_objects(
+        &self,
+        job: &Job,
+        private: Option<&PrivateStore>,
+    ) -> Result<(Vec<Cid>, Vec<Cid>), Refused> {
+        let bytes = self.blobs_of(private).get(job.table).await.map_err(blob_error)?;
         let bytes = bytes.ok_or_else(|| missing(&job.table))?;
         let table = TaskTable::decode(&bytes)
             .map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
@@ -338,26 +356,35 @@ impl Home {
             );
             return Err(ApiError::new(Code::Refused, message));
         }
+        if !job.matches_privacy_of(&table) {
+            return Err(refused("the order and its table differ in their privacy"));
+        }
+        let is_public =
+            |root: &Cid| table.private().is_none_or(|terms| terms.public.contains(root));
         let mut roots = table.roots();
-        roots.insert(job.program);
+        roots.insert(job.program_for(&table));
         for root in &roots {
-            self.check_file(*root).await?;
+            self.check_file_in(self.blobs_of(private.filter(|_| !is_public(root))), *root).await?;
         }
         roots.insert(job.table);
-        Ok(roots.into_iter().collect())
+        Ok(roots.into_iter().partition(is_public))
     }
 
     /// Checks that every block of a file is here.
     pub(crate) async fn check_file(&self, root: Cid) -> Result<(), Refused> {
+        self.check_file_in(&self.store, root).await
+    }
+
+    async fn check_file_in(&self, store: &dyn Blobs, root: Cid) -> Result<(), Refused> {
         if let Some(blocks) = self.large_files.blocks(&root) {
-            let present = self.store.has(blocks.to_vec()).await.map_err(blob_error)?;
+            let present = store.has(blocks.to_vec()).await.map_err(blob_error)?;
             let absent = blocks.iter().zip(present).find(|(_, present)| !present);
             return absent.map_or(Ok(()), |(cid, _)| Err(missing(cid)));
         }
         let mut blocks = Vec::new();
         let mut walker = FileWalker::new(root, FILE_BYTES);
         while let Some(cid) = walker.wanted() {
-            let bytes = self.store.get(cid).await.map_err(blob_error)?;
+            let bytes = store.get(cid).await.map_err(blob_error)?;
             let bytes = bytes.ok_or_else(|| missing(&cid))?;
             walker
                 .give(cid, bytes)
@@ -410,6 +437,27 @@ impl Home {
         let roster = ledger.roster().as_ref().clone();
         Ok(self.submit_input(work::Input::Drawn { job, drawn, beacon, roster }).await?)
     }
+}
+
+/// Writes a stream of blocks in batches.
+pub async fn store_blobs(
+    store: &dyn Blobs,
+    mut blobs: protocol::port::Events<Result<(Cid, Bytes), ApiError>>,
+) -> Result<(), Refused> {
+    let (mut batch, mut size_bytes) = (Vec::new(), 0);
+    while let Some(next) = blobs.next().await {
+        let (cid, bytes) = next?;
+        size_bytes += bytes.len();
+        batch.push((cid, bytes));
+        if size_bytes >= BATCH_BYTES {
+            store.put(std::mem::take(&mut batch)).await.map_err(blob_error)?;
+            size_bytes = 0;
+        }
+    }
+    if !batch.is_empty() {
+        store.put(batch).await.map_err(blob_error)?;
+    }
+    Ok(())
 }
 
 /// The ledger measures expiry in block time. With several owners block time never goes back.

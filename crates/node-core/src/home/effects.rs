@@ -8,9 +8,9 @@ use super::{
 };
 use cluster::Applied;
 use protocol::{JobEvent, JobId};
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::{sync::Semaphore, task::JoinSet};
-use work::Effect;
+use work::{Effect, Work};
 
 /// Publishes events and sends messages in their order, and does everything else in the background.
 pub(super) struct EffectRunner {
@@ -40,7 +40,8 @@ impl EffectRunner {
             self.events.skip_to_snapshot(&self.home);
             self.home.changes.on_snapshot();
         }
-        let mut results = Vec::new();
+        // The outputs of a private job are fetched apart from all others.
+        let mut results: BTreeMap<Option<JobId>, Vec<_>> = BTreeMap::new();
         for effect in effects {
             match effect {
                 Effect::Send { to, message } => self.home.workers.send(to, message).await,
@@ -48,7 +49,13 @@ impl EffectRunner {
                 Effect::Publish(agreements) => {
                     self.spawn(|home| home.submit_agreements(agreements))
                 }
-                Effect::Keep { job, outcome, from } => results.push(((job, outcome), from)),
+                Effect::Keep { job, outcome, from } => {
+                    let is_ordinary = |work: &Work| {
+                        work.job(&job).is_some_and(|it| !it.order().payload.kind.is_private())
+                    };
+                    let apart = (!self.home.cluster.read_local(is_ordinary).0).then_some(job);
+                    results.entry(apart).or_default().push(((job, outcome), from));
+                }
                 Effect::Order(order) => self.spawn(|home| home.submit_sealed_order(order)),
                 Effect::Draw { job } => self.spawn(|home| home.draw(job)),
                 Effect::Dispute(dispute) => self.spawn(|home| home.file_dispute(dispute)),
@@ -65,7 +72,7 @@ impl EffectRunner {
                 }
             }
         }
-        for (from, outcomes) in group_by_source(results) {
+        for (from, outcomes) in results.into_values().flat_map(group_by_source) {
             let permits = self.output_fetches.clone();
             self.spawn(|home| home.fetch_outputs(outcomes, from, permits));
         }

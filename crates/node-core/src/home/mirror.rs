@@ -1,12 +1,18 @@
 //! Copies the objects of jobs to other members of the cluster, so that a job survives the loss of
 //! the machine that took it.
 
-use crate::chain::Chain;
+use crate::{
+    chain::Chain,
+    private::{PrivateStore, PrivateStores},
+};
 use cluster::Cluster;
 use futures::{StreamExt, future, stream::FuturesUnordered};
-use identity::{PublicKey, canonical};
+use identity::{PublicKey, Signed, canonical};
 use objects::{Cid, Codec};
-use protocol::port::{Incoming, Offence, Protocol, StreamError, Streams, read_frame, write_frame};
+use protocol::{
+    Job,
+    port::{Incoming, Offence, Protocol, StreamError, Streams, read_frame, write_frame},
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use storage::exchange::{FetchError, Fetcher};
@@ -34,6 +40,9 @@ const FILE_BYTES: u64 = 1 << 30;
 #[serde(deny_unknown_fields)]
 struct MirrorRequest {
     roots: Vec<Cid>,
+    /// The private job into whose store they go.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    private: Option<Signed<Job>>,
 }
 
 /// Whether the member has all of them now.
@@ -59,6 +68,7 @@ pub fn other_voters(cluster: &Cluster<Work>, me: PublicKey) -> (Vec<PublicKey>, 
 /// The reasons why there are too few copies.
 pub(super) async fn copy_to_majority(
     roots: &[Cid],
+    private: Option<&PrivateStore>,
     cluster: &Cluster<Work>,
     streams: &dyn Streams,
 ) -> Result<(), String> {
@@ -70,7 +80,7 @@ pub(super) async fn copy_to_majority(
     let needed = (others.len() + usize::from(votes)) / 2 + 1;
     let mut copies = usize::from(votes);
     let mut reasons = BTreeMap::new();
-    let requests = others.into_iter().map(|member| request_copies(streams, member, roots));
+    let requests = others.into_iter().map(|member| request_copies(streams, member, roots, private));
     let mut requests = FuturesUnordered::from_iter(requests);
     while copies < needed {
         match requests.next().await {
@@ -90,11 +100,12 @@ pub(super) async fn copy_to_majority(
 /// Copies these objects to all other voters, as far as they can take them.
 pub(super) async fn copy_to_all_voters(
     roots: &[Cid],
+    private: Option<&PrivateStore>,
     cluster: &Cluster<Work>,
     streams: &dyn Streams,
 ) {
     let (others, _) = other_voters(cluster, streams.me());
-    let requests = others.into_iter().map(|member| request_copies(streams, member, roots));
+    let requests = others.into_iter().map(|member| request_copies(streams, member, roots, private));
     for (member, result) in future::join_all(requests).await {
         if let Err(reason) = result {
             tracing::debug!(member = %member.short(), reason, "a member has no copy yet");
@@ -106,9 +117,12 @@ pub(super) async fn request_copies(
     streams: &dyn Streams,
     member: PublicKey,
     roots: &[Cid],
+    private: Option<&PrivateStore>,
 ) -> (PublicKey, Result<(), String>) {
     for chunk in roots.chunks(MAX_ROOTS) {
-        let request = send_request(streams, member, chunk.to_vec());
+        let private = private.map(|store| store.order.clone());
+        let request =
+            send_request(streams, member, MirrorRequest { roots: chunk.to_vec(), private });
         match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
             Ok(Ok(MirrorReply::Here)) => {}
             Ok(Ok(MirrorReply::Lacking { reason }) | Err(reason)) => return (member, Err(reason)),
@@ -121,10 +135,10 @@ pub(super) async fn request_copies(
 async fn send_request(
     streams: &dyn Streams,
     member: PublicKey,
-    roots: Vec<Cid>,
+    request: MirrorRequest,
 ) -> Result<MirrorReply, String> {
     let mut stream = streams.open(member, MIRROR).await.map_err(|error| error.to_string())?;
-    let request = canonical::encode(&MirrorRequest { roots });
+    let request = canonical::encode(&request);
     write_frame(&mut stream, &request).await.map_err(|error| error.to_string())?;
     let reply = read_frame(&mut stream, REPLY_BYTES).await.map_err(|error| error.to_string())?;
     let reply = reply.ok_or_else(|| "it closed the stream".to_string())?;
@@ -136,6 +150,7 @@ pub(super) async fn serve(
     chain: Chain,
     streams: Arc<dyn Streams>,
     fetcher: Fetcher,
+    stores: PrivateStores,
 ) -> Result<(), StreamError> {
     let mut incoming = streams.accept(MIRROR)?;
     let mut permits_of: BTreeMap<PublicKey, Arc<Semaphore>> = BTreeMap::new();
@@ -154,12 +169,13 @@ pub(super) async fn serve(
                     None => continue,
                 }
                 let (streams, fetcher) = (streams.clone(), fetcher.clone());
+                let stores = stores.clone();
                 permits_of.retain(|_, permits| Arc::strong_count(permits) > 1);
                 let new_permits = || Arc::new(Semaphore::new(REQUESTS_AT_ONCE));
                 let permits = permits_of.entry(next.peer).or_insert_with(new_permits).clone();
                 serving.spawn(async move {
                     let Ok(_permit) = permits.acquire().await else { return };
-                    let answer = answer(next, streams.as_ref(), &fetcher);
+                    let answer = answer(next, streams.as_ref(), &fetcher, &stores);
                     // If the requesting member has disconnected, the result does not matter.
                     drop(tokio::time::timeout(REQUEST_TIMEOUT, answer).await);
                 });
@@ -173,13 +189,21 @@ async fn answer(
     Incoming { peer, mut stream }: Incoming,
     streams: &dyn Streams,
     fetcher: &Fetcher,
+    stores: &PrivateStores,
 ) -> std::io::Result<()> {
     let Some(request) = read_frame(&mut stream, REQUEST_BYTES).await? else { return Ok(()) };
-    let Ok(MirrorRequest { roots }) = canonical::decode(&request, REQUEST_BYTES) else {
+    let Ok(MirrorRequest { roots, private }) = canonical::decode(&request, REQUEST_BYTES) else {
         streams.penalise(peer, Offence::Malformed);
         return Ok(());
     };
-    let reply = match copy_from(peer, &roots, fetcher).await {
+    let copied = async {
+        let store = match &private {
+            Some(order) => stores.open(order).await?,
+            None => None,
+        };
+        copy_from(&[peer], &roots, store.as_ref().map_or(fetcher, |it| &it.fetcher)).await
+    };
+    let reply = match copied.await {
         Ok(()) => MirrorReply::Here,
         Err(error) => MirrorReply::Lacking { reason: error.to_string() },
     };
@@ -187,12 +211,15 @@ async fn answer(
 }
 
 /// Fetches objects with all blocks below them.
-async fn copy_from(peer: PublicKey, roots: &[Cid], fetcher: &Fetcher) -> Result<(), FetchError> {
-    let from = [peer];
+pub(super) async fn copy_from(
+    from: &[PublicKey],
+    roots: &[Cid],
+    fetcher: &Fetcher,
+) -> Result<(), FetchError> {
     // Most objects are one block, and one request fetches many of them.
-    fetcher.fetch_all(roots, &from).await?;
+    fetcher.fetch_all(roots, from).await?;
     for root in roots.iter().filter(|root| root.codec() == Codec::DagPb) {
-        fetcher.fetch_file(*root, &from, FILE_BYTES).await?;
+        fetcher.fetch_file(*root, from, FILE_BYTES).await?;
     }
     Ok(())
 }

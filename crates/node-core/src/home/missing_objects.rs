@@ -3,11 +3,11 @@
 //! were complete.
 
 use super::{Home, HomeError};
-use crate::sources::sources;
+use crate::{private::PrivateStore, sources::sources};
 use futures::{StreamExt, future, stream};
 use identity::PublicKey;
 use objects::{Cid, Codec};
-use protocol::{JobId, TaskTable, port::Blobs};
+use protocol::{JobId, TaskTable};
 use std::{collections::BTreeSet, time::Duration};
 
 /// The most peers that are asked for an object.
@@ -72,13 +72,22 @@ impl Home {
     }
 
     pub(super) async fn fetch_job_objects(&self, job_objects: &JobObjects) -> Result<(), String> {
-        let JobObjects { program, tables, .. } = job_objects;
-        self.fetch_missing(job_objects, tables.iter().chain([program]).copied()).await?;
+        let JobObjects { job, program, tables, .. } = job_objects;
+        let private = self.private_store(*job).await.map_err(|error| error.to_string())?;
+        let private = private.as_deref();
+        self.fetch_missing(job_objects, private, tables.iter().chain([program]).copied()).await?;
         for table in tables {
-            let bytes = self.store.get(*table).await.map_err(|error| error.to_string())?;
+            let bytes =
+                self.blobs_of(private).get(*table).await.map_err(|error| error.to_string())?;
             let bytes = bytes.ok_or_else(|| format!("its task table {table} is gone"))?;
             let table = TaskTable::decode(&bytes).map_err(|error| error.to_string())?;
-            self.fetch_missing(job_objects, table.roots()).await?;
+            let mut roots = table.roots();
+            if let Some(terms) = table.private() {
+                roots.insert(terms.program);
+                roots.retain(|root| !terms.public.contains(root));
+                self.fetch_missing(job_objects, None, terms.public.clone()).await?;
+            }
+            self.fetch_missing(job_objects, private, roots).await?;
         }
         Ok(())
     }
@@ -86,11 +95,13 @@ impl Home {
     async fn fetch_missing(
         &self,
         job_objects: &JobObjects,
+        private: Option<&PrivateStore>,
         roots: impl IntoIterator<Item = Cid>,
     ) -> Result<(), String> {
         let roots: BTreeSet<Cid> = roots.into_iter().collect();
         let roots: Vec<Cid> = roots.into_iter().collect();
-        let present = self.store.has(roots.clone()).await.map_err(|error| error.to_string())?;
+        let present =
+            self.blobs_of(private).has(roots.clone()).await.map_err(|error| error.to_string())?;
         // Executors of this process share this node's store.
         let connected = self.streams.peers().into_iter().filter(|peer| !self.is_local(peer));
         let preferred: Vec<_> =
@@ -100,9 +111,11 @@ impl Home {
         for root in roots.iter().zip(present).filter(|(_, present)| !present).map(|(root, _)| *root)
         {
             let fetched = match root.codec() {
-                Codec::DagPb => self.fetcher.fetch_file(root, &from, FILE_BYTES).await.map(drop),
+                Codec::DagPb => {
+                    self.fetcher_of(private).fetch_file(root, &from, FILE_BYTES).await.map(drop)
+                }
                 // One block, which need not be a file: a task table is none.
-                _ => self.fetcher.fetch_all(&[root], &from).await,
+                _ => self.fetcher_of(private).fetch_all(&[root], &from).await,
             };
             fetched.map_err(|error| format!("{root}: {error}"))?;
         }

@@ -18,6 +18,9 @@ mod mirror;
 mod missing_objects;
 mod outputs;
 mod peer_watcher;
+mod private_cleanup;
+mod private_door;
+mod private_files;
 mod progress;
 mod receipt;
 mod reports;
@@ -29,6 +32,7 @@ mod worker_messages;
 mod workers;
 
 pub use add_tasks::Files;
+pub use admit::store_blobs;
 pub(crate) use job_errors::JobErrors;
 pub use mirror::other_voters;
 pub use result_cache::ResultCache;
@@ -42,6 +46,7 @@ use crate::{
     messenger::InboundMessage,
     metrics::Metrics,
     peer_info_cache::PeerInfoCache,
+    private::PrivateStores,
     rules_upgrade::RulesUpgrade,
 };
 use changes::Changes;
@@ -68,6 +73,7 @@ pub struct Parts {
     pub upgrade: RulesUpgrade,
     pub store: Store,
     pub fetcher: Fetcher,
+    pub private: PrivateStores,
     pub cluster: Cluster<Work>,
     pub workers: Workers,
     pub known: ResultCache,
@@ -83,6 +89,7 @@ pub struct Home {
     pub submit: Submit,
     pub store: Store,
     pub fetcher: Fetcher,
+    pub private: PrivateStores,
     /// The jobs, replicated among the machines of the owner.
     pub cluster: Cluster<Work>,
     upgrade: RulesUpgrade,
@@ -132,9 +139,16 @@ pub async fn run(
 ) -> Result<(), HomeError> {
     let mut tasks: JoinSet<Result<(), HomeError>> = JoinSet::new();
     tasks.spawn(home.clone().handle_worker_messages(messages));
-    let mirroring = mirror::serve(home.chain.clone(), home.streams.clone(), home.fetcher.clone());
+    let mirroring = mirror::serve(
+        home.chain.clone(),
+        home.streams.clone(),
+        home.fetcher.clone(),
+        home.private.clone(),
+    );
     tasks.spawn(async move { Ok(mirroring.await?) });
     tasks.spawn(home.clone().run_leader_tasks(own_profiles, peer_info));
+    tasks.spawn(home.clone().serve_private());
+    tasks.spawn(home.clone().clean_private_stores());
     let mut past_events = JoinSet::new();
     past_events.spawn(home.clone().read_past_events());
     let mut runner = EffectRunner::new(home.clone());
@@ -184,6 +198,7 @@ impl Home {
             submit: parts.submit,
             store: parts.store,
             fetcher: parts.fetcher,
+            private: parts.private,
             cluster: parts.cluster,
             upgrade: parts.upgrade,
             metrics: Arc::default(),

@@ -50,25 +50,35 @@ pub(super) fn group_by_source(
 
 impl Home {
     /// Fetches outputs from the nodes that agreed on them. A failure loses nothing: when a client
-    /// asks for the outputs later, the home looks for them again.
+    /// asks for the outputs later, the home looks for them again. `outcomes` are those of one job, or of
+    /// ordinary ones.
     pub(super) async fn fetch_outputs(
         self,
         outcomes: Vec<JobOutcome>,
         from: Vec<PublicKey>,
         permits: Arc<Semaphore>,
     ) -> Result<(), HomeError> {
+        let Some(&(job, _)) = outcomes.first() else { return Ok(()) };
+        let private = match self.private_store(job).await {
+            Ok(private) => private,
+            Err(error) => {
+                self.record_error(job, Step::Keep, error);
+                return Ok(());
+            }
+        };
+        let (private, fetcher) = (private.as_deref(), self.fetcher_of(private.as_deref()));
         // Most outputs are one block, and one request fetches many of them.
         let roots: Vec<Cid> = outcomes.iter().flat_map(|(_, outcome)| outcome.objects()).collect();
-        let incoming = self.incoming_outputs.begin(roots.clone());
+        let incoming = private.is_none().then(|| self.incoming_outputs.begin(roots.clone()));
         let Ok(_permit) = permits.acquire().await else { return Ok(()) };
-        let fetched_together = self.fetcher.fetch_all(&roots, &from).await;
+        let fetched_together = fetcher.fetch_all(&roots, &from).await;
         drop(incoming);
         for (job, outcome) in &outcomes {
             let (job, task) = (*job, outcome.task);
             let mut failed = None;
             let is_complete = |root: &Cid| fetched_together.is_ok() && root.codec() == Codec::Raw;
             for root in outcome.objects().filter(|root| !is_complete(root)) {
-                if let Err(error) = self.fetcher.fetch_file(root, &from, FILE_BYTES).await {
+                if let Err(error) = fetcher.fetch_file(root, &from, FILE_BYTES).await {
                     tracing::warn!(%job, %task, %root, %error, "an output could not be fetched yet");
                     failed = Some(format!("an output of task {task}: {error}"));
                 }
@@ -78,7 +88,7 @@ impl Home {
                 None => self.job_errors.clear(&job, Step::Keep, Some(task)),
             }
         }
-        copy_to_all_voters(&roots, &self.cluster, self.streams.as_ref()).await;
+        copy_to_all_voters(&roots, private, &self.cluster, self.streams.as_ref()).await;
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use super::{
     mirror::copy_to_majority,
     result_cache::{self, entries_of},
 };
-use crate::chain::ChainError;
+use crate::{chain::ChainError, private::PrivateStore};
 use api::Step;
 use concurrency::blocking;
 use identity::{NetworkId, PublicKey, Signed};
@@ -70,7 +70,24 @@ impl Home {
                 return Ok(());
             }
         };
-        let (table, added) = match self.tables_of(&record).await {
+        let private = match self.private.open(record.order()).await {
+            Ok(private) => private,
+            Err(error) => {
+                self.record_error(job, Step::Receipt, error);
+                return Ok(());
+            }
+        };
+        let private = private.as_deref();
+        // Workers delete the results of a private job once it is finished.
+        if let Some(store) = private
+            && let Err(reason) = self.collect_private(store, &record).await
+        {
+            self.record_error(job, Step::Receipt, reason);
+            if self.clock.now() < record.order().payload.expires {
+                return Ok(());
+            }
+        }
+        let (table, added) = match self.tables_of(&record, private).await {
             Ok(tables) => tables,
             Err(reason) => {
                 tracing::error!(%job, reason, "the receipt cannot be written");
@@ -91,20 +108,24 @@ impl Home {
         cache_entries.retain(|_| !record.is_of_flow());
         let blobs = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
         // The receipt and the cache entries are durable before the job counts as finished.
-        let (kept, written) =
-            tokio::join!(self.store.put(blobs), self.known.write(job, cache_entries));
+        let (kept, written) = match private {
+            Some(store) => (store.blocks.put(blobs).await, None),
+            None => tokio::join!(self.store.put(blobs), self.known.write(job, cache_entries)),
+        };
         if let Err(error) = kept {
             tracing::error!(%job, %error, "the receipt cannot be stored; trying again later");
             self.record_error(job, Step::Receipt, error);
         } else {
             // Without a majority the cluster cannot record the receipt as stored either.
             if let Err(reason) =
-                copy_to_majority(&[file], &self.cluster, self.streams.as_ref()).await
+                copy_to_majority(&[file], private, &self.cluster, self.streams.as_ref()).await
             {
                 tracing::info!(%job, reason, "the receipt has too few copies yet");
             }
+            let holders = private.map(|store| self.holders_of(store)).unwrap_or_default();
             self.submit_input(Input::ReceiptStored { job, receipt: file }).await?;
             tracing::info!(%job, receipt = %file, settled, unsettled, "stored the receipt");
+            self.request_reviews(job, holders).await;
         }
         if let Some(written) = written
             && let Err(error) = self.known.add_to_index(written).await
@@ -115,20 +136,28 @@ impl Home {
     }
 
     /// The table of the order, and those that were added to a standing order.
-    async fn tables_of(&self, record: &JobRecord) -> Result<(TaskTable, Vec<TaskTable>), String> {
-        let table = self.read_table(record.order().payload.table).await?;
+    async fn tables_of(
+        &self,
+        record: &JobRecord,
+        private: Option<&PrivateStore>,
+    ) -> Result<(TaskTable, Vec<TaskTable>), String> {
+        let table = self.read_table(record.order().payload.table, private).await?;
         let mut added = Vec::new();
         for (addition, _) in record.additions() {
-            added.push(self.read_table(addition.table).await?);
+            added.push(self.read_table(addition.table, None).await?);
         }
         Ok((table, added))
     }
 
-    async fn read_table(&self, cid: Cid) -> Result<TaskTable, String> {
+    async fn read_table(
+        &self,
+        cid: Cid,
+        private: Option<&PrivateStore>,
+    ) -> Result<TaskTable, String> {
         // Another machine of the cluster may have taken the tasks.
         let (me, mut machines) = (self.key.public(), self.streams.peers());
         machines.retain(|peer| !self.is_local(peer) && self.chain.has_same_owner(peer, &me));
-        let fetched = self.fetcher.fetch(cid, &machines).await;
+        let fetched = self.fetcher_of(private).fetch(cid, &machines).await;
         let bytes = fetched.map_err(|error| format!("its task table is gone: {error}"))?;
         TaskTable::decode(&bytes).map_err(|error| error.to_string())
     }

@@ -71,7 +71,17 @@ async fn world(input_bytes: usize) -> World {
     };
     let (cluster, effects) = cluster::start(parts).await.unwrap();
     let upgrade = RulesUpgrade::open(dir.path(), key(101), chain.clone(), clock.clone()).unwrap();
+    let private = crate::private::PrivateStores::load(crate::private::Parts {
+        dir: dir.path().join("private"),
+        chain: chain.clone(),
+        streams: streams.clone(),
+        clock: clock.clone(),
+        storage: Default::default(),
+        exchange: Default::default(),
+    })
+    .unwrap();
     let home = Home {
+        private,
         key: key(101),
         clock,
         streams: streams.clone(),
@@ -326,12 +336,17 @@ async fn a_missing_output_is_an_error_of_a_live_job_until_it_comes() {
 #[tokio::test]
 async fn a_request_for_copies_is_an_offence_only_if_the_ledger_names_another_owner() {
     let World { home, mesh, .. } = &world(cluster::Config::default().input_bytes).await;
-    let serving = mirror::serve(home.chain.clone(), home.streams.clone(), home.fetcher.clone());
+    let serving = mirror::serve(
+        home.chain.clone(),
+        home.streams.clone(),
+        home.fetcher.clone(),
+        home.private.clone(),
+    );
     let asking = async {
         // The ledger does not know node 200. Node 102 belongs to another owner.
         for peer in [200, 102].map(|n| mesh.node(node(n))) {
             let roots = [Cid::of(Codec::Raw, b"program")];
-            let (_, copied) = mirror::request_copies(peer.as_ref(), node(101), &roots).await;
+            let (_, copied) = mirror::request_copies(peer.as_ref(), node(101), &roots, None).await;
             copied.unwrap_err();
         }
     };

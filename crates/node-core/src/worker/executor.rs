@@ -1,21 +1,25 @@
 //! Executes a replica: fetches its program and inputs, runs it, and stores its outputs.
 
 use super::{
-    Compilations, Replica, UnrevealedOutputs,
+    Compilations, Replica, UnrevealedOutputs, describe,
     output_writer::OutputWriter,
     preparations::{CONTENT_MEMORY_KIB, Preparations, ReservedContent},
     preparing_jobs::PreparingJobs,
     shared_inputs::{FileSet, SharedFiles, SharedInputs, SpillDir, large_files},
+    task_sources::Sources,
     task_tables::TaskTables,
 };
-use crate::engine_settings::kernel_fingerprint;
+use crate::{
+    engine_settings::kernel_fingerprint,
+    private::{PrivateStore, PrivateStores},
+};
 use bytes::Bytes;
 use concurrency::IsAdmitted;
-use identity::{Digest, PublicKey, Signed};
-use objects::{Block, Cid, Codec};
+use identity::{Digest, PublicKey, SecretKey, Signed};
+use objects::{Cid, Codec};
 use protocol::{
-    Addition, Job, JobId, Kind, NoResult, Outcome, Output, TaskIndex, TaskSource, TaskSpec,
-    TaskTable, limits,
+    Addition, Job, JobId, Kind, NoResult, Outcome, TaskIndex, TaskSource, TaskSpec, TaskTable,
+    limits,
     port::{PreparedProgram, RunOutput, RunRequest, RunResult, Runtime},
 };
 use std::{path::PathBuf, sync::Arc, time::Duration};
@@ -63,6 +67,9 @@ pub struct Executor {
     /// The runtime for boxes, and the homes whose tasks it takes.
     boxes: Option<(Arc<dyn Runtime>, IsAdmitted)>,
     fetcher: Fetcher,
+    private: Option<PrivateStores>,
+    /// See [`Sources::runtime_name`].
+    program_secret: Digest,
     output_writer: OutputWriter,
     preparations: Preparations,
     preparing_jobs: PreparingJobs,
@@ -86,6 +93,8 @@ impl Executor {
         Self {
             runtime,
             boxes: None,
+            private: None,
+            program_secret: Digest::default(),
             fetcher,
             output_writer,
             preparations: Preparations::new(),
@@ -102,10 +111,32 @@ impl Executor {
         Self { boxes: Some((runtime, homes)), ..self }
     }
 
+    /// Lets the tasks of private jobs run on the node with this key.
+    pub fn with_private(self, stores: PrivateStores, key: &SecretKey) -> Self {
+        let program_secret = Digest::of("polity program secret", &[key.seed()]);
+        Self { private: Some(stores), program_secret, ..self }
+    }
+
     /// Lets shared inputs that find no room in memory go to a disk, as long as `reserve_bytes` stay free.
     pub fn with_spill_dir(mut self, path: PathBuf, reserve_bytes: u64) -> Self {
         self.shared_inputs.spill_dir = Some(SpillDir { path, reserve_bytes });
         self
+    }
+
+    /// The runtime of WebAssembly programs, for runs that are not tasks.
+    pub fn runtime(&self) -> Arc<dyn Runtime> {
+        self.runtime.clone()
+    }
+
+    async fn private_store(
+        &self,
+        order: &Signed<Job>,
+    ) -> Result<Option<Arc<PrivateStore>>, NoResult> {
+        let Some(stores) = &self.private else { return Ok(None) };
+        stores.open(order).await.map_err(|error| {
+            tracing::warn!(%error, "cannot store a private job");
+            NoResult::HostFailure
+        })
     }
 
     fn runtime_of(&self, job: &Job) -> Result<Arc<dyn Runtime>, NoResult> {
@@ -127,16 +158,24 @@ impl Executor {
     /// [`NoResult::MissingObject`] if an object could not be fetched yet.
     pub(crate) async fn prefetch(
         &self,
-        id: JobId,
-        job: &Job,
+        order: &Signed<Job>,
+        source: &TaskSource,
         tasks: &[TaskIndex],
-        from: &[PublicKey],
+        nodes: &[PublicKey],
     ) -> Result<(), NoResult> {
+        let (id, job, private) = (source.id, &source.order, self.private_store(order).await?);
+        let from = Sources { nodes, private: private.as_ref() };
         let span = tracing::info_span!("prefetch", job = %id);
         let fetch = async {
             let table = self.table(id, job, from).await?;
-            if self.runtime.prepared(job.program).await.is_none() {
-                self.fetch_file(job.program, from, MAX_FILE_BYTES).await?;
+            let program = job.program_for(&table);
+            if self
+                .runtime
+                .prepared(from.runtime_name(program, &self.program_secret))
+                .await
+                .is_none()
+            {
+                self.fetch_file(program, from, MAX_FILE_BYTES).await?;
             }
             let specs = tasks.iter().filter_map(|task| table.task_of(*task));
             let roots: Vec<Cid> = specs.flat_map(|spec| roots_of(&spec)).collect();
@@ -150,6 +189,7 @@ impl Executor {
     /// # Errors
     /// If a file is missing, invalid or too large.
     pub async fn fetch_all_files(&self, job: &Job, from: &[PublicKey]) -> Result<(), NoResult> {
+        let from = Sources::ordinary(from);
         let fetch = async {
             let mut roots = self.table(job.id(), job, from).await?.roots();
             roots.insert(job.program);
@@ -186,11 +226,13 @@ impl Executor {
     ) -> Result<Execution, NoResult> {
         let TaskSource { id, order, index } = replica.source().ok_or(NoResult::Refused)?;
         let outputs = self.output_writer.expect_outputs();
-        let done = self.run(id, &order, index, &replica.from, edit).await?;
-        let (outcome, blocks) = describe(replica.job, replica.task, &done, order.engine);
+        let private = self.private_store(&replica.order).await?;
+        let from = Sources { nodes: &replica.from, private: private.as_ref() };
+        let (done, fingerprint) = self.run(id, &order, index, from, edit).await?;
+        let (outcome, blocks) = describe(replica.job, replica.task, &done, fingerprint);
         let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();
         let is_short = order.kind != Kind::Box && done.fuel_used < SHORT_TASK_FUEL;
-        match outputs.store_all(blocks, is_sweep && is_short).await {
+        match outputs.store_all(blocks, private, is_sweep && is_short).await {
             Ok(hidden_blocks) => Ok(Execution { outcome, hidden_blocks }),
             Err(error) => {
                 tracing::error!(%error, "the outputs cannot be stored");
@@ -223,29 +265,31 @@ impl Executor {
         let source = TaskSource::new(&order.payload, addition.as_ref(), task);
         let TaskSource { id, order, index } = source.ok_or(NoResult::Refused)?;
         let span = tracing::info_span!("rerun", job = %id, %task);
-        let done = self.run(id, &order, index, from, |_| {}).instrument(span).await?;
-        Ok(describe(id, task, &done, order.engine).0)
+        let (done, fingerprint) =
+            self.run(id, &order, index, Sources::ordinary(from), |_| {}).instrument(span).await?;
+        Ok(describe(id, task, &done, fingerprint).0)
     }
 
+    /// Also returns the fingerprint for the outcome.
     async fn run(
         &self,
         id: JobId,
         job: &Job,
         task: TaskIndex,
-        from: &[PublicKey],
+        from: Sources<'_>,
         edit: fn(&mut RunRequest),
-    ) -> Result<RunOutput, NoResult> {
+    ) -> Result<(RunOutput, Digest), NoResult> {
         let runtime = self.runtime_of(job)?;
-        let table = self.fetch_table(id, job, from).await?;
+        let table = with_timeout(self.table(id, job, from)).await?;
         let spec = table.task_of(task).ok_or(NoResult::MissingObject)?;
         let run = {
             let _waiting = self.preparing_jobs.begin(id);
-            self.program_in(&*runtime, job.program, from).await?
+            self.program_in(&*runtime, job.program_for(&table), from).await?
         };
-        let LoadedTask { mut request, _memory } = self.load_task(job, &table, &spec, from).await?;
+        let LoadedTask { mut request, _memory } = self.load(job, &table, &spec, from).await?;
         edit(&mut request);
         match run(request).await {
-            RunResult::Done(done) => Ok(done),
+            RunResult::Done(done) => Ok((done, job.fingerprint_for(&table))),
             RunResult::NoResult(reason) => Err(reason),
         }
     }
@@ -258,6 +302,16 @@ impl Executor {
         spec: &TaskSpec,
         from: &[PublicKey],
     ) -> Result<LoadedTask<'_>, NoResult> {
+        self.load(job, table, spec, Sources::ordinary(from)).await
+    }
+
+    async fn load(
+        &self,
+        job: &Job,
+        table: &TaskTable,
+        spec: &TaskSpec,
+        from: Sources<'_>,
+    ) -> Result<LoadedTask<'_>, NoResult> {
         let shared = shared_files(job, table, spec)?;
         let kib = with_timeout(self.fetch_task_objects(spec, &shared, from)).await?;
         self.fetch_shared(&shared, from).await?;
@@ -266,13 +320,13 @@ impl Executor {
         let own = self.input_memory.acquire_many(kib).await.map_err(|_| NoResult::Cancelled)?;
         let (inputs, stdin) = with_timeout(self.read_task_input(spec, &shared, from)).await?;
         let request = RunRequest {
-            program: job.program,
+            program: from.runtime_name(job.program_for(table), &self.program_secret),
             bytes: Bytes::new(),
             args: table.args_of(spec),
             inputs,
             stdin,
             env: table.env_of(spec),
-            seed: table.seed_of(&job.seed, spec),
+            seed: table.seed_of(&job.seed_for(table), spec),
             limits: job.limits,
             host: None,
         };
@@ -286,7 +340,7 @@ impl Executor {
         job: &Job,
         from: &[PublicKey],
     ) -> Result<Arc<TaskTable>, NoResult> {
-        with_timeout(self.table(id, job, from)).await
+        with_timeout(self.table(id, job, Sources::ordinary(from))).await
     }
 
     /// The task table of a job, from memory or else fetched.
@@ -294,16 +348,17 @@ impl Executor {
         &self,
         id: JobId,
         job: &Job,
-        from: &[PublicKey],
+        from: Sources<'_>,
     ) -> Result<Arc<TaskTable>, NoResult> {
         if let Some(table) = self.tables.get(&id) {
-            return Ok(table);
+            return from.accept(job, &table).map(|()| table);
         }
         let table = self.read_block(job.table, from).await?;
         let table = TaskTable::decode(&table).map_err(|error| {
             tracing::info!(job = %id, %error, "refused a job with an invalid list of tasks");
             NoResult::Refused
         })?;
+        from.accept(job, &table)?;
         Ok(self.tables.insert(id, table))
     }
 
@@ -314,25 +369,26 @@ impl Executor {
         program: Cid,
         from: &[PublicKey],
     ) -> Result<PreparedProgram, NoResult> {
-        self.program_in(&*self.runtime, program, from).await
+        self.program_in(&*self.runtime, program, Sources::ordinary(from)).await
     }
 
     async fn program_in(
         &self,
         runtime: &dyn Runtime,
         program: Cid,
-        from: &[PublicKey],
+        from: Sources<'_>,
     ) -> Result<PreparedProgram, NoResult> {
+        let name = from.runtime_name(program, &self.program_secret);
         {
-            let _turn = self.preparations.turn(program).await;
-            if let Some(prepared) = runtime.prepared(program).await {
+            let _turn = self.preparations.turn(name).await;
+            if let Some(prepared) = runtime.prepared(name).await {
                 return Ok(prepared);
             }
         }
         // All tasks fetch at the same time. If no peer has the program, they also fail together.
         let size_bytes = with_timeout(self.fetch_file(program, from, MAX_FILE_BYTES)).await?;
-        let _turn = self.preparations.turn(program).await;
-        if let Some(prepared) = runtime.prepared(program).await {
+        let _turn = self.preparations.turn(name).await;
+        if let Some(prepared) = runtime.prepared(name).await {
             return Ok(prepared);
         }
         let read = async {
@@ -342,13 +398,13 @@ impl Executor {
             Ok(ReservedContent { bytes, _memory: memory })
         };
         let content = Bytes::from_owner(with_timeout(read).await?);
-        self.compilations.prepare(runtime, program, content).await?;
+        self.compilations.prepare(runtime, name, content).await?;
         // The runtime may have dropped it again for other programs.
-        runtime.prepared(program).await.ok_or(NoResult::Busy)
+        runtime.prepared(name).await.ok_or(NoResult::Busy)
     }
 
     /// Fetches shared inputs into the store, allowing one more [`FETCH_TIMEOUT`] for each GiB.
-    async fn fetch_shared(&self, files: &FileSet, from: &[PublicKey]) -> Result<(), NoResult> {
+    async fn fetch_shared(&self, files: &FileSet, from: Sources<'_>) -> Result<(), NoResult> {
         let fetch = async {
             for (cid, size_bytes) in files {
                 self.fetch_file(*cid, from, *size_bytes).await?;
@@ -365,7 +421,7 @@ impl Executor {
         &self,
         spec: &TaskSpec,
         shared: &FileSet,
-        from: &[PublicKey],
+        from: Sources<'_>,
     ) -> Result<u32, NoResult> {
         let own: Vec<_> =
             spec.inputs.iter().filter(|it| !shared.contains(&(it.cid, it.size_bytes))).collect();
@@ -393,7 +449,7 @@ impl Executor {
         &self,
         spec: &TaskSpec,
         shared: &SharedFiles,
-        from: &[PublicKey],
+        from: Sources<'_>,
     ) -> Result<TaskInput, NoResult> {
         let mut inputs = Vec::with_capacity(spec.inputs.len());
         for input in &spec.inputs {
@@ -416,19 +472,27 @@ impl Executor {
     }
 
     /// Fetches the first block of some files. Most files have only one.
-    async fn fetch_first_blocks(&self, roots: &[Cid], from: &[PublicKey]) -> Result<(), NoResult> {
-        self.fetcher.fetch_all(roots, from).await.map_err(|_| NoResult::MissingObject)
+    async fn fetch_first_blocks(&self, roots: &[Cid], from: Sources<'_>) -> Result<(), NoResult> {
+        let (private, public): (Vec<Cid>, Vec<Cid>) =
+            roots.iter().partition(|root| from.store_of(root).is_some());
+        for roots in [private, public] {
+            let Some(first) = roots.first() else { continue };
+            let fetched = from.fetcher_of(first, &self.fetcher).fetch_all(&roots, from.nodes).await;
+            fetched.map_err(|_| NoResult::MissingObject)?;
+        }
+        Ok(())
     }
 
     /// Fetches a whole file into the store and returns its size. [`Self::read_file`] checks it later.
     async fn fetch_file(
         &self,
         root: Cid,
-        from: &[PublicKey],
+        from: Sources<'_>,
         limit_bytes: u64,
     ) -> Result<u64, NoResult> {
+        let fetcher = from.fetcher_of(&root, &self.fetcher);
         let fetched =
-            self.fetcher.fetch_file_unchecked(root, from, limit_bytes.min(MAX_FILE_BYTES)).await;
+            fetcher.fetch_file_unchecked(root, from.nodes, limit_bytes.min(MAX_FILE_BYTES)).await;
         fetched.map_err(|error| no_result_of(root, &error))
     }
 
@@ -436,16 +500,18 @@ impl Executor {
     async fn read_file(
         &self,
         root: Cid,
-        from: &[PublicKey],
+        from: Sources<'_>,
         limit_bytes: u64,
     ) -> Result<Bytes, NoResult> {
-        let read = self.fetcher.read_file(root, from, limit_bytes.min(MAX_FILE_BYTES)).await;
+        let fetcher = from.fetcher_of(&root, &self.fetcher);
+        let read = fetcher.read_file(root, from.nodes, limit_bytes.min(MAX_FILE_BYTES)).await;
         read.map_err(|error| no_result_of(root, &error))
     }
 
     /// Reads one block, from the store or from peers.
-    async fn read_block(&self, cid: Cid, from: &[PublicKey]) -> Result<Bytes, NoResult> {
-        self.fetcher.fetch(cid, from).await.map_err(|error| no_result_of(cid, &error))
+    async fn read_block(&self, cid: Cid, from: Sources<'_>) -> Result<Bytes, NoResult> {
+        let fetcher = from.fetcher_of(&cid, &self.fetcher);
+        fetcher.fetch(cid, from.nodes).await.map_err(|error| no_result_of(cid, &error))
     }
 }
 
@@ -513,35 +579,4 @@ async fn within<T>(
         tracing::info!("fetching an object took too long");
         Err(NoResult::MissingObject)
     })
-}
-
-/// The outcome of a run, and the blocks of its outputs.
-pub fn describe(
-    job: JobId,
-    task: TaskIndex,
-    done: &RunOutput,
-    fingerprint: Digest,
-) -> (Outcome, Vec<Block>) {
-    let mut blocks: Vec<Block> = Vec::new();
-    let mut outputs = Vec::with_capacity(done.outputs.len());
-    for (path, bytes) in &done.outputs {
-        let (root, file_blocks) = objects::file(bytes);
-        blocks.extend(file_blocks);
-        outputs.push(Output { path: path.clone(), cid: root.cid, size_bytes: root.size_bytes });
-    }
-    let (stdout, file_blocks) = objects::file(&done.stdout);
-    blocks.extend(file_blocks);
-    let (stderr, file_blocks) = objects::file(&done.stderr);
-    blocks.extend(file_blocks);
-    let outcome = Outcome {
-        job,
-        task,
-        end: done.end,
-        fuel: done.fuel_used,
-        fingerprint,
-        outputs,
-        stdout: stdout.cid,
-        stderr: stderr.cid,
-    };
-    (outcome, blocks)
 }

@@ -12,8 +12,10 @@ mod preparations;
 mod preparing_jobs;
 mod progress;
 mod replicas;
+mod run_outcome;
 mod shared_inputs;
 mod statement_sender;
+mod task_sources;
 mod task_tables;
 #[cfg(test)]
 mod tests;
@@ -22,10 +24,11 @@ mod unrevealed_outputs;
 pub use box_outcomes::BoxOutcomes;
 pub use commitment_log::{CommitmentLog, CommitmentRecord};
 pub(crate) use compilations::Compilations;
-pub use executor::{Execution, Executor, LoadedTask, describe};
+pub use executor::{Execution, Executor, LoadedTask};
 pub use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
 pub(crate) use progress::PROGRESS;
+pub use run_outcome::describe;
 #[cfg(test)]
 pub(crate) use statement_sender::tests::sample_order;
 pub use unrevealed_outputs::UnrevealedOutputs;
@@ -33,6 +36,7 @@ pub use unrevealed_outputs::UnrevealedOutputs;
 use crate::{
     chain::Chain,
     messenger::{InboundMessage, Messenger, NodeMessage},
+    restrictions::Restrictions,
 };
 use concurrency::lock;
 use fair_queue::FairQueue;
@@ -111,6 +115,7 @@ pub struct Parts {
     pub fault_injection: Arc<dyn FaultInjection>,
     pub commitment_log: Arc<CommitmentLog>,
     pub box_outcomes: BoxOutcomes,
+    pub restrictions: Restrictions,
     pub unrevealed: Arc<UnrevealedOutputs>,
 }
 
@@ -128,8 +133,10 @@ struct Worker {
 /// Runs the worker until its inbound queue closes.
 pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWorker>>) {
     let (loading, waiting) = (
-        FairQueue::new(MAX_WAITING_ASSIGNMENTS, MAX_LOADING_ASSIGNMENTS / 2),
-        FairQueue::new(MAX_WAITING_REPLICAS, MAX_ACTIVE_REPLICAS),
+        FairQueue::new(MAX_WAITING_ASSIGNMENTS, MAX_LOADING_ASSIGNMENTS / 2)
+            .with_restrictions(parts.restrictions.clone()),
+        FairQueue::new(MAX_WAITING_REPLICAS, MAX_ACTIVE_REPLICAS)
+            .with_restrictions(parts.restrictions.clone()),
     );
     let replicas =
         Arc::new(Mutex::new(Replicas::new(parts.key.public(), parts.commitment_log.clone())));
@@ -188,6 +195,7 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
             }
         });
     }
+    worker.parts.restrictions.known().await;
     while let Some(inbound) = inbound.recv().await {
         worker.handle(inbound.from, inbound.message);
         // The sender may have gone away.
@@ -310,7 +318,7 @@ impl Worker {
         // All replicas of an assignment are in one table.
         if let Some(source) = first.source() {
             let tasks: Vec<_> = replicas.iter().filter_map(Replica::index).collect();
-            let prefetched = self.parts.executor.prefetch(job, &source.order, &tasks, &from).await;
+            let prefetched = self.parts.executor.prefetch(&order, &source, &tasks, &from).await;
             if let Err(reason) = prefetched {
                 // Each replica fetches again what it lacks, and reports that if it fails.
                 tracing::debug!(%job, ?reason, "some inputs could not be prefetched");
@@ -345,6 +353,16 @@ impl Worker {
         }
         if roster.node(&from).is_none() {
             return Err("its home is not admitted");
+        }
+        if [from, Job::submitter(order)]
+            .iter()
+            .any(|key| self.parts.restrictions.of(key).is_blocked)
+        {
+            return Err("this node's owner has blocked its submitter or its home");
+        }
+        if [from, self.parts.key.public()].iter().any(|node| !Job::is_open_to(order, roster, node))
+        {
+            return Err("it is private, and closed to this node or to its home");
         }
         if ledger.check_order_is_live(order).is_err() {
             return Err("its submitter's key is unknown or replaced, or its home was removed");

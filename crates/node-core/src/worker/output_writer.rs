@@ -2,6 +2,7 @@
 //! cannot fetch the outputs before they are revealed.
 
 use super::UnrevealedOutputs;
+use crate::private::PrivateStore;
 use bytes::Bytes;
 use objects::{Block, Cid};
 use protocol::port::{BlobError, Blobs};
@@ -33,6 +34,7 @@ type WriteResult = Result<Vec<Cid>, BlobError>;
 /// The outputs of one task, and the channel to the caller that waits until they are durable.
 struct WriteRequest {
     blocks: Vec<Block>,
+    private: Option<Arc<PrivateStore>>,
     can_wait: bool,
     result: oneshot::Sender<WriteResult>,
 }
@@ -70,7 +72,10 @@ impl OutputWriter {
                     let room = MAX_BATCH - batch.len();
                     batch.extend(std::iter::from_fn(|| requests.try_recv().ok()).take(room));
                 }
-                write(&store, &unrevealed, std::mem::take(&mut batch)).await;
+                write_private(&unrevealed, &mut batch).await;
+                if !batch.is_empty() {
+                    write(&store, &unrevealed, std::mem::take(&mut batch)).await;
+                }
             }
         });
         Self { requests: sender, in_progress, _writer: writer }
@@ -91,10 +96,15 @@ impl ExpectedOutputs<'_> {
     ///
     /// # Errors
     /// If the store fails. Then no block is held back.
-    pub(super) async fn store_all(self, blocks: Vec<Block>, can_wait: bool) -> WriteResult {
+    pub(super) async fn store_all(
+        self,
+        blocks: Vec<Block>,
+        private: Option<Arc<PrivateStore>>,
+        can_wait: bool,
+    ) -> WriteResult {
         let stopping = || BlobError::Io("the node is stopping".into());
         let (result, written) = oneshot::channel();
-        let sent = self.0.requests.send(WriteRequest { blocks, can_wait, result }).await;
+        let sent = self.0.requests.send(WriteRequest { blocks, private, can_wait, result }).await;
         drop(self);
         sent.map_err(|_| stopping())?;
         written.await.map_err(|_| stopping())?
@@ -108,6 +118,22 @@ async fn gather_sweep(requests: &mut mpsc::Receiver<WriteRequest>, batch: &mut V
             Ok(Some(request)) => batch.push(request),
             Ok(None) | Err(_) => return,
         }
+    }
+}
+
+/// Takes the tasks of private jobs out of `batch`, and writes their outputs to the stores of these jobs.
+async fn write_private(unrevealed: &UnrevealedOutputs, batch: &mut Vec<WriteRequest>) {
+    while let Some(store) = batch.iter().find_map(|request| request.private.clone()) {
+        let is_of_job =
+            |it: &mut WriteRequest| it.private.as_ref().is_some_and(|it| Arc::ptr_eq(it, &store));
+        let requests: Vec<_> = batch.extract_if(.., is_of_job).collect();
+        let blobs = requests
+            .iter()
+            .flat_map(|it| &it.blocks)
+            .map(|it| (it.cid, it.bytes.clone()))
+            .collect();
+        let written = store.put_outputs(blobs).await.map(|()| vec![Vec::new(); requests.len()]);
+        reply(unrevealed, requests, written);
     }
 }
 

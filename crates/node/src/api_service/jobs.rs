@@ -1,7 +1,9 @@
 //! Answers API requests about jobs: from the state of `work` while they run, and from their
 //! receipts afterwards.
 
-use super::{ApiService, finished_job, listed_tables::places_of, live_job};
+use super::{
+    ApiService, finished_job, listed_tables::places_of, live_job, private_jobs::sees_private,
+};
 use api::{
     ApiError, Code, CommandChange, JobDetail, JobEvents, JobSummary, TaskDetail, path,
     request::{
@@ -15,6 +17,7 @@ use node_core::{
     RoutesTo,
     errors::{internal, unavailable},
     job_events::Missed,
+    private::PrivateStore,
 };
 use objects::{Cid, FileWalker};
 use protocol::{
@@ -23,6 +26,8 @@ use protocol::{
 };
 use std::{borrow::Cow, collections::BTreeSet};
 use work::{Input, Summary};
+
+const RECEIPT_BYTES: u64 = limits::RECEIPT_BYTES as u64;
 
 pub(crate) fn unknown(job: &JobId) -> ApiError {
     ApiError::new(Code::NotFound, format!("this node takes care of no job {job}"))
@@ -36,9 +41,13 @@ pub(super) enum FoundJob {
 }
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    routes.on(|api, ListJobs {}, _| api.list_jobs().boxed());
-    routes.on(|api, GetJob { job, from }, _| api.job_detail(job, from).boxed());
-    routes.on(|api, GetReceipt { job }, _| api.receipt_of(job).boxed());
+    routes.on(|api, ListJobs {}, call| api.list_jobs(call.caller).boxed());
+    routes.on(|api, GetJob { job, from }, call| {
+        api.if_visible(call.caller, job, api.job_detail(job, from)).boxed()
+    });
+    routes.on(|api, GetReceipt { job }, call| {
+        api.if_visible(call.caller, job, api.receipt_of(job)).boxed()
+    });
     routes.on(|api, CancelJob { job }, call| {
         api.change_job(call.caller, job, CommandChange::Cancel).boxed()
     });
@@ -65,9 +74,14 @@ impl ApiService {
         found.ok_or_else(|| unknown(&job))
     }
 
-    async fn list_jobs(&self) -> Result<Vec<JobSummary>, ApiError> {
+    async fn list_jobs(&self, caller: Caller) -> Result<Vec<JobSummary>, ApiError> {
         let now = self.home().clock.now();
-        self.home().cluster.read(|work| summaries(work, now)).await.map_err(unavailable)
+        let visible = |work: &work::Work| {
+            let mut all = summaries(work, now);
+            all.retain(|it| sees_private(&caller) || work.private_order(&it.job).is_none());
+            all
+        };
+        self.home().cluster.read(visible).await.map_err(unavailable)
     }
 
     pub(super) async fn job_detail(
@@ -77,8 +91,10 @@ impl ApiService {
     ) -> Result<JobDetail, ApiError> {
         let ledger = self.home().chain.ledger();
         let state = ledger.clone();
+        let (history, now) = (self.load_history.clone(), self.home().clock.now());
         let live = move |work: &work::Work| {
-            let detail = live_job::detail(work, job, &state, from)?;
+            let mut detail = live_job::detail(work, job, &state, from)?;
+            history.estimate_wait(now, work.position(&job)?.tasks_before, &mut detail.placing);
             let tasks = detail.tasks.iter().map(|task| task.task);
             Some((places_of(work.job(&job)?, tasks), detail))
         };
@@ -91,7 +107,7 @@ impl ApiService {
             // The job was admitted a moment ago.
             FoundJob::Live => Err(unknown(&job)),
             FoundJob::Finished(summary) => {
-                let receipt = self.read_receipt(summary.receipt).await?;
+                let receipt = self.read_receipt(&summary).await?;
                 let report = receipt.verify(None).map_err(internal)?;
                 Ok(finished_job::detail(&ledger, &summary, &receipt, &report, from))
             }
@@ -109,7 +125,7 @@ impl ApiService {
         let tasks_lacking_input: Vec<_> =
             detail.tasks.iter().filter(lacks_input).map(|task| task.task).collect();
         let mut wanted = BTreeSet::new();
-        match self.listed_tables(places).await {
+        match self.listed_tables(detail.summary.job, places).await {
             Ok(tables) => {
                 for task in &mut detail.tasks {
                     task.name = tables.name(task.task);
@@ -127,7 +143,9 @@ impl ApiService {
                 }
             }
         }
-        if wanted.is_empty() && tasks_lacking_input.is_empty() {
+        if detail.order.payload.kind.is_private()
+            || (wanted.is_empty() && tasks_lacking_input.is_empty())
+        {
             return;
         }
         wanted.insert(detail.order.payload.program);
@@ -178,7 +196,7 @@ impl ApiService {
             FoundJob::Live => return Ok(None),
             FoundJob::Finished(summary) => summary,
         };
-        let receipt = self.read_receipt(summary.receipt).await?;
+        let receipt = self.read_receipt(&summary).await?;
         let report = receipt.verify(None).map_err(internal)?;
         let order = &receipt.body.order.payload;
         let mut events = vec![JobEvent::Admitted {
@@ -227,7 +245,7 @@ impl ApiService {
         let found = match self.find_job(job).await {
             Err(error) if error.code == Code::NotFound => {
                 let receipt = self.home().cached_receipt(&job).await?;
-                return self.read_file(receipt.ok_or(error)?).await;
+                return self.read_file(None, receipt.ok_or(error)?, RECEIPT_BYTES).await;
             }
             found => found?,
         };
@@ -236,23 +254,34 @@ impl ApiService {
                 Err(ApiError::new(Code::NotFinished, format!("{job} is not finished"))
                     .next(format!("polity job get {job}")))
             }
-            FoundJob::Finished(summary) => self.read_file(summary.receipt).await,
+            FoundJob::Finished(summary) => self.receipt_file(&summary).await,
         }
     }
 
-    pub(super) async fn read_receipt(&self, cid: Cid) -> Result<Receipt, ApiError> {
-        Receipt::decode(&self.read_file(cid).await?).map_err(internal)
+    pub(super) async fn read_receipt(&self, summary: &Summary) -> Result<Receipt, ApiError> {
+        Receipt::decode(&self.receipt_file(summary).await?).map_err(internal)
     }
 
-    pub(super) async fn table(&self, cid: Cid) -> Result<TaskTable, ApiError> {
-        TaskTable::decode(&self.fetch_block(cid).await?).map_err(internal)
+    async fn receipt_file(&self, summary: &Summary) -> Result<Bytes, ApiError> {
+        let private = self.home().private_store(summary.job).await?;
+        self.read_file(private.as_deref(), summary.receipt, RECEIPT_BYTES).await
     }
 
-    async fn read_file(&self, root: Cid) -> Result<Bytes, ApiError> {
-        let mut walker = FileWalker::new(root, limits::RECEIPT_BYTES as u64);
+    pub(super) async fn table(&self, job: JobId, cid: Cid) -> Result<TaskTable, ApiError> {
+        let private = self.home().private_store(job).await?;
+        TaskTable::decode(&self.block_of(private.as_deref(), cid).await?).map_err(internal)
+    }
+
+    pub(super) async fn read_file(
+        &self,
+        private: Option<&PrivateStore>,
+        root: Cid,
+        limit_bytes: u64,
+    ) -> Result<Bytes, ApiError> {
+        let mut walker = FileWalker::new(root, limit_bytes);
         let mut content = Vec::new();
         while let Some(cid) = walker.wanted() {
-            let block = self.fetch_block(cid).await?;
+            let block = self.block_of(private, cid).await?;
             content.extend_from_slice(&walker.give(cid, block).map_err(internal)?);
         }
         Ok(content.into())

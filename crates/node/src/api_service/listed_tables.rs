@@ -3,7 +3,7 @@
 use super::ApiService;
 use api::ApiError;
 use objects::Cid;
-use protocol::{Addition, TaskIndex, TaskSpec, TaskTable};
+use protocol::{Addition, JobId, TaskIndex, TaskSpec, TaskTable};
 use std::borrow::Cow;
 use work::JobRecord;
 
@@ -32,11 +32,12 @@ impl ApiService {
     /// The CID of a table that cannot be had, and why.
     pub(super) async fn listed_tables(
         &self,
+        job: JobId,
         places: Vec<(TaskIndex, Cid)>,
     ) -> Result<ListedTables, (Cid, ApiError)> {
         let mut tables = Vec::with_capacity(places.len());
         for (first, cid) in places {
-            tables.push((first, self.table(cid).await.map_err(|error| (cid, error))?));
+            tables.push((first, self.table(job, cid).await.map_err(|error| (cid, error))?));
         }
         Ok(ListedTables(tables))
     }

@@ -22,6 +22,7 @@ mod object_store;
 mod order_job;
 mod owner;
 mod placement;
+mod private_jobs;
 mod reach;
 mod recovery;
 mod results;
@@ -36,7 +37,7 @@ pub(crate) use revocations::RevocationQuota;
 pub(crate) use router::Router;
 pub(crate) use status::admitted_nodes;
 
-use crate::maintenance::Maintenance;
+use crate::{load_history::LoadHistory, maintenance::Maintenance};
 use identity::PublicKey;
 use node_core::{
     Capability, NodeContext, RoutesTo, chain::RecoveryExchange, home::Home, measure::OwnProfiles,
@@ -53,6 +54,7 @@ pub(crate) struct ApiService {
     pub(crate) peer_info: PeerInfoCache,
     /// What this node measured about itself.
     pub(crate) own_profiles: OwnProfiles,
+    pub(crate) load_history: LoadHistory,
     /// Free space that the store leaves for the journals, in bytes.
     pub(crate) reserve_bytes: u64,
     pub(crate) started: Instant,
@@ -83,6 +85,7 @@ fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     object_store::routes(routes);
     order_job::routes(routes);
     owner::routes(routes);
+    private_jobs::routes(routes);
     recovery::routes(routes);
     results::routes(routes);
     revocations::routes(routes);

@@ -1,13 +1,13 @@
 //! Completes an order for a job, signs it with the key of this machine's owner, and submits it.
 
-use super::{ApiService, keyed_orders};
+use super::{ApiService, keyed_orders, private_jobs};
 use api::{
     ApiError, Code, JobOrder, JobPaths, OrderedJob, Submission, TaskOrder, Totals, blobs_of,
     defaults,
     request::list::{OrderJob, RepeatJob},
 };
 use client::job::engine::EngineNeed;
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt};
 use identity::{Digest, Signed, canonical};
 use node_core::{
     RoutesTo,
@@ -26,8 +26,13 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 impl ApiService {
     async fn order_job(&self, order: JobOrder) -> Result<OrderedJob, ApiError> {
         let (owner, key) = self.context.owner_key()?;
+        let mut content = canonical::encode(&order);
+        if order.kind.is_private() {
+            // The nonce goes on the ledger, and must not confirm a guess of the order.
+            content.extend(Digest::of("polity private nonce", &[key.seed()]).as_bytes());
+        }
         let nonce = match &order.idempotency_key {
-            Some(key) => work::keyed_nonce(key, &canonical::encode(&order)),
+            Some(key) => work::keyed_nonce(key, &content),
             None => random_nonce()?,
         };
         if order.idempotency_key.is_some()
@@ -36,13 +41,22 @@ impl ApiService {
             return Ok(earlier);
         }
         let program = self.cid_of_program(order.program).await?;
-        self.context.check_program(program).await?;
-        let tasks = order.tasks.as_deref().unwrap_or_default();
-        let sizes = self.input_sizes(&order.inputs, tasks).await?;
-        let table = order.table(|cid| sizes[cid])?;
+        let upload = self.upload_of(&order).await?;
+        let (table, engine) = match &upload {
+            Some(upload) => {
+                // A repeated request gets the same salt.
+                let salt = Digest::of("polity private salt", &[key.seed(), nonce.as_bytes()]);
+                self.private_table(&order, program, upload, salt).await?
+            }
+            None => {
+                self.context.check_program(program).await?;
+                let tasks = order.tasks.as_deref().unwrap_or_default();
+                let sizes = self.input_sizes(&order.inputs, tasks).await?;
+                (order.table(|cid| sizes[cid])?, self.context.engine_need(program).await?)
+            }
+        };
         let table_block = table_block(&table)?;
         self.context.survey_for(order.verify).await;
-        let engine = self.context.engine_need(program).await?;
         let (job, verify_reason) =
             self.complete(&order, program, engine, &table, table_block.cid, nonce)?;
         let job = Job { owner: (owner != key.public()).then_some(owner), ..job };
@@ -51,7 +65,10 @@ impl ApiService {
             signed = self.keyed_orders.first(signed)?;
         }
         let job = signed.payload.clone();
-        let blobs = blobs_of(vec![(table_block.cid, table_block.bytes)]);
+        let mut blobs = blobs_of(vec![(table_block.cid, table_block.bytes)]);
+        if let Some(upload) = upload {
+            blobs = blobs.chain(private_jobs::blocks_in(upload).await?).boxed();
+        }
         let submission = Submission { order: signed, after: order.after, blobs };
         let repeated = match self.admit_and_log(submission).await {
             Ok(_) => false,
@@ -65,6 +82,7 @@ impl ApiService {
                 return Err(error);
             }
         };
+        self.home().private.delete_uploads(order.upload.as_deref()).await;
         Ok(describe(&job, verify_reason, repeated))
     }
 
@@ -72,6 +90,13 @@ impl ApiService {
         let (owner, key) = self.context.owner_key()?;
         let no_tasks = TaskIndex(u32::MAX);
         let earlier = self.job_detail(job, no_tasks).await?.order.payload;
+        if earlier.kind.is_private() {
+            return Err(ApiError::new(
+                Code::Refused,
+                "a private job shares its files with no other job",
+            )
+            .next("order it again with its files"));
+        }
         if earlier.kind.accepts_tasks() {
             let message = "a standing order has no tasks of its own that could run again";
             return Err(ApiError::new(Code::Refused, message).next("order a new one"));
@@ -136,13 +161,16 @@ impl ApiService {
         nonce: Digest,
     ) -> Result<(Job, String), ApiError> {
         let status = self.current_status(Totals::default());
-        let (verification, verify_reason) =
+        let (verification, verify_reason) = if order.kind.is_private() {
+            self.private_verification(order, &status.owner)?
+        } else {
             defaults::verification(order.verify, status.parties, status.distinct).map_err(
                 |reason| {
                     ApiError::new(Code::Refused, reason)
                         .next("see which nodes are connected with: polity node list")
                 },
-            )?;
+            )?
+        };
         let longest_ms = status.job_lifetime_ms;
         let lifetime_ms = defaults::lifetime_ms(order.timeout_ms, longest_ms).ok_or_else(|| {
             let message = format!("this network keeps jobs for {longest_ms} ms at most");
@@ -169,34 +197,42 @@ impl ApiService {
             owner: None,
             command: None,
         };
-        Ok((job, verify_reason))
+        Ok((job.concealed_by(table), verify_reason))
     }
 
-    /// The size of every file that the tasks read. `shared` are the inputs that all of them have.
     pub(super) async fn input_sizes(
         &self,
         shared: &[(String, Cid)],
         tasks: &[TaskOrder],
     ) -> Result<BTreeMap<Cid, u64>, ApiError> {
-        let inputs = shared.iter().chain(tasks.iter().flat_map(|task| &task.inputs));
-        let inputs = inputs.map(|(name, cid)| (format!("the input {name:?}"), *cid));
-        let stdin = tasks.iter().filter_map(|task| task.stdin);
-        let mut sizes = BTreeMap::new();
-        for (what, cid) in inputs.chain(stdin.map(|cid| ("stdin".to_string(), cid))) {
-            if let Entry::Vacant(size) = sizes.entry(cid) {
-                size.insert(self.file_size(cid, &what).await?);
-            }
-        }
-        Ok(sizes)
+        input_sizes_in(&self.home().store, shared, tasks).await
     }
+}
 
-    async fn file_size(&self, root: Cid, what: &str) -> Result<u64, ApiError> {
-        let bytes = self.home().store.get(root).await.map_err(blob_error)?;
-        let bytes = bytes.ok_or_else(|| missing(root, what))?;
-        let mut walker = FileWalker::new(root, u64::MAX);
-        walker.give(root, bytes).map_err(|error| no_file(what, error))?;
-        walker.size_bytes().ok_or_else(|| internal(format!("{root} has no size")))
+/// The size of every file that the tasks read. `shared` are the inputs that all of them have.
+pub(super) async fn input_sizes_in(
+    store: &dyn Blobs,
+    shared: &[(String, Cid)],
+    tasks: &[TaskOrder],
+) -> Result<BTreeMap<Cid, u64>, ApiError> {
+    let inputs = shared.iter().chain(tasks.iter().flat_map(|task| &task.inputs));
+    let inputs = inputs.map(|(name, cid)| (format!("the input {name:?}"), *cid));
+    let stdin = tasks.iter().filter_map(|task| task.stdin);
+    let mut sizes = BTreeMap::new();
+    for (what, cid) in inputs.chain(stdin.map(|cid| ("stdin".to_string(), cid))) {
+        if let Entry::Vacant(size) = sizes.entry(cid) {
+            size.insert(file_size(store, cid, &what).await?);
+        }
     }
+    Ok(sizes)
+}
+
+async fn file_size(store: &dyn Blobs, root: Cid, what: &str) -> Result<u64, ApiError> {
+    let bytes = store.get(root).await.map_err(blob_error)?;
+    let bytes = bytes.ok_or_else(|| missing(root, what))?;
+    let mut walker = FileWalker::new(root, u64::MAX);
+    walker.give(root, bytes).map_err(|error| no_file(what, error))?;
+    walker.size_bytes().ok_or_else(|| internal(format!("{root} has no size")))
 }
 
 fn describe(job: &Job, verify_reason: String, repeated: bool) -> OrderedJob {

@@ -18,7 +18,9 @@ use protocol::{Height, JobId, Outcome, TaskIndex};
 use work::{TaskStatus, Work};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    routes.on(|api, ListResults { job, from }, _| api.list_results(job, from).boxed());
+    routes.on(|api, ListResults { job, from }, call| {
+        api.if_visible(call.caller, job, api.list_results(job, from)).boxed()
+    });
     routes.on(|api, FindResults { keys }, _| {
         async move { api.home().find_results(&keys).await }.boxed()
     });
@@ -40,7 +42,7 @@ impl ApiService {
         };
         let live = self.home().cluster.read(agreed).await.map_err(unavailable)?;
         if let Some((places, outcomes)) = live {
-            let tables = self.listed_tables(places).await.map_err(|(_, error)| error)?;
+            let tables = self.listed_tables(job, places).await.map_err(|(_, error)| error)?;
             let result = |(outcome, height): (Outcome, Option<Height>)| {
                 TaskResult::of(tables.name(outcome.task), &outcome, height)
             };
@@ -49,16 +51,16 @@ impl ApiService {
         match self.find_job(job).await? {
             // The job was admitted a moment ago.
             FoundJob::Live => Err(unknown(&job)),
-            FoundJob::Finished(summary) => self.results_in(summary.receipt, from).await,
+            FoundJob::Finished(summary) => self.results_in(&summary, from).await,
         }
     }
 
     async fn results_in(
         &self,
-        receipt: objects::Cid,
+        summary: &work::Summary,
         from: TaskIndex,
     ) -> Result<Vec<TaskResult>, ApiError> {
-        let receipt = self.read_receipt(receipt).await?;
+        let receipt = self.read_receipt(summary).await?;
         let report = receipt.verify(None).map_err(internal)?;
         let tables = receipt.body.tables();
         let listed = from.0..from.0.saturating_add(path::TASKS as u32);

@@ -79,6 +79,10 @@ impl NodeApi for Router {
         .boxed()
     }
 
+    fn events_for(&self, caller: Caller, job: JobId) -> Reply<'_, JobEvents> {
+        self.service.if_visible(caller, job, self.events(job)).boxed()
+    }
+
     fn changes(&self) -> Reply<'_, ChangeEvents> {
         let following = self.service.home().cluster.follow();
         ready(Ok(while_following(self.service.follow_changes(), following))).boxed()
@@ -101,6 +105,10 @@ impl NodeApi for Router {
 impl StorageApi for Router {
     fn put(&self, blocks: Blocks) -> Reply<'_, Received> {
         self.service.put_blocks(blocks).boxed()
+    }
+
+    fn put_private(&self, upload: String, blocks: Blocks) -> Reply<'_, ()> {
+        self.service.put_private(upload, blocks).boxed()
     }
 
     fn maintain(&self, task: MaintenanceTask) -> Reply<'_, MaintenanceEvents> {

@@ -24,11 +24,22 @@ impl Maintenance {
                 let named = [order.program, order.table].into_iter().chain(added);
                 named.chain(outputs).collect::<Vec<_>>()
             };
-            let live = work.jobs().flat_map(|(_, record)| of_job(record));
-            let receipts = work.finished().map(|summary| (summary.receipt, summary.of_flow));
-            (live.collect::<BTreeSet<_>>(), receipts.collect::<BTreeSet<_>>())
+            let (private, ordinary): (Vec<_>, Vec<_>) =
+                work.jobs().partition(|(_, record)| record.order().payload.kind.is_private());
+            let private: Vec<_> =
+                private.into_iter().filter_map(|(job, _)| home.private.get(job)).collect();
+            let live = ordinary.into_iter().flat_map(|(_, record)| of_job(record));
+            let receipts = work
+                .finished()
+                .filter(|summary| summary.private.is_none())
+                .map(|summary| (summary.receipt, summary.of_flow));
+            (live.collect::<BTreeSet<_>>(), receipts.collect::<BTreeSet<_>>(), private)
         };
-        let (mut roots, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
+        let (mut roots, receipts, private) =
+            home.cluster.read(of_jobs).await.map_err(unavailable)?;
+        for store in private {
+            roots.extend(store.public_files().await.map_err(blob_error)?);
+        }
         roots.extend(home.cached_objects().await?);
         for capability in self.capabilities.iter() {
             roots.extend(capability.gc_roots().await?);

@@ -30,7 +30,7 @@ impl Rerun {
             let Some(record) = self.parts.commitment_log.take(&(job, agreed.task)) else {
                 continue;
             };
-            if record.outcome == agreed.outcome {
+            if record.outcome == agreed.outcome || agreements.order.payload.kind.is_private() {
                 continue;
             }
             let already_claimed = self

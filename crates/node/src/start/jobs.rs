@@ -27,6 +27,7 @@ pub(super) fn create_executor(
 ) -> Arc<Executor> {
     let SharedParts { store, unrevealed, fetcher, .. } = parts;
     let executor = Executor::new(engine, store.clone(), fetcher.clone(), unrevealed.clone())
+        .with_private(parts.private.clone(), &startup.key)
         .with_spill_dir(startup.options.data.root().into(), startup.config.storage.reserve_bytes);
     let (chain, me, accept) =
         (parts.chain.clone(), startup.key.public(), startup.config.services.accept_boxes);
@@ -88,6 +89,7 @@ pub(super) fn create_home(
         upgrade,
         store: parts.store.clone(),
         fetcher: parts.fetcher.clone(),
+        private: parts.private.clone(),
         cluster,
         workers,
         known,
@@ -163,6 +165,7 @@ fn start_executor(
         fault_injection,
         commitment_log,
         box_outcomes: worker::BoxOutcomes::new(outcomes_dir),
+        restrictions: parts.restrictions.clone(),
         unrevealed: unrevealed.clone(),
     };
     tasks.spawn("the executor", async move {

@@ -2,6 +2,7 @@
 
 use super::{gate, tx_routes::TxRoutes};
 use crate::{known_addresses, misbehave, startup::StartupContext};
+use anyhow::Context;
 use network::Network;
 use node_core::{
     TaskSet,
@@ -10,6 +11,8 @@ use node_core::{
     fetch::ObjectFetcher,
     ipfs::Ipfs,
     messenger::{InboundQueues, Messenger},
+    private::{self, PrivateStores},
+    restrictions::Restrictions,
     worker::UnrevealedOutputs,
 };
 use protocol::port::Streams;
@@ -28,10 +31,12 @@ pub(super) struct SharedParts {
     pub(super) streams: Arc<dyn Streams>,
     pub(super) unrevealed: Arc<UnrevealedOutputs>,
     pub(super) fetcher: exchange::Fetcher,
+    pub(super) private: PrivateStores,
     pub(super) messenger: Messenger,
     pub(super) tx_routes: TxRoutes,
     /// Submits transactions of this node.
     pub(super) submit: Submit,
+    pub(super) restrictions: Restrictions,
     ipfs: Option<Ipfs>,
 }
 
@@ -69,6 +74,15 @@ impl SharedParts {
         let ipfs = Ipfs::start(&config.ipfs, steady.clone(), &store, &network, &unrevealed, tasks)?;
         let fetcher =
             exchange::Fetcher::new(blobs, streams.clone(), clock.clone(), config.exchange.clone());
+        let private = PrivateStores::load(private::Parts {
+            dir: root.join("private"),
+            chain: chain.clone(),
+            streams: streams.clone(),
+            clock: clock.clone(),
+            storage: config.storage.clone(),
+            exchange: config.exchange.clone(),
+        })
+        .with_context(|| format!("cannot open {}", root.join("private").display()))?;
         let tx_routes = TxRoutes::default();
         let submit = tx_routes.own();
         let parts = Self {
@@ -78,9 +92,11 @@ impl SharedParts {
             streams,
             unrevealed,
             fetcher,
+            private,
             messenger,
             tx_routes,
             submit,
+            restrictions: Restrictions::pending(),
             ipfs,
         };
         Ok((parts, inbound))
@@ -111,6 +127,7 @@ impl SharedParts {
             chain: self.chain.clone(),
             peers: self.streams.clone(),
             lend_bytes: config.durability.lend_bytes,
+            restrictions: self.restrictions.clone(),
         };
         let running = durability::start(&shard_manager, &members, self.unrevealed.clone())?;
         tasks.spawn("the shards of protected objects", async move {

@@ -1,6 +1,6 @@
 //! Fetches blobs from other nodes into the store.
 
-use super::{Config, session::Session, wire::MAX_WANTS, within};
+use super::{Config, PROTOCOL, session::Session, wire::MAX_WANTS, within};
 use bytes::Bytes;
 use concurrency::lock;
 use futures::{
@@ -11,7 +11,7 @@ use identity::PublicKey;
 use objects::Cid;
 use protocol::{
     Time,
-    port::{BlobError, Blobs, Clock, Stream, StreamError, Streams},
+    port::{Answer, BlobError, Blobs, Clock, Stream, StreamError, Streams},
 };
 use std::{
     collections::HashMap,
@@ -106,6 +106,10 @@ struct IdleStream {
     _timer: JoinSet<()>,
 }
 
+/// Opens a stream on which a peer answers requests for blobs.
+pub type OpenExchange =
+    Box<dyn Fn(PublicKey) -> Answer<'static, Result<Stream, StreamError>> + Send + Sync>;
+
 type Transfer = BoxFuture<'static, Result<Bytes, FetchError>>;
 
 /// Fetches blobs from peers into the store. Clones share their limits.
@@ -121,6 +125,7 @@ pub(super) struct Inner {
     pub(super) streams: Arc<dyn Streams>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) config: Config,
+    pub(super) open: OpenExchange,
     /// Counts the open streams to each peer.
     permits: Mutex<HashMap<PublicKey, Arc<Semaphore>>>,
     /// Streams that no session uses now. At most one for each peer, so that the limit of its server
@@ -141,14 +146,42 @@ impl Fetcher {
         blobs: Arc<dyn Blobs>,
         streams: Arc<dyn Streams>,
         clock: Arc<dyn Clock>,
+        config: Config,
+    ) -> Self {
+        let peers = streams.clone();
+        Self::through(
+            Box::new(move |peer| peers.open(peer, PROTOCOL)),
+            blobs,
+            streams,
+            clock,
+            config,
+        )
+    }
+
+    /// As [`Self::new`], for another protocol, whose server calls [`super::answer_stream`].
+    pub fn through(
+        open: OpenExchange,
+        blobs: Arc<dyn Blobs>,
+        streams: Arc<dyn Streams>,
+        clock: Arc<dyn Clock>,
         mut config: Config,
     ) -> Self {
         config.fetch_window = config.fetch_window.clamp(1, MAX_WANTS);
         config.fetch_streams_per_peer = config.fetch_streams_per_peer.max(1);
         let (permits, idle, transfers) = (Mutex::default(), Mutex::default(), Mutex::default());
         let (overtaken, abandoned) = (Mutex::default(), Mutex::default());
-        let inner =
-            Inner { blobs, streams, clock, config, permits, idle, transfers, overtaken, abandoned };
+        let inner = Inner {
+            blobs,
+            streams,
+            clock,
+            config,
+            open,
+            permits,
+            idle,
+            transfers,
+            overtaken,
+            abandoned,
+        };
         Self { inner: Arc::new(inner) }
     }
 

@@ -20,9 +20,9 @@ mod wire;
 pub use crate::stream_server::Server;
 pub use config::Config;
 pub(crate) use fetcher::read_all;
-pub use fetcher::{DagLimits, FetchError, Fetcher, Refusal};
+pub use fetcher::{DagLimits, FetchError, Fetcher, OpenExchange, Refusal};
 pub use gate::Serve;
-pub use server::serve;
+pub use server::{answer_stream, serve};
 pub use wire::MAX_WANTS;
 
 use futures::future::{Either, select};

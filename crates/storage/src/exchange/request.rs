@@ -1,7 +1,7 @@
 //! Requests blobs from one peer, over one stream.
 
 use super::{
-    MAX_WANTS, PROTOCOL, Refusal, compression,
+    MAX_WANTS, Refusal, compression,
     fetcher::Inner,
     wire::{ANSWER_HEADER_BYTES, decode_any_answer, encode_request},
     within,
@@ -84,7 +84,7 @@ impl OpenStream {
         let is_reused = idle.is_some();
         let stream = match idle {
             Some(stream) => stream,
-            None => inner.streams.open(peer, PROTOCOL).await?,
+            None => (inner.open)(peer).await?,
         };
         let stream = Some((stream, permit));
         Ok(Self { inner: inner.clone(), peer, stream, is_reused, is_clean: true, is_slow: false })

@@ -9,7 +9,7 @@ use crate::stream_server::{Server, StreamServer};
 use bytes::Bytes;
 use identity::PublicKey;
 use objects::Cid;
-use protocol::port::{Blobs, Clock, Offence, Stream, StreamError, Streams, read_frame};
+use protocol::port::{Blobs, Clock, Incoming, Offence, Stream, StreamError, Streams, read_frame};
 use std::{io, sync::Arc};
 
 /// Bytes that one stream holds in memory. One larger blob is allowed.
@@ -45,6 +45,22 @@ pub fn serve(
     Ok(stream_server.serve(move |peer, stream| {
         RequestHandler { shared: shared.clone(), peer }.answer_all(stream)
     }))
+}
+
+/// As [`serve`], for one stream that the caller has accepted.
+///
+/// # Errors
+/// If the stream fails, or the peer sends something other than requests.
+pub async fn answer_stream(
+    Incoming { peer, stream }: Incoming,
+    blobs: Arc<dyn Blobs>,
+    streams: Arc<dyn Streams>,
+    clock: Arc<dyn Clock>,
+    gate: Arc<dyn Serve>,
+    config: Config,
+) -> io::Result<()> {
+    let shared = Arc::new(Shared { blobs, streams, clock, gate, config });
+    RequestHandler { shared, peer }.answer_all(stream).await
 }
 
 /// Answers the requests of a peer on one stream.

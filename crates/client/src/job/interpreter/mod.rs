@@ -102,6 +102,14 @@ pub fn all_installed() -> Vec<PathBuf> {
     files
 }
 
+/// Whether this is an interpreter of some release, which everybody can install.
+pub fn is_published(program: objects::Cid) -> bool {
+    let cid = program.to_string();
+    INTERPRETERS
+        .iter()
+        .any(|it| it.current.cid == cid || it.earlier.iter().any(|(old, _)| old.cid == cid))
+}
+
 /// Whether this is the interpreter whose numpy uses the kernels where the engine has them.
 pub fn prefers_kernels(program: objects::Cid) -> bool {
     Interpreter::named("python").is_some_and(|python| python.current.cid == program.to_string())

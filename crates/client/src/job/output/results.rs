@@ -20,7 +20,6 @@ use crate::{
     },
     machine, text,
 };
-use api::NodeApi;
 use bytes::Bytes;
 use identity::Digest;
 use objects::{Cid, Codec};
@@ -338,7 +337,11 @@ impl ResultsDir {
 
     /// Writes the result files of some tasks. Correct existing files are kept, and every file
     /// appears complete or not at all. Returns the names of tasks with missing files, and why.
-    pub async fn write(&self, node: &impl NodeApi, tasks: &[TaskResult]) -> Vec<(String, Failure)> {
+    pub async fn write(
+        &self,
+        node: &impl fetch::BlockSource,
+        tasks: &[TaskResult],
+    ) -> Vec<(String, Failure)> {
         let mut missing = Vec::new();
         let mut files = Vec::new();
         for (place, done) in tasks.iter().enumerate() {
@@ -395,7 +398,7 @@ impl ResultsDir {
 
     async fn write_file(
         &self,
-        node: &impl NodeApi,
+        node: &impl fetch::BlockSource,
         file: &ResultFile,
         blocks: &HashMap<Cid, Bytes>,
     ) -> Result<(), Failure> {

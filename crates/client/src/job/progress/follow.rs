@@ -8,7 +8,10 @@ use super::{
 use crate::{
     exit::Exit,
     failure::Failure,
-    job::results::{ResultsDir, TaskResult},
+    job::{
+        fetch::JobFiles,
+        results::{ResultsDir, TaskResult},
+    },
     stall::Stall,
     text,
 };
@@ -157,6 +160,7 @@ pub async fn follow<N: NodeApi>(
 ) -> Result<FollowResult, Failure> {
     let WaitOptions { wait, timeout } = wait_options;
     let (job, table, mut events) = open_events(node, followed);
+    let files = &JobFiles::of(node, job, &table);
     let mut job_progress = JobProgress::new(table.len());
     let mut names = OwnerNames::default();
     let mut writing = FuturesUnordered::<BoxFuture<'_, _>>::new();
@@ -173,7 +177,7 @@ pub async fn follow<N: NodeApi>(
     let why = loop {
         while writing.len() < MAX_WRITERS && !due.is_empty() {
             let group: Vec<_> = due.drain(..due.len().min(GROUP_TASKS)).collect();
-            writing.push(async move { results.write(node, &group).await }.boxed());
+            writing.push(async move { results.write(files, &group).await }.boxed());
         }
         let done = job.is_none() || job_progress.is_done(wait);
         if done && writing.is_empty() {

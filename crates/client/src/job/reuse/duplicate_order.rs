@@ -66,7 +66,12 @@ pub(crate) fn order_digest(job: &Job, after: &[JobId]) -> Digest {
     let terms = (job.limits, job.placement, job.verification, after);
     let queue = (job.terms.priority, &job.terms.needs);
     let parts = [canonical::encode(&content), canonical::encode(&terms), canonical::encode(&queue)];
-    Digest::of("polity order asked for", &parts.each_ref().map(Vec::as_slice))
+    let domain = if job.kind.is_private() {
+        "polity private order asked for"
+    } else {
+        "polity order asked for"
+    };
+    Digest::of(domain, &parts.each_ref().map(Vec::as_slice))
 }
 
 /// The running job of an earlier order that asks for the same as `job`.
@@ -87,7 +92,12 @@ pub(crate) async fn find_running(
     // This index is past the last task, so the answer contains no tasks.
     match node.job(found, TaskIndex(u32::MAX)).await {
         Ok(detail) => {
-            let same = order_digest(&detail.order.payload, after) == digest;
+            let mut running = detail.order.payload;
+            if running.kind.is_private() {
+                // These fields depend on the salt. The record on this machine covers them.
+                running = Job { program: job.program, table: job.table, seed: job.seed, ..running };
+            }
+            let same = order_digest(&running, after) == digest;
             Ok(Some(found).filter(|_| same && runs(detail.summary.state)))
         }
         Err(error) if error.code == Code::NotFound => Ok(None),

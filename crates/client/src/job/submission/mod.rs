@@ -4,6 +4,7 @@ pub mod deadline;
 pub mod eligibility;
 pub mod engine;
 pub mod order;
+pub mod private;
 pub mod program;
 pub mod standing;
 pub mod upload;

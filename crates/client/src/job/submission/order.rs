@@ -138,7 +138,7 @@ impl Plan {
             inputs: common.into_iter().map(input).collect(),
             env,
             literal_args,
-            cover: None,
+            ..Common::default()
         };
         let args = args.iter().map(|arg| arg.text().into()).collect();
         let tasks = tasks.into_iter().map(spec).collect();
@@ -204,7 +204,11 @@ impl Plan {
     /// Identifies the results: equal for the same program, arguments, inputs and seed, whatever the
     /// limits are.
     pub fn run(&self) -> Digest {
-        run_of(&self.program, &self.table_block.cid, &self.seed)
+        let table = match self.table.private() {
+            Some(_) => self.table.clone().with_private(None).cid(),
+            None => self.table_block.cid,
+        };
+        run_of(&self.program, &table, &self.seed)
     }
 
     /// The size of the program and all inputs.
@@ -235,7 +239,12 @@ impl Plan {
                 _ => failure,
             }
         })?;
-        Ok(Job {
+        // The versions that know private jobs also have the kernels.
+        if self.table.private().is_some() && home.status.kernel_engine.is_none() {
+            return Err(Failure::new(Exit::Refused, "your node is too old for private jobs")
+                .next("stop it with 'polity down', and start it with this version"));
+        }
+        let job = Job {
             network: home.status.network,
             home: home.status.node,
             program: self.program,
@@ -253,7 +262,8 @@ impl Plan {
             kind,
             owner: (home.owner() != home.key.public()).then(|| home.owner()),
             command: None,
-        })
+        };
+        Ok(job.concealed_by(&self.table))
     }
 }
 

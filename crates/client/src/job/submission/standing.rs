@@ -12,7 +12,8 @@ use protocol::{TaskSpec, TaskTable};
 pub async fn table(node: &impl NodeApi, detail: &JobDetail) -> Result<TaskTable, Failure> {
     let job = &detail.order.payload;
     if !job.kind.accepts_tasks() {
-        return fetch::table(node, job.table).await;
+        let private = job.kind.is_private().then_some(detail.summary.job);
+        return fetch::table(&fetch::JobFiles { node, private }, job.table).await;
     }
     let spec = |task: u32| TaskSpec {
         name: task.to_string(),

@@ -18,6 +18,9 @@ const STEP_BYTES: usize = 1 << 20;
 
 /// The blocks of a plan that the node lacks.
 pub async fn missing(plan: &Plan, node: &impl NodeApi) -> Result<BTreeSet<Cid>, Failure> {
+    if let Some(blocks) = plan.private_blocks() {
+        return Ok(blocks);
+    }
     missing_of(blocks_of(&plan.contents).chain([plan.table_block.cid]).collect(), node).await
 }
 
@@ -33,6 +36,9 @@ pub async fn store(contents: Vec<NamedContent>, node: &impl NodeApi) -> Result<(
 
 /// Stores the table and the content of a plan on a node without pinning them.
 pub async fn store_plan(plan: Plan, node: &impl NodeApi) -> Result<(), Failure> {
+    if plan.table.private().is_some() {
+        return Err(Failure::usage("the files of a private job travel only with its order"));
+    }
     let missing = missing(&plan, node).await?;
     if !missing.is_empty() {
         node.put(missing_blocks(plan, missing)).await?;

@@ -20,10 +20,11 @@ impl Home {
         receipt: Cid,
     ) -> Result<(), HomeError> {
         let Ok(_permit) = self.known.import_permit.acquire().await else { return Ok(()) };
-        let of_flow =
-            |work: &work::Work| work.finished().any(|done| done.job == job && done.of_flow);
+        let is_left_out = |work: &work::Work| {
+            work.finished().any(|done| done.job == job && (done.of_flow || done.private.is_some()))
+        };
         // The task that writes the receipt also writes the cache entries.
-        if self.known.is_being_written(&job) || self.cluster.read_local(of_flow).0 {
+        if self.known.is_being_written(&job) || self.cluster.read_local(is_left_out).0 {
             return Ok(());
         }
         match self.known.receipt(&job).await {

@@ -1,0 +1,74 @@
+//! Answers peers that ask about private jobs. No other code lets a peer read their stores.
+
+use super::{Home, HomeError};
+use crate::private::wire::{JobState, MESSAGE_BYTES, PRIVATE, Request, TIMEOUT};
+use concurrency::{StreamLimits, StreamPermits};
+use identity::{PublicKey, canonical};
+use protocol::{
+    Job, JobId,
+    port::{Incoming, Offence, read_frame, write_frame},
+};
+use tokio::time::timeout;
+use work::Work;
+
+/// Each job has streams of its own.
+const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 2_048, strangers: 0, per_peer: 256 };
+
+impl Home {
+    pub(super) async fn serve_private(self) -> Result<(), HomeError> {
+        let incoming = self.streams.accept(PRIVATE)?;
+        let permits =
+            StreamPermits::new(self.streams.clone(), self.chain.is_admitted(), STREAM_LIMITS);
+        let handle = |next, permit| {
+            let home = self.clone();
+            async move {
+                if let Err(error) = home.answer_private(next).await {
+                    tracing::debug!(%error, "a stream about a private job ended");
+                }
+                drop(permit);
+            }
+        };
+        permits.serve(incoming, |next| next.peer, handle).await;
+        Ok(())
+    }
+
+    async fn answer_private(&self, Incoming { peer, mut stream }: Incoming) -> anyhow::Result<()> {
+        let Some(frame) = timeout(TIMEOUT, read_frame(&mut stream, MESSAGE_BYTES)).await?? else {
+            return Ok(());
+        };
+        let request = canonical::decode::<Request>(&frame, MESSAGE_BYTES);
+        let state =
+            match request.inspect_err(|_| self.streams.penalise(peer, Offence::Malformed))? {
+                Request::Blocks(job) => {
+                    let Some(store) = self.private.get(&job) else { return Ok(()) };
+                    return Ok(store.serve(Incoming { peer, stream }).await?);
+                }
+                Request::State(job) => self.private_state(job, peer).await?,
+                Request::Review(job) => match self.private.get(&job) {
+                    Some(store) if store.is_of_submitter(&peer) => {
+                        self.review_private(job, false).await?
+                    }
+                    _ => JobState::Unknown,
+                },
+            };
+        Ok(timeout(TIMEOUT, write_frame(&mut stream, &canonical::encode(&state))).await??)
+    }
+
+    /// What this node's cluster knows about a private job, as far as `asker` may know it.
+    pub(super) async fn private_state(
+        &self,
+        job: JobId,
+        asker: PublicKey,
+    ) -> Result<JobState, cluster::Error> {
+        let roster = self.chain.ledger().roster().clone();
+        let is_open =
+            |order: &_| asker == self.key.public() || Job::is_open_to(order, &roster, &asker);
+        let state = |work: &Work| match work.private_order(&job) {
+            Some(order) if is_open(order) => {
+                work.job(&job).map_or(JobState::Finished, |_| JobState::Running)
+            }
+            _ => JobState::Unknown,
+        };
+        self.cluster.read(state).await
+    }
+}
