@@ -120,6 +120,13 @@ class Job:
         """Ends every task that is not final."""
         self._node.request("DELETE", f"/v1/jobs/{self.id}")
 
+    def forget(self) -> list[str]:
+        """Deletes the inputs, results and receipt of a finished private job from your nodes.
+
+        Returns the nodes that did not answer. They delete their copies when they return.
+        """
+        return list(self._node.request("DELETE", f"/v1/jobs/{self.id}/files"))
+
     def save(self, directory: str | os.PathLike[str]) -> Path:
         """Writes all results and the receipt into a directory, as `polity run -o` does."""
         self.wait()

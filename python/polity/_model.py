@@ -20,14 +20,18 @@ _Path = str | os.PathLike[str]
 _ERRORS = {121: PolityError, 122: PolityError, 123: VerificationError, 125: UsageError}
 
 
-def model(name: str, *, verify: str | None = None) -> Model:
+def model(
+    name: str, *, verify: str | None = None, owners: str | Iterable[str] = (), private: bool = False
+) -> Model:
     """The model that `polity model add` has named, such as "minilm" or "smol@^1".
 
     `verify` is "single" or a quorum such as "2of3". The nodes that run the model see its inputs.
+    With `private`, only your nodes and those of `owners` get inputs and answers.
     """
     described = _ask("describe", "--", name)
     reference = "@".join(filter(None, [described["name"], described["version"]]))
-    return Model(reference, described["manifest"]["purpose"], verify)
+    named = (owners,) if isinstance(owners, str) else tuple(owners)
+    return Model(reference, described["manifest"]["purpose"], verify, named, private)
 
 
 @dataclass(frozen=True)
@@ -41,6 +45,8 @@ class Model:
     name: str
     purpose: str
     verify: str | None = None
+    owners: tuple[str, ...] = ()
+    private: bool = False
 
     @overload
     def embed(self, texts: str, *, output: _Path | None = None) -> list[float]: ...  # type: ignore[overload-overlap]
@@ -106,6 +112,9 @@ class Model:
                 args.append(f"--system-file={directory / 'system'}")
             if self.verify is not None:
                 args.append(f"--verify={self.verify}")
+            args += [f"--owner={owner}" for owner in self.owners]
+            if self.private:
+                args.append("--private")
             answers = {row["input"]: row for row in _ask("run", *args, "--", self.name)["answers"]}
         if cut := sum(row.get("truncated", False) for row in answers.values()):
             message = f"{self.name} read only the beginning of {cut} of {len(items)} texts"

@@ -81,6 +81,8 @@ class Node:
     def __init__(self, *, retry_seconds: float = 0) -> None:
         """`retry_seconds`: how long requests wait for a node that has stopped meanwhile."""
         self._retry_seconds = retry_seconds
+        # A private job has paths of its own, so it needs a client of its own.
+        self.upload_path = self.files_path = "/v1/files"
         self._lost_at: float | None = None
         self._lock = threading.Lock()
         self._idle: list[http.client.HTTPConnection] = []
@@ -108,7 +110,7 @@ class Node:
 
     def store(self, content: bytes | IO[bytes]) -> str:
         """Stores a file, and returns its CID."""
-        return str(self.request("POST", "/v1/files", content)["cid"])
+        return str(self.request("POST", self.upload_path, content)["cid"])
 
     def stream(self, path: str) -> LineStream:
         """Opens a stream of lines with one JSON value each."""

@@ -28,10 +28,16 @@ def execution_fields(
     placement: str | None,
     priority: str | None,
     needs: Mapping[str, Any] | None,
+    min_trust: int | None,
+    measured_boot: bool,
 ) -> dict[str, Any]:
     """The fields of an order that say how it runs, without those that have their default."""
     if verify is not None and not isinstance(verify, str):
         raise UsageError(f"verify={verify!r} is no text", "for example: verify='2of3'")
+    if min_trust is not None and (type(min_trust) is not int or not 0 <= min_trust <= 3):
+        raise UsageError(f"min_trust={min_trust!r} is not a grade", "use 0, 1, 2 or 3")
+    trust = present({"min_trust": min_trust, "measured_boot": measured_boot or None})
+    needs = {**(needs or {}), **trust}
     limits = {
         "fuel": None if fuel is None else count("fuel", fuel),
         "memory_bytes": None if memory is None else size_bytes(memory),
@@ -46,16 +52,32 @@ def execution_fields(
         "seed": None if seed is None else str(seed),
         "placement": placement,
         "priority": priority,
-        "needs": dict(needs) if needs else None,
+        "needs": needs,
     }
     return present(fields)
+
+
+def with_owners(
+    node: Node, needs: Mapping[str, Any] | None, owners: str | Iterable[str]
+) -> dict[str, Any]:
+    """Adds owners, given by their names or keys, to the requirements for nodes."""
+    nodes = node.request("GET", "/v1/nodes?dial=false")
+    keys = {*(needs or {}).get("owners", ())}
+    for owner in [owners] if isinstance(owners, str) else owners:
+        found = {one["owner"] for one in nodes if owner in (one["owner"], one["owner_name"])}
+        if len(found) != 1:
+            count = "several owners are" if found else "no owner is"
+            raise UsageError(f"{count} called {owner!r}", "see their keys: polity node list --json")
+        keys |= found
+    return {**(needs or {}), "owners": sorted(keys)}
 
 
 def warn_if_nobody_can_run(node: Node, job: str) -> None:
     """Warns about a job that waits, because no node meets what it needs."""
     placing = node.request("GET", f"/v1/jobs/{job}")["placing"]
     reasons = [one.get("misfit") for one in placing.get("nodes", ())]
-    if reasons and all(reasons):
+    # The first boot quotes arrive a moment after the order.
+    if reasons and all(reason and reason["why"] != "boot" for reason in reasons):
         lacking = ", ".join(sorted({str(reason["why"]) for reason in reasons}))
         message = f"no node can run this job now, because of: {lacking}. It waits for one that can"
         warnings.warn(f"{message}. See: polity job explain {job[-8:]}", stacklevel=3)

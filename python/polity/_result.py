@@ -23,7 +23,7 @@ _LIMITS = {
 
 # Why nodes did not agree on a result, by the names in the API.
 _REASONS = {
-    "dissent": "nodes gave different results, and the validators have not decided",
+    "dissent": "nodes gave different results, and there is no verdict",
     "undecided": "nodes gave different results, and the validators could not decide",
     "refuted": "the validators found that every node gave a wrong result",
     "expired": "the job ran out of time",
@@ -76,7 +76,7 @@ class File:
         path.parent.mkdir(parents=True, exist_ok=True)
         partial = path.with_name(f".{path.name}.partial")
         with partial.open("wb") as file:
-            self._node.copy(f"/v1/files/{self.cid}", file)
+            self._node.copy(f"{self._node.files_path}/{self.cid}", file)
         return partial.replace(path)
 
     def __repr__(self) -> str:
@@ -190,6 +190,6 @@ def has_failed_alone(result: Result) -> bool:
 
 
 def _content(node: Node, cid: str) -> bytes:
-    content = node.request("GET", f"/v1/files/{cid}")
+    content = node.request("GET", f"{node.files_path}/{cid}")
     assert isinstance(content, bytes), "files are sent as plain bytes"
     return content

@@ -14,12 +14,21 @@ from ._errors import NodeError, UsageError
 from ._files import FilePath
 from ._job import Job
 from ._node import Node
-from ._order import PYTHON, execution_fields, present, task_names, warn_if_nobody_can_run
+from ._order import (
+    PYTHON,
+    execution_fields,
+    present,
+    task_names,
+    warn_if_nobody_can_run,
+    with_owners,
+)
 from ._packages import Requirements
 from ._quantities import Count, Seconds, Size
 
 # Where a script finds the packages that travel with it, as with `polity run --requirements`.
 _PACKAGES_DIR = "packages"
+# An index past the last task of any job.
+_NO_TASKS = 2**32 - 1
 
 
 def run(
@@ -41,6 +50,10 @@ def run(
     placement: str | None = None,
     priority: str | None = None,
     needs: Mapping[str, Any] | None = None,
+    owners: str | Iterable[str] = (),
+    private: bool = False,
+    min_trust: int | None = None,
+    measured_boot: bool = False,
     after: Job | str | Iterable[Job | str] | None = None,
     output: FilePath | None = None,
     progress: bool = True,
@@ -67,6 +80,11 @@ def run(
     memory, output_limit: bytes, or a text such as '2G'.
     fuel: units of work of one task, such as '5T'.
     wall, timeout: how long one task, and the whole job, may take: seconds, or a text such as '10m'.
+    min_trust: use only nodes that you trust this much, from 0 to 3; see `polity trust list`.
+    measured_boot: use only nodes whose TPM proves boot values that you pinned.
+    owners: names or keys of the owners whose nodes run the tasks.
+    private: keeps program, data, names and results among your nodes and those of `owners`. These
+        compare their results, and nobody else audits them.
     after: jobs, or their ids, that must succeed first.
     output: a directory for all results and the receipt, once the job is finished.
     """
@@ -75,6 +93,11 @@ def run(
     if output is not None:
         _files.check_free(Path(output))
     node = Node()
+    if owners:
+        needs = with_owners(node, needs, owners)
+    upload = str(uuid.uuid4()) if private else None
+    if upload:
+        node.upload_path = f"/v1/uploads/{upload}"
     shared = {} if inputs is None else _files.shared(inputs)
     files = _files.named(_files.matching(each)) if each is not None else {}
     if each is not None and not files:
@@ -152,8 +175,12 @@ def run(
         placement=placement,
         priority=priority,
         needs=needs,
+        min_trust=min_trust,
+        measured_boot=measured_boot,
     ) | present(
         {
+            "kind": "private" if private else None,
+            "upload": upload,
             "arguments": arguments,
             "inputs": {name: uploads[file] for name, file in shared.items()},
             "environment": variables,
@@ -164,7 +191,9 @@ def run(
         }
     )
     ordered = node.request("POST", "/v1/jobs", order)
-    if needs:
+    if private:
+        node.files_path = f"/v1/jobs/{ordered['job']}/files"
+    if "needs" in order:
         warn_if_nobody_can_run(node, ordered["job"])
     directory = None if output is None else Path(output)
     origin = Origin(path.parent, requirements is not None, drops_file_name)
@@ -188,6 +217,9 @@ def job(id: str | None = None, *, progress: bool = True) -> Job:  # noqa: A002
         count = "no job" if not found else f"{len(found)} jobs"
         text = "" if id is None else f" with the id {id}"
         raise NodeError("not_found", f"the node has {count}{text}", "see: polity job list")
+    order = node.request("GET", f"/v1/jobs/{found[0]}?from={_NO_TASKS}")["order"]
+    if order["payload"].get("kind") == "private":
+        node.files_path = f"/v1/jobs/{found[0]}/files"
     return Job(node, found[0], progress=progress)
 
 

@@ -84,14 +84,15 @@ function tableOf(name, text, ending) {
 
 /**
  * @param {import("./types").ResultFile} file
+ * @param {string} url
  * @param {AbortSignal} signal fires when the result is no longer shown
  * @returns {Promise<import("./types").Child>}
  */
-export async function preview({ path, cid, size_bytes }, signal) {
+export async function preview({ path, size_bytes }, url, signal) {
   if (size_bytes === 0) return h("p.quiet", null, "The file is empty.");
   const ending = extension(path);
   if (Object.hasOwn(PICTURES, ending) && (size_bytes ?? 0) <= PICTURE_BYTES) {
-    const picture = new Blob([await (await send(`/v1/files/${cid}`, { signal })).blob()], {
+    const picture = new Blob([await (await send(url, { signal })).blob()], {
       type: PICTURES[ending],
     });
     // An SVG file can have scripts. A URL with its data has no origin, even if the user opens it in a tab.
@@ -101,7 +102,7 @@ export async function preview({ path, cid, size_bytes }, signal) {
     );
     return h("img", { src: reader.result, alt: path });
   }
-  const answer = await send(`/v1/files/${cid}`, {
+  const answer = await send(url, {
     signal,
     headers: { range: `bytes=0-${TEXT_BYTES}` },
   });

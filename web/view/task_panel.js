@@ -38,6 +38,8 @@ export class TaskPanel {
   #names = new Map();
   /** The opened files of the chosen task. @type {Map<string, Child>} */
   #previews = new Map();
+  /** A private job has its own path: the node would ask its peers for a CID at this one. */
+  filesPath = "/v1/files";
 
   /**
    * @param {import("./types").Route} route of the job
@@ -77,10 +79,11 @@ export class TaskPanel {
   /** @type {(file: import("./types").ResultFile, index: number) => Child} */
   #file(file, index) {
     const key = `${this.chosen} ${file.path} ${file.cid}`;
+    const url = `${this.filesPath}/${file.cid}`;
     const ontoggle = async () => {
       if (this.#previews.has(key)) return;
       this.#previews.set(key, h("p.quiet", null, "Loading…"));
-      const shown = await preview(file, this.route.signal).catch((error) =>
+      const shown = await preview(file, url, this.route.signal).catch((error) =>
         h("p.quiet", null, errorText(error)),
       );
       if (this.#previews.has(key)) this.#previews.set(key, shown);
@@ -96,7 +99,7 @@ export class TaskPanel {
         file.size_bytes !== undefined && h("small", null, ` ${size(file.size_bytes)}`),
       ),
       h("div", null, this.#previews.get(key)),
-      downloadButton("Download", `/v1/files/${file.cid}`, this.#downloadName(file.path)),
+      downloadButton("Download", url, this.#downloadName(file.path)),
     );
   }
 

@@ -12,16 +12,17 @@ const newWorker = () => new Worker("/web/verify/worker.js", { type: "module" });
 
 /**
  * Fetches each content once, however many paths have it.
+ * @param {string} filesPath
  * @param {[path: string, cid: string][]} signed
  * @param {AbortSignal} signal
  * @param {(text: string) => void} onProgress
  * @returns {Promise<[string, Blob][]>}
  */
-async function fetchResults(signed, signal, onProgress) {
+async function fetchResults(filesPath, signed, signal, onProgress) {
   const cids = [...new Set(signed.map(([, cid]) => cid))];
   const contents = new Map();
   await fewAtATime(cids, async (cid) => {
-    contents.set(cid, await bytes(`/v1/files/${cid}`, signal));
+    contents.set(cid, await bytes(`${filesPath}/${cid}`, signal));
     if (contents.size % 100 === 0)
       onProgress(`${number(contents.size)} of ${number(cids.length)} files are here.`);
   });
@@ -30,10 +31,11 @@ async function fetchResults(signed, signal, onProgress) {
 
 /**
  * @param {string} job
+ * @param {string} filesPath
  * @param {AbortSignal} signal
  * @param {(...shown: HTMLElement[]) => void} show
  */
-export async function verifyJob(job, signal, show) {
+export async function verifyJob(job, filesPath, signal, show) {
   if (!canVerify()) {
     const next = "Download the receipt, and type: polity verify receipt.polity";
     return show(
@@ -52,7 +54,7 @@ export async function verifyJob(job, signal, show) {
   const outputs = state.simulation ? "" : ".";
   if (outputs)
     files = files.concat(
-      await fetchResults(listing.files, signal, (text) =>
+      await fetchResults(filesPath, listing.files, signal, (text) =>
         show(banner("warning", "Verifying…", text)),
       ),
     );

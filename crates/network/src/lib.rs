@@ -39,6 +39,7 @@ mod pings;
 mod providers;
 mod rate_limiter;
 mod reach;
+mod received;
 mod refusals;
 mod relay;
 mod relayed_transport;

@@ -114,15 +114,19 @@ function actions({ summary, order }) {
   return order.payload.kind !== "standing" && button("Run again", repeat);
 }
 
-/** The card of a finished job. @param {import("../types").Route} route */
-function receiptCard({ id, signal }) {
+/**
+ * The card of a finished job.
+ * @param {import("../types").Route} route
+ * @param {TaskPanel} panel
+ */
+function receiptCard({ id, signal }, panel) {
   const report = Object.assign(document.createElement("div"), { role: "status" });
   const show = (/** @type {HTMLElement[]} */ ...shown) => report.replaceChildren(...shown);
   let isVerifying = false;
   const onclick = async () => {
     if (isVerifying) return;
     isVerifying = true;
-    await verifyJob(id, signal, show).catch((error) =>
+    await verifyJob(id, panel.filesPath, signal, show).catch((error) =>
       show(banner("bad", "Nothing was verified", errorText(error))),
     );
     isVerifying = false;
@@ -179,7 +183,7 @@ export function jobScreen(route) {
   const progress = new Progress();
   const panel = new TaskPanel(route, progress);
   const canvas = taskPicture(panel);
-  const receipt = receiptCard(route);
+  const receipt = receiptCard(route, panel);
   let detail = /** @type {JobDetail} */ ({});
 
   function render() {
@@ -208,6 +212,7 @@ export function jobScreen(route) {
     if (route.id === short(route.id)) return openWhole(route.id);
     if (isFirst || detail.summary.state === "running")
       detail = await get(`/v1/jobs/${route.id}?from=${NO_TASKS}`);
+    if (detail.order.payload.kind === "private") panel.filesPath = `/v1/jobs/${route.id}/files`;
     if (isFirst) void progress.follow(route.id, route.signal);
     await panel.loadNames(detail.summary.tasks);
   }

@@ -1,9 +1,11 @@
 //! Defines the command line and runs the chosen command. Every command has its own file.
 
+mod anonymize;
 mod cluster;
 mod completions;
 mod conclude;
 mod confirm;
+mod dataset;
 mod demo;
 mod doctor;
 mod down;
@@ -29,6 +31,7 @@ mod node;
 mod notebook;
 mod order_job;
 mod pin;
+mod private_job;
 mod program_args;
 mod put;
 mod rerun;
@@ -45,6 +48,7 @@ mod status;
 mod storage;
 mod stream;
 mod top;
+mod trust;
 mod up;
 mod validator;
 mod verify;
@@ -118,6 +122,9 @@ enum Command {
     Invite(invite::Args),
     /// Confirm that an owner is independent of the one who invited it
     Vouch(vouch::Args),
+    /// See how far you trust other owners and why, and block them
+    #[command(subcommand)]
+    Trust(trust::Command),
     /// Run a program once, for each file or parameter, or on each device
     Run(Box<run::Args>),
     /// Install the runtime for Python, JavaScript or models
@@ -140,6 +147,8 @@ enum Command {
     /// Add language models and other models, and run them with receipts
     #[command(subcommand)]
     Model(model::Command),
+    /// Generalise a table, so that people are harder to recognise
+    Anonymize(anonymize::Args),
     /// Keep passwords for flows and services
     #[command(subcommand)]
     Secret(secret::Command),
@@ -167,6 +176,9 @@ enum Command {
     /// Save and restore directories and databases
     #[command(subcommand)]
     Snapshot(snapshot::Command),
+    /// Analyse tables that stay with their owners
+    #[command(subcommand)]
+    Dataset(dataset::Command),
     /// Manage what your node stores
     #[command(subcommand)]
     Storage(storage::Command),
@@ -207,6 +219,7 @@ impl Command {
                 | Self::Found(_)
                 | Self::Install(_)
                 | Self::Notebook(_)
+                | Self::Anonymize(_)
                 | Self::Secret(_)
                 | Self::Verify(_)
                 | Self::Completions(_)
@@ -229,6 +242,7 @@ impl Command {
                 | Self::Pin(_)
                 | Self::Export(_)
                 | Self::Import(_)
+                | Self::Dataset(_)
                 | Self::Storage(_)
         );
         !(uses_no_node || reports_it_itself || works_without_it)
@@ -420,6 +434,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Stream(command) => block_on(stream::run(command, context)),
         Command::Service(command) => block_on_and_leave(service::run(command, context)),
         Command::Model(command) => block_on(model::run(command, context)),
+        Command::Anonymize(args) => anonymize::run(args, context),
         Command::Secret(command) => secret::run(command, context),
         Command::Verify(args) => verify::run(args, context),
         Command::Put(args) => block_on(put::run(args, context)),
@@ -433,9 +448,11 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Install(args) => install::run(&args, context),
         Command::Name(command) => block_on(name::run(command, context)),
         Command::Snapshot(command) => block_on_and_leave(snapshot::run(command, context)),
+        Command::Dataset(command) => block_on(dataset::run(command, context)),
         Command::Storage(command) => block_on(storage::run(command, context)),
         Command::Job(command) => block_on(job::run(command, context)),
         Command::Node(command) => block_on(node::run(command, context)),
+        Command::Trust(command) => block_on(trust::run(command, context)),
         Command::Validator(command) => block_on(validator::run(command, context)),
         Command::Cluster(command) => cluster::run(command, context),
         Command::Top(args) => block_on(top::run(args, context)),

@@ -3,6 +3,7 @@
 
 use super::{
     conclude::{RunContext, announce, conclude},
+    private_job,
     run_options::{ExecutionOptions, ResultOptions},
 };
 use crate::{
@@ -176,7 +177,11 @@ async fn run_request(
     }
     let asked = execution.verify.or(plan.box_arch.as_ref().map(|_| Verification::SINGLE));
     let parties = client::nodes::parties_online(node, &home.status, asked).await?;
-    let found = order::verification(asked, parties, home.status.distinct);
+    let is_private = plan.table.private().is_some();
+    let found = match is_private {
+        true => Ok(private_job::verification(session, execution, out).await?),
+        false => order::verification(asked, parties, home.status.distinct),
+    };
     let (verification, how, refusal) = match (found, execution.verify) {
         (Ok((verification, how)), _) => (verification, how, None),
         (Err(refusal), Some(asked)) => (asked, format!("{asked}, as you asked"), Some(refusal)),
@@ -197,7 +202,7 @@ async fn run_request(
     };
     out.print_message(format!("{count}{size}, verification {how}, placement {placement}{first}"));
     let max_fuel = home.genesis.params.verdict_fuel;
-    if plan.limits.fuel > max_fuel && plan.box_arch.is_none() {
+    if plan.limits.fuel > max_fuel && !is_private && plan.box_arch.is_none() {
         out.print_message(format!(
             "This job is too large to be disputed: a task may use {} fuel, and validators rerun \
              at most {}. A node that lies about it cannot be sanctioned.",

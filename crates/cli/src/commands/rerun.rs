@@ -103,6 +103,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         false => RunHistory::of_job(&node, job, &genesis).await?,
     };
     let ordered = history.latest_order();
+    if ordered.kind.is_private() {
+        return Err(Failure::new(
+            Exit::Refused,
+            "this job is private, and shares its files with no other job",
+        )
+        .next("repeat its command: polity run … --private"));
+    }
     if ordered.kind.accepts_tasks() {
         let message = "this job is a standing order, whose tasks were added one by one";
         return Err(

@@ -8,6 +8,7 @@ use super::{
     job_plan::{open_program, plan_of, stem},
     named_files,
     order_job::{OrderRequest, order},
+    private_job,
     program_args::ProgramArgs,
     run_options::{ExecutionOptions, ResultOptions, RunFlags, RunOptions, TaskOptions},
 };
@@ -24,7 +25,11 @@ use client::{
     data::DataDir,
     exit::Exit,
     failure::Failure,
-    job::{interpreter::Interpreter, order::Plan, param_warnings},
+    job::{
+        interpreter::{Interpreter, is_published},
+        order::Plan,
+        param_warnings,
+    },
     run::Reuse,
     text,
 };
@@ -104,6 +109,7 @@ Examples:
   polity run fit.toml --fuel 5G --after last
   polity run sim.wasm --array 5000 --priority low --deadline 12h
   polity run train.wasm --gpus 1 --label zone=north --class internal
+  polity run fit.py --each 'patients/*.csv' --private --owner 'Lab B'
   polity run check.py --all-nodes --label site=lab1 --read /var/log/app
   polity run update.py --all-nodes --wave 10% --pause-on 2% --undo revert.py
   polity run --all-nodes --native /usr/bin/systemctl --arg restart --arg app"
@@ -143,6 +149,13 @@ impl Args {
 pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let named = args.options.program.clone();
     args.options = args.options.resolved()?;
+    if args.options.private {
+        let spreads = args.options.result_options.durability.is_some();
+        private_job::refuse_with([
+            ("--all-nodes", args.fleet.all_nodes),
+            ("--durability", spreads),
+        ])?;
+    }
     let mut typed = args.options.clone();
     let dir = job_file::is_job_file(&named).then(|| job_file::dir_of(&named));
     typed.tasks.names = named_files::replace_by_copies(&mut args.options, dir, context)?;
@@ -186,7 +199,9 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
 /// Checks everything that needs no node, and builds the plan.
 pub(super) fn check(args: &Args, launch: &dyn Launch, out: Out) -> Result<Plan, Failure> {
     let (program, script) = open_program(&args.options.program, launch)?;
-    plan_of(&args.options, program, script, out)
+    let plan = plan_of(&args.options, program, script, out)?;
+    let has_public_program = is_published(plan.program);
+    if args.options.private { plan.into_private(has_public_program) } else { Ok(plan) }
 }
 
 /// Orders the tasks without known results, and waits for all results.

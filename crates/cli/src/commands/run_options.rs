@@ -317,6 +317,10 @@ pub(super) struct RunOptions {
     pub(super) tasks: TaskOptions,
     #[command(flatten)]
     pub(super) execution: ExecutionOptions,
+    /// Keep program, data, names and results among your nodes and those of --owner. These compare their
+    /// results, and nobody else audits them
+    #[arg(long, help_heading = "When and where they run")]
+    pub(super) private: bool,
     #[command(flatten)]
     pub(super) result_options: ResultOptions,
 }

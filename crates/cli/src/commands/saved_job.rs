@@ -256,8 +256,9 @@ impl RunOptions {
     /// Whether both describe the same job, however their options were written.
     fn is_same(&self, other: &Self) -> bool {
         let parts = |options: &Self| {
-            let Self { program, tasks, execution, result_options, typed: _ } = options.clone();
-            (program, tasks, execution, result_options)
+            let Self { program, tasks, execution, private, result_options, typed: _ } =
+                options.clone();
+            (program, tasks, execution, private, result_options)
         };
         parts(self) == parts(other)
     }
@@ -318,6 +319,7 @@ mod tests {
             format!(
                 "{d}/p.wasm --priority high --deadline 30m --label zone=north --label disk=ssd \
                  --arch x86_64 --cpus 4 --gpus 1 --disk 10G --owner Elm --node abcd1234 --near 20 \
+                 --group local \
                  --class internal"
             ),
             format!("{d}/p.wasm --timeout 500ms --after last --after abcd1234 --wait agreed"),

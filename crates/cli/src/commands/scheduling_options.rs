@@ -8,7 +8,7 @@ use crate::{
 use api::NodeInfo;
 use client::{failure::Failure, job::deadline::Deadline, local_time, text};
 use identity::PublicKey;
-use protocol::{Class, Priority, Scheduling, fleet::Labels};
+use protocol::{Class, Priority, Scheduling, fleet::Labels, trust::Grade};
 use std::collections::BTreeSet;
 
 /// When and where a job runs.
@@ -43,15 +43,25 @@ pub(super) struct SchedulingOptions {
     /// Use only this node, given by its name, its key, or either end of the key
     #[arg(long, value_name = "N")]
     pub(super) node: Vec<String>,
+    /// Use only the nodes that are in this group now, such as local-x86_64 or local; see
+    /// 'polity node list --groups'
+    #[arg(long, value_name = "G")]
+    pub(super) group: Vec<String>,
     /// Use only nodes whose answers take at most so many milliseconds
     #[arg(long, value_name = "MS", value_parser = text::parse_ms)]
     pub(super) near: Option<u32>,
-    /// Who may see the data: public (all owners), internal (you and the owners given with --owner),
-    /// restricted (your nodes with the label restricted=yes). This chooses who runs the tasks. Until
-    /// private jobs exist, auditors and validators can see such data too, as can members that know
-    /// its CID. Default: public
+    /// Who runs the tasks: public (all owners), internal (you and the owners given with --owner),
+    /// restricted (your nodes with the label restricted=yes). Auditors, validators and members that
+    /// know a CID can still read the data; --private prevents that. Default: public
     #[arg(long, value_name = "C")]
     pub(super) class: Option<Class>,
+    /// Use only nodes that you trust at least this much, from 0 to 3. Strangers have 1, and your own
+    /// nodes 3; see 'polity trust list'
+    #[arg(long, value_name = "N")]
+    pub(super) min_trust: Option<Grade>,
+    /// Use only nodes whose TPM proves boot values that you pinned
+    #[arg(long)]
+    pub(super) measured_boot: bool,
     /// The values for options that are not given.
     #[arg(skip)]
     pub(super) defaults: Scheduling,
@@ -113,8 +123,11 @@ impl SchedulingOptions {
         let defaults = self.defaults.needs.clone();
         let or = |now: BTreeSet<PublicKey>, before| if now.is_empty() { before } else { now };
         let owners = self.owner.iter().map(|text| owner(text, nodes)).collect::<Result<_, _>>()?;
-        let named =
+        let mut named: BTreeSet<_> =
             self.node.iter().map(|text| node(text, nodes, names)).collect::<Result<_, _>>()?;
+        for group in &self.group {
+            named.extend(super::node::groups::members(group, nodes)?);
+        }
         let needs = protocol::NodeRequirements {
             labels: match self.label.as_slice() {
                 [] => defaults.labels,
@@ -126,6 +139,8 @@ impl SchedulingOptions {
             disk_bytes: self.disk.unwrap_or(defaults.disk_bytes),
             owners: or(owners, defaults.owners),
             nodes: or(named, defaults.nodes),
+            min_trust: self.min_trust.or(defaults.min_trust),
+            measured_boot: self.measured_boot || defaults.measured_boot,
             near_ms: self.near.or(defaults.near_ms),
             class: self.class.unwrap_or(defaults.class),
         };

@@ -29,8 +29,17 @@ impl Driver {
     pub(super) fn on_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour_event(event),
-            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
+            SwarmEvent::ConnectionEstablished {
+                peer_id,
+                connection_id,
+                endpoint,
+                established_in,
+                ..
+            } => {
                 self.on_connected(peer_id, connection_id, endpoint);
+                if let Some(link) = self.links.get(&peer_id, connection_id) {
+                    link.handshake = established_in;
+                }
                 self.dial_queued();
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
@@ -290,6 +299,7 @@ impl Driver {
     }
 
     fn on_message(&mut self, message: gossipsub::Message) {
+        crate::received::trace(0, &message.data);
         let Some(source) = message.source.as_ref().and_then(public_key) else { return };
         if !self.shared.gate.admits(&source) {
             // A member with another roster, or with an earlier version, has passed it on.

@@ -5,6 +5,7 @@
 pub(crate) mod api_client;
 pub(crate) mod namespace;
 pub(crate) mod nat_network;
+pub(crate) mod planted;
 pub(crate) mod split_network;
 pub(crate) mod star_network;
 

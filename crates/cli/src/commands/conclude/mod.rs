@@ -91,7 +91,9 @@ pub(super) async fn conclude<N: NodeApi>(
         replaced_results::replace(&conclusion.followed_result, &mut run, out)?;
         let receipt = conclusion.receipt.is_some();
         conclusion.receipt = receipt.then(|| run.results.dir().join(layout::RECEIPT));
-        if let Err(failure) = rerun_files::save(node, run.table, run.results.dir()).await {
+        let files =
+            client::job::fetch::JobFiles::of(node, conclusion.followed_result.job, run.table);
+        if let Err(failure) = rerun_files::save(&files, run.table, run.results.dir()).await {
             out.print_message(format!("The prompts are not saved for reruns: {}", failure.message));
         }
     }

@@ -18,7 +18,7 @@ use client::{
         job_progress::Wait,
         known,
         manifest::Manifest,
-        order,
+        order, private,
         results::{self, ResultsDir},
         standing,
     },
@@ -54,9 +54,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     // This index is past the last task, so the answer contains no tasks.
     let detail = node.job(job, TaskIndex(u32::MAX)).await?;
-    let ordered = &detail.order.payload;
     standing::check_closed(&detail)?;
     let table = standing::table(&node, &detail).await?;
+    let ordered = private::unsalted(&detail.order.payload, &table);
     let dir = args.output.unwrap_or_else(|| results::default_dir("job", job));
     let run = order::run_of(&ordered.program, &ordered.table, &ordered.seed);
     let manifest = Manifest { run, tasks: table.len(), known: Vec::new() };

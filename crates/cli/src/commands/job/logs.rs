@@ -89,10 +89,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         single_stream: args.stderr || args.stdout,
     };
     let events = node.events(job).await?;
+    let files = fetch::JobFiles::of(&node, Some(job), &table);
     let missing = if args.follow {
-        follow(&node, events, &printer, wanted).await?
+        follow(&files, events, &printer, wanted).await?
     } else {
-        print_agreed(&node, &detail, events, &printer, wanted).await?
+        print_agreed(&files, &detail, events, &printer, wanted).await?
     };
     if !context.out.json {
         let short = text::short_id(job);
@@ -105,7 +106,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 /// Prints each output as soon as its task is agreed on, until none is missing or the job ends.
 /// Returns the tasks without output.
 async fn follow(
-    node: &impl NodeApi,
+    node: &impl fetch::BlockSource,
     mut events: JobEvents,
     printer: &Printer<'_>,
     mut wanted: BTreeSet<TaskIndex>,
@@ -129,7 +130,7 @@ async fn follow(
 /// Prints the outputs that are agreed on now, in the order of the tasks. Returns the tasks without
 /// output.
 async fn print_agreed(
-    node: &impl NodeApi,
+    node: &impl fetch::BlockSource,
     detail: &JobDetail,
     events: JobEvents,
     printer: &Printer<'_>,
@@ -194,7 +195,7 @@ struct Printer<'a> {
 impl Printer<'_> {
     async fn print(
         &self,
-        node: &impl NodeApi,
+        node: &impl fetch::BlockSource,
         outcome: &Outcome,
         blocks: &HashMap<Cid, Bytes>,
     ) -> Result<(), Failure> {
@@ -220,7 +221,7 @@ impl Printer<'_> {
 
     async fn json(
         &self,
-        node: &impl NodeApi,
+        node: &impl fetch::BlockSource,
         outcome: &Outcome,
         blocks: &HashMap<Cid, Bytes>,
     ) -> Result<serde_json::Value, Failure> {
@@ -248,7 +249,7 @@ impl Printer<'_> {
 
     async fn text(
         &self,
-        node: &impl NodeApi,
+        node: &impl fetch::BlockSource,
         cid: Cid,
         blocks: &HashMap<Cid, Bytes>,
     ) -> Result<Bytes, Failure> {

@@ -4,6 +4,7 @@ mod cancel;
 mod close;
 mod describe;
 mod explain;
+mod forget;
 mod get;
 pub(super) mod list;
 mod logs;
@@ -44,6 +45,8 @@ pub(super) enum Command {
     Close(close::Args),
     /// Cancel a job
     Cancel(cancel::Args),
+    /// Delete the files of a finished private job from your nodes
+    Forget(forget::Args),
     /// Undo a command on the devices that have completed it
     Rollback(rollback::RollbackArgs),
 }
@@ -57,6 +60,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Get(args) => get::run(args, context).await,
         Command::Pause(args) => pause::pause(args, context).await,
         Command::Resume(args) => pause::resume(args, context).await,
+        Command::Forget(args) => forget::run(args, context).await,
         Command::Close(args) => close::run(args, context).await,
         Command::Rollback(args) => rollback::run(args, context).await,
         Command::Cancel(args) => cancel::run(args, context).await,

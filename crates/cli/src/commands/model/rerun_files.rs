@@ -4,7 +4,6 @@ use crate::{
     commands::{Context, block_on},
     connect,
 };
-use api::NodeApi;
 use client::{
     exit::Exit,
     failure::Failure,
@@ -31,7 +30,7 @@ pub(in crate::commands) fn saved_in(results: &Path) -> PathBuf {
 
 /// Does nothing unless the table is that of a model's job.
 pub(in crate::commands) async fn save(
-    node: &impl NodeApi,
+    node: &impl fetch::BlockSource,
     table: &TaskTable,
     results: &Path,
 ) -> Result<(), Failure> {
@@ -84,7 +83,11 @@ pub(in crate::commands) fn complete(
     context: &Context<'_>,
 ) -> Result<Option<TempDir>, Failure> {
     let tables = checked.tables().into_iter().filter(|table| runs_model(table));
-    let needed: BTreeSet<_> = tables.flat_map(TaskTable::roots).collect();
+    // The node would tell its peers the CIDs of private inputs.
+    let public = |table: &TaskTable| {
+        table.private().map_or_else(|| table.roots(), |terms| &table.roots() & &terms.public)
+    };
+    let needed: BTreeSet<_> = tables.flat_map(public).collect();
     // A receipt of an unknown network must not make the node fetch anything.
     let is_wanted = !needed.is_empty() && checked.exit() == Exit::Success;
     let Some(data) = context.data().ok().filter(|data| is_wanted && data.has_node()) else {

@@ -6,6 +6,7 @@ use crate::{
         Context,
         job_plan::stem,
         order_job::{OrderRequest, order_with_dir},
+        private_job,
         run_options::{ExecutionOptions, ResultOptions},
     },
     connect,
@@ -33,7 +34,7 @@ const MAX_STDIN_BYTES: u64 = 64 << 20;
 
 const AFTER: &str = "\
 The nodes that run or check a task see its prompts and files, and any member of
-your network can fetch them.
+your network can fetch them, unless the job is --private.
 
 Each input gets a file NAME.json with its answer. Inputs are grouped into tasks;
 no answer depends on its group. The exit codes are those of 'polity run':
@@ -67,6 +68,10 @@ pub(in crate::commands) struct Args {
     generation: GenerationOptions,
     #[command(flatten)]
     execution: ExecutionOptions,
+    /// Keep prompts, files and answers among your nodes and those of --owner. These compare their
+    /// results, and nobody else audits them
+    #[arg(long, help_heading = "When and where they run")]
+    private: bool,
 }
 
 fn describe_computed_limit(arg: clap::Arg) -> clap::Arg {
@@ -116,7 +121,10 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     let batch = Batch { options: args.generation.options(&model)?, model: &model, items };
     let program = program_file(ModelProgram::of(&model.manifest.architecture), context).await?;
-    let plan = batch.plan(&program, home.genesis.params.verdict_fuel)?;
+    let mut plan = batch.plan(&program, home.genesis.params.verdict_fuel)?;
+    if args.private {
+        plan = Plan { limits: private_job::rounded_up(plan.limits), ..plan }.into_private(true)?;
+    }
     let plan = Plan { limits: args.execution.limits(plan.limits), ..plan };
     limit_options::check(&plan.limits)?;
     let (run, name_base) = (plan.run(), stem(Path::new(&model.name)));
@@ -130,6 +138,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     fetched?;
     out.print_message(match home.status.distinct {
         Distinct::Nodes => "The executors see your prompts and files; all are on this machine.",
+        Distinct::Owners if args.private => "The executors see your prompts and files.",
         Distinct::Owners => {
             "The executors see your prompts and files, and any member can fetch them."
         }

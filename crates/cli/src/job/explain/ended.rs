@@ -55,6 +55,10 @@ impl JobFacts<'_> {
         {
             return explanation;
         }
+        if *why == NotAgreed::Dissent && self.detail.order.payload.kind.is_private() {
+            return Explanation::new("Nodes gave different results. The job is private, so no validator can say which is right.".to_string())
+.or_next("run it on your own nodes alone: --private without --owner");
+        }
         let explanation = Explanation::new(format!("{}.", capital(job_progress::reason_text(why))));
         match why {
             NotAgreed::Dissent | NotAgreed::Undecided | NotAgreed::Refuted => {

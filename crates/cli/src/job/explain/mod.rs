@@ -9,6 +9,7 @@ mod placing;
 mod task;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 use api::{DisputeState, JobDetail, JobState, NodeInfo, Status, TaskDetail, TaskState};
 use client::{job::names::OwnerNames, text};
@@ -152,6 +153,9 @@ impl<'a> JobFacts<'a> {
     }
 
     fn audits(&self) -> Option<Explanation> {
+        if self.detail.order.payload.kind.is_private() {
+            return Some(Explanation::new("The job is private, so nobody audits it.".to_string()));
+        }
         let audits = self.detail.audits;
         (audits.picked > 0).then(|| {
             let picked = text::plural(audits.picked as usize, "task");

@@ -152,9 +152,10 @@ impl JobFacts<'_> {
             (_, SkipReason::NoResult) => "could not run it".into(),
             (_, SkipReason::Refuted) => "gave a wrong result".into(),
             (_, SkipReason::Sanctioned) => "sanctioned".into(),
-            (_, SkipReason::Unfit) => {
-                "does not meet the job's requirements, or takes no tasks now".into()
-            }
+            (_, SkipReason::Unfit) => match self.distrust(node) {
+                Some(reason) => self.ineligible_reason(reason),
+                None => "does not meet the job's requirements, or takes no tasks now".into(),
+            },
         };
         let odd = reason != SkipReason::Offline && no_result != Some(NoResult::OtherEngine);
         match self.node_problem(node).filter(|_| odd) {
@@ -192,7 +193,7 @@ impl JobFacts<'_> {
             }
             NoResult::WallTime => {
                 let option = limit_options::raised_wall(&self.detail.order.payload.limits)?;
-                let command = match self.is_over() {
+                let command = match self.is_over() && !self.detail.order.payload.kind.is_private() {
                     true => format!("polity rerun {} --failed {option}", self.id()),
                     false => format!("polity run … {option}"),
                 };

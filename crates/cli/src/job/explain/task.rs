@@ -57,7 +57,8 @@ impl JobFacts<'_> {
 
     /// Too few nodes can be asked now.
     fn waiting_for_nodes(&self, task: &TaskDetail) -> Explanation {
-        let mut explanation = Explanation::new("It waits for nodes.").and(Some(self.candidates()));
+        let why = self.impossible_draw().unwrap_or_else(|| self.candidates());
+        let mut explanation = Explanation::new("It waits for nodes.").and(Some(why));
         let passed = self.passed_over(task);
         // What nodes answered explains more than which nodes are disconnected.
         if let Some(advice) = passed.as_ref().and_then(|explanation| explanation.next.clone()) {
@@ -184,7 +185,10 @@ impl JobFacts<'_> {
         let id = self.id();
         explanation.next(match limit_options::raised(end, &self.detail.order.payload.limits) {
             Some(option) => {
-                let command = format!("raise the limit: polity rerun {id} --failed {option}");
+                let command = match self.detail.order.payload.kind.is_private() {
+                    true => format!("raise the limit: polity run … {option}"),
+                    false => format!("raise the limit: polity rerun {id} --failed {option}"),
+                };
                 match end {
                     End::OutOfFuel => format!("{FIRST_SEE_WHETHER_IT_ENDS}; then {command}"),
                     _ => command,

@@ -61,5 +61,8 @@ fn a_home_refuses_the_kernels_until_the_others_are_known_to_have_them() {
     node.ready(1);
     let refused = node.polity(&["run", "kernels.wasm", "-o", "new"]);
     assert!(refused.err.contains("have not adopted"), "{refused:?}");
+    let refused = node.polity(&["run", "tool.wasm", "--private", "--owner", "Lab 1", "-o", "new"]);
+    assert!(refused.err.contains("have not adopted"), "{refused:?}");
+    assert!(!node.data.join("private").exists());
     node.stop();
 }

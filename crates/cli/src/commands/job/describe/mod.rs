@@ -82,7 +82,16 @@ impl JobPage<'_> {
             ("tasks", tasks::counts(&detail.tasks)),
             ("submitter", self.submitter()),
             ("taken by", self.names.node(&order.home)),
-            ("program", order.program.to_string()),
+            match order.kind.is_private() {
+                true => (
+                    "private",
+                    format!(
+                        "open to the submitter and {}; nobody audits it",
+                        text::plural(order.terms.needs.owners.len(), "named owner")
+                    ),
+                ),
+                false => ("program", order.program.to_string()),
+            },
             (
                 "limits",
                 format!(

@@ -1,0 +1,43 @@
+//! `polity job forget`: deletes a finished private job from the user's cluster.
+
+use super::super::Context;
+use crate::{connect, job::select};
+use api::request::{call, list::ForgetJob};
+use client::{exit::Exit, failure::Failure, text};
+use serde_json::json;
+
+const AFTER: &str = "\
+The other owners' nodes delete a private job when it ends. Yours keep its
+inputs, results and receipt for 'polity job get'. This command deletes those for
+good. Directories of results stay as they are.
+
+Examples:
+  polity job forget last
+  polity job forget abcd1234";
+
+/// `polity job forget`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// The job: its id, the beginning or end of its id, or 'last'
+    #[arg(value_name = "ID|last")]
+    job: String,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (node, out) = (connect::node(&context.data()?)?, context.out);
+    let job = select::job(&node, &args.job).await?;
+    let pending = call(&node, ForgetJob { job }).await?;
+    out.data(&json!({ "job": job, "pending": pending }), String::new)?;
+    out.print_message(format!(
+        "Deleted the inputs, results and receipt of job {}.",
+        text::short_id(job)
+    ));
+    for member in pending {
+        let member = member.short();
+        out.print_message(format!(
+            "Node …{member} did not answer. It deletes its copy when it returns."
+        ));
+    }
+    Ok(Exit::Success)
+}
