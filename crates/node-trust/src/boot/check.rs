@@ -146,8 +146,9 @@ impl MeasuredBoot {
         let mut stream = streams.open(node, BOOT).await.map_err(|error| match error {
             StreamError::Unsupported(..) => ApiError::new(
                 Code::Unavailable,
-                "it runs a version without measured boot, or is still starting; ask its operator to update it",
-            ),
+                "it runs a version without measured boot, or is still starting",
+            )
+            .next("ask its operator to update it"),
             other => unavailable(other),
         })?;
         write_frame(&mut stream, &canonical::encode(&request)).await.map_err(unavailable)?;
