@@ -4,7 +4,9 @@
 use crate::{
     Address, Config, Error, IsMember, KnownAddresses, OffenceRecord, Reach, Reachability,
     RefusedConnections,
-    address::{MAX_ADDRESSES, is_own, peer_id, plausible_addresses, socket, without_peer},
+    address::{
+        MAX_ADDRESSES, is_own, peer_id, plausible_addresses, public_key, socket, without_peer,
+    },
     address_book::{AddressBook, PeerAddresses},
     config::multiaddr,
     gate::Gate,
@@ -16,6 +18,7 @@ use crate::{
     providers::ProviderRequest,
     sessions::{self, Sessions},
     streams::{AcceptError, Acceptors, OpenError, Opened},
+    traffic::Traffic,
 };
 use bytes::Bytes;
 use concurrency::lock;
@@ -61,6 +64,9 @@ pub(crate) struct Shared {
     pub(crate) outages: Mutex<Outages>,
     /// The number of holds of each held peer.
     pub(crate) held: Mutex<HashMap<PublicKey, usize>>,
+    pub(crate) traffic: Traffic,
+    /// See [`Network::set_relay_trust`].
+    pub(crate) relay_trust: Mutex<HashMap<PublicKey, i8>>,
     /// Changes that the thread has not seen yet.
     pub(crate) members_changed: AtomicBool,
     pub(crate) book_changed: AtomicBool,
@@ -162,6 +168,23 @@ impl Network {
     /// The offences of each peer since the start.
     pub fn offences(&self) -> Vec<(PublicKey, OffenceRecord)> {
         lock(&self.shared.offences).records()
+    }
+
+    /// The bytes that have arrived from all peers since the start.
+    pub fn received_bytes(&self) -> u64 {
+        self.shared.traffic.total_bytes()
+    }
+
+    /// The bytes that each peer has sent since the last call, on streams that the peer opened.
+    pub fn take_unrequested_bytes(&self) -> Vec<(PublicKey, u64)> {
+        let taken = self.shared.traffic.take_unrequested().into_iter();
+        taken.filter_map(|(peer, bytes)| Some((public_key(&peer)?, bytes))).collect()
+    }
+
+    /// Says how much this node trusts each peer as a relay; the default is 0. A more trusted relay
+    /// replaces a less trusted one. Among equals the shorter round trip wins a free place.
+    pub fn set_relay_trust(&self, trust: HashMap<PublicKey, i8>) {
+        *lock(&self.shared.relay_trust) = trust;
     }
 
     /// The refused connections since the start.

@@ -28,6 +28,8 @@ pub(crate) struct Link {
     pub(crate) id: ConnectionId,
     pub(crate) endpoint: ConnectedPoint,
     since: Instant,
+    /// How long the connection took to open, which is a few round trips.
+    pub(crate) handshake: Duration,
     pub(crate) admitted: bool,
     /// The process of the peer at the other end, as the peer reports it.
     pub(crate) process: String,
@@ -57,6 +59,7 @@ impl Link {
             id,
             endpoint,
             since,
+            handshake: Duration::ZERO,
             admitted: false,
             process,
             received: Arc::default(),
@@ -349,13 +352,17 @@ impl Links {
         self.peers.get_mut(peer).into_iter().flatten()
     }
 
-    /// The peers that offer to be relays, with the addresses at which this node dialled them.
+    /// The peers that offer to be relays, with the addresses at which this node dialled them. The
+    /// nearest come first.
     pub(crate) fn relays(&self) -> Vec<(PeerId, Multiaddr)> {
         let address = |links: &Vec<Link>| {
             let mut relays = links.iter().filter(|link| link.admitted && link.is_relay);
-            relays.find_map(|link| link.dialled().cloned())
+            relays.find_map(|link| Some((link.handshake, link.dialled()?.clone())))
         };
-        self.peers.iter().filter_map(|(peer, links)| Some((*peer, address(links)?))).collect()
+        let mut relays: Vec<_> =
+            self.peers.iter().filter_map(|(peer, links)| Some((*peer, address(links)?))).collect();
+        relays.sort_by_key(|(_, (handshake, _))| *handshake);
+        relays.into_iter().map(|(peer, (_, address))| (peer, address)).collect()
     }
 
     /// The address of a peer that sees a router in front of this node.

@@ -14,7 +14,7 @@ use std::{
     pin::Pin,
     sync::{
         Arc, Mutex, Weak,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     task::{Context, Poll, ready},
     time::Duration,
@@ -24,18 +24,25 @@ use tokio::time::{Sleep, sleep};
 /// Libp2p reports the end of a connection only after yamux has written its last frames. With a dead
 /// peer and a full buffer, that takes until TCP gives up.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Beyond this many peers, the unrequested bytes of those without a connection are forgotten.
+const MAX_COUNTED_PEERS: usize = 4_096;
 
 /// A peer, and whether its bytes come over a relay. One route can fail while the other works.
 type Route = (PeerId, bool);
 
 /// The counters of all routes. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct Traffic(Arc<Mutex<HashMap<Route, Weak<AtomicUsize>>>>);
+pub(crate) struct Traffic {
+    routes: Arc<Mutex<HashMap<Route, Weak<AtomicUsize>>>>,
+    /// The bytes on streams that each peer opened.
+    unrequested: Arc<Mutex<HashMap<PeerId, Arc<AtomicU64>>>>,
+    total: Arc<AtomicU64>,
+}
 
 impl Traffic {
     /// The counter of a route. It lives as long as a connection or the caller holds it.
     pub(crate) fn counter(&self, route: Route) -> Arc<AtomicUsize> {
-        let mut counters = lock(&self.0);
+        let mut counters = lock(&self.routes);
         if let Some(counter) = counters.get(&route).and_then(Weak::upgrade) {
             return counter;
         }
@@ -48,13 +55,34 @@ impl Traffic {
     }
 
     pub(crate) fn meter(&self, route: Route, inner: StreamMuxerBox) -> StreamMuxerBox {
-        StreamMuxerBox::new(Connection { inner, received: self.counter(route), closing: None })
+        let (received, total) = (self.counter(route), self.total.clone());
+        let mut peers = lock(&self.unrequested);
+        if peers.len() >= MAX_COUNTED_PEERS {
+            peers.retain(|_, bytes| Arc::strong_count(bytes) > 1);
+        }
+        let unrequested = peers.entry(route.0).or_default().clone();
+        StreamMuxerBox::new(Connection { inner, received, unrequested, total, closing: None })
+    }
+
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.total.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn take_unrequested(&self) -> Vec<(PeerId, u64)> {
+        let mut taken = Vec::new();
+        lock(&self.unrequested).retain(|peer, bytes| {
+            taken.push((*peer, bytes.swap(0, Ordering::Relaxed)));
+            Arc::strong_count(bytes) > 1
+        });
+        taken
     }
 }
 
 struct Connection {
     inner: StreamMuxerBox,
     received: Arc<AtomicUsize>,
+    unrequested: Arc<AtomicU64>,
+    total: Arc<AtomicU64>,
     closing: Option<Pin<Box<Sleep>>>,
 }
 
@@ -63,6 +91,9 @@ struct Metered {
     inner: SubstreamBox,
     /// Whether the peer opened the stream, and this node has read nothing yet.
     may_be_ping: bool,
+    /// `None` if this node opened the stream.
+    unrequested: Option<Arc<AtomicU64>>,
+    total: Arc<AtomicU64>,
     received: Arc<AtomicUsize>,
 }
 
@@ -75,7 +106,13 @@ impl StreamMuxer for Connection {
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<Self::Substream>> {
         let stream = Pin::new(&mut self.inner).poll_inbound(cx);
-        stream.map_ok(|inner| Metered { inner, received: self.received.clone(), may_be_ping: true })
+        stream.map_ok(|inner| Metered {
+            inner,
+            received: self.received.clone(),
+            may_be_ping: true,
+            unrequested: Some(self.unrequested.clone()),
+            total: self.total.clone(),
+        })
     }
 
     fn poll_outbound(
@@ -87,6 +124,8 @@ impl StreamMuxer for Connection {
             inner,
             received: self.received.clone(),
             may_be_ping: false,
+            unrequested: None,
+            total: self.total.clone(),
         })
     }
 
@@ -113,6 +152,9 @@ impl AsyncRead for Metered {
         // An empty stream stands for a blocked ping or pong, so it counts enough to get an answer.
         let is_ping = std::mem::take(&mut self.may_be_ping) && read == 0;
         self.received.fetch_add(if is_ping { BULK_BYTES } else { read }, Ordering::Relaxed);
+        for counter in self.unrequested.iter().chain([&self.total]) {
+            counter.fetch_add(read as u64, Ordering::Relaxed);
+        }
         Poll::Ready(Ok(read))
     }
 }

@@ -117,7 +117,7 @@ impl Driver {
         let acceptors = shared.acceptors.clone();
         let behaviour =
             Behaviour::new(config, &shared.names, keypair, acceptors, relay_client, &shared.gate)?;
-        let traffic = Traffic::default();
+        let traffic = shared.traffic.clone();
         let transport =
             with_relays(transport(config, keypair)?, relays, traffic.clone(), config, keypair)?;
         let settings = swarm::Config::with_tokio_executor()

@@ -121,6 +121,8 @@ fn connect(config: Config, key: &SecretKey, network: NetworkId) -> (Network, Dri
         neighbours: Mutex::default(),
         outages: Mutex::default(),
         held: Mutex::default(),
+        traffic: Default::default(),
+        relay_trust: Mutex::default(),
         members_changed: AtomicBool::new(false),
         book_changed: AtomicBool::new(false),
         has_moved: AtomicBool::new(false),

@@ -10,6 +10,7 @@ use crate::{
     providers::belongs_in,
     reach::Reachability,
 };
+use concurrency::lock;
 use libp2p::{
     Multiaddr, PeerId,
     core::transport::ListenerId,
@@ -23,6 +24,7 @@ use libp2p::{
     },
 };
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, HashMap},
     io,
     net::IpAddr,
@@ -174,15 +176,51 @@ impl Driver {
         self.update_dht_mode();
     }
 
-    /// Asks for as many relays as this node needs.
-    pub(super) fn keep_relays(&mut self, now: Instant) {
-        let wanted = self.shared.config.relay.max_relays;
-        if self.relays.count(false) >= wanted || !self.needs_relay() {
+    fn trust_in(&self, relay: &PeerId) -> i8 {
+        let trust = lock(&self.shared.relay_trust);
+        public_key(relay).and_then(|relay| trust.get(&relay).copied()).unwrap_or(0)
+    }
+
+    /// The relays of one kind that have a place, and at least this much trust.
+    fn count_trusted(&self, is_private: bool, trust: i8) -> usize {
+        let working = self.relays.asked.values().filter(|asked| !asked.is_failing());
+        working
+            .filter(|it| it.is_private == is_private && self.trust_in(&it.relay) >= trust)
+            .count()
+    }
+
+    /// Takes the place from the least trusted relay, once enough others have accepted this node.
+    /// Like a failing relay, it returns when a place is free.
+    fn retire_surplus_relay(&mut self, is_private: bool) {
+        let accepted = self.relays.asked.iter().filter(|(_, it)| {
+            it.is_private == is_private && !it.is_failing() && it.probe != Probe::AwaitsReservation
+        });
+        if accepted.clone().count() <= self.shared.config.relay.max_relays {
             return;
         }
-        for (relay, address) in self.links.relays() {
+        let least = accepted.min_by_key(|(_, it)| self.trust_in(&it.relay)).map(|(id, _)| *id);
+        let Some(asked) = least.and_then(|id| self.relays.asked.get_mut(&id)) else { return };
+        (asked.failures, asked.probe) = (PROBE_FAILURES, Probe::Due(Instant::now()));
+        let address = asked.address.clone();
+        self.withdraw_address(&address);
+        self.on_external_address(&address, false);
+    }
+
+    /// Asks for as many relays as this node needs: the most trusted first, and then the nearest.
+    pub(super) fn keep_relays(&mut self, now: Instant) {
+        let wanted = self.shared.config.relay.max_relays;
+        if !self.needs_relay() {
+            return;
+        }
+        let has_enough_public = self.relays.count(false) >= wanted;
+        let mut offered = self.links.relays();
+        offered.sort_by_cached_key(|(relay, _)| Reverse(self.trust_in(relay)));
+        for (relay, address) in offered {
             let is_private = is_private(&address);
-            if self.relays.count(is_private) >= wanted || !self.relays.may_ask(&relay, now) {
+            if (is_private && has_enough_public)
+                || !self.relays.may_ask(&relay, now)
+                || self.count_trusted(is_private, self.trust_in(&relay)) >= wanted
+            {
                 continue;
             }
             let at = without_peer(address).with(Protocol::P2p(relay)).with(Protocol::P2pCircuit);
@@ -231,7 +269,8 @@ impl Driver {
         let wanted = self.shared.config.relay.max_relays;
         let found = self.relays.asked.iter().find(|(_, asked)| asked.probe == running);
         let Some((&id, asked)) = found else { return };
-        let has_place = !asked.is_failing() || self.relays.count(asked.is_private) < wanted;
+        let is_private = asked.is_private;
+        let has_place = !asked.is_failing() || self.relays.count(is_private) < wanted;
         let Some(asked) = self.relays.asked.get_mut(&id) else { return };
         let (relay, address, was_failing) =
             (asked.relay, asked.address.clone(), asked.is_failing());
@@ -254,6 +293,7 @@ impl Driver {
                 self.swarm.add_external_address(address.clone());
                 self.on_external_address(&address, true);
             }
+            self.retire_surplus_relay(is_private);
         }
         self.report_reachability();
     }

@@ -224,3 +224,18 @@ async fn a_member_of_the_public_table_relays_at_a_private_address() {
     let relay = relay(1, settings, &[2, 3]).await;
     meet(&hidden(2, &[&relay]), &hidden(3, &[&relay])).await;
 }
+
+#[tokio::test]
+async fn a_more_trusted_relay_replaces_another_which_returns_when_it_is_needed() {
+    let mut relays = vec![relay(1, config(QUIC), &[3]).await, relay(2, config(QUIC), &[3]).await];
+    let bootstrap = relays.iter().map(Node::address).collect();
+    let settings = limited(|relay| relay.max_relays = 1);
+    let hidden = hidden_with(3, Config { listen: Vec::new(), bootstrap, ..settings });
+    let used = || hidden.network.reachability().relays;
+    until("a relay", || used().len() == 1).await;
+    let first = used()[0];
+    hidden.network.set_relay_trust([(first, -1)].into());
+    until("only the other relay", || matches!(used()[..], [other] if other != first)).await;
+    relays.retain(|relay| relay.network.me() == first);
+    until("the first relay again", || used() == [first]).await;
+}
