@@ -79,3 +79,22 @@ test("a liar is caught, and the receipt of its job names it", async () => {
   assert.ok((await page.locator(".checks").innerText()).includes(liar));
   await inspect(page, "simulated-job");
 });
+
+test("a liar's level has its evidence, and an owner can be graded, blocked and unblocked", async () => {
+  const openList = () => page.getByRole("link", { name: "Trust", exact: true }).click();
+  const openOwner = (hasText) =>
+    page.getByRole("row").filter({ hasText }).last().getByRole("link").first().click();
+  await openList();
+  await openOwner(/strike \d/);
+  await sees("Changes of level");
+  await sees(/strike 1: signed a wrong result/);
+  await inspect(page, "simulated-trust");
+  await openList();
+  await openOwner(/normal.*1\.0 of 3/);
+  await click("Trust fully");
+  await sees("3.0 of 3, your own opinion");
+  await click("Block for a week");
+  await sees(/you blocked it, until/);
+  await click("Unblock");
+  await page.getByRole("button", { name: "Block for a week" }).waitFor();
+});

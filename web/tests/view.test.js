@@ -185,6 +185,7 @@ test("every other screen shows what the node has, as it happens", async () => {
     ["Metrics", /^\/metrics$/],
     ["Jobs", "cancelled"],
     ["Disputes", "No nodes have disagreed."],
+    ["Trust", "you"],
     ["Network", "What happens"],
   ]) {
     await visit(name);

@@ -16,6 +16,7 @@ import { nodeScreen } from "./screens/node.js";
 import { runScreen } from "./screens/run.js";
 import { serviceScreen, servicesScreen } from "./screens/services.js";
 import { flowScreen, flowsScreen } from "./screens/streams.js";
+import { ownerScreen, trustScreen } from "./screens/trust.js";
 import { errorText, go, ledgerTrouble, loadNetwork, redraw, state, viewEvents } from "./state.js";
 import { keepFollowing } from "./streaming.js";
 
@@ -32,6 +33,7 @@ const SCREENS = new Map([
   ["jobs", { list: jobsScreen, detail: jobScreen }],
   ["run", { list: runScreen }],
   ["disputes", { list: disputesScreen }],
+  ["trust", { list: trustScreen, detail: ownerScreen }],
   ["streams", { list: flowsScreen, detail: flowScreen }],
   ["services", { list: servicesScreen, detail: serviceScreen }],
   ["content", { list: contentScreen }],

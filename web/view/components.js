@@ -123,7 +123,10 @@ export const jobTable = (jobs, withTimes = false) =>
  */
 export function activity(node) {
   if (node.barred_until && node.barred_until > state.status.clock) return ["barred", "bad"];
+  const level = state.trust.nodes[node.node];
+  if (level === "quarantined" || level === "banned") return [level, "bad"];
   if (!node.connected) return ["offline", "away"];
+  if (level === "observed" && !node.load?.cordon) return [level, "warning"];
   if (node.load?.used) return ["working", "busy"];
   return node.load?.cordon ? ["drained", "warning"] : ["waiting", "plain"];
 }

@@ -12,6 +12,7 @@ const MENU = {
   jobs: "Jobs",
   run: "Run",
   disputes: "Disputes",
+  trust: "Trust",
   streams: "Streams",
   services: "Services",
   content: "Content",

@@ -1,10 +1,13 @@
 // What all screens know about the network, and how they ask for a new picture.
 
-import { ApiError, get } from "./api.js";
+import { ApiError, get, hasCode } from "./api.js";
 import { capital, short } from "./format.js";
 
 /** Samples of the status that are kept: an hour's, at one each second. */
 const SAMPLES = 3600;
+
+/** @type {import("./types").Trust} */
+const NO_TRUST = { owners: [], nodes: {}, warnings: [] };
 
 export const state = {
   /** @type {{ is: "connecting" | "live" | "broken" | "signed out", why: string }} */
@@ -12,6 +15,7 @@ export const state = {
   status: /** @type {import("./types").Status} */ ({}),
   /** @type {Map<string, import("./types").NodeInfo>} */
   nodes: new Map(),
+  trust: NO_TRUST,
   rights: { may_submit: false, may_manage: false },
   /** @type {import("./types").Simulation | null} */
   simulation: null,
@@ -19,17 +23,25 @@ export const state = {
   history: [],
 };
 
+/** A node of an earlier version, or one that is not admitted, judges nobody. */
+const loadTrust = () =>
+  get("/v1/trust").catch((error) => {
+    if (hasCode(error, "not_found", "unsupported", "not_admitted")) return NO_TRUST;
+    throw error;
+  });
+
 export async function loadNetwork() {
   if (!state.status.node)
     [state.rights, state.simulation] = await Promise.all([
       get("/v1/rights"),
       get("/v1/simulation"),
     ]);
-  /** @type {[import("./types").Status, import("./types").NodeInfo[], import("./types").Simulation | null]} */
-  const [status, nodes, simulation] = await Promise.all([
+  /** @type {[import("./types").Status, import("./types").NodeInfo[], import("./types").Simulation | null, import("./types").Trust]} */
+  const [status, nodes, simulation, trust] = await Promise.all([
     get("/v1/status"),
     get("/v1/nodes"),
     state.simulation && get("/v1/simulation"),
+    loadTrust(),
   ]);
   const byOwner = new Intl.Collator("en", { numeric: true }).compare;
   nodes.sort(
@@ -39,6 +51,7 @@ export async function loadNetwork() {
   Object.assign(state, {
     status,
     simulation,
+    trust,
     nodes: new Map(nodes.map((node) => [node.node, node])),
   });
   if (Math.abs(status.clock - (state.history.at(-1)?.clock ?? 0)) >= 950) {

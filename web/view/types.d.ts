@@ -111,6 +111,79 @@ export interface Sanction {
   evidence: string | null;
 }
 
+export type Level = "normal" | "released" | "observed" | "quarantined" | "banned";
+
+export interface Finding {
+  height: number;
+  cause: { refuted?: { job: string; task: number } };
+}
+
+export interface LevelStatus {
+  level: Level;
+  until: number | null;
+  reason:
+    | "clear"
+    | "blocked"
+    | "lifted"
+    | {
+        strike?: { number: number; finding: Finding };
+        probation?: { strike: number };
+        served?: { strike: number };
+        suspicion?: { node: string };
+        elsewhere?: { node: string; machine: string };
+        boot?: { node: string; cause: string };
+        sponsor?: { sponsor: string };
+      };
+}
+
+export interface Behaviour {
+  lie?: Finding;
+  traffic?: { bytes: number; peak_bytes: number };
+  offence?: { what: string };
+  delay?: { ms: number; peak_ms: number };
+  impossible_speed?: { answers: number };
+  failures?: { kind: string; count: number };
+}
+
+export interface Reputation {
+  trust: number;
+  own: number | null;
+  through: string[];
+}
+
+export interface OwnerTrust {
+  owner: string;
+  name: string;
+  is_own: boolean;
+  status: LevelStatus;
+  suspicion: number;
+  reputation: Reputation;
+}
+
+export interface Trust {
+  owners: OwnerTrust[];
+  nodes: Record<string, Level | undefined>;
+  warnings: string[];
+}
+
+export interface Assessment {
+  owner: string;
+  status: LevelStatus;
+  strikes: number;
+  reputation: Reputation;
+  suspicion: {
+    part: "votes" | "equivocation" | "results" | "traffic" | "timing" | "faults";
+    points: number;
+    evidence: { time: number; node: string; behaviour: Behaviour }[];
+  }[];
+  nodes: {
+    node: string;
+    judgement: { level: Level; trust: number };
+    work: { kind: string; completed: number; failed: number }[];
+  }[];
+  history: { time: number; status: LevelStatus }[];
+}
+
 export interface Faults {
   is_killed: boolean;
   is_cut_off: boolean;

@@ -56,6 +56,10 @@ export function nodeScreen({ id }) {
           ],
           ["Gets no tasks", load?.cordon],
           ["Owner", [h("bdi", null, node.owner_name), " ", h("code", null, node.owner)]],
+          [
+            "Level of trust",
+            h("a", { href: `/trust/${node.owner}` }, state.trust.nodes[id] ?? "normal"),
+          ],
           ["Key", h("code", null, id)],
           ["Busy slots", load && `${load.used} of ${load.slots}`],
           ["Tasks completed", load && `${Math.round(load.history / 10)}%`],

@@ -4,6 +4,8 @@ import { get } from "../api.js";
 import { h } from "../dom.js";
 import { card, facts, heading, message, nodeLink, emptyState, table, tag } from "../components.js";
 import { capital } from "../format.js";
+import { state } from "../state.js";
+import { reputationText } from "./trust.js";
 
 /** @typedef {import("../types").Service} Service */
 
@@ -49,6 +51,8 @@ export function servicesScreen() {
 /** @type {(route: import("../types").Route) => import("../types").Screen} */
 export function serviceScreen({ id }) {
   let service = /** @type {Service} */ ({});
+  /** @type {import("../types").Reputation | null} */
+  let reputation = null;
   const row = (
     /** @type {Service["instances"][0]} */ { path, phase, reason, node, starts, is_update },
   ) => [
@@ -66,7 +70,11 @@ export function serviceScreen({ id }) {
   return {
     title: `Service ${id}`,
     topics: ["work"],
-    load: async () => void (service = await get(`/v1/services/${id}`)),
+    async load() {
+      service = await get(`/v1/services/${id}`);
+      if (state.trust.owners.length > 0)
+        reputation = await get(`/v1/trust/services/${service.program}`);
+    },
     render: () => [
       heading(`Service ${id}`, health(service)),
       h(
@@ -84,6 +92,7 @@ export function serviceScreen({ id }) {
         "About it",
         facts([
           ["Program", h("code", null, service.program)],
+          ["Trust", reputation && reputationText(reputation)],
           ["Published at", addresses(service)],
           ["The last update failed", service.failed_update],
         ]),

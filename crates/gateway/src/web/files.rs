@@ -32,6 +32,7 @@ pub(super) const FILES: &[(&str, &[u8])] = files![
     "view/screens/run.js",
     "view/screens/services.js",
     "view/screens/streams.js",
+    "view/screens/trust.js",
     "view/state.js",
     "view/streaming.js",
     "view/task_panel.js",
