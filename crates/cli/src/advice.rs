@@ -8,7 +8,9 @@ use std::path::Path;
 
 /// Verbs that talk to the node of a data directory. The other verbs start a node or need none.
 const ABOUT_NODE: &[&str] = &[
+    "anonymize",
     "cluster",
+    "dataset",
     "doctor",
     "down",
     "edge",
@@ -35,6 +37,7 @@ const ABOUT_NODE: &[&str] = &[
     "storage",
     "stream",
     "top",
+    "trust",
     "unpin",
     "validator",
     "vouch",
@@ -42,7 +45,8 @@ const ABOUT_NODE: &[&str] = &[
 ];
 const COMMAND: &str = "polity ";
 /// These words come before a command for somebody else, who has another directory.
-const FOR_OTHERS: [&str; 3] = ["their owner to type: ", "who types: ", "for the output of: "];
+const FOR_OTHERS: [&str; 4] =
+    ["their owner to type: ", "who types: ", "operator can run: ", "for the output of: "];
 
 /// Adds `--data DIR` to the commands in `advice` if the user named this directory.
 pub(crate) fn for_data_dir(data: &DataDir, advice: &str) -> String {

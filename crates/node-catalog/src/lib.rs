@@ -33,7 +33,7 @@ use std::{
     ops::Deref,
     sync::{Arc, Mutex, MutexGuard},
 };
-use tokio::sync::{Notify, OwnedMutexGuard, mpsc};
+use tokio::sync::{Notify, OwnedMutexGuard, mpsc, watch};
 
 /// The capability. Cheap to clone.
 #[derive(Clone)]
@@ -51,6 +51,7 @@ pub struct Shared {
     repaired: Notify,
     /// Signals a record that releases a protected object.
     released: Notify,
+    trust_changed: watch::Sender<()>,
     config: Config,
     context: NodeContext,
 }
@@ -105,6 +106,7 @@ impl CatalogReplica {
             unpublished: Notify::new(),
             repaired: Notify::new(),
             released: Notify::new(),
+            trust_changed: watch::Sender::default(),
             config,
             context,
         }));
@@ -123,6 +125,11 @@ impl CatalogReplica {
 
     pub fn lock(&self) -> MutexGuard<'_, Catalog> {
         self.catalog.lock().expect("no change of the catalog panics")
+    }
+
+    /// Signals every new record below `.trust/` or `.boot/`.
+    pub fn watch_trust(&self) -> watch::Receiver<()> {
+        self.trust_changed.subscribe()
     }
 
     /// The owner of this node.
@@ -213,9 +220,15 @@ impl CatalogReplica {
         run_to_end(async move {
             journal.append(&records).await?;
             let has_release = records.iter().any(releases::is_release);
+            let is_about_trust = records.iter().any(|record| {
+                [".trust/", ".boot/"].iter().any(|it| record.key.name.as_str().starts_with(it))
+            });
             let mut catalog = replica.lock();
             records.into_iter().for_each(|record| catalog.merge(record));
             catalog.expire(replica.home().clock.now());
+            if is_about_trust {
+                replica.trust_changed.send_replace(());
+            }
             if has_release {
                 replica.released.notify_one();
             }

@@ -156,7 +156,8 @@ impl CatalogReplica {
     ) -> Result<bool, ledger::Refusal> {
         let ledger = self.home().chain.ledger();
         let grant = &chain.last().payload;
-        let is_meant = ledger.principal(&chain.root_key()) == key.owner
+        let is_meant = !key.name.is_reserved()
+            && ledger.principal(&chain.root_key()) == key.owner
             && ledger.principal(&grant.holder) == holder
             && grant.allows(&Permission::Write(key.name.clone()));
         if is_meant {

@@ -4,6 +4,7 @@
 use crate::{
     chain::Chain,
     peer_info_cache::{PATIENCE, PeerInfoCache},
+    restrictions::Restrictions,
 };
 use anyhow::Context;
 use futures::{FutureExt, future::try_join_all};
@@ -135,6 +136,7 @@ pub struct Members {
     pub peers: Arc<dyn Streams>,
     /// Bytes that every node is assumed to lend until it refuses.
     pub lend_bytes: u64,
+    pub restrictions: Restrictions,
 }
 
 impl Members {
@@ -170,8 +172,11 @@ impl Neighbours for Members {
             node: *node,
             owner: roster.party_of_node(node).unwrap_or(*node),
             free_bytes: self.lend_bytes,
+            // This decides only who gets new shards. Those of an excluded node stay readable.
             is_connected: *node == me
-                || (!is_alone && self.peers.presence(node) != Presence::Offline),
+                || (!is_alone
+                    && !self.restrictions.of(node).is_excluded
+                    && self.peers.presence(node) != Presence::Offline),
         };
         roster.nodes().map(|(node, _)| candidate(node)).collect()
     }

@@ -342,7 +342,9 @@ impl Leader {
             silent_ms: client::text::as_ms(time.elapsed()),
             rtt_ms: self.services.peer_info.of(node).map_or(0, |info| info.rtt_ms),
             is_excluded: barred_until.is_some_and(|until| until > home.clock.now())
+                || self.services.context.restrictions.of(node).is_excluded
                 || home.cluster.read_local(|work| work.is_cordoned(node)).0,
+            judgement: home.cluster.read_local(|work| work.judgement(node)).0,
             capacity: report.as_ref().map(|report| report.capacity.clone()),
             poll_error: error.clone(),
             instances: report.iter().flat_map(|report| report.instances.iter().cloned()).collect(),

@@ -12,8 +12,9 @@ mod tx_routes;
 use crate::{
     api_service::{ApiService, KeyedOrders, RevocationQuota, Router, StoredInterpreters},
     idle::IdleMonitor,
+    load_history::LoadHistory,
     maintenance::Maintenance,
-    membership,
+    membership, preferred_leader,
     startup::StartupContext,
 };
 use anyhow::{Context, bail};
@@ -97,11 +98,28 @@ impl Node {
         let running = home::run(home.clone(), own, peers, effects, inbound.for_home);
         tasks.spawn("the queue of jobs", async move { Ok(running.await?) });
         tasks.spawn("the statistics of blocks", home.clone().count_blocks());
+        if !config.cluster.prefer.is_empty() {
+            let (settings, labels) = (config.cluster.clone(), config.labels.clone());
+            let preferring =
+                preferred_leader::run(home.clone(), peer_info.clone(), settings, labels);
+            tasks.spawn("the preferred leader", preferring);
+        }
 
         // The capabilities. Maintenance starts after them, because it asks each what to keep.
-        let context =
-            NodeContext::new(data, home.clone(), objects.clone(), executor, parts.network)?;
+        let context = NodeContext::new(
+            data,
+            home.clone(),
+            objects.clone(),
+            executor,
+            parts.network,
+            parts.restrictions,
+        )?;
         tasks.spawn("the revocations of grants", context.clone().submit_revocations());
+        let load_history = LoadHistory::open(context.data.root());
+        tasks.spawn(
+            "the load history",
+            load_history.clone().record(context.clone(), engine.clone()),
+        );
         let Capabilities { all: capabilities, fleet, services } =
             Capabilities::start(&startup, &context, engine, boxes, &peer_info, &mut tasks).await?;
         let maintenance = Maintenance {
@@ -119,6 +137,7 @@ impl Node {
             recovery,
             peer_info,
             own_profiles,
+            load_history,
             reserve_bytes: config.storage.reserve_bytes,
             started: Instant::now(),
             keyed_orders: KeyedOrders::default(),

@@ -32,6 +32,7 @@ pub struct Caller {
     scope: Option<Scope>,
     /// The holder, and what its grant allows.
     grant: Option<(PublicKey, Arc<Grant>)>,
+    is_observed: bool,
 }
 
 impl Caller {
@@ -41,7 +42,7 @@ impl Caller {
     }
 
     pub fn with(scope: Scope) -> Self {
-        Self { scope: Some(scope), grant: None }
+        Self { scope: Some(scope), grant: None, is_observed: false }
     }
 
     /// A caller whose rights come from a grant.
@@ -49,7 +50,16 @@ impl Caller {
         let acts = grant.allows(&Permission::Run) || grant.allows_some_write();
         let scope =
             if acts { Some(Scope::Command) } else { grant.reads_api().then_some(Scope::Read) };
-        Self { scope, grant: Some((holder, Arc::new(grant))) }
+        Self { scope, grant: Some((holder, Arc::new(grant))), is_observed: false }
+    }
+
+    /// Marks a holder that the node's owner observes. It gets a quarter of the usual rate.
+    pub fn observed(self, is_observed: bool) -> Self {
+        Self { is_observed, ..self }
+    }
+
+    pub fn is_observed(&self) -> bool {
+        self.is_observed
     }
 
     /// The holder of the caller's grant; `None` if the caller speaks for the node's owner.

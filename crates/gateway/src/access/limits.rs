@@ -35,7 +35,12 @@ struct Usage {
 
 impl CallerLimits {
     /// Counts a request for the first grant of its chain. It is under way until the permit is dropped.
-    pub(super) fn admit(&self, grant: Digest) -> Result<OwnedSemaphorePermit, ApiError> {
+    pub(super) fn admit(
+        &self,
+        grant: Digest,
+        is_observed: bool,
+    ) -> Result<OwnedSemaphorePermit, ApiError> {
+        let (cost, rate) = if is_observed { (4 * COST, "250") } else { (COST, "1,000") };
         let now = Instant::now();
         let mut all = lock(&self.0);
         if all.len() >= MAX_IDLE_HOLDERS && !all.contains_key(&grant) {
@@ -46,10 +51,13 @@ impl CallerLimits {
         let unused = || Usage { open: Arc::new(Semaphore::new(MAX_OPEN_REQUESTS)), due: now };
         let usage = all.entry(grant).or_insert_with(unused);
         if usage.due >= now + BURST {
-            return Err(ApiError::new(Code::Busy, "you send more than 1,000 requests in a second")
-                .next("wait a moment, and send fewer"));
+            return Err(ApiError::new(
+                Code::Busy,
+                format!("you send more than {rate} requests in a second"),
+            )
+            .next("wait a moment, and send fewer"));
         }
-        usage.due = usage.due.max(now) + COST;
+        usage.due = usage.due.max(now) + cost;
         usage.open.clone().try_acquire_owned().map_err(|_| {
             ApiError::new(Code::Busy, format!("{MAX_OPEN_REQUESTS} of your requests are under way"))
                 .next("wait until one of them has ended")
@@ -67,19 +75,23 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_holder_with_too_many_open_requests_holds_up_no_other() {
         let limits = CallerLimits::default();
-        let mut open: Vec<_> = (0..MAX_OPEN_REQUESTS).map(|_| limits.admit(ONE).unwrap()).collect();
-        assert_eq!(limits.admit(ONE).unwrap_err().code, Code::Busy);
-        assert!(limits.admit(OTHER).is_ok());
+        let mut open: Vec<_> =
+            (0..MAX_OPEN_REQUESTS).map(|_| limits.admit(ONE, false).unwrap()).collect();
+        assert_eq!(limits.admit(ONE, false).unwrap_err().code, Code::Busy);
+        assert!(limits.admit(OTHER, false).is_ok());
         open.pop();
-        assert!(limits.admit(ONE).is_ok());
+        assert!(limits.admit(ONE, false).is_ok());
     }
 
     #[tokio::test(start_paused = true)]
     async fn after_a_burst_a_holder_gets_a_thousand_requests_in_a_second() {
         let limits = CallerLimits::default();
-        let admitted = || (0..30_000).filter(|_| limits.admit(ONE).is_ok()).count();
+        let admitted = || (0..30_000).filter(|_| limits.admit(ONE, false).is_ok()).count();
         assert_eq!(admitted(), 20_000);
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(admitted(), 1_000);
+        tokio::time::advance(Duration::from_secs(1)).await;
+        let observed = (0..1_000).filter(|_| limits.admit(ONE, true).is_ok());
+        assert_eq!(observed.count(), 250);
     }
 }

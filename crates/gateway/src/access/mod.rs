@@ -45,9 +45,11 @@ impl Access {
         mut request: Request,
         next: Next,
     ) -> Result<Response, ApiError> {
+        let is_observed = caller.is_observed();
         request.extensions_mut().insert(caller);
         let Some(token) = token else { return Ok(next.run(request).await) };
-        let permit = self.limits.admit(Grant::id(&token.0.payload.chain.grants()[0]))?;
+        let permit =
+            self.limits.admit(Grant::id(&token.0.payload.chain.grants()[0]), is_observed)?;
         let lease = Lease::new(self.auth.api.clone(), token, permit);
         request.extensions_mut().insert(lease.clone());
         let response = lease.run(next.run(request)).await?;

@@ -7,7 +7,10 @@ mod revocations;
 
 pub use revocations::grant_has_ended;
 
-use crate::{errors::refused_key, fetch::ObjectFetcher, home::Home, worker::Executor};
+use crate::{
+    errors::refused_key, fetch::ObjectFetcher, home::Home, restrictions::Restrictions,
+    worker::Executor,
+};
 use api::{ApiError, Code};
 use client::{data::DataDir, failure::Failure};
 use identity::{PublicKey, SecretKey};
@@ -27,6 +30,7 @@ pub struct NodeContext {
     /// Streams and gossip. Unlike `home.streams`, it does not reach the further executors of this
     /// process.
     pub network: Network,
+    pub restrictions: Restrictions,
     checked_programs: Arc<CheckedPrograms>,
     revocations: watch::Sender<revocations::Pending>,
 }
@@ -40,9 +44,19 @@ impl NodeContext {
         objects: ObjectFetcher,
         executor: Arc<Executor>,
         network: Network,
+        restrictions: Restrictions,
     ) -> anyhow::Result<Self> {
         let (checked_programs, revocations) = (Arc::default(), revocations::load(&data)?);
-        Ok(Self { data, home, objects, executor, network, checked_programs, revocations })
+        Ok(Self {
+            data,
+            home,
+            objects,
+            executor,
+            network,
+            restrictions,
+            checked_programs,
+            revocations,
+        })
     }
 
     /// The key of this node.

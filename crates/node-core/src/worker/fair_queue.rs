@@ -1,6 +1,7 @@
 //! A queue that serves submitters in turn, so that a submitter with many items does not delay the
 //! others.
 
+use crate::restrictions::Restrictions;
 use concurrency::lock;
 use identity::PublicKey;
 use std::{
@@ -8,6 +9,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 use tokio::sync::Notify;
+
+/// An observed submitter gets this part of the usual limits.
+const LIMITED_DIVISOR: usize = 4;
 
 /// Bounded queues, one for each submitter, served round robin. Cheap to clone.
 pub(super) struct FairQueue<T>(Arc<Shared<T>>);
@@ -31,11 +35,17 @@ impl<T> FairQueue<T> {
         let queues = Queues {
             capacity,
             max_in_progress,
+            restrictions: Restrictions::default(),
             length: 0,
             submitters: BTreeMap::new(),
             ready: VecDeque::new(),
         };
         Self(Arc::new(Shared { queues: Mutex::new(queues), available: Notify::new() }))
+    }
+
+    pub(super) fn with_restrictions(self, restrictions: Restrictions) -> Self {
+        self.lock().restrictions = restrictions;
+        self
     }
 
     /// Appends an item, or returns it if its submitter has used its share of the capacity.
@@ -99,6 +109,7 @@ struct SubmitterQueue<T> {
 struct Queues<T> {
     capacity: usize,
     max_in_progress: usize,
+    restrictions: Restrictions,
     length: usize,
     submitters: BTreeMap<PublicKey, SubmitterQueue<T>>,
     /// Submitters of which an item can be taken now, each once; the first one is next.
@@ -106,13 +117,20 @@ struct Queues<T> {
 }
 
 impl<T> Queues<T> {
+    fn share(&self, submitter: &PublicKey, limit: usize) -> usize {
+        match self.restrictions.of(submitter).is_limited {
+            true => limit.div_ceil(LIMITED_DIVISOR),
+            false => limit,
+        }
+    }
+
     /// A submitter may use half of the capacity that the others leave, so a submitter without items
     /// always finds room. (Dynamic thresholds with α = 1: Choudhury and Hahne, IEEE/ACM
     /// Transactions on Networking 6(2), 1998.)
     fn push(&mut self, submitter: PublicKey, item: T) -> Result<(), T> {
         let left = self.capacity - self.length;
         let waiting = self.submitters.get(&submitter).map_or(0, |queue| queue.waiting.len());
-        if waiting >= left {
+        if waiting >= self.share(&submitter, (left + waiting).div_ceil(2)) {
             return Err(item);
         }
         let new = || SubmitterQueue { waiting: VecDeque::new(), in_progress: 0, is_ready: false };
@@ -147,7 +165,7 @@ impl<T> Queues<T> {
     /// Appends a submitter to `ready` if it is not there yet and an item of it can be taken. True
     /// if it was appended.
     fn mark_ready(&mut self, submitter: PublicKey) -> bool {
-        let max_in_progress = self.max_in_progress;
+        let max_in_progress = self.share(&submitter, self.max_in_progress);
         let Some(queue) = self.submitters.get_mut(&submitter) else { return false };
         let becomes_ready =
             !queue.is_ready && !queue.waiting.is_empty() && queue.in_progress < max_in_progress;
@@ -181,6 +199,21 @@ mod tests {
             submitters: BTreeMap::new(),
             ready: VecDeque::new(),
         }
+    }
+
+    #[test]
+    fn an_observed_submitter_gets_a_quarter_of_the_space_and_of_the_items_in_progress() {
+        let submitter = PublicKey([1; 32]);
+        let usage = |is_limited| {
+            let restrictions = Restrictions::default();
+            let treatment = crate::restrictions::Treatment { is_limited, ..Default::default() };
+            restrictions.set([(submitter, treatment)].into());
+            let queue = FairQueue::new(64, 8).with_restrictions(restrictions);
+            let queued = (0..64).filter(|item| queue.push(submitter, *item).is_ok()).count();
+            let in_progress: Vec<_> = std::iter::from_fn(|| queue.try_next()).collect();
+            (queued, in_progress.len())
+        };
+        assert_eq!([usage(false), usage(true)], [(32, 8), (8, 2)]);
     }
 
     #[test]

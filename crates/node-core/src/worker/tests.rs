@@ -69,6 +69,7 @@ async fn world_with(runtime: Arc<dyn Runtime>) -> World {
         executor: Arc::new(executor),
         fault_injection: Arc::new(Honest),
         commitment_log: Arc::default(),
+        restrictions: Default::default(),
         box_outcomes: BoxOutcomes::new(dir.path().join("outcomes")),
         unrevealed,
     };

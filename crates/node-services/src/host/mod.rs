@@ -201,8 +201,7 @@ impl Services {
             .map(|hosted| hosted.reserved_bytes())
             .fold(0, u64::saturating_add);
         let capacity = HostCapacity {
-            refuses: (!self.config.accept.includes(is_own))
-                .then(|| "accepts no services of this owner".into()),
+            refuses: (!self.accepts(id.0)).then(|| "accepts no services of this owner".into()),
             refuses_boxes,
             arch: std::env::consts::ARCH.into(),
             labels: self.host.labels.clone(),
@@ -278,12 +277,17 @@ impl Services {
                 hosted
                     .reassign(vetted(&hosted.assignment(), assignment, |it| self.check_order(it)));
             }
-            let accepts = runs_boxes && self.config.accept.includes(self.is_own(id.0));
+            let accepts = runs_boxes && self.accepts(id.0);
             home.standby = standby.into_iter().filter(|_| accepts).take(STANDBY_PER_HOME).collect();
             home.digest = Some(poll.digest);
             self.host.assigned.notify_one();
         }
         Ok((home.signals.clone(), home.digest == Some(poll.digest)))
+    }
+
+    fn accepts(&self, owner: PublicKey) -> bool {
+        self.config.accept.includes(self.is_own(owner))
+            && !self.context.restrictions.of(&owner).is_blocked
     }
 
     /// Checks that the owner itself has ordered this, whichever of its nodes says so.
@@ -293,10 +297,7 @@ impl Services {
     ) -> anyhow::Result<()> {
         let ledger = self.home().chain.ledger();
         let job = &order.payload;
-        ensure!(
-            self.config.accept.includes(self.is_own(id.owner)),
-            "the node accepts no services of this owner"
-        );
+        ensure!(self.accepts(id.owner), "the node accepts no services of this owner");
         Job::check(order, ledger.network())?;
         ledger.check_order_is_live(order)?;
         ensure!(

@@ -15,7 +15,7 @@ use protocol::{
         message::{HostRequest, Origin},
     },
 };
-use std::time::Duration;
+use std::{cmp::Reverse, time::Duration};
 
 /// The most peers in an answer, and the most entries that are tried for it.
 const PEERS: usize = 16;
@@ -131,7 +131,7 @@ impl PreparedInstance {
         }
     }
 
-    /// Other instances that offer a network, and accept a connection now.
+    /// Other instances that offer a network, and accept a connection now. The most trusted come first.
     pub(super) async fn find_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
         let known = self.living_peers(network).await?;
         if !known.is_empty() {
@@ -144,10 +144,17 @@ impl PreparedInstance {
     async fn living_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
         let services = &self.services;
         let mut named = services.named_peers(network)?;
+        let treatment = |key| services.context.restrictions.of(&key);
         named.retain(|it| {
             it.instance != self.hosted.id
+                && !treatment(it.node).is_excluded
+                && !treatment(it.instance.owner).is_excluded
                 && services.home().chain.admits(&it.node)
                 && services.context.poll_presence(&it.node) != Presence::Offline
+        });
+        // The host and the owner of an instance can both change what it does.
+        named.sort_by_cached_key(|it| {
+            Reverse(treatment(it.node).preference.min(treatment(it.instance.owner).preference))
         });
         let probe = |peer: Peer| async move {
             let opened =
@@ -156,7 +163,7 @@ impl PreparedInstance {
         };
         Ok(stream::iter(named)
             .map(probe)
-            .buffer_unordered(4 * PEERS)
+            .buffered(4 * PEERS)
             .filter_map(std::future::ready)
             .take(PEERS)
             .collect()

@@ -44,7 +44,11 @@ impl ApiService {
         // This costs most, so it comes last. It stops at the first forged signature, and so compares
         // only rights that the owner or a holder has signed.
         chain.check(network).map_err(refuse)?;
-        Ok(Caller::of_grant(holder, chain.last().payload.clone()))
+        // Passing a grant on to a new key must not lift the limit.
+        let ledger = self.home().chain.ledger();
+        let mut holders = chain.grants().iter().map(|it| ledger.principal(&it.payload.holder));
+        let is_observed = holders.any(|it| self.context.restrictions.of(&it).is_limited);
+        Ok(Caller::of_grant(holder, chain.last().payload.clone()).observed(is_observed))
     }
 
     /// The checks of a token whose results can change. None of them verifies a signature.

@@ -25,6 +25,7 @@ impl ApiService {
     pub(super) fn follow_changes(&self) -> ChangeEvents {
         paced(vec![
             of_watch(self.home().chain.head(), Topic::Ledger),
+            of_watch(self.context.restrictions.watch(), Topic::Peers),
             of_watch(self.home().cluster.watch_applied(), Topic::Work),
             self.home().streams.events().map(|_| Topic::Peers).boxed(),
         ])

@@ -12,7 +12,7 @@ use api::{
 };
 use bytes::Bytes;
 use identity::PublicKey;
-use protocol::{Height, JobId, TaskIndex, port::Events};
+use protocol::{Height, JobId, TaskIndex, port::Events, trust::Opinion};
 use sim::world::{EndlessWorld, NodeFaults, Refused};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
@@ -20,6 +20,7 @@ use work::Input;
 
 pub(super) struct SimulatedHome {
     pub(super) world: EndlessWorld,
+    pub(super) opinions: Vec<Opinion>,
     job_logs: JobLogs,
     height: watch::Sender<Height>,
     applied_inputs: watch::Sender<u64>,
@@ -30,6 +31,7 @@ impl SimulatedHome {
     pub(super) fn new(world: EndlessWorld) -> Self {
         let mut home = Self {
             world,
+            opinions: Vec::new(),
             job_logs: JobLogs::default(),
             height: watch::Sender::new(Height(0)),
             applied_inputs: watch::Sender::default(),

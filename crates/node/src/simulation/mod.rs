@@ -3,6 +3,7 @@
 
 mod home;
 mod job_logs;
+mod judgement;
 #[cfg(test)]
 mod tests;
 
@@ -15,10 +16,10 @@ use api::{
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
-            CancelJob, ChangeCluster, GetCluster, GetHead, GetJob, GetReceipt, GetRights,
-            GetSimulation, GetStatus, ListBlocks, ListCommands, ListCompilations, ListDisputes,
-            ListEvidence, ListFlows, ListJobs, ListNodes, ListPins, ListSanctions, ListServices,
-            PauseJob, RepeatJob, ResumeJob, SetFaults,
+            CancelJob, ChangeCluster, ChangeTrust, GetCluster, GetHead, GetJob, GetOwnerTrust,
+            GetReceipt, GetRights, GetSimulation, GetStatus, GetTrust, ListBlocks, ListCommands,
+            ListCompilations, ListDisputes, ListEvidence, ListFlows, ListJobs, ListNodes, ListPins,
+            ListSanctions, ListServices, PauseJob, RepeatJob, ResumeJob, SetFaults,
         },
     },
 };
@@ -160,6 +161,13 @@ impl RequestHandler for SimulatedApi {
             Any::GetSimulation(_) => self.read::<GetSimulation>(|home| Some(home.simulation())),
             Any::SetFaults(SetFaults { node, faults }) => {
                 SetFaults::reply(self.call(move |home| home.set_faults(node, faults)))
+            }
+            Any::GetTrust(_) => self.read::<GetTrust>(SimulatedHome::trust),
+            Any::GetOwnerTrust(GetOwnerTrust { owner }) => GetOwnerTrust::reply(
+                self.call(move |home| node_trust::overview::assess(home.world.judge(), &owner)),
+            ),
+            Any::ChangeTrust(ChangeTrust { change }) => {
+                ChangeTrust::reply(self.call(|home| home.change_trust(change)))
             }
             Any::GetRights(_) => self.read::<GetRights>(move |_| Rights::of(&caller)),
             Any::ListCompilations(_) => self.read::<ListCompilations>(|_| Vec::new()),

@@ -51,7 +51,9 @@ fn the_early_result_of_a_liar_reaches_the_sink_and_is_corrected_and_the_liar_is_
     let homes = found(dir.path(), 4, 3, params);
     // With these weights every replica is drawn by lot, so the liar gets its share.
     let drawn = "[work]\nweights = { speed = 0, load = 0, history = 0, latency = 0, locality = 0, price = 0 }";
-    fs::write(homes[0].join("config.toml"), drawn).unwrap();
+    let forgiving =
+        "[trust]\nquarantine_ms = [0]\nobservation_ms = 0\nhalf_life_ms = 1\nban_strikes = 1000";
+    fs::write(homes[0].join("config.toml"), format!("{drawn}\n{forgiving}")).unwrap();
     fs::write(homes[3].join("config.toml"), "misbehave = \"wrong-result\"").unwrap();
     let mut nodes = up_all(dir.path(), &homes);
     nodes.iter_mut().for_each(|node| node.ready(4));

@@ -19,6 +19,7 @@ use protocol::{
     durability::{KeepReply, KeepRequest, KeptObject, Placement},
     limits,
     port::{Blobs, Clock, Streams},
+    trust::{WorkCount, WorkKind},
 };
 use std::{
     collections::BTreeMap,
@@ -61,6 +62,8 @@ pub(super) struct Inner {
     pub(super) temp_store: TempStore,
     /// Fetches into `temp_store`.
     pub(super) temp_fetcher: Fetcher,
+    /// See [`ShardManager::take_audits`].
+    pub(super) audits: Mutex<BTreeMap<PublicKey, WorkCount>>,
     codes: Mutex<BTreeMap<(usize, usize), Arc<Code>>>,
 }
 
@@ -91,8 +94,15 @@ impl ShardManager {
             };
             registry.put(manifest, record);
         }
-        let codes = Mutex::default();
-        Ok(Self { inner: Arc::new(Inner { parts, registry, temp_store, temp_fetcher, codes }) })
+        let (codes, audits) = Default::default();
+        Ok(Self {
+            inner: Arc::new(Inner { parts, registry, temp_store, temp_fetcher, audits, codes }),
+        })
+    }
+
+    /// How often each holder has passed and failed an audit since the last call.
+    pub fn take_audits(&self) -> BTreeMap<PublicKey, WorkCount> {
+        std::mem::take(&mut *lock(&self.inner.audits))
     }
 
     /// The known placements of an object, or of a manifest.
@@ -161,6 +171,17 @@ impl ShardManager {
 }
 
 impl Inner {
+    pub(super) fn count_audit(&self, node: PublicKey, is_whole: bool) {
+        let mut audits = lock(&self.audits);
+        let count = audits.entry(node).or_insert(WorkCount {
+            kind: WorkKind::Shards,
+            completed: 0,
+            failed: 0,
+        });
+        count.completed += u64::from(is_whole);
+        count.failed += u64::from(!is_whole);
+    }
+
     pub(super) fn me(&self) -> PublicKey {
         self.parts.streams.me()
     }

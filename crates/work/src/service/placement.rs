@@ -4,8 +4,9 @@ use identity::PublicKey;
 use protocol::{
     Job, printable,
     service::{Component, Deployment, InstanceId, InstancePath, Status, message::HostCapacity},
+    trust::{Grade, Judgement, Level},
 };
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 /// A host that has not answered for this long gets nothing new.
 pub(super) const ANSWER_MS: u64 = 2_000;
@@ -20,8 +21,9 @@ pub struct HostView {
     /// The time since its last report, or since this node began to lead.
     pub silent_ms: u64,
     pub rtt_ms: u64,
-    /// Its owner is barred for a lie, or the node is cordoned.
+    /// Its owner is barred for a lie, or the node is cordoned or quarantined.
     pub is_excluded: bool,
+    pub judgement: Judgement,
     /// None before its first report.
     pub capacity: Option<HostCapacity>,
     /// Why its last poll has failed.
@@ -32,6 +34,7 @@ pub struct HostView {
 /// Of two hosts the lower one is better. The first field counts most.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    is_suspect: bool,
     lacks_parent: bool,
     replicas_of_owner: usize,
     replicas_on_node: usize,
@@ -39,6 +42,7 @@ struct Rank {
     /// In quarters of its memory, so that small differences do not outweigh the distance.
     load: u64,
     is_of_another_owner: bool,
+    trust: Reverse<Grade>,
     rtt_ms: u64,
 }
 
@@ -68,6 +72,8 @@ pub(super) fn choose(
             |other: &&PublicKey| hosts.get(other).is_some_and(|it| it.owner == host.owner);
         let quarter_bytes = capacity.memory_bytes.div_ceil(4).max(1);
         Rank {
+            is_suspect: host.judgement.level == Level::Observed
+                || host.judgement.trust.grade() == Grade::DISTRUSTED,
             lacks_parent: parent != Some(**node),
             replicas_of_owner: replicas.iter().filter(has_same_owner).count(),
             replicas_on_node: replicas.iter().filter(|it| it == node).count(),
@@ -75,6 +81,7 @@ pub(super) fn choose(
                 && !capacity.unpacked.contains(&deployment.order.payload.program),
             load: 4 - (capacity.free_bytes / quarter_bytes).min(3),
             is_of_another_owner: !host.is_home,
+            trust: Reverse(host.judgement.trust.grade()),
             rtt_ms: host.rtt_ms,
         }
     };
@@ -111,7 +118,9 @@ pub(super) fn check<'a>(
         "gets secrets only if --owner or --node names it",
     )?;
     unless(needs.gpus == 0 || host.owner == submitter, "gives GPUs only to its own owner")?;
-    unless(!host.is_excluded, "is cordoned, or its owner is barred")?;
+    unless(!host.is_excluded, "is cordoned or quarantined, or its owner is barred")?;
+    unless(host.judgement.ineligibility(needs).is_none(), "is not trusted enough")?;
+    unless(!needs.measured_boot, "proves its boot only for jobs, not for services")?;
     let Some(capacity) = host.capacity.as_ref().filter(|_| host.silent_ms < ANSWER_MS) else {
         let detail = host.poll_error.as_ref().map(|error| format!(" ({})", printable(error, 300)));
         return Err(format!("does not answer{}", detail.unwrap_or_default()));

@@ -1,10 +1,16 @@
 //! `polity service list`, `describe` and `explain`
 
 use super::{Node, get, publish::url};
-use crate::out::{self, Out};
+use crate::{
+    commands::trust,
+    out::{self, Out},
+};
 use api::{
     InstanceInfo, ServiceInfo,
-    request::{call, list::ListServices},
+    request::{
+        call,
+        list::{GetServiceTrust, ListServices},
+    },
 };
 use client::{exit::Exit, failure::Failure, machine, service, text};
 use objects::Cid;
@@ -64,7 +70,7 @@ fn state_of(service: &ServiceInfo) -> String {
 }
 
 /// A service that runs under this name, or else one that was packed and has this CID or name.
-pub(super) async fn find(
+pub(in crate::commands) async fn find(
     node: &Node,
     name: &str,
 ) -> Result<(Cid, Service, Option<ServiceInfo>), Failure> {
@@ -86,6 +92,11 @@ pub(super) async fn find(
 
 pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failure> {
     let (cid, service, info) = find(node, &args.name).await?;
+    let owners = trust::get_if_supported(&**node).await?;
+    let reputation = match owners {
+        Some(_) => Some(call(&**node, GetServiceTrust { cid }).await?),
+        None => None,
+    };
     let text = || {
         let mut fields = info
             .as_ref()
@@ -97,6 +108,9 @@ pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failu
             info.as_ref().map_or(service.most, |it| it.settings.allowance(&service).limits),
         ));
         fields.extend(info.iter().flat_map(order_fields));
+        if let (Some(owners), Some(reputation)) = (&owners, &reputation) {
+            fields.push(("trust", trust::service_reputation(owners, reputation)));
+        }
         fields.retain(|(_, value)| !value.is_empty());
         let row = |it: &InstanceInfo| {
             vec![it.path.to_string(), it.phase.to_string(), place_of(it), it.starts.to_string()]
@@ -106,7 +120,9 @@ pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failu
             .then(|| format!("\n{}", out::table(&["INSTANCE", "STATE", "NODE", "STARTS"], &rows)));
         out::fields(&fields) + &table.unwrap_or_default()
     };
-    out.data(&json!({ "cid": cid, "service": service, "running": info }), text)?;
+    let whole =
+        json!({ "cid": cid, "service": service, "running": info, "reputation": reputation });
+    out.data(&whole, text)?;
     Ok(Exit::Success)
 }
 

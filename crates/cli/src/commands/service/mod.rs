@@ -22,7 +22,9 @@ use api::{
 use client::{connect::Tcp, exit::Exit, failure::Failure};
 use std::sync::Arc;
 
-type Node = Arc<Client<Tcp>>;
+pub(super) use describe::find;
+
+pub(super) type Node = Arc<Client<Tcp>>;
 
 const AFTER: &str = "\
 Examples:

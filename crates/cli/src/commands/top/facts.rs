@@ -1,9 +1,11 @@
 //! The data that `polity top` shows: the node's last answers, and the rate of finished tasks.
 
 use super::super::stream::summary;
-use api::{ClusterInfo, FlowInfo, FlowState, JobState, JobSummary, NodeInfo, Status, Totals};
+use api::{
+    ClusterInfo, FlowInfo, FlowState, JobState, JobSummary, NodeInfo, Status, Totals, TrustInfo,
+};
 use client::text;
-use protocol::{JobId, Priority, Time};
+use protocol::{JobId, Priority, Time, trust::Level};
 use serde_json::{Value, json};
 use std::{
     collections::{HashMap, VecDeque},
@@ -23,6 +25,7 @@ pub(super) struct Answer {
     pub(super) unknown: Option<String>,
     pub(super) cluster: ClusterInfo,
     pub(super) flows: Vec<FlowInfo>,
+    pub(super) trust: TrustInfo,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -158,7 +161,8 @@ impl Facts {
 
     /// The data as JSON.
     pub(super) fn json(&self) -> Value {
-        let Some(Answer { status, nodes, jobs, unknown, cluster, flows }) = &self.last else {
+        let Some(Answer { status, nodes, jobs, unknown, cluster, flows, trust }) = &self.last
+        else {
             return Value::Null;
         };
         let running: Vec<_> = jobs.iter().filter(|job| job.state == JobState::Running).collect();
@@ -166,19 +170,24 @@ impl Facts {
         let flows = unknown.is_none().then(|| active_flows(flows));
         json!({
             "status": status, "nodes": nodes, "jobs": running, "cluster": cluster, "flows": flows,
+            "trust": trust,
         })
     }
 }
 
 /// The state of a node in one word.
-pub(super) fn state(node: &NodeInfo, now: Time) -> &'static str {
+pub(super) fn state(node: &NodeInfo, answer: &Answer) -> &'static str {
+    let (now, level) = (answer.status.clock, answer.trust.level_of_node(&node.node));
     let load = node.load.as_ref();
     let in_window = |(from, until): &(Time, Time)| *from <= now && now < *until;
     match load {
+        _ if level == Level::Banned => "banned",
         _ if node.barred_until.is_some() => "barred",
+        _ if level == Level::Quarantined => "quarantined",
         _ if !node.connected => "away",
         Some(load) if load.cordon.is_some() => "cordoned",
         Some(load) if load.windows.iter().any(in_window) => "window",
+        _ if level == Level::Observed => "observed",
         _ => "up",
     }
 }

@@ -92,7 +92,8 @@ async fn query(node: &dyn NodeApi) -> Result<facts::Answer, Failure> {
     let all = try_join5(node.status(), node.nodes(), jobs, node.cluster(), flows).await?;
     let (status, nodes, (mut jobs, unknown), cluster, flows) = all;
     jobs.extend(client::fleet::open_jobs(node).await?);
-    Ok(facts::Answer { status, nodes, jobs, unknown, cluster, flows })
+    let trust = super::trust::get_if_supported(node).await?.unwrap_or_default();
+    Ok(facts::Answer { status, nodes, jobs, unknown, cluster, flows, trust })
 }
 
 /// Updates the screen until the user quits.

@@ -21,7 +21,7 @@ pub(super) fn text(facts: &Facts) -> String {
         vec![
             format!("…{}", node.node.short()),
             text::truncate(&node.owner_name, 14),
-            facts::state(node, answer.status.clock).into(),
+            facts::state(node, answer).into(),
             facts::load(node),
             facts::speed(node),
             facts::round_trip(node),

@@ -133,7 +133,15 @@ fn answer(at: u64, settled: u32) -> Answer {
         quotas: Vec::new(),
         reservations: BTreeMap::new(),
     };
-    Answer { status, nodes, jobs, unknown: None, cluster, flows: Vec::new() }
+    Answer {
+        status,
+        nodes,
+        jobs,
+        unknown: None,
+        cluster,
+        flows: Vec::new(),
+        trust: Default::default(),
+    }
 }
 
 /// Answers over three seconds, with a rising number of finished tasks.

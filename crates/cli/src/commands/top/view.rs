@@ -162,10 +162,11 @@ impl View {
     fn draw_nodes(&self, frame: &mut Frame<'_>, area: Rect, answer: &Answer) {
         let mut nodes: Vec<_> = answer.nodes.iter().collect();
         self.sort.sort(&mut nodes);
+        nodes.sort_by_key(|node| !answer.trust.level_of_node(&node.node).is_excluded());
         let up = nodes.iter().filter(|node| node.connected).count();
         let title = format!(" nodes: {up} of {} ", nodes.len());
         let row = |node: &&NodeInfo| {
-            let state = facts::state(node, answer.status.clock);
+            let state = facts::state(node, answer);
             let waiting = node.load.as_ref().map_or(0, |load| load.waiting);
             let cells = [
                 format!("…{}", node.node.short()),
@@ -180,7 +181,9 @@ impl View {
             Row::new(cells).style(colour(state))
         };
         let rows = nodes.iter().skip(self.from[0]).map(row);
-        let widths = [9, 14, 8, 7, 5, 10, 7].map(Constraint::Length).into_iter();
+        let state_width =
+            nodes.iter().map(|node| facts::state(node, answer).len() as u16).fold(8, u16::max);
+        let widths = [9, 14, state_width, 7, 5, 10, 7].map(Constraint::Length).into_iter();
         let head = ["NODE", "OWNER", "STATE", "LOAD", "WAIT", "SPEED", "RTT", "LABELS"];
         let table = Table::new(rows, widths.chain([Constraint::Fill(1)]));
         frame.render_widget(framed(table, title, &head, !self.jobs), area);
@@ -248,8 +251,8 @@ fn labels(node: &NodeInfo) -> String {
 fn colour(state: &str) -> Style {
     match state {
         "away" | "waiting" => Style::new().add_modifier(Modifier::DIM),
-        "cordoned" | "window" | "paused" => Style::new().fg(Color::Yellow),
-        "barred" | "failed" => Style::new().fg(Color::Red),
+        "cordoned" | "observed" | "window" | "paused" => Style::new().fg(Color::Yellow),
+        "barred" | "quarantined" | "banned" | "failed" => Style::new().fg(Color::Red),
         _ => Style::new(),
     }
 }

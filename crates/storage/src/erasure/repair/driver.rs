@@ -373,7 +373,10 @@ async fn run_action(
             None
         }
         Action::Audit { manifest, node } => match inner.spot_check(&manifest, node, number).await {
-            Ok(is_whole) => Some(Input::Audited { manifest, node, is_whole }),
+            Ok(is_whole) => {
+                inner.count_audit(node, is_whole);
+                Some(Input::Audited { manifest, node, is_whole })
+            }
             Err(error) => {
                 tracing::debug!(node = %node.short(), %error, "a holder could not be audited");
                 None

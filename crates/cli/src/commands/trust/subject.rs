@@ -1,0 +1,87 @@
+//! Finds the owner, node or service that a user means, and names owners in output.
+
+use super::super::service::{self, Node};
+use crate::{
+    device_names::DeviceNames,
+    id_lookup::{ItemNames, NODES, find_id},
+    pasted,
+};
+use api::{NodeApi, TrustInfo};
+use client::{failure::Failure, text};
+use identity::PublicKey;
+use protocol::trust::Subject;
+use std::collections::BTreeSet;
+
+const OWNERS: ItemNames =
+    ItemNames { singular: "owner", plural: "owners", list_command: "polity trust list" };
+
+/// Others choose their names, so a text that fits several subjects is refused.
+pub(super) async fn find(node: &Node, info: &TrustInfo, text: &str) -> Result<Subject, Failure> {
+    let text = pasted::visible(text);
+    let text = text.trim();
+    let mut found: BTreeSet<_> = owners(info, text).into_iter().map(Subject::Owner).collect();
+    let (nodes, names) = (node.nodes().await?, DeviceNames::fetch(&**node).await?);
+    let keys = nodes.iter().map(|it| it.node);
+    found.extend(find_id(text, &NODES, keys.clone()).ok().map(Subject::Node));
+    if text.parse::<PublicKey>().is_err() {
+        found.extend(keys.filter(|key| names.get(key) == Some(text)).map(Subject::Node));
+        match service::find(node, text).await {
+            Ok((cid, ..)) if cid.to_string() == text => return Ok(Subject::Service(cid)),
+            Ok((cid, ..)) => found.extend([Subject::Service(cid)]),
+            Err(failure) if text.parse::<objects::Cid>().is_ok() => return Err(failure),
+            // The text names no service, or the user did not mean one.
+            Err(_) => {}
+        }
+    }
+    only(found, text, "owner, node or service", |subject| match subject {
+        Subject::Owner(owner) => format!("the owner {owner}"),
+        Subject::Node(node) => format!("the node {node}"),
+        Subject::Service(cid) => format!("the service {cid}"),
+    })
+}
+
+pub(super) fn find_owner(info: &TrustInfo, text: &str) -> Result<PublicKey, Failure> {
+    only(owners(info, pasted::visible(text).trim()), text, "owner", ToString::to_string)
+}
+
+fn owners(info: &TrustInfo, text: &str) -> BTreeSet<PublicKey> {
+    let by_key = find_id(text, &OWNERS, info.owners.iter().map(|it| it.owner)).ok();
+    let is_key = text.parse::<PublicKey>().is_ok();
+    let named = info.owners.iter().filter(|it| !is_key && it.name == text);
+    named.map(|it| it.owner).chain(by_key).collect()
+}
+
+fn only<T: Ord>(
+    mut found: BTreeSet<T>,
+    text: &str,
+    kind: &str,
+    show: impl Fn(&T) -> String,
+) -> Result<T, Failure> {
+    let text = text::escape(text);
+    if found.len() > 1 {
+        let all: Vec<_> = found.iter().map(show).collect();
+        return Err(Failure::usage(format!("'{text}' fits more than one {kind}"))
+            .next(format!("give the id of one of these: {}", all.join(", "))));
+    }
+    found.pop_first().ok_or_else(|| {
+        Failure::usage(format!("no {kind} is called '{text}'"))
+            .next("see the names and keys with: polity trust list")
+    })
+}
+
+/// The name of an owner, with the end of its key if another owner has that name too.
+pub(super) fn owner_name(info: &TrustInfo, owner: &PublicKey) -> String {
+    let name = info.owner(owner).map_or("", |it| &it.name);
+    match info.owners.iter().filter(|it| it.name == name).count() {
+        1 => text::escape(name).into_owned(),
+        _ => format!("{} …{}", text::escape(name), owner.short()).trim_start().into(),
+    }
+}
+
+pub(super) fn name(info: &TrustInfo, subject: &Subject) -> String {
+    match subject {
+        Subject::Owner(owner) => owner_name(info, owner),
+        Subject::Node(node) => format!("node …{}", node.short()),
+        Subject::Service(cid) => format!("service {cid}"),
+    }
+}

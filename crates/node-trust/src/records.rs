@@ -1,0 +1,182 @@
+//! The catalog records below `.trust/`: opinions, blocks, and what a machine observes.
+//!
+//! They have the type `free` and JSON as metadata, so nodes of earlier versions copy them.
+
+use crate::own_records;
+use catalog::{Catalog, CheckedRecord};
+use identity::PublicKey;
+use node_catalog::CatalogReplica;
+use protocol::{
+    Roster, Time,
+    trust::{Grade, Opinion, Subject},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{collections::BTreeMap, sync::Arc};
+
+pub(crate) const OPINIONS: &str = ".trust/opinions/";
+pub(crate) const DECISIONS: &str = ".trust/decisions/";
+pub(crate) const OBSERVATIONS: &str = ".trust/observations/";
+/// The records of opinions that a node reads of one party, withdrawn ones included.
+pub(crate) const MAX_OPINIONS: usize = 4_096;
+/// Larger records are ignored without being decoded. Real ones have under 500 bytes.
+const MAX_RECORD_BYTES: usize = 1_024;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct OpinionValue {
+    pub(crate) grade: Grade,
+}
+
+/// What an owner has decided by hand about another one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Decision {
+    /// When it was last unblocked.
+    pub(crate) lifted: Option<Time>,
+    pub(crate) blocked: bool,
+    /// The end of the block, if it has one.
+    pub(crate) until: Option<Time>,
+}
+
+/// A machine has seen unusual behaviour of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Observation {
+    pub(crate) machine: PublicKey,
+    pub(crate) since: Time,
+    pub(crate) until: Time,
+}
+
+pub(crate) fn opinion_name(subject: &Subject) -> String {
+    match subject {
+        Subject::Owner(owner) => format!("{OPINIONS}owner/{owner}"),
+        Subject::Node(node) => format!("{OPINIONS}node/{node}"),
+        Subject::Service(cid) => format!("{OPINIONS}service/{cid}"),
+    }
+}
+
+/// This owner's values below a prefix, by the key with which their names end.
+pub(crate) fn by_key<T: DeserializeOwned>(
+    catalog: &CatalogReplica,
+    prefix: &str,
+) -> BTreeMap<PublicKey, T> {
+    let all = own_records::read(catalog, prefix).into_iter();
+    all.filter_map(|it| Some((it.name.parse().ok()?, it.value))).collect()
+}
+
+/// The records of all opinions that count. Within a party, `me` and then sponsors come first, so
+/// that an invited owner cannot crowd them out.
+pub(crate) fn opinion_records(
+    catalog: &Catalog,
+    roster: &Roster,
+    me: PublicKey,
+) -> Vec<Arc<CheckedRecord>> {
+    let mut owners: Vec<_> =
+        roster.owners().map(|(owner, _)| *owner).filter(|it| !roster.is_expelled(it)).collect();
+    owners.sort_by_cached_key(|owner| (*owner != me, roster.sponsor_chain(owner).count()));
+    let (mut records, mut allowances) = (Vec::new(), BTreeMap::new());
+    for owner in owners {
+        let left = allowances.entry(roster.party(&owner)).or_insert(MAX_OPINIONS);
+        let before = records.len();
+        records.extend(catalog.winners(owner, OPINIONS).take(*left).cloned());
+        *left -= records.len() - before;
+    }
+    records
+}
+
+/// `None` for a withdrawn opinion, and for a record that is not one.
+pub(crate) fn opinion(record: &CheckedRecord) -> Option<Opinion> {
+    let subject = match record.key.name.as_str().strip_prefix(OPINIONS)?.split_once('/')? {
+        ("owner", key) => Subject::Owner(key.parse().ok()?),
+        ("node", key) => Subject::Node(key.parse().ok()?),
+        ("service", cid) => Subject::Service(cid.parse().ok()?),
+        _ => return None,
+    };
+    let OpinionValue { grade } = value(record)?;
+    Some(Opinion { by: record.key.owner, subject, grade, time: record.number.time() })
+}
+
+fn value(record: &CheckedRecord) -> Option<OpinionValue> {
+    // A node of an earlier version writes a reserved name for the holder of a grant.
+    if record.holder.is_some()
+        || record.key.version.is_some()
+        || record.bytes().len() > MAX_RECORD_BYTES
+    {
+        return None;
+    }
+    serde_json::from_str(&record.decode().entry?.metadata).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use identity::{NetworkId, SecretKey};
+    use objects::{Cid, Codec};
+    use protocol::{
+        OwnerRecord,
+        catalog::{Entry, Record, RecordNumber},
+    };
+
+    fn key(n: u8) -> PublicKey {
+        SecretKey::from_seed([n; 32]).public()
+    }
+
+    fn record(owner: PublicKey, name: &str, metadata: &str) -> Record {
+        let entry = Some(Entry { metadata: metadata.into(), ..Entry::default() });
+        Record {
+            owner,
+            name: name.parse().unwrap(),
+            version: None,
+            number: RecordNumber(7_000),
+            holder: None,
+            entry,
+        }
+    }
+
+    fn signed(record: Record) -> CheckedRecord {
+        CheckedRecord::sign(record, NetworkId::FOUNDING, &SecretKey::from_seed([9; 32])).unwrap()
+    }
+
+    #[test]
+    fn only_a_well_formed_record_of_the_owner_itself_is_an_opinion() {
+        let name = format!(".trust/opinions/owner/{}", key(2));
+        let good = record(key(1), &name, r#"{"grade":3}"#);
+        let expected = Opinion {
+            by: key(1),
+            subject: Subject::Owner(key(2)),
+            grade: Grade::FULL,
+            time: Time(7),
+        };
+        assert_eq!(opinion(&signed(good.clone())), Some(expected));
+        assert_eq!(opinion_name(&expected.subject), name);
+        for bad in [
+            Record { holder: Some(key(2)), ..good.clone() },
+            Record { version: Some("2".parse().unwrap()), ..good.clone() },
+            Record { entry: None, ..good },
+            record(key(1), &name, r#"{"grade":4}"#),
+            record(key(1), &name, &format!(r#"{{"grade":3,"x":"{}"}}"#, "x".repeat(2_000))),
+            record(key(1), ".trust/opinions/owner/bob", r#"{"grade":3}"#),
+        ] {
+            assert_eq!(opinion(&signed(bad.clone())), None, "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn a_flood_of_an_invited_owner_displaces_neither_its_sponsor_nor_another_party() {
+        let mut catalog = Catalog::new(Default::default(), catalog::SyncState::new(Time(0)));
+        let mut roster = Roster::default();
+        let owners =
+            [(key(1), None, 2), (key(2), Some(key(1)), MAX_OPINIONS + 1), (key(3), None, 2)];
+        for (owner, sponsor, count) in owners {
+            roster.set_owner(
+                owner,
+                OwnerRecord { name: String::new(), sponsor, seconds: [].into(), barred: None },
+            );
+            for n in 0..count {
+                let name = opinion_name(&Subject::Service(Cid::of(Codec::Raw, &n.to_be_bytes())));
+                catalog.merge(signed(record(owner, &name, r#"{"grade":0}"#)));
+            }
+        }
+        let read = opinion_records(&catalog, &roster, key(3));
+        let counts =
+            owners.map(|(owner, ..)| read.iter().filter(|it| it.key.owner == owner).count());
+        assert_eq!(counts, [2, MAX_OPINIONS - 2, 2]);
+    }
+}

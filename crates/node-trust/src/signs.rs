@@ -1,0 +1,146 @@
+//! Collects the unproven evidence that this machine sees: offences, traffic, timing and faults.
+
+use identity::PublicKey;
+use network::OffenceRecord;
+use node_core::{NodeContext, peer_info_cache::PeerInfoCache};
+use protocol::{
+    Roster, Time,
+    service::Phase,
+    trust::{WorkCount, WorkKind},
+};
+use std::collections::{BTreeMap, BTreeSet};
+use trust::Input;
+use work::Work;
+
+/// The offences of one kind and one node that count at one time. This many fill their part.
+const MAX_OFFENCES: u64 = 16;
+
+/// Remembers what it has reported, because most sources only give totals.
+#[derive(Default)]
+pub(crate) struct Signs {
+    offences: BTreeMap<PublicKey, OffenceRecord>,
+    /// When the last reported round trip to each node was measured.
+    measured: BTreeMap<PublicKey, Time>,
+    /// `None` before the first look, which reports nothing: an earlier run has counted those.
+    hostings: Option<BTreeSet<(PublicKey, Hosting)>>,
+}
+
+/// What became of an instance on a host.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Hosting {
+    Runs { service: u64, epoch: u64 },
+    Failed { service: u64, time: Time },
+}
+
+impl Signs {
+    /// What has happened since the last call.
+    pub(crate) fn events(&mut self, context: &NodeContext, roster: &Roster) -> Vec<Input> {
+        let mut offences = context.network.offences();
+        offences.retain(|(node, _)| roster.node(node).is_some());
+        let mut inputs = self.new_offences(offences);
+        let audits = context.objects.shard_manager.take_audits();
+        inputs.extend(audits.into_iter().map(|(node, count)| Input::Worked { node, count }));
+        context.home.cluster.read_if_attached(|work| {
+            inputs.extend(self.new_hostings(work));
+            for (&node, _) in roster.nodes() {
+                let (counts, impossible) =
+                    (work.work_counts(&node), work.history(&node).map_or(0, |it| it.impossible));
+                if !counts.is_empty() || impossible > 0 {
+                    inputs.push(Input::WorkTotals { node, counts, impossible });
+                }
+            }
+        });
+        inputs
+    }
+
+    /// The traffic and the round trips of the last minute. This dials nobody.
+    pub(crate) fn samples(
+        &mut self,
+        context: &NodeContext,
+        peer_info: &PeerInfoCache,
+    ) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        for (node, bytes) in context.network.take_unrequested_bytes() {
+            if !context.home.chain.admits(&node) {
+                continue;
+            }
+            inputs.push(Input::Traffic { node, bytes });
+            if let Some(info) = peer_info.of(&node)
+                && self.measured.insert(node, info.about.at) != Some(info.about.at)
+            {
+                inputs.push(Input::RoundTrip { node, ms: info.rtt_ms });
+            }
+        }
+        inputs
+    }
+
+    fn new_offences(&mut self, totals: Vec<(PublicKey, OffenceRecord)>) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        for &(node, now) in &totals {
+            let before = self.offences.get(&node).copied().unwrap_or_default();
+            for (now, before, what) in [
+                (now.oversized, before.oversized, "sent an oversized message"),
+                (now.malformed, before.malformed, "sent a malformed message"),
+                (now.bad_signature, before.bad_signature, "sent an invalid signature"),
+                (now.bad_content, before.bad_content, "sent content that does not match its CID"),
+                (now.flooding, before.flooding, "sent more requests than allowed"),
+            ] {
+                let count = now.saturating_sub(before).min(MAX_OFFENCES);
+                inputs.extend((0..count).map(|_| Input::Offence { node, what: what.into() }));
+            }
+        }
+        self.offences = totals.into_iter().collect();
+        inputs
+    }
+
+    fn new_hostings(&mut self, work: &Work) -> Vec<Input> {
+        let mut hostings = BTreeSet::new();
+        for (_, record) in work.services() {
+            let (service, deployment) = (record.id, &record.current);
+            let running =
+                deployment.instances.values().filter(|it| it.status.phase == Phase::Running);
+            for host in running.filter_map(|it| it.host) {
+                hostings.insert((host.node, Hosting::Runs { service, epoch: host.epoch }));
+                // A failure counts only because this other host runs the service.
+                let failed = deployment.refusals.iter().filter(|(node, _)| **node != host.node);
+                hostings.extend(
+                    failed.map(|(node, it)| (*node, Hosting::Failed { service, time: it.time })),
+                );
+            }
+        }
+        let input = |(node, hosting): &(PublicKey, Hosting)| {
+            let failed = u64::from(matches!(hosting, Hosting::Failed { .. }));
+            Input::Worked {
+                node: *node,
+                count: WorkCount { kind: WorkKind::Services, completed: 1 - failed, failed },
+            }
+        };
+        let inputs = self
+            .hostings
+            .iter()
+            .flat_map(|before| hostings.difference(before))
+            .map(input)
+            .collect();
+        self.hostings = Some(hostings);
+        inputs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offence_counts_once_and_a_flood_of_them_is_bounded() {
+        let mut signs = Signs::default();
+        let counts = [2, 2, 3, u64::MAX, 1].map(|malformed| {
+            signs
+                .new_offences(vec![(
+                    PublicKey([1; 32]),
+                    OffenceRecord { malformed, ..Default::default() },
+                )])
+                .len()
+        });
+        assert_eq!(counts, [2, 0, 1, 16, 0]);
+    }
+}

@@ -1,0 +1,234 @@
+//! Levels, opinions and blocks, as an owner sees and changes them with `polity trust`.
+
+use crate::{
+    long_lived::join,
+    test_network::{
+        Node,
+        api_client::{ApiClient, metrics},
+        fast_blocks, found, inputs, polity, program, until, up_all,
+    },
+};
+use api::{ProtectedObjectInfo, request::list::GetOwnerTrust};
+use identity::{PublicKey, SecretKey};
+use protocol::{
+    Params, RULES, Receipt,
+    draw::Skip,
+    trust::{Level, LevelReason, OwnerAssessment},
+};
+use std::{fs, path::Path};
+
+/// Every replica is drawn, so that each node gets its share. Levels end within two seconds.
+const CONFIG: &str = "\
+[work]
+weights = { speed = 0, load = 0, history = 0, latency = 0, locality = 0, price = 0 }
+[trust]
+quarantine_ms = [1500]
+observation_ms = 300
+half_life_ms = 500
+";
+
+fn key(seed: u8) -> PublicKey {
+    SecretKey::from_seed([seed; 32]).public()
+}
+
+/// Starts four validators. `fourth` is added to the settings of the last one.
+fn start(dir: &Path, fourth: &str) -> Vec<Node> {
+    program(dir);
+    let params = Params {
+        demonstration: true,
+        sanctions_ms: vec![500],
+        audit_per_mille: 0,
+        rules: RULES,
+        leader_timeout_ms: 1_000,
+        ..fast_blocks()
+    };
+    let homes = found(dir, 4, 4, params);
+    for (home, first) in homes.iter().zip(["", "", "", fourth]) {
+        fs::write(home.join("config.toml"), format!("{first}\n{CONFIG}")).unwrap();
+    }
+    let mut nodes = up_all(dir, &homes);
+    nodes.iter_mut().for_each(|node| node.ready(4));
+    nodes
+}
+
+fn assess(judge: &Node, owner: u8) -> OwnerAssessment {
+    ApiClient::of(&judge.data).call(GetOwnerTrust { owner: key(owner) }).unwrap()
+}
+
+fn until_level(judge: &Node, owner: u8, level: Level) {
+    until(&format!("the level {level}"), || {
+        (assess(judge, owner).status.level == level).then_some(())
+    });
+}
+
+/// Runs a job over all inputs, verifies its receipt, and returns the skips in it.
+fn sweep(dir: &Path, home: &Node) -> Vec<Skip> {
+    let out = tempfile::tempdir_in(dir).unwrap();
+    let path = out.path().to_str().unwrap();
+    let run = ["run", "copy.wasm", "--fresh", "--each", "in/*.txt", "--arg", "{}", "-o", path];
+    home.polity(&[&run[..], &["--verify", "2of3"]].concat()).ok();
+    polity(dir, &["verify", path, "--genesis", "genesis.polity"]).ok();
+    let receipt = Receipt::decode(&fs::read(out.path().join("receipt.polity")).unwrap()).unwrap();
+    let tasks = receipt.body.parts.iter().flat_map(|part| &part.agreements.tasks);
+    tasks.flat_map(|task| task.skipped.clone()).collect()
+}
+
+/// The tasks that the node of `owner` has completed for `home`, and those that it has failed.
+fn tasks_of(home: &Node, owner: u8) -> (u64, u64) {
+    let work = assess(home, owner).nodes.into_iter().flat_map(|node| node.work);
+    work.filter(|it| it.kind == protocol::trust::WorkKind::Jobs)
+        .fold((0, 0), |(completed, failed), it| (completed + it.completed, failed + it.failed))
+}
+
+/// Checks the output of a command, whatever its line breaks, and returns its exit code.
+#[track_caller]
+fn says(node: &Node, args: &[&str], parts: &[&str]) -> Option<i32> {
+    let output = node.polity(args);
+    let all = output.out + &output.err;
+    println!("polity {args:?}\n{all}");
+    let words = all.split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in parts {
+        assert!(words.contains(part), "'{part}' is missing");
+    }
+    output.code
+}
+
+fn restart(node: Node) -> Node {
+    let mut node = Node::up(&node.kill(), &[], None);
+    node.ready(2);
+    node
+}
+
+#[test]
+fn a_liar_is_quarantined_observed_released_and_banned_and_each_step_is_explained() {
+    use Level::{Banned, Observed, Quarantined, Released};
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    inputs(dir, 1);
+    let mut nodes = start(dir, "misbehave = 'wrong-result'");
+    for (strike, level) in [(1, Released), (2, Released), (3, Banned)] {
+        until("a strike", || {
+            sweep(dir, &nodes[0]);
+            (assess(&nodes[0], 4).strikes == strike).then_some(())
+        });
+        until_level(&nodes[0], 4, level);
+    }
+    // Metrics update nothing, so this node has followed the ledger by itself.
+    until("the ban on another node", || {
+        metrics(&nodes[1].data).contains("polity_trust_owners{level=\"banned\"} 1").then_some(())
+    });
+    let home = restart(nodes.remove(0));
+    let levels: Vec<_> = assess(&home, 4).history.iter().map(|it| it.status.level).collect();
+    assert_eq!(levels, [Quarantined, Observed, Released, Quarantined, Observed, Released, Banned]);
+    assert!((1..4).all(|honest| assess(&home, honest).history.is_empty()));
+    let proofs = home.polity(&["ledger", "evidence", "--json"]).ok().json();
+    let proof = format!("evidence {}", client::text::short_id(proofs[0]["id"].as_str().unwrap()));
+    let steps = [
+        "quarantined strike 1: node",
+        "a verdict refutes",
+        &proof,
+        "observed on probation after strike 1",
+        "released its probation after strike 2 is over",
+        "banned strike 3: node",
+    ];
+    says(&home, &["trust", "describe", "owner 4"], &steps);
+    says(&home, &["top", "--once"], &["owner 4 banned"]);
+    says(&home, &["doctor"], &["Other owners: 1 banned."]);
+
+    // The ban outlasts the ledger's sanction. Blocks now need the vote of the banned validator.
+    nodes.remove(1).stop();
+    until("the end of the sanction", || {
+        let all = home.polity(&["node", "list", "--json"]).ok().json();
+        all.as_array().unwrap().iter().all(|it| it["barred_until"].is_null()).then_some(())
+    });
+    inputs(dir, 24);
+    assert!(sweep(dir, &home).iter().any(|skip| skip.node == key(104)));
+    assert_eq!(assess(&home, 4).strikes, 3);
+
+    says(&home, &["trust", "unblock", "owner 4"], &["owner 4 is released now"]);
+    fs::write(home.data.join("trust.json"), "damaged").unwrap();
+    let rebuilt = assess(&restart(home), 4);
+    assert_eq!((rebuilt.strikes, rebuilt.status.reason), (3, LevelReason::Lifted));
+    assert_eq!(assess(&nodes[0], 4).status.level, Banned, "each owner judges for itself");
+}
+
+#[test]
+fn opinions_travel_and_a_blocked_owner_gets_no_work_from_any_of_my_machines() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    inputs(dir, 32);
+    let nodes = start(dir, "");
+    let (home, blocked) = (&nodes[0], &nodes[3]);
+    check_opinions(&nodes);
+    check_bad_input(home);
+    let spread = |file| home.polity(&["put", file, "--durability", "2+2"]).ok().out;
+    let shards_on_fourth = |cid: &str| -> u64 {
+        let found = home.polity(&["storage", "where", cid.trim(), "--json"]).ok().json();
+        let found: ProtectedObjectInfo =
+            serde_json::from_value(found.get(0).unwrap_or(&found).clone()).unwrap();
+        found.holders.iter().filter(|it| it.node == key(104)).map(|it| it.present).sum()
+    };
+    let earlier = spread("in");
+
+    let laptop = join(home, &["invite", "--mine"], "laptop");
+    let block = ["trust", "block", "owner 4", "--for", "7d"];
+    says(&laptop, &block, &["owner 4 is blocked for 7d", "Every member can see"]);
+    assert!(sweep(dir, home).iter().any(|skip| skip.node == key(104)));
+    assert_eq!(tasks_of(home, 4), (0, 0));
+    assert_ne!(tasks_of(home, 2), (0, 0));
+    assert_eq!(assess(home, 4).status, assess(&laptop, 4).status);
+    says(home, &["trust", "list"], &["quarantined", "you blocked it, until"]);
+
+    assert!(shards_on_fourth(&earlier) > 0);
+    fs::write(dir.join("in/0.txt"), "changed").unwrap();
+    assert_eq!(shards_on_fourth(&spread("in")), 0);
+    let run = ["service", "run", "copy.wasm", "--name", "copy", "--node", &key(104).to_string()];
+    home.polity(&[&run[..], &["--detach"]].concat()).ok();
+    until("the service to wait", || {
+        home.polity(&["service", "explain", "copy"]).out.contains("quarantined").then_some(())
+    });
+
+    // My machines refuse its orders, and it does not blame them.
+    assert!(!sweep(dir, blocked).is_empty());
+    assert_eq!((tasks_of(blocked, 1), assess(blocked, 1).points()), ((0, 0), 0));
+
+    says(home, &["trust", "block", "owner 3"], &["Only 2 of 4 parties can run your tasks"]);
+    says(home, &["doctor"], &["Only 2 of 4 parties"]);
+    home.polity(&["trust", "block", "owner 3", "--for", "1s"]).ok();
+    home.polity(&["trust", "unblock", "owner 4"]).ok();
+    until_level(&laptop, 4, Level::Normal);
+    sweep(dir, home);
+    assert!(tasks_of(home, 4).0 > 0);
+    until_level(&laptop, 3, Level::Normal);
+}
+
+fn check_opinions(nodes: &[Node]) {
+    let set = |by: usize, subject, grade| nodes[by].polity(&["trust", "set", subject, grade]).ok();
+    let service = nodes[1].polity(&["service", "pack", "copy.wasm"]).ok().out;
+    set(0, "owner 2", "3");
+    set(1, service.trim(), "3");
+    set(1, "owner 3", "3");
+    set(1, "owner 4", "0");
+    until("the opinions of owner 2", || {
+        (assess(&nodes[0], 3).reputation.through == [key(2)]).then_some(())
+    });
+    says(&nodes[0], &["trust", "describe", "owner 3"], &["of 3: through owner 2"]);
+    says(&nodes[0], &["service", "describe", service.trim()], &["3.0 of 3: according to owner 2"]);
+    let node = key(103).short();
+    set(0, &node, "2");
+    says(&nodes[0], &["trust", "list"], &[&format!("2 node …{node}")]);
+    assert_eq!(assess(&nodes[0], 4).reputation, Default::default(), "slander does not travel");
+    set(0, "owner 2", "--clear");
+    assert_eq!(assess(&nodes[0], 3).reputation, Default::default());
+}
+
+fn check_bad_input(home: &Node) {
+    for (args, cause) in [
+        (&["trust", "block", "owner 1"][..], "cannot grade or block yourself"),
+        (&["trust", "block", "owner 2", "--for", "9999d"], "ten years"),
+        (&["trust", "set", "nobody", "2"], "no owner, node or service is called 'nobody'"),
+        (&["trust", "set", "owner 2", "4"], "3 (fully trusted)"),
+    ] {
+        assert_ne!(says(home, args, &[cause]), Some(0));
+    }
+}
