@@ -42,7 +42,7 @@ pub(crate) fn check(ledger: &Ledger, order: &Signed<Job>, time: Time) -> Result<
 }
 
 pub(crate) fn check_kind_and_times(ledger: &Ledger, job: &Job, time: Time) -> Result<(), Refusal> {
-    if job.kind.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) {
+    if job.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) {
         return Err(Refusal::UnknownKind(job.kind));
     }
     let expires = job.expires;

@@ -120,6 +120,18 @@ pub enum Ineligible {
     Far,
     /// The node is not permitted to see the data of the job.
     Class,
+    /// The home's owner has blocked the owner of the node.
+    Blocked,
+    /// The owner of the node is quarantined for a proven lie.
+    Quarantined,
+    /// The owner of the node is banned for repeated lies.
+    Banned,
+    /// The node is under observation, and the job has no second replica to check it.
+    Observed,
+    /// The node has less trust than the job asks for.
+    Trust,
+    /// The job asks for a measured boot, and the node has no valid quote.
+    Boot,
 }
 
 /// One number for each factor by which a home chooses nodes.

@@ -1,6 +1,6 @@
 //! The scheduling of a job: its priority, its deadline, and its requirements for nodes.
 
-use crate::{Error, Ineligible, Time, limits};
+use crate::{Error, Ineligible, Time, limits, trust::Grade};
 use identity::PublicKey;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -140,9 +140,20 @@ pub struct NodeRequirements {
     pub near_ms: Option<u32>,
     #[serde(skip_serializing_if = "is_default")]
     pub class: Class,
+    /// The minimum trust of the home's owner in the node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_trust: Option<Grade>,
+    /// Whether the node must have proven boot values that the home's owner pinned.
+    #[serde(skip_serializing_if = "is_default")]
+    pub measured_boot: bool,
 }
 
 impl NodeRequirements {
+    /// Whether the job asks for trust or a measured boot, which only its home can judge.
+    pub fn asks_for_trust(&self) -> bool {
+        self.min_trust.is_some() || self.measured_boot
+    }
+
     /// Why the nodes of an owner may not run a job of `submitter`, if so. Owners whom the submitter
     /// has invited count like all others.
     pub fn excludes_owner(&self, submitter: &PublicKey, owner: &PublicKey) -> Option<Ineligible> {

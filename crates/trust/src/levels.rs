@@ -1,0 +1,183 @@
+//! Derives the levels of owners and nodes from the evidence, and records their changes.
+
+use crate::{Judge, judge::MAX_TEXT_CHARS};
+use identity::PublicKey;
+use protocol::{
+    Time, printable,
+    trust::{Level, LevelChange, LevelReason, LevelStatus},
+};
+
+/// The suspicion from which a node is observed.
+pub const OBSERVED_POINTS: u32 = 200;
+/// A liar stays on probation while its proven parts have more points: for one half-life after a
+/// wrong result.
+const PROBATION_POINTS: u32 = 100;
+/// Changes of level that are kept for each owner.
+const MAX_HISTORY: usize = 32;
+/// No suspicion is left after this many half-lives.
+const MAX_HALF_LIVES: u64 = 16;
+
+impl Judge {
+    /// The level of an owner, or of its worst node.
+    pub fn level(&self, owner: &PublicKey) -> Level {
+        self.status(owner).level
+    }
+
+    pub fn is_blocked(&self, owner: &PublicKey) -> bool {
+        self.block_status(owner).is_some()
+    }
+
+    pub(crate) fn status(&self, owner: &PublicKey) -> LevelStatus {
+        self.statuses(owner).reduce(worse).unwrap_or_default()
+    }
+
+    pub(crate) fn node_status(&self, owner: &PublicKey, node: &PublicKey) -> LevelStatus {
+        self.observation(owner, node).into_iter().fold(self.owner_status(owner), worse)
+    }
+
+    /// The suspicion of a node at some time, if nothing more happens.
+    pub(crate) fn points(&self, owner: &PublicKey, node: &PublicKey, at: Time) -> u32 {
+        let proven = self.memory.owners.get(owner).map_or(0, |it| it.lies.total(at, &self.config));
+        proven + self.memory.nodes.get(node).map_or(0, |it| it.total(at, &self.config))
+    }
+
+    pub(crate) fn review_all(&mut self, changes: &mut Vec<LevelChange>) {
+        self.deadlines.clear();
+        let owners: Vec<_> = self.roster.owners().map(|(owner, _)| *owner).collect();
+        owners.into_iter().for_each(|owner| self.review(owner, changes));
+    }
+
+    pub(crate) fn review_owner_of(&mut self, node: &PublicKey, changes: &mut Vec<LevelChange>) {
+        if let Some(record) = self.roster.node(node) {
+            self.review(record.owner, changes);
+        }
+    }
+
+    fn review(&mut self, owner: PublicKey, changes: &mut Vec<LevelChange>) {
+        let statuses: Vec<_> = self.statuses(&owner).collect();
+        match statuses.iter().filter_map(|it| it.until).filter(|until| *until > self.now).min() {
+            Some(until) => self.deadlines.insert(owner, until),
+            None => self.deadlines.remove(&owner),
+        };
+        let status = statuses.into_iter().reduce(worse).unwrap_or_default();
+        let last = self.memory.owners.get(&owner).and_then(|it| it.history.last());
+        let before = last.map(|change| change.status.clone()).unwrap_or_default();
+        if (before.level, &before.reason) == (status.level, &status.reason) {
+            return;
+        }
+        if before.level.is_excluded() != status.level.is_excluded() {
+            self.outdate_ranks();
+        }
+        let history = &mut self.memory.owners.entry(owner).or_default().history;
+        if history.len() >= MAX_HISTORY {
+            // An owner must not push its strikes out of the history with harmless changes.
+            let is_minor = |it: &LevelChange| !it.status.level.is_excluded();
+            history.remove(history[..MAX_HISTORY / 2].iter().position(is_minor).unwrap_or(0));
+        }
+        let change = LevelChange { owner, time: self.now, status };
+        history.push(change.clone());
+        changes.push(change);
+    }
+
+    /// The status of an owner, and those of its observed nodes.
+    fn statuses(&self, owner: &PublicKey) -> impl Iterator<Item = LevelStatus> {
+        let nodes = self.nodes.get(owner).into_iter().flatten();
+        std::iter::once(self.owner_status(owner))
+            .chain(nodes.filter_map(|node| self.observation(owner, node)))
+    }
+
+    fn owner_status(&self, owner: &PublicKey) -> LevelStatus {
+        let own_status = |owner: &PublicKey| {
+            self.block_status(owner).into_iter().chain(self.strike_status(owner)).reduce(worse)
+        };
+        // Otherwise a banned owner could invite itself under a new name, and run tasks alone.
+        let mut sponsors = self.roster.sponsor_chain(owner).take_while(|it| *it != self.me).skip(1);
+        let sponsor = sponsors.find(|it| own_status(it).is_some_and(|it| it.level.is_excluded()));
+        let invited = sponsor.map(|sponsor| observed(LevelReason::Sponsor { sponsor }, None));
+        own_status(owner).into_iter().chain(invited).reduce(worse).unwrap_or_default()
+    }
+
+    fn block_status(&self, owner: &PublicKey) -> Option<LevelStatus> {
+        let until = self.memory.owners.get(owner)?.block?.until;
+        let holds = *owner != self.me && until.is_none_or(|until| self.now < until);
+        holds.then_some(LevelStatus {
+            level: Level::Quarantined,
+            reason: LevelReason::Blocked,
+            until,
+        })
+    }
+
+    fn strike_status(&self, owner: &PublicKey) -> Option<LevelStatus> {
+        let memory = self.memory.owners.get(owner).filter(|_| self.has_automatic_levels())?;
+        let (sanction, strike) = (memory.last_strike.as_ref()?, memory.strikes);
+        let is_forgiven = memory.forgiven >= Some(sanction.finding.time);
+        // The judge never keeps its own owner from work for longer than the ledger does.
+        let is_spared = is_forgiven || *owner == self.me;
+        let quarantine_ms = if is_spared { 0 } else { self.config.quarantine_for(strike) };
+        let release = sanction.until.max(sanction.finding.time.after_ms(quarantine_ms));
+        let lie =
+            || LevelReason::Strike { number: strike, finding: Box::new(sanction.finding.clone()) };
+        let (level, reason, until) = if strike >= self.config.ban_strikes && !is_spared {
+            (Level::Banned, lie(), None)
+        } else if self.now < release {
+            let level = if *owner == self.me { Level::Observed } else { Level::Quarantined };
+            (level, lie(), Some(release))
+        } else if is_forgiven {
+            (Level::Released, LevelReason::Lifted, None)
+        } else {
+            let faded = self.end_of(|at| memory.lies.total(at, &self.config) > PROBATION_POINTS);
+            let minimum =
+                Some(release.after_ms(self.config.observation_ms)).filter(|end| self.now < *end);
+            match faded.max(minimum) {
+                Some(end) => (Level::Observed, LevelReason::Probation { strike }, Some(end)),
+                None => (Level::Released, LevelReason::Served { strike }, None),
+            }
+        };
+        Some(LevelStatus { level, reason, until })
+    }
+
+    /// Why one node is observed, whatever the level of its owner.
+    fn observation(&self, owner: &PublicKey, node: &PublicKey) -> Option<LevelStatus> {
+        if !self.has_automatic_levels() {
+            return None;
+        }
+        if let Some(cause) = self.memory.boot_failures.get(node) {
+            let cause = printable(cause, MAX_TEXT_CHARS);
+            return Some(observed(LevelReason::Boot { node: *node, cause }, None));
+        }
+        if let Some(until) = self.end_of(|at| self.points(owner, node, at) >= OBSERVED_POINTS) {
+            return Some(observed(LevelReason::Suspicion { node: *node }, Some(until)));
+        }
+        let &(machine, until) = self.memory.observed_elsewhere.get(node)?;
+        (self.now < until)
+            .then(|| observed(LevelReason::Elsewhere { node: *node, machine }, Some(until)))
+    }
+
+    fn has_automatic_levels(&self) -> bool {
+        self.roster.owners().any(|(owner, _)| *owner != self.me && !self.roster.is_expelled(owner))
+    }
+
+    /// When fading ends a condition; `None` if it does not hold now.
+    fn end_of(&self, holds: impl Fn(Time) -> bool) -> Option<Time> {
+        if !holds(self.now) {
+            return None;
+        }
+        let half_life_ms = self.config.half_life_ms.max(self.config.recent_half_life_ms);
+        let (mut low, mut high) =
+            (self.now, self.now.after_ms(half_life_ms.saturating_mul(MAX_HALF_LIVES)));
+        while high.since_ms(low) > 1 {
+            let middle = Time(low.0.midpoint(high.0));
+            if holds(middle) { low = middle } else { high = middle }
+        }
+        Some(high)
+    }
+}
+
+fn observed(reason: LevelReason, until: Option<Time>) -> LevelStatus {
+    LevelStatus { level: Level::Observed, reason, until }
+}
+
+/// The first one, if the levels are equal.
+fn worse(first: LevelStatus, second: LevelStatus) -> LevelStatus {
+    if second.level > first.level { second } else { first }
+}

@@ -1,0 +1,128 @@
+//! Suspicion and levels.
+
+use super::{node, owner};
+use crate::{Config, Input, Judge, config::DAY_MS};
+use identity::{Digest, canonical};
+use objects::{Cid, Codec};
+use protocol::{
+    Cause, Finding, Height, JobId, Sanction, TaskIndex,
+    trust::{
+        Level::{Banned, Normal, Observed, Quarantined, Released},
+        WorkCount, WorkKind,
+    },
+};
+
+fn refuted() -> Cause {
+    Cause::Refuted { job: JobId(Cid::of(Codec::Raw, b"job")), task: TaskIndex(0) }
+}
+
+/// The ledger counts the strikes of the whole party, so its number is higher.
+fn sanction(judge: &mut Judge, n: u8, cause: Cause, for_ms: u64) -> Input {
+    judge.wait(1);
+    let (time, right, owner) = (judge.now, cause.right(), owner(n));
+    let finding = Finding {
+        node: node(n),
+        owner,
+        cause,
+        tx: Digest::default(),
+        height: Height(time.0),
+        time,
+    };
+    let findings = vec![finding.clone()];
+    let sanction =
+        Sanction { owner, right, finding, strike: 9, until: time.after_ms(for_ms), released: None };
+    let input = Input::Standing { findings, sanctions: vec![sanction] };
+    judge.tell(input.clone());
+    input
+}
+
+#[test]
+fn a_liar_is_quarantined_observed_released_and_at_last_banned_until_that_is_lifted() {
+    let mut judge = Judge::of(3, 0);
+    for (ledger_ms, quarantine_ms) in [(1_000, 300_000), (DAY_MS, DAY_MS)] {
+        sanction(&mut judge, 1, refuted(), ledger_ms);
+        assert_eq!(judge.about(1).status.until, Some(judge.now.after_ms(quarantine_ms)));
+        assert_eq!(judge.about(1).points(), 200);
+        judge.wait(7 * DAY_MS);
+        assert_eq!(judge.about(1).points(), 100);
+    }
+    sanction(&mut judge, 1, refuted(), 1_000);
+    judge.wait(1_000 * DAY_MS);
+    assert_eq!(judge.next_deadline(), None);
+    let unblock = Input::Unblock { owner: owner(1), at: judge.now };
+    judge.tell(unblock.clone());
+    sanction(&mut judge, 1, refuted(), 1_000);
+    judge.tell(unblock);
+    let levels: Vec<_> = judge.about(1).history.iter().map(|it| it.status.level).collect();
+    let strike = [Quarantined, Observed, Released];
+    assert_eq!(levels, [strike, strike, [Banned, Released, Banned]].concat());
+}
+
+#[test]
+fn a_restarted_judge_counts_nothing_twice() {
+    let mut judge = Judge::of(3, 0);
+    let standing = sanction(&mut judge, 1, refuted(), 1_000);
+    let counts = vec![WorkCount { kind: WorkKind::Jobs, completed: 5, failed: 5 }];
+    let totals = Input::WorkTotals { node: node(1), counts, impossible: 1 };
+    judge.tell(totals.clone());
+    let memory = canonical::decode(&canonical::encode(judge.memory()), usize::MAX).unwrap();
+    let mut again = Judge::new(Config::default(), owner(0), memory);
+    again.wait(judge.now.0);
+    [Input::Roster(judge.roster.clone()), standing, totals]
+        .into_iter()
+        .for_each(|it| again.tell(it));
+    assert_eq!(again.about(1), judge.about(1));
+}
+
+#[test]
+fn only_its_own_lies_quarantine_an_owner() {
+    let (mut judge, mut alone) = (Judge::of(3, 1), Judge::of(1, 0));
+    for _ in 0..3 {
+        sanction(&mut judge, 0, refuted(), 1_000);
+        sanction(&mut judge, 2, Cause::Unfounded { failed: 3 }, 1_000);
+        sanction(&mut judge, 3, refuted(), 1_000);
+        sanction(&mut alone, 0, refuted(), 1_000);
+    }
+    assert_eq!([0, 1, 2, 3].map(|n| judge.level(&owner(n))), [Observed, Normal, Normal, Banned]);
+    assert_eq!(alone.level(&owner(0)), Normal);
+}
+
+#[test]
+fn a_block_ends_on_time_and_puts_invitees_under_observation() {
+    let mut judge = Judge::of(2, 1);
+    judge.tell(Input::Block { owner: owner(1), until: Some(judge.now.after_ms(500)) });
+    assert_eq!([1, 2].map(|n| judge.judgement(&node(n)).level), [Quarantined, Observed]);
+    judge.wait(500);
+    assert_eq!([1, 2].map(|n| judge.judgement(&node(n))), [Default::default(); 2]);
+}
+
+#[test]
+fn departures_are_from_a_nodes_own_past_and_end_at_observation() {
+    let mut judge = Judge::of(3, 0);
+    for minute in 0..60 {
+        for (n, is_loud) in [(1, minute >= 40), (2, true)] {
+            let (bytes, ms) = if is_loud { (1 << 40, 60_000) } else { (1_000, 5) };
+            judge.tell(Input::Traffic { node: node(n), bytes });
+            judge.tell(Input::RoundTrip { node: node(n), ms });
+        }
+    }
+    assert_eq!([1, 2].map(|n| judge.about(n).points()), [250, 0]);
+    for _ in 0..100 {
+        judge.tell(Input::Offence { node: node(1), what: "sent junk".into() });
+        let count = WorkCount { kind: WorkKind::Shards, completed: 0, failed: u64::MAX };
+        judge.tell(Input::Worked { node: node(1), count });
+    }
+    assert_eq!((judge.level(&owner(1)), judge.about(1).points()), (Observed, 349));
+    assert!(judge.about(1).suspicion.iter().all(|part| part.evidence.len() <= 8));
+    judge.wait(DAY_MS / 2);
+    assert_eq!(judge.level(&owner(1)), Normal);
+}
+
+#[test]
+fn a_node_is_observed_while_its_boot_check_fails() {
+    let mut judge = Judge::of(2, 0);
+    judge.tell(Input::BootFailures([(node(1), "PCR 4 differs".into())].into()));
+    assert_eq!(judge.level(&owner(1)), Observed);
+    judge.tell(Input::BootFailures([].into()));
+    assert_eq!(judge.level(&owner(1)), Normal);
+}
