@@ -59,6 +59,9 @@ impl Flows {
         if has_newer_fields && !self.members_read_csv_and_remarks() {
             self.home().require_rules(CSV_AND_REMARKS_RULES).await?;
         }
+        if spec.stages.values().any(|stage| stage.needs.asks_for_trust()) {
+            self.home().require_rules(protocol::trust::TRUST_RULES).await?;
+        }
         if self.spec_of(name).await?.is_some() {
             let flow = self.find(name).await?;
             flow.tune(spec).await?;

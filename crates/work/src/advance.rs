@@ -47,7 +47,8 @@ impl Work {
         let Some(record) = self.jobs.get(job) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };
         let enough = attempts.failures() >= self.config.poison.max(1) as usize;
-        enough && !attempts.dissent && attempts.live().len() < record.goal(task, attempts)
+        let k = usize::from(record.order.payload.verification.k);
+        enough && !attempts.dissent && attempts.live().len() < k
     }
 
     /// Sends the commitment set to the replicas that have not received one. A replica never gets a
@@ -87,7 +88,7 @@ fn next(record: &JobRecord, task: TaskIndex) -> NextStep {
         return NextStep::Wait;
     }
     // During a dispute the replicas decide nothing, so fewer of them are enough.
-    if live.len() < record.goal(task, attempts) && !attempts.dissent {
+    if live.len() < record.minimum(task, attempts) && !attempts.dissent {
         return if attempts.lacks_candidates_for_ever {
             NextStep::End(NotAgreed::NoCandidates)
         } else {

@@ -118,7 +118,10 @@ impl Work {
     ) -> Option<Assignment> {
         let entry = &queue.entries()[at];
         let record = self.jobs.get(&entry.job)?;
-        let wants = entry.scored && entry.tasks_to_start > 0 && self.is_eligible(record, node);
+        let wants = entry.scored
+            && entry.tasks_to_start > 0
+            && self.is_eligible(record, node)
+            && self.may_be_first(record, node);
         self.task_for(entry.job, node).filter(|_| wants && !self.prefers_to_dial(record, node))
     }
 
@@ -199,7 +202,9 @@ impl Work {
     fn ranked_nodes(&self, record: &JobRecord) -> RankedNodes {
         let scale = self.scale(record);
         let nodes = self.workers.with_slots().filter(|node| {
-            self.readiness_of(record, node) == Readiness::Free && self.is_eligible(record, node)
+            self.readiness_of(record, node) == Readiness::Free
+                && self.is_eligible(record, node)
+                && self.may_be_first(record, node)
         });
         let scored = |node| (self.score(record, node, &scale).total, Reverse(*node));
         RankedNodes { nodes: nodes.map(scored).collect(), scale }
@@ -279,6 +284,7 @@ impl Work {
         attempts.first = Some(candidate);
         attempts.reassign = false;
         self.start(job, task, candidate, step);
+        self.start_probe(job, task, step);
         self.watch_for_straggler(job, task, &node, step);
         self.advance(job, task, step);
         true
@@ -287,7 +293,9 @@ impl Work {
     /// Starts a task whose replicas are all drawn.
     fn start_drawn_task(&mut self, job: JobId, step: &mut StepContext<'_>) -> Option<Assignment> {
         let record = self.jobs.get(&job)?;
-        if record.progress.waiting == 0 {
+        let awaits_quotes =
+            record.order.payload.terms.needs.measured_boot && record.measured.is_none();
+        if record.progress.waiting == 0 || awaits_quotes {
             return None;
         }
         let task = TaskIndex(record.next);

@@ -100,7 +100,7 @@ impl Work {
         self.check_straggler_at(job, task, due);
     }
 
-    fn check_straggler_at(&mut self, job: JobId, task: TaskIndex, due: protocol::Time) {
+    pub(crate) fn check_straggler_at(&mut self, job: JobId, task: TaskIndex, due: protocol::Time) {
         let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task)) else {
             return;
         };
@@ -112,6 +112,9 @@ impl Work {
 
     /// Starts a copy of a slow replica on another node, if one is free.
     pub(crate) fn on_straggler(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
+        if self.end_probe(job, task, step) {
+            self.advance(job, task, step);
+        }
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let paused = record.paused;
         let Some((attempts, _)) = record.attempts_mut(task) else { return };
@@ -165,14 +168,29 @@ impl Work {
             _ if by == copy => first,
             _ => return,
         };
-        let (node, attempt) = (record.node(other), record.attempt(task, other));
+        let node = record.node(other);
         let Some((attempts, _)) = record.attempts_mut(task) else { return };
         attempts.first = Some(by);
         attempts.copy = None;
         if by == copy {
             self.counts.copies_paid += 1;
         }
-        let Some(attempt) = attempt else { return };
+        self.release_replica(job, task, other, step);
+        step.close((node, job), task);
+    }
+
+    /// Stops counting a replica and frees its slot, without skipping its node.
+    pub(crate) fn release_replica(
+        &mut self,
+        job: JobId,
+        task: TaskIndex,
+        candidate: CandidateIndex,
+        step: &mut StepContext<'_>,
+    ) {
+        let Some(record) = self.jobs.get_mut(&job) else { return };
+        let node = record.node(candidate);
+        let Some(attempt) = record.attempt(task, candidate) else { return };
+        let Some((attempts, _)) = record.attempts_mut(task) else { return };
         let replica = attempts.replica_mut(attempt);
         replica.live = false;
         let committed = replica.commit.is_some();
@@ -181,6 +199,5 @@ impl Work {
         }
         self.workers.remove_replica(&node, (job, task), committed);
         step.free_nodes.insert(node);
-        step.close((node, job), task);
     }
 }

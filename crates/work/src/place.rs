@@ -95,6 +95,8 @@ impl Work {
         reason: SkipReason,
         step: &mut StepContext<'_>,
     ) {
+        // The candidate is the probe, or the replica with which the probe was to be compared.
+        self.end_probe(job, task, step);
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let (node, attempt) = (record.node(candidate), record.attempt(task, candidate));
         let Some((attempts, _)) = record.attempts_mut(task) else { return };
@@ -116,11 +118,9 @@ impl Work {
                 self.timers.remove(due, Timer::Lease(job, task, attempt));
             }
         }
-        if reason == SkipReason::Lost
-            && let Some(history) = self.workers.history_mut(&node)
-        {
-            history.lost += 1;
-            history.add_fault(fault_weight::LOST_REPLICA);
+        if reason == SkipReason::Lost {
+            let weight = self.immediate_weight(fault_weight::LOST_REPLICA);
+            self.record_fault(&node, |history| history.lost += 1, weight);
         }
         step.event(job, JobEvent::Skipped { task, node, reason });
     }
@@ -179,6 +179,12 @@ impl Work {
                 }
             }
             parties.insert(party);
+            if self.is_observed(&node)
+                && let Some((attempts, _)) =
+                    self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task))
+            {
+                attempts.wants_further = true;
+            }
         }
     }
 
@@ -332,8 +338,15 @@ impl Work {
                 || self.barred.contains(&record.node(*candidate))
                 || record.accused.contains(candidate)
         };
+        // A program that fails on the usable nodes must not wait for those that trust keeps away.
+        let has_failed = attempts.rounds >= rounds
+            && attempts.skips.values().any(|reason| *reason == SkipReason::NoResult);
         let spent = |candidate: &CandidateIndex| {
-            attempts.skips.get(candidate).is_some_and(|reason| is_exhausted(candidate, *reason))
+            (has_failed && self.is_kept_away(record, &record.node(*candidate)))
+                || attempts
+                    .skips
+                    .get(candidate)
+                    .is_some_and(|reason| is_exhausted(candidate, *reason))
         };
         let all = if attempts.candidate_order.is_empty() {
             record.candidates()

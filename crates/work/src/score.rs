@@ -24,7 +24,7 @@ pub struct Weights {
     pub speed: u32,
     /// Free share of the node. Default 250.
     pub load: u32,
-    /// Reliability of the node so far. Default 200.
+    /// Reliability of the node so far, scaled by the trust in it. Default 200.
     pub history: u32,
     /// Round-trip time to the node. Default 100.
     pub latency: u32,
@@ -92,7 +92,7 @@ impl Work {
         let factors = Factors {
             speed: self.speed_of(record, node, scale),
             load: self.workers.free_share(node),
-            history: self.workers.history(node).map_or(MIDDLE, |history| history.factor()),
+            history: self.scale_by_trust(self.reliability(record, node).unwrap_or(MIDDLE), node),
             latency: match self.workers.rtt_ms(node) {
                 _ if *node == self.me => BEST,
                 Some(rtt_ms) => halving(u64::from(rtt_ms), HALF_RTT_MS),

@@ -92,6 +92,7 @@ impl Work {
         }
         let ran =
             attempts.live().into_iter().filter_map(|attempt| attempts.replica(attempt).took_ms);
+        self.record_work(&job, task, &attempts);
         self.record_speeds(&nodes, outcome.fuel, ran.collect());
         step.event(job, JobEvent::Agreed { outcome: outcome.clone(), executors: nodes.clone() });
         // A flow fetches what it needs, and keeps it for its own time.

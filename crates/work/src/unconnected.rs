@@ -81,7 +81,7 @@ impl Work {
             && self.unconnected().any(|other| self.is_eligible(record, other))
     }
 
-    pub(crate) fn on_unconnected(&mut self, nodes: Vec<PublicKey>) {
+    pub(crate) fn on_unconnected(&mut self, nodes: Vec<PublicKey>, step: &mut StepContext<'_>) {
         self.workers.unconnected.get_or_insert_default();
         for node in nodes {
             // The node may have got a task since the leader looked.
@@ -95,6 +95,7 @@ impl Work {
             }
             self.workers.forget_idle(&node);
             self.workers.unconnected.get_or_insert_default().insert(node);
+            self.forget_boot(node, step);
         }
     }
 

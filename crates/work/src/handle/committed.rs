@@ -105,6 +105,7 @@ impl Work {
         }
         for leaf in fresh {
             self.record_time(job, leaf.task, &node, candidate, step.now);
+            self.await_probe(job, leaf.task, candidate, step);
             self.end_copy(job, leaf.task, candidate, step);
             self.readmit_and_place(job, leaf.task, Readmission::Responded(node), step);
             self.advance(job, leaf.task, step);

@@ -16,5 +16,6 @@ impl Work {
             self.timers.remove(before, Timer::Away(node));
         }
         self.on_away(node, until, step);
+        self.forget_boot(node, step);
     }
 }

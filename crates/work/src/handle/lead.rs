@@ -32,6 +32,8 @@ impl Work {
             }
             self.timers.set(until, Timer::Away(node));
         }
+        // Nodes may have rebooted while nobody led.
+        self.jobs.values_mut().for_each(|record| record.measured = None);
         let me = self.me;
         self.resend_all(&me, step);
         let jobs: Vec<_> = self.jobs.keys().copied().collect();

@@ -43,7 +43,8 @@ impl Work {
                 attempts.replica_mut(*attempt).no_result = Some(*reason);
             }
             if skip_reason(*reason) == SkipReason::NoResult {
-                self.record_fault(&node, |history| history.no_result += 1, fault_weight::NO_RESULT);
+                let weight = self.immediate_weight(fault_weight::NO_RESULT);
+                self.record_fault(&node, |history| history.no_result += 1, weight);
             }
             self.skip(job, *task, candidate, skip_reason(*reason), step);
             self.advance(job, *task, step);

@@ -88,10 +88,8 @@ impl Work {
 
     /// Skips a connected node that does not answer for all tasks that wait for it.
     fn on_stall(&mut self, node: PublicKey, step: &mut StepContext<'_>) {
-        if let Some(history) = self.workers.history_mut(&node) {
-            history.silent += 1;
-            history.add_fault(fault_weight::SILENCE);
-        }
+        let weight = self.immediate_weight(fault_weight::SILENCE);
+        self.record_fault(&node, |history| history.silent += 1, weight);
         for (job, task) in self.workers.stall(&node) {
             if let Some(candidate) = self.jobs.get(&job).and_then(|record| record.candidate(&node))
             {

@@ -40,6 +40,8 @@ impl Work {
             self.readmit_and_place(job, task, Readmission::Eligible(node), step);
         }
         self.review_reassigned(step);
+        // Observed nodes take over a job that no other node may run.
+        step.free_nodes.extend(self.observed());
         step.free_nodes.insert(node);
     }
 }

@@ -12,7 +12,7 @@ use super::{
     BatchStore, CandidateIndex, Draw, JobTimes, Jump, PendingTx, PendingTxState, RecoveredTx,
     Resources, Ruling, Settlement, TaskTimes, Tasks, UnfinishedTask,
 };
-use identity::{Digest, Signed};
+use identity::{Digest, PublicKey, Signed};
 use protocol::{CommitBatch, Contradiction, Job, JobId, RevealBatch, TaskIndex, Time, pairs};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +79,9 @@ pub struct JobRecord {
     /// Tasks whose first replica waits for another node.
     #[serde(rename = "loose", default)]
     pub(crate) tasks_to_reassign: BTreeSet<TaskIndex>,
+    /// The nodes of the last [`crate::Input::Boot`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) measured: Option<BTreeSet<PublicKey>>,
 
     // The statements of nodes.
     pub(crate) commits: BatchStore<CommitBatch>,
@@ -148,6 +151,7 @@ impl JobRecord {
             paused: false,
             last_turn,
             tasks_to_reassign: BTreeSet::new(),
+            measured: None,
             commits: BatchStore::default(),
             reveals: BatchStore::default(),
             outcome_bytes: 0,

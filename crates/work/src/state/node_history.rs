@@ -51,9 +51,14 @@ impl NodeHistory {
         self.decay();
     }
 
+    pub(crate) fn halve(&mut self, times: u64) {
+        let bits = times.min(31);
+        (self.good, self.bad) = (self.good >> bits, self.bad >> bits);
+    }
+
     fn decay(&mut self) {
         if self.good + self.bad >= RECENT {
-            (self.good, self.bad) = (self.good / 2, self.bad / 2);
+            self.halve(1);
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::{NodeClass, NodeHistory};
 use identity::PublicKey;
 use objects::Cid;
-use protocol::{JobId, Profile, TaskIndex, Time, pairs};
+use protocol::{JobId, Profile, TaskIndex, Time, pairs, trust::WorkKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,6 +121,9 @@ pub(crate) struct NodeInfo {
     pub(crate) windows: Vec<Window>,
     #[serde(rename = "conduct")]
     pub(crate) history: NodeHistory,
+    /// Only tasks that were agreed on. `no_result` counts every failure at such a task.
+    #[serde(with = "pairs", skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) by_kind: BTreeMap<WorkKind, NodeHistory>,
     /// Programs that the node has run, the latest last.
     pub(crate) run: Vec<Cid>,
     /// Average measured speed, in units of fuel per millisecond.

@@ -100,6 +100,12 @@ pub(crate) struct TaskAttempts {
     /// When the home checks whether the only replica is slow.
     #[serde(rename = "watch", default, skip_serializing_if = "Option::is_none")]
     pub(crate) straggler_check_at: Option<Time>,
+    /// The draw chose an observed node, so the task gets a further replica if it can.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(crate) wants_further: bool,
+    /// The observed node that also runs the only replica, until it reveals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) probe: Option<CandidateIndex>,
 }
 
 fn is_false(flag: &bool) -> bool {

@@ -352,6 +352,10 @@ impl Workers {
         self.nodes.iter()
     }
 
+    pub(crate) fn states_mut(&mut self) -> impl Iterator<Item = &mut NodeState> {
+        self.nodes.values_mut()
+    }
+
     pub(crate) fn state(&self, node: &PublicKey) -> Option<&NodeState> {
         self.nodes.get(node)
     }

@@ -51,7 +51,11 @@ impl Work {
                 slots: self.workers.slots(),
                 waiting: u32::try_from(waiting).unwrap_or(u32::MAX),
                 fuel_ms: state.fuel_ms(),
-                history: info.history.factor(),
+                history: info
+                    .by_kind
+                    .values()
+                    .map(NodeHistory::factor)
+                    .fold(info.history.factor(), u32::min),
                 cordon: info.cordon.clone(),
                 windows: info.windows.iter().map(|window| (window.from, window.until)).collect(),
             },

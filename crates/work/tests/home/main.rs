@@ -26,6 +26,7 @@ mod sealed;
 mod services;
 mod standing;
 mod task_view;
+mod trust;
 mod unconnected;
 mod worker;
 mod world;

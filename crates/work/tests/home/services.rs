@@ -76,6 +76,7 @@ impl Scene {
                     silent_ms: 0,
                     rtt_ms,
                     is_excluded: false,
+                    judgement: Default::default(),
                     poll_error: None,
                     capacity,
                     instances,

@@ -39,7 +39,7 @@ pub(super) enum LookupError {
 
 impl Home {
     /// Finds earlier results of tasks, in the order of their keys. Leaves out results that a
-    /// verdict refuted or a dispute is open about.
+    /// verdict refuted or a dispute is open about, and those that only excluded nodes stand for.
     pub async fn find_results(&self, keys: &[TaskKey]) -> Result<Vec<Option<KnownTask>>, ApiError> {
         // A job whose receipt is being written has no results yet.
         let live = |work: &work::Work| work.jobs().map(|(job, _)| *job).collect();
@@ -53,13 +53,19 @@ impl Home {
                 _ => None,
             })
             .collect();
+        let judgements =
+            self.cluster.read_local(|work| work.judgements().cloned()).0.unwrap_or_default();
+        let is_excluded = |node| judgements.get(&node).is_some_and(|it| it.level.is_excluded());
         let is_valid = |entry: &CacheEntry, row: &Row| {
             let (job, task) = (entry.job, row.task);
             let disputed = ledger.dispute(&job, task).is_some_and(|dispute| dispute.is_open());
             // All executors of a task claimed the outcome in the receipt. If one was refuted, so is
             // that outcome.
             let is_refuted = entry.executors(row).any(|node| refuted.contains(&(job, task, node)));
-            !live.contains(&job) && !disputed && !is_refuted
+            !live.contains(&job)
+                && !disputed
+                && !is_refuted
+                && !entry.executors(row).all(is_excluded)
         };
         self.known.find(keys, &self.store, is_valid).await.map_err(|failed| match failed {
             LookupError::Log(error) => {

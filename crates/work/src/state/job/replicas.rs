@@ -80,6 +80,13 @@ impl JobRecord {
             return 0;
         }
         let verification = self.order.payload.verification;
-        usize::from(if attempts.dissent { verification.n } else { verification.k })
+        let wanted = (verification.k + u16::from(attempts.wants_further)).min(verification.n);
+        usize::from(if attempts.dissent { verification.n } else { wanted })
+    }
+
+    /// As [`Self::goal`], but without a further replica that no candidate can run.
+    pub(crate) fn minimum(&self, task: TaskIndex, attempts: &TaskAttempts) -> usize {
+        let (goal, k) = (self.goal(task, attempts), self.order.payload.verification.k);
+        if attempts.lacks_candidates { goal.min(k.into()) } else { goal }
     }
 }
