@@ -6,6 +6,7 @@ pub mod contract;
 pub mod disk;
 pub mod fleet;
 pub mod history;
+pub mod levels;
 pub mod liars;
 pub mod log;
 mod random;

@@ -6,5 +6,6 @@ mod contracts;
 mod endless;
 mod fleet;
 mod hostile;
+mod levels;
 mod spread;
 mod world;

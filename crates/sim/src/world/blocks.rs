@@ -160,7 +160,10 @@ impl World {
             }
             let (effects, block) = (made.effects.clone(), made.block.clone());
             self.nodes[node].ledger = made.after.clone();
+            let has_new_roster =
+                effects.iter().any(|it| matches!(it, Effect::RosterChanged { .. }));
             self.read(node, effects);
+            self.inform_judge(node, has_new_roster);
             for tx in &block.txs {
                 match tx {
                     Tx::Agree(agreements) => self.dispute_wrong_outcomes(node, agreements),

@@ -377,7 +377,7 @@ impl World {
         self.polity.index_of(node).is_some_and(|index| self.nodes[index].is_honest())
     }
 
-    fn index_of_owner(&self, owner: &PublicKey) -> usize {
+    pub(super) fn index_of_owner(&self, owner: &PublicKey) -> usize {
         let of = |key: &identity::SecretKey| key.public() == *owner;
         self.polity.owners.iter().position(of).expect("only owners are sanctioned")
     }

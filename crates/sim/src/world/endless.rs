@@ -245,6 +245,15 @@ impl EndlessWorld {
         self.world.submit_input(HOME, input);
     }
 
+    /// Gives the home's judge a user's input, such as opinions or a block.
+    pub fn tell_judge(&mut self, input: trust::Input) {
+        self.world.tell_judge(HOME, input);
+    }
+
+    pub fn judge(&self) -> &trust::Judge {
+        self.world.nodes[HOME].judge.as_ref().expect("the home has a judge")
+    }
+
     /// The events of jobs since the last call. They pile up until the watcher takes them.
     pub fn take_events(&mut self) -> Vec<(JobId, JobEvent)> {
         let activity = self.world.endless.as_mut();
@@ -353,6 +362,12 @@ fn create_world(nodes: usize, validators: usize, open_tasks: u32, seed: u64) -> 
         ..Config::default()
     };
     let mut world = World::with_homes(setting, polity, &[HOME].into(), &config);
+    // Short enough to watch a liar go through all levels.
+    let (quarantine_ms, observation_ms, half_life_ms) = (vec![0], 60_000, 240_000);
+    world.start_judge(
+        HOME,
+        trust::Config { quarantine_ms, observation_ms, half_life_ms, ..Default::default() },
+    );
     world.block_ms = BLOCK_MS;
     world.endless = Some(HomeActivity::default());
     // Partition `i` cuts off node `i`. The world has begun without them, so none has a schedule.

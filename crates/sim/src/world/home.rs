@@ -155,6 +155,8 @@ impl World {
             assert!(!paused, "task {task} is assigned although its job is paused");
             let cordon = owner.work.node(node).and_then(|view| view.load.cordon);
             assert_eq!(cordon, None, "task {task} is assigned to a cordoned node");
+            let level = owner.work.judgement(node).level;
+            assert!(!level.is_excluded(), "task {task} is assigned to a node that is {level}");
         }
         if let Some(activity) = &mut self.endless {
             activity.events.push((job, event.clone()));
@@ -205,6 +207,7 @@ impl World {
                 Some(refusal) if !refusal.is_temporary() && self.nodes[home].is_honest() => {
                     let reason = refusal.to_string();
                     self.log(format_args!("= refused: {reason}"));
+                    self.statistics.count("agreements of honest homes refused");
                     self.submit_input(home, Input::RefusedByLedger { job, tx: digest, reason });
                 }
                 _ => self.submit(home, tx),

@@ -15,6 +15,7 @@ mod endless;
 mod faults;
 mod forget;
 mod home;
+mod judges;
 mod lie_records;
 mod newcomer;
 mod node;
@@ -214,6 +215,7 @@ impl World {
                     let key = polity.nodes[index].public();
                     Home::new(Work::new(config.clone(), key, polity.network()))
                 }),
+                judge: None,
                 friends: friends(&setting, &polity, index),
                 leaked: BTreeMap::new(),
             })
@@ -300,6 +302,9 @@ impl World {
                 let after_ms = self.random.between(1, 20) + self.setting.behaviours[node].late_ms;
                 self.schedule(after_ms, Event::Connected { home, node });
             }
+        }
+        if let Some(config) = self.setting.trust.clone() {
+            (0..self.nodes.len()).for_each(|node| self.start_judge(node, config.clone()));
         }
         for (number, plan) in self.setting.plans.clone().into_iter().enumerate() {
             self.schedule(FIRST_MS + plan.at_ms, Event::Submit(number));

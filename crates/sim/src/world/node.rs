@@ -22,6 +22,7 @@ pub(super) struct Node {
     pub(super) worker: Worker,
     pub(super) duties: Duties,
     pub(super) home: Option<Home>,
+    pub(super) judge: Option<trust::Judge>,
     /// The keys of its accomplices.
     pub(super) friends: Vec<SecretKey>,
     /// Outcomes that accomplices leaked.

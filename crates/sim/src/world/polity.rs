@@ -69,7 +69,7 @@ impl Polity {
     }
 
     /// The order and the task table of a job. The owner of its home submits it.
-    pub(super) fn order(
+    pub(crate) fn order(
         &self,
         number: usize,
         plan: &Plan,

@@ -100,6 +100,10 @@ pub struct Setting {
     pub quorum_loss_ms: Option<u64>,
     /// The parameters of the genesis.
     pub params: Params,
+    /// The settings of every node's judge. Without them, homes run as under earlier rules.
+    pub trust: Option<trust::Config>,
+    /// Nodes that all judges observe from the start, and for how many milliseconds.
+    pub suspects: Vec<(usize, u64)>,
 }
 
 impl Setting {
@@ -128,6 +132,8 @@ impl Setting {
             theft_ms: None,
             quorum_loss_ms: None,
             params: Params { audit_per_mille: 0, ..Params::default() },
+            trust: None,
+            suspects: Vec::new(),
         }
     }
 
@@ -199,7 +205,26 @@ impl Setting {
             theft_ms: None,
             quorum_loss_ms: None,
             params,
+            trust: None,
+            suspects: Vec::new(),
         }
+    }
+
+    /// As [`Self::hostile`], while every node judges the others, and some are observed at first.
+    pub fn judged(seed: u64) -> Self {
+        let mut setting = Self::hostile(seed);
+        let mut random = Random::new(seed ^ 0x6a75_6467);
+        let (quarantine_ms, ban_strikes) =
+            (vec![random.between(0, 20_000)], random.between(1, 3) as u32);
+        setting.trust = Some(trust::Config { quarantine_ms, ban_strikes, ..Default::default() });
+        for _ in 0..3 {
+            setting
+                .suspects
+                .push((random.index(setting.behaviours.len()), random.between(100, 30_000)));
+        }
+        let (at_ms, verification) = (random.between(0, 3_000), Verification::SINGLE);
+        setting.plans.push(Plan { at_ms, verification, ..setting.plans[0].clone() });
+        setting
     }
 
     /// As [`Self::hostile`], while honest nodes take the places of validators, a key is stolen,

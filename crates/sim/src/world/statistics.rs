@@ -28,6 +28,11 @@ impl Statistics {
         self.counts.get(what).copied().unwrap_or(0)
     }
 
+    /// The maximum of a recorded value.
+    pub fn maximum_of(&self, what: &str) -> u64 {
+        self.most.get(what).copied().unwrap_or(0)
+    }
+
     /// Adds the statistics of another run.
     pub fn add(&mut self, other: &Self) {
         self.virtual_ms += other.virtual_ms;

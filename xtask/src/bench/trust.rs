@@ -1,0 +1,78 @@
+//! The bench `trust`: liars, honest nodes and ranks, in the simulation.
+
+use super::{
+    baselines::interpreter_with,
+    bench_env::BenchEnv,
+    figure::{Figure, Goal, Unit},
+    process,
+    sample::Sample,
+};
+use crate::steps::Steps;
+use anyhow::Context as _;
+use serde::Deserialize;
+use std::{process::Command, time::Duration};
+
+pub(super) const EXAMPLE: (&str, &str) = ("sim", "trust_bench");
+const LIMIT: Duration = Duration::from_secs(900);
+
+/// What the example prints. Counts are sums over all seeds.
+#[derive(Deserialize)]
+struct Report {
+    /// Wrong results without levels in 30, 90 and 365 days.
+    wrong_without: [f64; 3],
+    wrong_with: [f64; 3],
+    /// For each honest node: all minutes, those observed, and those quarantined.
+    honest: [[f64; 3]; 3],
+    detection_ms: Vec<f64>,
+    ranking_ms: Vec<f64>,
+    gain: f64,
+}
+
+pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+    let (seeds, ranks) = (env.full_or_quick(1_000, 20), env.scratch.join("ranks.json"));
+    let mut example = Command::new(env.example(EXAMPLE.1)?);
+    let output = process::run(&env.scratch, example.arg(seeds.to_string()).arg(&ranks), LIMIT)?;
+    let report: Report = serde_json::from_str(&output.stdout).context(EXAMPLE.1)?;
+    let mut python = Command::new(interpreter_with(env, steps, "numpy")?);
+    python.args(["-c", include_str!("ranks.py")]).arg(&ranks);
+    let difference = process::run(&env.scratch, &mut python, LIMIT)?.stdout.trim().parse()?;
+
+    let mut figures = Vec::new();
+    for (at, period) in ["30 days", "90 days", "a year"].into_iter().enumerate() {
+        let (with, without) = (report.wrong_with[at], report.wrong_without[at]);
+        figures.push(
+            Figure::new(format!("wrong results in {period} with `single`; a node lies in 2%"))
+                .with("with levels", with / seeds as f64, Unit::Count)
+                .with("without", without / seeds as f64, Unit::Count)
+                .with("ratio", with / without, Unit::Ratio)
+                .goal("ratio", Goal::AtMost(0.2))
+                .note(format!("mean of {seeds} seeds; tasks of 10 s; audits are modelled")),
+        );
+    }
+    for (kind, [all, observed, excluded]) in
+        ["slow", "flaky", "given a bad program"].into_iter().zip(report.honest)
+    {
+        figures.push(
+            Figure::new(format!("the first two days of an honest node that is {kind}"))
+                .with("observed", 100.0 * observed / all, Unit::Percent)
+                .goal("observed", Goal::AtMost(1.0))
+                .with("quarantined", 100.0 * excluded / all, Unit::Percent)
+                .goal("quarantined", Goal::AtMost(0.0)),
+        );
+    }
+    figures.extend([
+        Figure::new("from an order that a node answers wrongly to its quarantine on all others")
+            .with("longest", Sample::new(report.detection_ms)?.percentile(100), Unit::Ms)
+            .goal("longest", Goal::AtMost(5_000.0))
+            .note("simulated time"),
+        Figure::new("ranks of 1,000 owners with 20 opinions each")
+            .with_times(&Sample::new(report.ranking_ms)?)
+            .goal("p95", Goal::AtMost(50.0))
+            .with("millionths from Python's", difference, Unit::Count)
+            .goal("millionths from Python's", Goal::AtMost(1.0)),
+        Figure::new("what 50 invited admirers add to the rank and trust of their party")
+            .with("", report.gain, Unit::Count)
+            .goal("", Goal::AtMost(0.0)),
+    ]);
+    Ok(figures)
+}
