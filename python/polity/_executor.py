@@ -68,6 +68,8 @@ class Executor(futures.Executor):
         placement: str | None = None,
         priority: str | None = None,
         needs: Mapping[str, Any] | None = None,
+        min_trust: int | None = None,
+        measured_boot: bool = False,
         after: Job | str | Iterable[Job | str] | None = None,
         output: FilePath | None = None,
         progress: bool = False,
@@ -109,6 +111,8 @@ class Executor(futures.Executor):
             placement=placement,
             priority=priority,
             needs=needs,
+            min_trust=min_trust,
+            measured_boot=measured_boot,
         )
         if timeout is not None:
             # An order gets calls in the first half of its life.

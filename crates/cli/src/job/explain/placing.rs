@@ -29,6 +29,7 @@ impl JobFacts<'_> {
     /// or no node is eligible.
     pub(super) fn why_queued(&self) -> Option<Explanation> {
         let all = [
+            self.impossible_draw(),
             self.jobs_ahead(),
             self.submitter_limit(),
             self.missed_deadline(),
@@ -47,7 +48,11 @@ impl JobFacts<'_> {
                 "In the queue {jobs} {verb} first, because the priority of this one is {priority}. \
                  From time to time a job that has waited long goes first.{}",
                 self.detail.placing.wait_ms.map_or_else(String::new, |ms| {
-                    format!(" Its next task should start in {}.", self.duration(ms))
+                    let basis = match self.detail.placing.wait_from_history {
+                        true => ", at the rate at which the queue last moved",
+                        false => "",
+                    };
+                    format!(" Its next task should start in {}{basis}.", self.duration(ms))
                 }),
             ))
             .next("to start it earlier, pause another job: polity job pause JOB"),
@@ -116,7 +121,7 @@ impl JobFacts<'_> {
     }
 
     /// Why a node is not eligible, in words.
-    fn ineligible_reason(&self, misfit: &Ineligible) -> String {
+    pub(super) fn ineligible_reason(&self, misfit: &Ineligible) -> String {
         let needs = &self.detail.order.payload.terms.needs;
         match misfit {
             Ineligible::Skipped { reason } => match reason {
@@ -163,6 +168,15 @@ impl JobFacts<'_> {
                 Some(ms) => format!("answer more slowly than in {ms} ms"),
                 None => "answer too slowly".into(),
             },
+            Ineligible::Blocked => "of owners that you blocked".into(),
+            Ineligible::Quarantined => "quarantined for a proven lie".into(),
+            Ineligible::Banned => "banned for repeated lies".into(),
+            Ineligible::Observed => "under observation, so they run no task alone".into(),
+            Ineligible::Trust => match needs.min_trust {
+                Some(grade) => format!("trusted less than --min-trust {grade}"),
+                None => "trusted too little".into(),
+            },
+            Ineligible::Boot => "without the valid boot quote that --measured-boot needs".into(),
             Ineligible::Class => format!("may not see {} data", needs.class),
         }
     }
@@ -206,7 +220,7 @@ impl JobFacts<'_> {
 }
 
 /// What the user can do about ineligible nodes, if anything.
-fn suggestion(misfit: &Ineligible, nodes: &[PublicKey]) -> Option<String> {
+pub(super) fn suggestion(misfit: &Ineligible, nodes: &[PublicKey]) -> Option<String> {
     let first = nodes.first().map(PublicKey::short).unwrap_or_default();
     Some(match misfit {
         Ineligible::Offline => {
@@ -221,6 +235,16 @@ fn suggestion(misfit: &Ineligible, nodes: &[PublicKey]) -> Option<String> {
         Ineligible::Label { name } => {
             format!("give a node this label in its config.toml: labels = {{ {name} = \"…\" }}")
         }
+        Ineligible::Blocked | Ineligible::Banned => {
+            "see who with 'polity trust list'; to use them again: polity trust unblock OWNER".into()
+        }
+        Ineligible::Quarantined | Ineligible::Observed => {
+            "see why, and until when, with: polity trust describe OWNER".into()
+        }
+        Ineligible::Trust => {
+            "lower --min-trust, or trust more owners: polity trust set OWNER 2".into()
+        }
+        Ineligible::Boot => "see the boot checks with: polity trust boot list".into(),
         Ineligible::Barred => "polity ledger sanctions".into(),
         Ineligible::Arch
         | Ineligible::Cpus

@@ -1,0 +1,40 @@
+//! Reports the drawn nodes that the home of a job skipped.
+
+use super::{ValidReceipt, row};
+use crate::text;
+use protocol::draw::{Skip, SkipReason};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const MAX_LINES: usize = 20;
+
+/// Lists the skips that were the home's own choice, because they steer the draw.
+pub(super) fn lines(receipt: &ValidReceipt) -> Vec<String> {
+    let mut chosen = counts(receipt);
+    chosen.retain(|skip, _| skip.reason == SkipReason::Unfit);
+    let line = |(skip, tasks): (&Skip, &usize)| {
+        let (node, tasks) = (skip.node.short(), text::plural(*tasks, "task"));
+        row(
+            "skipped",
+            &format!("…{node} in {tasks}: blocked, not trusted enough, or unfit for the job"),
+        )
+    };
+    let mut lines: Vec<_> = chosen.iter().take(MAX_LINES).map(line).collect();
+    if chosen.len() > MAX_LINES {
+        lines.push(row("", &format!("and {} more; --json lists all", chosen.len() - MAX_LINES)));
+    }
+    lines
+}
+
+pub(super) fn json(receipt: &ValidReceipt) -> Value {
+    let entry =
+        |(Skip { node, reason }, tasks)| json!({ "node": node, "reason": reason, "tasks": tasks });
+    counts(receipt).into_iter().map(entry).collect()
+}
+
+fn counts(receipt: &ValidReceipt) -> BTreeMap<Skip, usize> {
+    let mut counts = BTreeMap::new();
+    let tasks = receipt.receipt.body.parts.iter().flat_map(|part| &part.agreements.tasks);
+    tasks.flat_map(|task| &task.skipped).for_each(|skip| *counts.entry(*skip).or_default() += 1);
+    counts
+}
