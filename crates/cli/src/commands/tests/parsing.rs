@@ -290,7 +290,9 @@ fn the_examples_in_every_help_text_parse() {
 fn check_example(words: &str, line: &str) {
     let typed = line.split("  ").next().unwrap_or_default();
     for part in typed.split(" | ").filter_map(|part| part.find("polity ").map(|at| &part[at..])) {
-        let end = part.find([';', '>', '<', '&']).unwrap_or(part.len());
+        let is_unquoted = |at: &usize| part[..*at].matches('\'').count().is_multiple_of(2);
+        let mut operators = part.match_indices([';', '>', '<', '&']).map(|(at, _)| at);
+        let end = operators.find(is_unquoted).unwrap_or(part.len());
         let join_quoted = |(at, text): (usize, &str)| {
             if at % 2 == 1 { text.replace(' ', "_") } else { text.into() }
         };
