@@ -39,17 +39,23 @@ impl Datasets {
 
         // The inbox closes before the next message reveals the verification key.
         let deliveries = std::mem::take(&mut *lock(&inbox.deliveries));
+        let needed = session.plan.min_sites();
+        if deliveries.iter().flatten().count() < needed {
+            return Err(Failure::Refused(format!("fewer than {needed} sites sent it a share")));
+        }
         let split = |Delivery { public, private, .. }| {
             (Share { public: public.payload.bytes.clone(), private: private.into() }, public)
         };
         let (shares, public): (Vec<_>, Vec<_>) =
             deliveries.into_iter().map(|it| it.map(split).unzip()).unzip();
-        let collected =
-            session.compute(|_| aggregator.collect(&openings, shares, &mut rand::rng()))?;
+        let collected = self
+            .in_turn(session, || aggregator.collect(&openings, shares, &mut rand::rng()))
+            .await?;
         let collected = exchange(asker, session, Step::Collect, collected).await?;
-        let check = session.compute(|_| aggregator.check(&collected))?;
+        let check = self.in_turn(session, || aggregator.check(&collected)).await?;
         let checks = exchange(asker, session, Step::Check, check).await?;
-        let mut released = session.compute(|_| aggregator.release(&checks, &mut rand::rng()))?;
+        let mut released =
+            self.in_turn(session, || aggregator.release(&checks, &mut rand::rng())).await?;
         match self.fault {
             Some(Fault::VanishingAggregator) => return Err(Failure::offline()),
             Some(Fault::LyingAggregator) => released.reverse(),
@@ -59,6 +65,16 @@ impl Datasets {
         asker.done(session.sign(Step::Release, released)).await?;
         // The receipt needs the public parts, even of a site that has gone offline since.
         if index == 0 { asker.done(public).await } else { Ok(()) }
+    }
+
+    /// Any member can name this node as an aggregator, so it computes one step at a time.
+    async fn in_turn<T>(
+        &self,
+        session: &Session,
+        step: impl FnOnce() -> Result<T, secure_sum::Error>,
+    ) -> Result<T, Failure> {
+        let _turn = self.aggregating.acquire().await.map_err(Failure::internal)?;
+        session.compute(|_| step())
     }
 
     fn open_inbox(&self, session: Session) -> Result<Arc<Inbox>, Failure> {
@@ -83,10 +99,14 @@ impl Datasets {
         site.done(()).await?;
         let delivery: Delivery = site.receive(STEP_TIMEOUT).await?;
         session.check(&delivery.public, Step::Share, site.peer)?;
-        if delivery.spending.payload.dataset != session.plan.dataset {
-            return Err(Failure::refused("the spent budget is that of another dataset"));
+        let spending = &delivery.spending;
+        let is_valid = delivery.private.len() <= session.sum.max_message_bytes()
+            && (spending.by, &spending.payload.dataset) == (site.peer, &session.plan.dataset)
+            && spending.check(self.network_id()).is_ok();
+        if !is_valid {
+            return Err(Failure::refused("the share or its record of spending is malformed"));
         }
-        self.spending.keep(self.owner_of(site.peer)?, delivery.spending.clone())?;
+        self.spending.keep(site.peer, spending.clone())?;
         match lock(&inbox.deliveries).get_mut(index) {
             Some(place @ None) => *place = Some(delivery),
             _ => return Err(closed()),

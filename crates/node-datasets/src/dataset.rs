@@ -25,12 +25,15 @@ const MAX_ANSWERED: usize = 5_000;
 pub(crate) struct Dataset {
     pub(crate) name: String,
     pub(crate) path: String,
-    /// The file's digest when it was added, which identifies a copy under another name.
-    pub(crate) content: Option<Digest>,
+    /// Digests of the path and the content of every file that had this name. They identify the same
+    /// rows under another name.
+    pub(crate) files: BTreeSet<Digest>,
     pub(crate) columns: Vec<String>,
     /// False after its removal. The record stays, so that adding it again refills no budget.
     pub(crate) is_offered: bool,
     pub(crate) budget: Decimal,
+    /// The node on which the operator set the budget. Partners keep the spending by node.
+    pub(crate) budget_node: Option<PublicKey>,
     pub(crate) spent: Decimal,
     pub(crate) allow: BTreeSet<PublicKey>,
     pub(crate) partners: BTreeSet<PublicKey>,
@@ -53,6 +56,7 @@ pub(crate) struct Inquiry<'a> {
     pub(crate) plan: &'a Plan,
     /// The owner that asks.
     pub(crate) asker: PublicKey,
+    pub(crate) site: PublicKey,
     /// The owner of this site.
     pub(crate) operator: PublicKey,
     pub(crate) roster: &'a Roster,
@@ -80,7 +84,7 @@ impl Dataset {
             if (1..MIN_CELL).contains(&rows) {
                 return Err(ApiError::new(
                     Code::Malformed,
-                    "cells that small would show single rows",
+                    "cells that small would show individual rows",
                 )
                 .next(format!("choose --min-cell {MIN_CELL} or more")));
             }
@@ -109,7 +113,7 @@ impl Dataset {
 
     /// Checks every rule of the operator.
     pub(crate) fn admit(&self, inquiry: &Inquiry<'_>) -> Result<(), Failure> {
-        let Inquiry { plan, asker, operator, roster, now } = *inquiry;
+        let Inquiry { plan, asker, site, operator, roster, now } = *inquiry;
         if !self.is_offered_to(asker, operator) {
             return Err(not_offered(&plan.dataset, roster, &asker));
         }
@@ -122,10 +126,15 @@ impl Dataset {
         let owners = &inquiry.owners(&plan.sites) | &inquiry.owners(&plan.aggregators);
         if let Some(other) = owners.difference(&self.partners).find(|it| **it != operator) {
             let other = members::quoted(roster, other);
-            let cause = format!("it does not accept {other} as a site or aggregator");
+            let cause =
+                format!("it does not accept {other} as a partner (ask with --without {other})");
             return refuse(&cause, &format!("--partner {other}"));
         }
         let (cost, left) = (plan.question.cost(), self.left_after(Decimal::ZERO));
+        if cost > Decimal::ZERO && self.budget_node != Some(site) {
+            let cause = "its budget comes from another node's backup, and may be out of date";
+            return refuse(cause, "--epsilon-budget TOTAL");
+        }
         if cost > left {
             let cause =
                 format!("its budget has epsilon {left} left, and the question needs {cost}");
@@ -138,7 +147,7 @@ impl Dataset {
             }
             if !self.exact_sites.is_empty() && self.exact_sites != inquiry.owners(&plan.sites) {
                 let cause = "it has given exact answers with another set of sites, and the \
-                             difference would reveal single sites";
+                             difference would reveal individual sites";
                 return refuse(cause, consent);
             }
         }
@@ -197,7 +206,7 @@ impl Inquiry<'_> {
         DatasetLogEntry {
             time: self.now,
             asker: members::named(self.roster, &self.asker),
-            question: summary::of(self.plan),
+            question: summary::of(self.plan, self.roster),
             epsilon: if refusal.is_some() { Decimal::ZERO } else { self.plan.question.cost() },
             refusal,
         }

@@ -48,8 +48,9 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
 };
+use tokio::sync::Semaphore;
 
-/// The capability. Cheap to clone.
+/// This node as asker, site and aggregator. Cheap to clone.
 #[derive(Clone)]
 pub struct Datasets(Arc<Shared>);
 
@@ -59,6 +60,7 @@ pub struct Shared {
     trainer: training::Trainer,
     asker: asker::Asker,
     inboxes: aggregator::Inboxes,
+    aggregating: Semaphore,
     spending: spending::SpendingCopies,
     /// Millionths of epsilon, by dataset.
     budgets: Reservations<String>,
@@ -104,6 +106,7 @@ impl Datasets {
             trainer: training::Trainer::new(&context),
             asker: asker::Asker::at(dir.join("answers")),
             inboxes: aggregator::Inboxes::default(),
+            aggregating: Semaphore::new(1),
             spending: spending::SpendingCopies::at(dir.join("spending")),
             budgets: Reservations::new(),
             streams: Reservations::new(),

@@ -6,6 +6,8 @@ use protocol::{Roster, printable};
 use std::collections::BTreeSet;
 
 const NAME_CHARS: usize = 64;
+/// The minimum length of a key's beginning or end.
+const KEY_PART_CHARS: usize = 8;
 
 pub(crate) fn owner_of(roster: &Roster, node: &PublicKey) -> Option<PublicKey> {
     roster.node(node).map(|record| record.owner)
@@ -28,34 +30,19 @@ pub(crate) fn named(roster: &Roster, key: &PublicKey) -> NamedKey {
     NamedKey { key: *key, name: name(roster, key) }
 }
 
-/// Owners choose their names, so keys go first, and an ambiguous name is refused.
+/// Owners choose their names, and can search for a key that ends in a word. So only a whole key
+/// takes precedence, and any other text must match exactly one owner.
 pub(crate) fn find_owner(roster: &Roster, text: &str) -> Result<PublicKey, ApiError> {
-    let mut found: Vec<_> = roster.owners().filter(|(key, _)| is_key(key, text)).collect();
-    if found.is_empty() {
-        found.extend(
-            roster.owners().filter(|(key, it)| it.name == text && !roster.is_expelled(key)),
-        );
-    }
-    let text = printable(text, NAME_CHARS);
-    match found[..] {
-        [(owner, _)] => Ok(*owner),
-        [] => Err(ApiError::new(Code::NotFound, format!("no owner is called '{text}'"))
-            .next("see the owners with: polity node list")),
-        _ => {
-            let keys: Vec<_> = found.iter().map(|(key, _)| key.to_string()).collect();
-            Err(ApiError::new(Code::Refused, format!("{} owners are called '{text}'", keys.len()))
-                .next(format!("write the key instead of the name: {}", keys.join(" or "))))
-        }
-    }
+    find(roster, text, roster.owners().map(|(key, _)| *key))
 }
 
 /// The node with this key, or all nodes of this owner: at least one.
 pub(crate) fn find_nodes(roster: &Roster, text: &str) -> Result<BTreeSet<PublicKey>, ApiError> {
-    let mut all = roster.nodes().chain(roster.removed_nodes());
-    if let Some((node, _)) = all.find(|(node, _)| is_key(node, text)) {
-        return Ok([*node].into());
+    let nodes = roster.nodes().chain(roster.removed_nodes()).map(|(key, _)| *key);
+    let owner = find(roster, text, nodes.chain(roster.owners().map(|(key, _)| *key)))?;
+    if roster.owner(&owner).is_none() {
+        return Ok([owner].into());
     }
-    let owner = find_owner(roster, text)?;
     let nodes = roster.nodes().filter(|(_, record)| record.owner == owner);
     let nodes: BTreeSet<_> = nodes.map(|(node, _)| *node).collect();
     if nodes.is_empty() {
@@ -65,6 +52,29 @@ pub(crate) fn find_nodes(roster: &Roster, text: &str) -> Result<BTreeSet<PublicK
     Ok(nodes)
 }
 
-fn is_key(key: &PublicKey, text: &str) -> bool {
-    key.short() == text.trim_start_matches('…') || text.parse() == Ok(*key)
+fn find(
+    roster: &Roster,
+    text: &str,
+    keys: impl Iterator<Item = PublicKey>,
+) -> Result<PublicKey, ApiError> {
+    let (whole, part) = (text.parse::<PublicKey>().ok(), text.trim_start_matches('…'));
+    let has_part = |key: String| key.starts_with(part) || key.ends_with(part);
+    let matches = |key: &PublicKey| match whole {
+        Some(whole) => whole == *key,
+        None => {
+            (roster.owner(key).is_some_and(|it| it.name == text) && !roster.is_expelled(key))
+                || (part.len() >= KEY_PART_CHARS && has_part(key.to_string()))
+        }
+    };
+    let (found, text): (Vec<_>, _) = (keys.filter(matches).collect(), printable(text, NAME_CHARS));
+    match found[..] {
+        [key] => Ok(key),
+        [] => Err(ApiError::new(Code::NotFound, format!("no owner is called '{text}'"))
+            .next("see the owners with: polity node list")),
+        _ => {
+            let keys: Vec<_> = found.iter().map(ToString::to_string).collect();
+            Err(ApiError::new(Code::Refused, format!("several owners are called '{text}'"))
+                .next(format!("give one of these keys instead: {}", keys.join(", "))))
+        }
+    }
 }

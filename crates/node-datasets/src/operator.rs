@@ -19,6 +19,9 @@ use std::{
 };
 
 const CHUNK_BYTES: u64 = 1 << 20;
+const ALL_ARE_PARTNERS: &str = "Every current member is a partner. Two partners that collude with \
+    an asker can read individual rows. Drop those you do not trust with the option --remove-partner \
+    of 'polity dataset set'.";
 
 impl Datasets {
     pub(crate) async fn add(&self, request: AddDataset) -> Result<DatasetInfo, ApiError> {
@@ -31,29 +34,46 @@ impl Datasets {
         let mut notes = describe_survey(&survey);
         let added = self.registry.change(&name, internal, |dataset| {
             if dataset.is_offered {
-                return Err(ApiError::new(Code::Duplicate, format!("this node has a dataset '{name}' already"))
-                    .next(format!("change it with 'polity dataset set', or first run: polity dataset remove {name}")));
+                return Err(ApiError::new(
+                    Code::Duplicate,
+                    format!("this node has a dataset '{name}' already"),
+                )
+                .next(format!(
+                    "change it with 'polity dataset set', or first run: \
+                     polity dataset remove {name}"
+                )));
             }
             let all = self.registry.all();
-            if all.len() >= MAX_DATASETS && dataset.content.is_none() {
-                return Err(refused(format!("a node keeps the budgets of {MAX_DATASETS} datasets"))
-                    .next("use the name of a removed dataset"));
+            if all.len() >= MAX_DATASETS && dataset.files.is_empty() {
+                let message = format!(
+                    "this node has reached its limit of {MAX_DATASETS} datasets, including \
+                     removed ones"
+                );
+                return Err(refused(message).next("use the name of a removed dataset"));
             }
-            for same in all.iter().filter(|it| it.path == path || it.content == Some(content)) {
+            let file = BTreeSet::from([Digest::plain(path.as_bytes()), content]);
+            for same in all.iter().filter(|it| !it.files.is_disjoint(&file)) {
                 dataset.spent = dataset.spent.max(same.spent);
                 notes.extend(same.is_offered.then(|| {
-                    format!("'{}' has the same rows. What the two datasets reveal adds up.", same.name)
+                    format!("'{}' has offered this file too. Their budgets add up.", same.name)
                 }));
             }
             if settings.partners.is_empty() {
+                notes.push(ALL_ARE_PARTNERS.into());
                 dataset.partners = roster.nodes().map(|(_, node)| node.owner).collect();
             }
             dataset.columns = survey.columns.iter().map(|column| column.name.clone()).collect();
-            (dataset.path, dataset.content, dataset.is_offered) = (path, Some(content), true);
+            dataset.files.extend(file);
+            dataset.budget_node = Some(self.context.me());
+            (dataset.path, dataset.is_offered) = (path, true);
             dataset.apply(&settings, roster)
         })?;
         notes.extend((added.spent > Decimal::ZERO).then(|| {
-            format!("Earlier questions about this name or file have spent epsilon {}, which still counts.", added.spent)
+            format!(
+                "Earlier questions about this name or file have spent epsilon {}, which \
+                 still counts.",
+                added.spent
+            )
         }));
         let mut info = self.info(&added);
         info.notes.splice(..0, notes);
@@ -64,6 +84,9 @@ impl Datasets {
         let ledger = self.context.home.chain.ledger();
         let changed = self.registry.change(&request.dataset, internal, |dataset| {
             require_offered(dataset, &request.dataset)?;
+            if request.settings.epsilon_budget.is_some() {
+                dataset.budget_node = Some(self.context.me());
+            }
             dataset.apply(&request.settings, ledger.roster())
         })?;
         Ok(self.info(&changed))

@@ -64,10 +64,10 @@ impl Datasets {
     }
 
     async fn dispatch(&self, link: &mut Link) -> Result<(), Failure> {
-        let owner = self.owner_of(link.peer)?;
+        let (peer, owner) = (link.peer, self.owner_of(link.peer)?);
         match link.receive(PROMPT_TIMEOUT).await? {
             Request::Offers => link.done(self.offers_to(owner)?).await,
-            Request::Spending { dataset } => link.done(self.spending.get(owner, &dataset)?).await,
+            Request::Spending { dataset } => link.done(self.spending.get(peer, &dataset)?).await,
             Request::Prepare(plan) => {
                 let _role = self.take_role(link.peer, &plan).await?;
                 self.act_as_site(link, &plan.payload).await

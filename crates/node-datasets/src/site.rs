@@ -32,7 +32,7 @@ use std::{path::PathBuf, sync::atomic::Ordering};
 /// For training at a site whose operator has chosen no minimum.
 const DEFAULT_MIN_ROWS: u32 = 5;
 
-/// Shares whose cost is on the disk.
+/// Shares whose budget charge is saved.
 struct PaidShares {
     session: Session,
     deliveries: Vec<(Link, Delivery)>,
@@ -178,7 +178,14 @@ impl Datasets {
     ) -> Result<T, Failure> {
         let (asker, operator) = (self.owner_of(plan.asker)?, self.owner_of(self.context.me())?);
         let ledger = self.context.home.chain.ledger();
-        decide(&Inquiry { plan, asker, operator, roster: ledger.roster(), now: self.now() })
+        decide(&Inquiry {
+            plan,
+            asker,
+            site: self.context.me(),
+            operator,
+            roster: ledger.roster(),
+            now: self.now(),
+        })
     }
 }
 

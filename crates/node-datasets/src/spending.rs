@@ -1,7 +1,7 @@
 //! Copies of what sites have spent, so that restoring a site's backup does not refill its budget.
 //!
 //! A site signs its total, and its aggregators keep the highest one. After each start, the site asks
-//! its partners for it. It accepts only its own owner's signatures, so nobody can drain a budget.
+//! its partners for it. It accepts only its own signature, so nobody can drain a budget.
 
 use crate::{
     Datasets, members,
@@ -21,7 +21,7 @@ use protocol::datasets::{
 use std::{collections::BTreeMap, path::PathBuf, sync::Mutex};
 
 pub(crate) struct SpendingCopies {
-    /// By the site's owner, and then by dataset.
+    /// By the site's node, and then by dataset.
     of_others: Mutex<Records<BTreeMap<String, Signed<Spending>>>>,
     /// The nodes that this site has asked since its start, and whether they answered.
     asked: Mutex<BTreeMap<(String, PublicKey), bool>>,
@@ -34,27 +34,29 @@ impl SpendingCopies {
 
     pub(crate) fn get(
         &self,
-        owner: PublicKey,
+        site: PublicKey,
         dataset: &str,
     ) -> Result<Option<Signed<Spending>>, Failure> {
         let all =
-            block_in_place(|| lock(&self.of_others).get(&owner.0)).map_err(Failure::internal)?;
+            block_in_place(|| lock(&self.of_others).get(&site.0)).map_err(Failure::internal)?;
         Ok(all.and_then(|mut all| all.remove(dataset)))
     }
 
-    pub(crate) fn keep(&self, owner: PublicKey, spending: Signed<Spending>) -> Result<(), Failure> {
+    pub(crate) fn keep(&self, site: PublicKey, spending: Signed<Spending>) -> Result<(), Failure> {
         block_in_place(|| {
             let records = lock(&self.of_others);
-            let mut all = records.get(&owner.0).map_err(Failure::internal)?.unwrap_or_default();
+            let mut all = records.get(&site.0).map_err(Failure::internal)?.unwrap_or_default();
             let Spending { dataset, epsilon } = spending.payload.clone();
             if epsilon <= all.get(&dataset).map_or(Decimal::ZERO, |kept| kept.payload.epsilon) {
                 return Ok(());
             }
             all.insert(dataset, spending);
             if all.len() > MAX_DATASETS {
-                return Err(Failure::Refused(format!("an owner may have {MAX_DATASETS} datasets")));
+                return Err(Failure::Refused(format!(
+                    "a node may have at most {MAX_DATASETS} datasets"
+                )));
             }
-            records.put(&owner.0, &all).map_err(Failure::internal)
+            records.put(&site.0, &all).map_err(Failure::internal)
         })
     }
 }
@@ -82,8 +84,7 @@ impl Datasets {
             stream::iter(due).map(ask).buffer_unordered(MAX_SITES).collect().await;
 
         let is_own = |copy: &&Signed<Spending>| {
-            let signer = roster.node(&copy.by).or(roster.removed_node(&copy.by));
-            signer.is_some_and(|node| node.owner == operator)
+            copy.by == self.context.me()
                 && copy.payload.dataset == *name
                 && copy.check(self.network_id()).is_ok()
         };
@@ -91,14 +92,16 @@ impl Datasets {
         let highest =
             copies.filter(is_own).map(|copy| copy.payload.epsilon).max().unwrap_or_default();
         if highest > self.registry.get(name).spent {
-            tracing::warn!(dataset = %name, spent = %highest, "partners have a newer record of the budget");
+            tracing::warn!(dataset = %name, spent = %highest, "restored the spent budget");
             self.registry.change(name, Failure::internal, |dataset| {
                 let missing = highest.millionths() - dataset.spent.millionths();
                 dataset.spent = dataset.spent.max(highest);
                 dataset.record(DatasetLogEntry {
                     time: self.now(),
                     asker: members::named(roster, &operator),
-                    question: "earlier questions that this node had no record of, as after restoring a backup".into(),
+                    question: "earlier questions that this node had no record of, as after \
+                               restoring a backup"
+                        .into(),
                     epsilon: Decimal::from_millionths(missing.max(0)),
                     refusal: None,
                 });

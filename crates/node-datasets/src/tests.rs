@@ -42,6 +42,7 @@ fn roster() -> Roster {
 
 fn dataset() -> Dataset {
     let mut dataset = Dataset::default();
+    dataset.budget_node = Some(node(2));
     (dataset.name, dataset.is_offered, dataset.budget) = ("a".into(), true, "1".parse().unwrap());
     (dataset.allow, dataset.partners) = ([owner(1)].into(), [3, 4, 5].map(owner).into());
     dataset
@@ -66,7 +67,7 @@ fn plan(epsilon: &str, sites: &[u8], aggregators: [u8; 2]) -> Plan {
 }
 
 fn inquiry<'a>(plan: &'a Plan, roster: &'a Roster) -> Inquiry<'a> {
-    Inquiry { plan, asker: owner(1), operator: owner(2), roster, now: Time(5) }
+    Inquiry { plan, asker: owner(1), site: node(2), operator: owner(2), roster, now: Time(5) }
 }
 
 fn spend(dataset: &mut Dataset, plan: &Plan) -> Result<(), Failure> {
@@ -110,6 +111,13 @@ fn a_site_accepts_only_its_partners_and_askers() {
     assert_refused(dataset, &plan("1", &[2, 3, 4], [3, 6]), "--partner lab6");
     dataset.allow.clear();
     assert_refused(dataset, &plan("1", &[2, 3, 4], [3, 4]), "--allow lab1");
+}
+
+#[test]
+fn a_budget_from_another_node_needs_confirming() {
+    let mut dataset = dataset();
+    dataset.budget_node = Some(node(9));
+    assert_refused(&mut dataset, &plan("1", &[2, 3, 4], [3, 4]), "another node's backup");
 }
 
 #[test]
@@ -184,7 +192,7 @@ fn an_owner_cannot_pass_for_another_by_its_name() {
         let mut roster = roster();
         let record = OwnerRecord { name: name.clone(), ..roster.owner(&owner(6)).unwrap().clone() };
         roster.set_owner(owner(6), record);
-        assert_ne!(members::find_owner(&roster, &name), Ok(owner(6)));
+        assert_eq!(members::find_owner(&roster, &name).ok(), name.parse().ok());
         assert_eq!(members::name(&roster, &node(6)), owner(6).short());
     }
 }

@@ -55,7 +55,7 @@ impl Failure {
     /// Keeps the details of a local error on this machine.
     pub(crate) fn internal(error: impl std::fmt::Display) -> Self {
         tracing::error!(%error, "a question about a dataset failed");
-        Self::refused("its node failed; its operator finds the cause in the node's log")
+        Self::refused("its node had an internal error; ask its operator to check the log")
     }
 
     fn disconnected() -> Self {

@@ -24,7 +24,7 @@ use protocol::{
     },
     printable,
 };
-use secure_sum::{Total, Transcript};
+use secure_sum::{Error, Fault, Total, Transcript};
 use serde::{Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
@@ -63,15 +63,14 @@ impl Datasets {
     ) -> Result<Prepared, ApiError> {
         let mut selection = self.find_sites(&dataset, choice).await?;
         selection.check_sites(&dataset)?;
-        let nonce = Digest(rand::random());
         let draft = Plan {
             asker: self.context.me(),
-            nonce,
+            nonce: Digest(rand::random()),
             expires: self.now().after_ms(PLAN_LIFETIME_MS),
+            sites: selection.sites.clone(),
+            aggregators: selection.aggregators(&question)?,
             dataset,
             question,
-            sites: selection.sites.clone(),
-            aggregators: selection.aggregators(nonce)?,
         };
         statistics::sum_of(&draft).map_err(refused)?;
         let request = Request::Prepare(Box::new(self.sign(draft.clone())));
@@ -121,7 +120,7 @@ impl Datasets {
         selection.check_sites(&draft.dataset)?;
         loop {
             let (sites, aggregators) =
-                (selection.sites.clone(), selection.aggregators(draft.nonce)?);
+                (selection.sites.clone(), selection.aggregators(&draft.question)?);
             let plan = self.sign(Plan { sites, aggregators, ..draft.clone() });
             let session = Session::new(self, plan.payload.clone()).map_err(refused)?;
             let request = Request::Aggregate(Box::new(plan.clone()));
@@ -237,8 +236,16 @@ impl Aggregators {
             collected: contents(&collected),
             released: contents(&released),
         };
-        let total =
-            self.session.compute(|sum| sum.total(&transcript)).map_err(|it| it.to_string())?;
+        let total = self.session.compute(|sum| {
+            sum.total(&transcript).map_err(|error| match error {
+                // The first aggregator supplied the public shares.
+                Error::Incomplete | Error::OtherShare { .. } => {
+                    Error::Aggregator { index: 0, fault: Fault::Malformed }
+                }
+                other => other,
+            })
+        });
+        let total = total.map_err(|failure| failure.to_string())?;
         let messages = openings.into_iter().chain(shares.into_iter().flatten());
         Ok((total, messages.chain(collected).chain(released).collect()))
     }

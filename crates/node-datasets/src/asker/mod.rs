@@ -40,6 +40,7 @@ pub(crate) struct Asker {
 struct KeptAnswer {
     /// Without its receipt, whose proofs of membership need the ledger and may have to wait.
     answer: StatisticsAnswer,
+    is_partial: bool,
     plan: Signed<Plan>,
     messages: Vec<Message>,
 }
@@ -77,6 +78,15 @@ impl Datasets {
         let key = Digest::plain(&canonical::encode(&identity));
         let turn = self.asker.turn(key).lock_owned().await;
         if !fresh && let Some(mut kept) = self.asker.answers.get(&key.0).map_err(internal)? {
+            if let Some(absent) = kept.answer.participants.left_out.first()
+                && kept.is_partial
+                && !choice.partial
+            {
+                let message =
+                    format!("the kept answer to this question lacks {}", absent.site.name);
+                return Err(refused(message)
+                    .next("repeat it with --partial, or ask again at full cost with --fresh"));
+            }
             kept.answer.repeated = true;
             return self.with_receipt(kept).await;
         }
@@ -100,7 +110,7 @@ impl Datasets {
             let (csv, totals) = (estimates.to_csv(), totals.iter().map(i128::to_string).collect());
             notes.extend(estimates.notes);
             let answer = StatisticsAnswer { participants, totals, csv, notes, ..blank };
-            let mut kept = KeptAnswer { answer, plan, messages };
+            let mut kept = KeptAnswer { answer, is_partial: choice.partial, plan, messages };
             if let Err(error) = datasets.asker.answers.put(&key.0, &kept) {
                 kept.answer.notes.push(format!(
                     "Your node could not keep this answer ({error}). Asking again costs budget."

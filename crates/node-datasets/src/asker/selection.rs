@@ -6,11 +6,11 @@ use api::{
     ApiError, Code,
     datasets::{LeftOutSite, Participants},
 };
-use identity::{Digest, PublicKey};
+use identity::{Digest, PublicKey, canonical};
 use node_core::errors::refused;
 use protocol::{
     Roster,
-    datasets::{AGGREGATORS, MIN_SITES},
+    datasets::{AGGREGATORS, MIN_SITES, Question},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -94,14 +94,20 @@ impl Selection {
         self.check_independent(&self.sites, "sites", "leave one out with --without")
     }
 
-    /// The named aggregators, or two sites at random. The asker's party never gets a share.
-    pub(super) fn aggregators(&self, seed: Digest) -> Result<Vec<PublicKey>, ApiError> {
+    /// The named aggregators, or two sites that depend on the question, so that the work is spread
+    /// and a dry run names the same ones. The asker's party never gets a share.
+    pub(super) fn aggregators(&self, question: &Question) -> Result<Vec<PublicKey>, ApiError> {
         let works = |node: &PublicKey| !self.failed_aggregators.contains_key(node);
         let chosen: Option<Vec<_>> = if self.named_aggregators.is_empty() {
             let party = |node: &PublicKey| self.roster.party_of_node(node);
             let mut others = self.sites.clone();
             others.retain(|site| works(site) && party(site) != party(&self.asker));
-            others.sort_by_cached_key(|site| Digest::of("polity aggregator", &[&seed.0, &site.0]));
+            let seed = match question {
+                // With new aggregators in each round, any two colluding sites would get some round.
+                Question::Training(round) => round.fit.0.to_vec(),
+                Question::Statistics { .. } => canonical::encode(question),
+            };
+            others.sort_by_cached_key(|site| Digest::of("polity aggregator", &[&seed, &site.0]));
             others.get(..*AGGREGATORS.start()).map(<[_]>::to_vec)
         } else {
             let best = |nodes: &BTreeSet<_>| {
@@ -146,7 +152,8 @@ impl Selection {
             members::quoted(roster, if depth(first) > depth(second) { first } else { second });
         let (first, second) = (self.name(first), self.name(second));
         Err(refused(format!("{rule}, and {first} and {second} count as one party")).next(format!(
-            "{remedy}; or, if they are independent, another party's operator can run: polity vouch {invited}"
+            "{remedy}; or, if they are independent, another party's operator can run: \
+             polity vouch {invited}"
         )))
     }
 

@@ -22,6 +22,8 @@ pub(super) fn concurrent_questions_share_one_budget(sites: &Sites) {
 pub(super) fn nothing_refills_a_budget(sites: &mut Sites) {
     let before = sites.spent();
     sites.run(5, "remove patients").ok();
+    sites.run(5, "add patients 4.csv").ok();
+    sites.run(5, "remove patients").ok();
     for name in ["renamed", "patients"] {
         let added = sites.add(5, name);
         assert!(added.out.contains(&format!("epsilon {} of 100 spent", before[4])), "{added:?}");
@@ -38,6 +40,7 @@ pub(super) fn nothing_refills_a_budget(sites: &mut Sites) {
     fs::remove_dir_all(&records).unwrap();
     fs::rename(&backup, &records).unwrap();
     sites.start_last(&data);
+    assert_fails(&sites.ask("--count --epsilon 2"), &["lacks owner 5", "--fresh"]);
     // The aggregators that know better are not part of this question.
     let again = sites.ask("--count --epsilon 70 --without @2 --without @3");
     assert_fails(&again, &[&format!("owner 5: its budget has epsilon {} left", 60.0 - before[4])]);

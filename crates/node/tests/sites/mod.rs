@@ -46,7 +46,10 @@ fn answers_match_the_pooled_rows(sites: &Sites) {
     assert_eq!((value(&exact, "count"), value(&exact, "mean")), (300.0, 32.5));
 
     let question = "--count --histogram stage=I,II --epsilon 0.5";
-    assert!(sites.ask(&format!("{question} --dry-run")).ok().out.contains("leave at least 99.5"));
+    assert_eq!(
+        sites.ask(&format!("{question} --dry-run --json")).ok().json()["epsilon_left"],
+        "99.5"
+    );
     assert_eq!(sites.spent(), [0.0; 5]);
     let [first, second] =
         [(); 2].map(|()| sites.ask(&format!("{question} --json -o out")).ok().json());
@@ -57,10 +60,14 @@ fn answers_match_the_pooled_rows(sites: &Sites) {
     assert_eq!(sites.spent(), [0.5; 5]);
     sites.nodes[0].polity(&["verify", "out"]).ok();
 
-    sites.ask("--count --epsilon 0.5 --checked -o out --aggregator @2 --aggregator @3 --aggregator @4").ok();
+    let three = "--aggregator @2 --aggregator @3 --aggregator @4";
+    sites.ask(&format!("--count --epsilon 0.5 --checked -o out {three}")).ok();
     sites.nodes[0].polity(&["verify", "out"]).ok();
     let log = sites.run(2, "describe patients").ok().out;
-    assert!(log.contains("owner 1: count, histogram of stage (5 sites)"), "{log}");
+    assert!(
+        log.contains("owner 1: count") && log.contains("aggregators: owner 2, owner 3, owner 4"),
+        "{log}"
+    );
     let metrics = api_client::metrics(&sites.nodes[1].data);
     assert!(
         metrics.contains("polity_dataset_epsilon_left{dataset=\"patients\"} 99\n"),

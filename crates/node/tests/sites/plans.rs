@@ -108,12 +108,7 @@ impl Asker {
 
         self.ask(plan(), plan(), &openings).await.unwrap();
         expect(plan(), plan(), &openings, "answered this plan already").await;
-        let collected = relay(&mut streams, &openings).await.unwrap();
-        let released = async {
-            let checks = relay(&mut streams, &collected).await?;
-            relay(&mut streams, &checks).await
-        };
-        assert!(released.await.unwrap_err().contains("fewer than 3 sites"));
+        assert!(relay(&mut streams, &openings).await.unwrap_err().contains("fewer than 3 sites"));
     }
 
     async fn ask(

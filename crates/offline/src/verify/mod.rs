@@ -9,7 +9,7 @@ mod file_index;
 mod files;
 mod owners;
 mod pins;
-mod query_text;
+pub mod query_text;
 mod question;
 mod receipt_groups;
 mod receipt_report;

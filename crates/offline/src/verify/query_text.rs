@@ -29,7 +29,7 @@ pub(super) fn rows(question: &Question) -> Vec<String> {
     rows.iter().map(|(label, line)| row(label, &text::escape(line))).collect()
 }
 
-fn statistic(statistic: &Statistic) -> String {
+pub fn statistic(statistic: &Statistic) -> String {
     let bounded = |name, of: &BoundedColumn| {
         format!("{name} of {}, clipped to {}..{}", of.column, of.low, of.high)
     };
@@ -54,7 +54,7 @@ fn statistic(statistic: &Statistic) -> String {
     }
 }
 
-fn filter(filter: &RowFilter) -> String {
+pub fn filter(filter: &RowFilter) -> String {
     match filter {
         RowFilter::OneOf(it) => format!("{} = {}", it.column, it.values.join(" or ")),
         RowFilter::NoneOf(it) => format!("{} is not {}", it.column, it.values.join(" or ")),

@@ -19,8 +19,8 @@ for each question. Every answer spends its epsilon from the budget, which bounds
 what all answers together reveal about one row.
 
 Partners are the owners that may be the other sites, and that may add up your
-shares. If all aggregators of a question collude, they see your site's counts
-without noise. The default is every owner that is a member today.
+shares. Two partners that collude with an asker can read the values of
+individual rows. The default is every owner that is a member today.
 
 Examples:
   polity dataset add patients patients.csv --epsilon-budget 3 --allow 'Lab A'
@@ -73,17 +73,18 @@ struct Consent {
     /// The epsilon that all questions together may spend
     #[arg(long, value_name = "TOTAL")]
     epsilon_budget: Option<Decimal>,
-    /// Let this owner ask; may be repeated
+    /// Let this owner ask; can be repeated
     #[arg(long, value_name = "OWNER")]
     allow: Vec<String>,
-    /// Accept this owner as another site or aggregator; may be repeated
+    /// Accept this owner as another site or aggregator; can be repeated
     #[arg(long, value_name = "OWNER")]
     partner: Vec<String>,
     /// Also answer without noise. Two such answers can reveal one person, so trust all who may ask
     #[arg(long, requires = "min_cell")]
     exact: bool,
     /// Refuse an exact answer if a cell has fewer of your rows
-    #[arg(long, value_name = "ROWS", requires = "exact", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "ROWS", requires = "exact")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     min_cell: Option<u32>,
 }
 
@@ -123,9 +124,8 @@ pub(super) async fn set(args: SetArgs, context: &Context<'_>) -> Result<Exit, Fa
     let mut settings = DatasetSettings { deny, remove_partners, ..consent.into() };
     settings.min_cell = settings.min_cell.or(no_exact.then_some(0));
     if settings == DatasetSettings::default() {
-        return Err(
-            Failure::usage("no option says what to change").next("see: polity dataset set --help")
-        );
+        return Err(Failure::usage("nothing to change: give at least one option")
+            .next("see: polity dataset set --help"));
     }
     let node = connect::node(&context.data()?)?;
     show::print_own(&call(&node, ChangeDataset { dataset, settings }).await?, context)

@@ -40,10 +40,10 @@ pub(in crate::commands) struct Args {
     /// Ask the sites again, at full cost, even if your node has kept an answer
     #[arg(long)]
     fresh: bool,
-    /// Add encrypted counters, so that 'polity verify' can check the total; slower
+    /// Compute the total under encryption, so that 'polity verify' can check it; slower
     #[arg(long)]
     checked: bool,
-    /// Ask only these owners or nodes [default: all that offer the dataset]
+    /// Ask only these owners or nodes. Default: all that offer the dataset
     #[arg(long, value_name = "OWNER", help_heading = "Sites")]
     site: Vec<String>,
     /// Do not ask this owner or node
@@ -52,7 +52,7 @@ pub(in crate::commands) struct Args {
     /// Go on without sites that refuse or are offline
     #[arg(long, help_heading = "Sites")]
     partial: bool,
-    /// Name two or three owners that add the shares [default: two of the sites]
+    /// Name two or three owners that add the shares. Default: two of the sites
     #[arg(long, value_name = "OWNER", help_heading = "Sites")]
     aggregator: Vec<String>,
     #[command(flatten)]
@@ -129,7 +129,7 @@ fn cost(answer: &StatisticsAnswer, epsilon: Option<Decimal>, dry_run: bool) -> S
             "none: your node has kept the answer of {}; --fresh asks the sites again",
             text::format_time(answer.time)
         ),
-        None => "none: exact answers have no budget".into(),
+        None => "none: exact answers spend no budget".into(),
         Some(epsilon) if dry_run => format!(
             "none yet; it would be epsilon {epsilon} at each site, and leave at least {left}"
         ),
