@@ -7,7 +7,7 @@ import { capital, short } from "./format.js";
 const SAMPLES = 3600;
 
 /** @type {import("./types").Trust} */
-const NO_TRUST = { owners: [], nodes: {}, warnings: [] };
+const NO_TRUST = { owners: [], nodes: {}, boot: {}, warnings: [] };
 
 export const state = {
   /** @type {{ is: "connecting" | "live" | "broken" | "signed out", why: string }} */

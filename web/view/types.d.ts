@@ -162,6 +162,7 @@ export interface OwnerTrust {
 
 export interface Trust {
   owners: OwnerTrust[];
+  boot: Record<string, string | null>;
   nodes: Record<string, Level | undefined>;
   warnings: string[];
 }

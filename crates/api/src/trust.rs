@@ -12,6 +12,8 @@ pub struct TrustInfo {
     pub owners: Vec<OwnerTrust>,
     /// The level of each node that is not normal.
     pub nodes: BTreeMap<PublicKey, Level>,
+    /// The nodes with an enrolled TPM, each with the reason if its last boot check failed.
+    pub boot: BTreeMap<PublicKey, Option<String>>,
     /// The opinions of this node's owner.
     pub opinions: Vec<Opinion>,
     /// The number of parties that have a node.

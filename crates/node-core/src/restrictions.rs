@@ -11,7 +11,7 @@ pub struct Treatment {
     pub is_limited: bool,
     /// It gets no services and no new shards.
     pub is_excluded: bool,
-    /// This node refuses its orders. Audits and verdicts never ask.
+    /// This node refuses its orders. Audits and verdicts ignore this flag.
     pub is_blocked: bool,
     /// Of two peers, the one with the higher value comes first.
     pub preference: i64,

@@ -1,8 +1,8 @@
 //! Keeps the judgement current, and passes it to `work` and to the owner's other machines.
 
 use crate::{
-    Trust, own_records,
-    records::{OBSERVATIONS, Observation},
+    TrustService, own_records,
+    records::{OBSERVATION_MS, OBSERVATIONS, Observation},
     state::LedgerVersion,
 };
 use api::Code;
@@ -21,10 +21,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 const PAUSES: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(2)];
 /// How long a round waits for the cluster's log, and the pause before it tries again.
 const RETRY_MS: u64 = 1_000;
-/// How long other machines follow an observation. Its machine renews it after half of that.
-const OBSERVATION_MS: u64 = 1_200_000;
 
-impl Trust {
+impl TrustService {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let home = &self.context.home;
         let (mut head, mut records) = (home.chain.head(), self.catalog.watch_trust());

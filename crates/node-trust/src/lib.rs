@@ -4,15 +4,16 @@
 
 pub mod boot;
 mod driver;
+mod findings;
+mod local_evidence;
 mod metrics;
 pub mod overview;
 mod own_records;
 mod records;
 mod requests;
 pub mod rotation;
-mod signs;
 mod state;
-mod stored;
+mod trust_file;
 
 pub use trust::Config;
 
@@ -27,9 +28,9 @@ use objects::Cid;
 use state::State;
 use std::sync::{Arc, Mutex};
 
-/// The capability. Cheap to clone.
+/// Keeps this owner's judgement current. Cheap to clone.
 #[derive(Clone)]
-pub struct Trust {
+pub struct TrustService {
     context: NodeContext,
     catalog: CatalogReplica,
     peer_info: PeerInfoCache,
@@ -38,7 +39,7 @@ pub struct Trust {
     state: Arc<Mutex<Option<State>>>,
 }
 
-impl Trust {
+impl TrustService {
     pub fn new(context: NodeContext, catalog: CatalogReplica, config: Config) -> Self {
         let peer_info = context.objects.peer_info.clone();
         Self { context, catalog, peer_info, config, state: Arc::default() }
@@ -62,7 +63,7 @@ impl Trust {
     }
 }
 
-impl Capability for Trust {
+impl Capability for TrustService {
     fn routes(self: Arc<Self>, routes: &mut Routes) {
         requests::routes(&mut routes.to(self));
     }

@@ -22,5 +22,9 @@ pub(crate) fn text(info: &TrustInfo) -> String {
             owner.suspicion,
         );
     }
+    text.header("polity_trust_boot_nodes", "Nodes with an enrolled TPM.", "gauge");
+    let failed = info.boot.values().flatten().count();
+    text.line("polity_trust_boot_nodes", &[("state", "failed")], failed);
+    text.line("polity_trust_boot_nodes", &[("state", "enrolled")], info.boot.len() - failed);
     text.into_string()
 }

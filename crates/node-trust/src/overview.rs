@@ -43,7 +43,7 @@ pub fn summary(judge: &Judge, roster: &Roster, me: PublicKey, opinions: Vec<Opin
     let (parties, usable_parties) = (count_parties(Level::Banned), count_parties(Level::Observed));
     nodes.retain(|_, level| *level != Level::Normal);
     let warnings = shortage(parties, usable_parties).into_iter().collect();
-    TrustInfo { owners, nodes, opinions, parties, usable_parties, warnings }
+    TrustInfo { owners, nodes, boot: BTreeMap::new(), opinions, parties, usable_parties, warnings }
 }
 
 fn shortage(parties: u32, usable: u32) -> Option<String> {

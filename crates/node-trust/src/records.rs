@@ -2,12 +2,11 @@
 //!
 //! They have the type `free` and JSON as metadata, so nodes of earlier versions copy them.
 
-use crate::own_records;
 use catalog::{Catalog, CheckedRecord};
 use identity::PublicKey;
-use node_catalog::CatalogReplica;
 use protocol::{
     Roster, Time,
+    catalog::CLOCK_DRIFT_MS,
     trust::{Grade, Opinion, Subject},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -18,6 +17,8 @@ pub(crate) const DECISIONS: &str = ".trust/decisions/";
 pub(crate) const OBSERVATIONS: &str = ".trust/observations/";
 /// The records of opinions that a node reads of one party, withdrawn ones included.
 pub(crate) const MAX_OPINIONS: usize = 4_096;
+/// How long other machines follow an observation. Its machine renews it after half of that.
+pub(crate) const OBSERVATION_MS: u64 = 1_200_000;
 /// Larger records are ignored without being decoded. Real ones have under 500 bytes.
 const MAX_RECORD_BYTES: usize = 1_024;
 
@@ -52,13 +53,38 @@ pub(crate) fn opinion_name(subject: &Subject) -> String {
     }
 }
 
-/// This owner's values below a prefix, by the key with which their names end.
-pub(crate) fn by_key<T: DeserializeOwned>(
-    catalog: &CatalogReplica,
+/// An owner's decisions. None forgives what happens after its record.
+pub(crate) fn decisions(catalog: &Catalog, owner: PublicKey) -> BTreeMap<PublicKey, Decision> {
+    by_key(catalog, owner, DECISIONS, |it: Decision, written| Decision {
+        lifted: it.lifted.min(Some(written.after_ms(CLOCK_DRIFT_MS))),
+        ..it
+    })
+}
+
+/// The observations of an owner's machines, by node. None lasts longer than [`OBSERVATION_MS`].
+pub(crate) fn observations(
+    catalog: &Catalog,
+    owner: PublicKey,
+) -> BTreeMap<PublicKey, Observation> {
+    by_key(catalog, owner, OBSERVATIONS, |it: Observation, written| Observation {
+        since: it.since.min(written),
+        until: it.until.min(written.after_ms(OBSERVATION_MS)),
+        ..it
+    })
+}
+
+/// Values by the key with which their names end. `bound` gets each with the time of its record.
+fn by_key<T: DeserializeOwned>(
+    catalog: &Catalog,
+    owner: PublicKey,
     prefix: &str,
+    bound: fn(T, Time) -> T,
 ) -> BTreeMap<PublicKey, T> {
-    let all = own_records::read(catalog, prefix).into_iter();
-    all.filter_map(|it| Some((it.name.parse().ok()?, it.value))).collect()
+    let read = |record: &Arc<CheckedRecord>| {
+        let key = record.key.name.as_str().strip_prefix(prefix)?.parse().ok()?;
+        Some((key, bound(value(record)?, record.number.time())))
+    };
+    catalog.winners(owner, prefix).filter_map(read).collect()
 }
 
 /// The records of all opinions that count. Within a party, `me` and then sponsors come first, so
@@ -93,7 +119,7 @@ pub(crate) fn opinion(record: &CheckedRecord) -> Option<Opinion> {
     Some(Opinion { by: record.key.owner, subject, grade, time: record.number.time() })
 }
 
-fn value(record: &CheckedRecord) -> Option<OpinionValue> {
+fn value<T: DeserializeOwned>(record: &CheckedRecord) -> Option<T> {
     // A node of an earlier version writes a reserved name for the holder of a grant.
     if record.holder.is_some()
         || record.key.version.is_some()
@@ -132,6 +158,24 @@ mod tests {
 
     fn signed(record: Record) -> CheckedRecord {
         CheckedRecord::sign(record, NetworkId::FOUNDING, &SecretKey::from_seed([9; 32])).unwrap()
+    }
+
+    #[test]
+    fn a_record_neither_forgives_nor_observes_far_into_the_future() {
+        let mut catalog = Catalog::new(Default::default(), catalog::SyncState::new(Time(0)));
+        let far = 1u64 << 50;
+        let value = serde_json::json!({
+            "lifted": far, "blocked": false, "machine": key(3), "since": far, "until": far,
+        });
+        for prefix in [DECISIONS, OBSERVATIONS] {
+            catalog.merge(signed(record(
+                key(1),
+                &format!("{prefix}{}", key(2)),
+                &value.to_string(),
+            )));
+        }
+        assert_eq!(decisions(&catalog, key(1))[&key(2)].lifted, Some(Time(7 + CLOCK_DRIFT_MS)));
+        assert_eq!(observations(&catalog, key(1))[&key(2)].until, Time(7 + OBSERVATION_MS));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Answers the requests about trust.
 
 use crate::{
-    Trust, overview, own_records,
+    TrustService, overview, own_records,
     records::{self, DECISIONS, Decision, MAX_OPINIONS, OPINIONS, OpinionValue},
 };
 use api::{
@@ -25,7 +25,7 @@ use work::Work;
 /// How long a change waits for the leader of the cluster to apply it.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) fn routes(routes: &mut RoutesTo<'_, Trust>) {
+pub(crate) fn routes(routes: &mut RoutesTo<'_, TrustService>) {
     routes.on(|trust, GetTrust {}, _| trust.summary().boxed());
     routes.on(|trust, GetOwnerTrust { owner }, _| {
         async move { trust.read(move |state| overview::assess(&state.judge, &owner)).await? }
@@ -35,7 +35,7 @@ pub(crate) fn routes(routes: &mut RoutesTo<'_, Trust>) {
     routes.on(|trust, ChangeTrust { change }, _| trust.change(change).boxed());
 }
 
-impl Trust {
+impl TrustService {
     async fn summary(&self) -> Result<TrustInfo, ApiError> {
         let mut info = self.read(|state| state.summary()).await?;
         if !info.nodes.is_empty() && self.context.home.chain.ledger().rules() < TRUST_RULES {
@@ -63,7 +63,7 @@ impl Trust {
                 subject
             }
             TrustChange::Block { owner, for_ms } => {
-                let mut decisions = records::by_key(&self.catalog, DECISIONS);
+                let mut decisions = records::decisions(&self.catalog.lock(), me);
                 let until = for_ms.map(|ms| now.after_ms(ms));
                 let decision = Decision {
                     blocked: true,
@@ -108,10 +108,9 @@ impl Trust {
             .filter(|it| it.key.name.as_str() != name)
             .count();
         if others >= MAX_OPINIONS {
-            let message = format!("you have {others} opinions, and nodes read no more than that");
-            return Err(ApiError::new(Code::TooLarge, message).next(
-                "you can still change those, also the withdrawn ones; see: polity trust list",
-            ));
+            let message = format!("you have reached the limit of {others} opinions");
+            return Err(ApiError::new(Code::TooLarge, message)
+                .next("you can still change existing ones, including withdrawn ones"));
         }
         match grade {
             Some(grade) => own_records::write(&self.catalog, &name, &OpinionValue { grade }).await,

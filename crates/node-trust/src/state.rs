@@ -1,19 +1,21 @@
 //! The state machine `trust` with the inputs that it has had, so that it gets only what is new.
 
 use crate::{
-    Trust, boot, overview,
-    records::{self, DECISIONS, Decision, OBSERVATIONS, Observation},
-    signs::Signs,
-    stored::Stored,
+    TrustService, boot, findings,
+    local_evidence::LocalEvidence,
+    overview, own_records,
+    records::{self, Decision, Observation},
+    trust_file::TrustFile,
 };
 use api::TrustInfo;
 use identity::{Digest, PublicKey};
 use ledger::Ledger;
 use node_core::restrictions::Treatment;
 use protocol::{
-    Finding, Height, Machine, Roster, Time,
+    ACCUSED_JOB_RULES, Finding, Height, Machine, Roster, Time,
     trust::{Judgement, Level, LevelChange, LevelReason, Opinion},
 };
+use serde::de::IgnoredAny;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
 use trust::{Input, Judge};
@@ -32,7 +34,9 @@ pub(crate) struct State {
     opinions: BTreeMap<Digest, Option<Opinion>>,
     decisions: BTreeMap<PublicKey, Decision>,
     observations: BTreeMap<PublicKey, Observation>,
-    signs: Signs,
+    boot: BTreeMap<PublicKey, Option<String>>,
+    updated: Option<Height>,
+    local_evidence: LocalEvidence,
     save_at: Time,
 }
 
@@ -47,8 +51,10 @@ impl LedgerVersion {
 }
 
 impl State {
-    pub(crate) fn load(parts: &Trust, me: PublicKey) -> Self {
-        let Stored { memory, decisions } = Stored::load(parts.context.data.root());
+    pub(crate) fn load(parts: &TrustService, me: PublicKey) -> Self {
+        let is_founded_updated =
+            parts.context.home.chain.genesis().params.rules >= ACCUSED_JOB_RULES;
+        let TrustFile { memory, decisions, updated } = TrustFile::load(parts.context.data.root());
         let now = parts.context.home.clock.now();
         Self {
             judge: Judge::new(parts.config.clone(), me, memory),
@@ -60,23 +66,27 @@ impl State {
             opinions: BTreeMap::new(),
             decisions,
             observations: BTreeMap::new(),
-            signs: Signs::default(),
+            boot: BTreeMap::new(),
+            updated: is_founded_updated.then_some(Height(0)).or(updated),
+            local_evidence: LocalEvidence::default(),
             save_at: now.after_ms(SAVE_MS),
         }
     }
 
     /// Gives the judge everything that is new, saves the result, and applies it to this node.
-    pub(crate) fn update(&mut self, parts: &Trust) {
+    pub(crate) fn update(&mut self, parts: &TrustService) {
         let context = &parts.context;
         self.now = context.home.clock.now();
         let ledger = context.home.chain.ledger();
         let version = Some(LedgerVersion::of(&ledger));
         if version != self.ledger_version {
             (self.ledger_version, self.roster) = (version, ledger.roster().clone());
-            let (findings, sanctions) = (ledger.findings().to_vec(), ledger.sanctions().to_vec());
+            if self.updated.is_none() && ledger.rules() >= ACCUSED_JOB_RULES {
+                (self.updated, self.save_at) = (Some(ledger.tip().height), self.now);
+            }
             self.feed([
                 Input::Roster(Roster::clone(&self.roster)),
-                Input::Standing { findings, sanctions },
+                findings::standing(&ledger, self.updated),
             ]);
             self.record_changes.mark_changed();
         }
@@ -84,12 +94,9 @@ impl State {
             self.read_opinions(parts);
             self.read_decisions(parts);
             self.read_observations(parts);
-            let failures = boot::failures(&parts.catalog).into_iter();
-            self.feed([Input::BootFailures(
-                failures.map(|(node, it)| (node, it.reason)).collect(),
-            )]);
+            self.read_boot_checks(parts);
         }
-        let events = self.signs.events(context, &self.roster);
+        let events = self.local_evidence.events(context, &self.roster);
         self.feed(events.into_iter().chain([Input::Tick]));
         if self.save_at <= self.now {
             self.save(parts);
@@ -98,8 +105,8 @@ impl State {
     }
 
     /// Called once a minute.
-    pub(crate) fn sample(&mut self, parts: &Trust) {
-        let samples = self.signs.samples(&parts.context, &parts.peer_info);
+    pub(crate) fn sample(&mut self, parts: &TrustService) {
+        let samples = self.local_evidence.samples(&parts.context, &parts.peer_info);
         self.feed(samples);
         // The catalog drops the late records of a removed node without a signal.
         self.record_changes.mark_changed();
@@ -112,7 +119,10 @@ impl State {
     pub(crate) fn summary(&self) -> TrustInfo {
         let mut own: Vec<_> = self.opinions().filter(|it| it.by == self.me).collect();
         own.sort_by_key(|it| it.subject);
-        overview::summary(&self.judge, &self.roster, self.me, own)
+        TrustInfo {
+            boot: self.boot.clone(),
+            ..overview::summary(&self.judge, &self.roster, self.me, own)
+        }
     }
 
     /// The nodes that this machine observes for what it has seen itself, unless the owner's other
@@ -140,7 +150,7 @@ impl State {
         }
     }
 
-    fn read_opinions(&mut self, parts: &Trust) {
+    fn read_opinions(&mut self, parts: &TrustService) {
         let all = records::opinion_records(&parts.catalog.lock(), &self.roster, self.me);
         let known = |id| self.opinions.get(id).copied();
         let opinions =
@@ -152,16 +162,21 @@ impl State {
         }
     }
 
-    fn read_decisions(&mut self, parts: &Trust) {
-        let mut all = records::by_key::<Decision>(&parts.catalog, DECISIONS);
+    fn read_decisions(&mut self, parts: &TrustService) {
+        let mut all = records::decisions(&parts.catalog.lock(), self.me);
         // A decision waits until this node's ledger has its owner.
         all.retain(|owner, _| self.roster.owner(owner).is_some());
+        // A block ends if the catalog drops its record, which a removed machine wrote.
+        for (owner, known) in &self.decisions {
+            all.entry(*owner).or_insert(Decision { lifted: known.lifted, ..Decision::default() });
+        }
         for (owner, decision) in all {
             let before = self.decisions.insert(owner, decision).unwrap_or_default();
             if decision != before {
                 let lifted = decision
                     .lifted
                     .filter(|_| decision.lifted != before.lifted || !decision.blocked);
+                let lifted = lifted.or((!decision.blocked).then_some(Time(0)));
                 self.feed(lifted.map(|at| Input::Unblock { owner, at }));
                 self.feed(
                     decision.blocked.then_some(Input::Block { owner, until: decision.until }),
@@ -171,8 +186,8 @@ impl State {
         }
     }
 
-    fn read_observations(&mut self, parts: &Trust) {
-        let mut all = records::by_key::<Observation>(&parts.catalog, OBSERVATIONS);
+    fn read_observations(&mut self, parts: &TrustService) {
+        let mut all = records::observations(&parts.catalog.lock(), self.me);
         let lifted = |node: &PublicKey| self.decisions.get(&self.roster.node(node)?.owner)?.lifted;
         all.retain(|node, it| lifted(node) < Some(it.since));
         self.feed([Input::ObservedElsewhere(
@@ -181,17 +196,33 @@ impl State {
         self.observations = all;
     }
 
-    fn save(&mut self, parts: &Trust) {
-        let stored =
-            Stored { memory: self.judge.memory().clone(), decisions: self.decisions.clone() };
+    fn read_boot_checks(&mut self, parts: &TrustService) {
+        let failures = boot::failures(&parts.catalog).into_iter();
+        let failures: BTreeMap<_, _> = failures.map(|(node, it)| (node, it.reason)).collect();
+        let is_member = |node: &PublicKey| self.roster.node(node).is_some();
+        let enrolled = own_records::read::<IgnoredAny>(&parts.catalog, ".boot/enrolled/");
+        let enrolled = enrolled
+            .iter()
+            .filter(|it| is_member(&it.writer))
+            .filter_map(|it| it.name.parse().ok().filter(is_member));
+        self.boot = enrolled.map(|node| (node, failures.get(&node).cloned())).collect();
+        self.feed([Input::BootFailures(failures)]);
+    }
+
+    fn save(&mut self, parts: &TrustService) {
+        let trust_file = TrustFile {
+            memory: self.judge.memory().clone(),
+            decisions: self.decisions.clone(),
+            updated: self.updated,
+        };
         // A full disk must not stop the node: strikes and blocks are durable elsewhere.
-        if let Err(error) = stored.save(parts.context.data.root()) {
+        if let Err(error) = trust_file.save(parts.context.data.root()) {
             tracing::warn!(%error, "cannot save the evidence about other owners");
         }
         self.save_at = self.now.after_ms(SAVE_MS);
     }
 
-    fn restrict(&self, parts: &Trust) {
+    fn restrict(&self, parts: &TrustService) {
         let (mut treatments, mut relays) = (BTreeMap::new(), Vec::new());
         for (node, record) in self.roster.nodes() {
             let judgement = self.judge.judgement(node);

@@ -218,7 +218,7 @@ fn check_opinions(nodes: &[Node]) {
     set(0, &node, "2");
     says(&nodes[0], &["trust", "list"], &[&format!("2 node …{node}")]);
     assert_eq!(assess(&nodes[0], 4).reputation, Default::default(), "slander does not travel");
-    set(0, "owner 2", "--clear");
+    set(0, "owner 2", "--remove");
     assert_eq!(assess(&nodes[0], 3).reputation, Default::default());
 }
 

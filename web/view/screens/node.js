@@ -60,6 +60,11 @@ export function nodeScreen({ id }) {
             "Level of trust",
             h("a", { href: `/trust/${node.owner}` }, state.trust.nodes[id] ?? "normal"),
           ],
+          [
+            "Boot",
+            id in state.trust.boot &&
+              (state.trust.boot[id] ?? "Its TPM is enrolled, and no check is failing."),
+          ],
           ["Key", h("code", null, id)],
           ["Busy slots", load && `${load.used} of ${load.slots}`],
           ["Tasks completed", load && `${Math.round(load.history / 10)}%`],

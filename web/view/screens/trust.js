@@ -174,7 +174,7 @@ export function ownerScreen({ id }) {
   const parts = () =>
     owner.suspicion.map(({ part, points, evidence }) => [
       part,
-      `${points} of ${WEIGHTS[part]}`,
+      `${points}/${WEIGHTS[part]}`,
       evidence.length > 0
         ? evidence.map(({ time, node, behaviour }) =>
             h("div", null, `${date(time)}: `, nodeLink(node), " ", behaviourText(behaviour)),

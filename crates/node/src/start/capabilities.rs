@@ -8,7 +8,7 @@ use node_datasets::Datasets;
 use node_fleet::Fleet;
 use node_flows::Flows;
 use node_services::{OpenBoxes, Services};
-use node_trust::{Trust, boot::MeasuredBoot, rotation::KeyRotation};
+use node_trust::{TrustService, boot::MeasuredBoot, rotation::KeyRotation};
 use std::sync::Arc;
 
 pub(super) struct Capabilities {
@@ -30,7 +30,7 @@ impl Capabilities {
         let flows = Flows::new(context.clone(), engine);
         let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
         let catalog = CatalogReplica::start(context.clone(), config.catalog, tasks).await?;
-        let trust = Trust::new(context.clone(), catalog.clone(), config.trust.clone());
+        let trust = TrustService::new(context.clone(), catalog.clone(), config.trust.clone());
         let boot = MeasuredBoot::new(context.clone(), catalog.clone(), &config.tpm);
         let rotation = KeyRotation::new(context.clone(), catalog.clone());
         let parts = node_services::Parts {

@@ -187,6 +187,7 @@ pub(super) fn state(node: &NodeInfo, answer: &Answer) -> &'static str {
         _ if !node.connected => "away",
         Some(load) if load.cordon.is_some() => "cordoned",
         Some(load) if load.windows.iter().any(in_window) => "window",
+        _ if matches!(answer.trust.boot.get(&node.node), Some(Some(_))) => "bad boot",
         _ if level == Level::Observed => "observed",
         _ => "up",
     }

@@ -251,7 +251,9 @@ fn labels(node: &NodeInfo) -> String {
 fn colour(state: &str) -> Style {
     match state {
         "away" | "waiting" => Style::new().add_modifier(Modifier::DIM),
-        "cordoned" | "observed" | "window" | "paused" => Style::new().fg(Color::Yellow),
+        "cordoned" | "observed" | "bad boot" | "window" | "paused" => {
+            Style::new().fg(Color::Yellow)
+        }
         "barred" | "quarantined" | "banned" | "failed" => Style::new().fg(Color::Red),
         _ => Style::new(),
     }

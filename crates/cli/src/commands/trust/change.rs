@@ -16,11 +16,11 @@ pub(in crate::commands) struct SetArgs {
     #[arg(value_name = "OWNER|NODE|SERVICE")]
     subject: String,
     /// 0 distrusted, 1 neutral, 2 trusted, 3 fully trusted
-    #[arg(value_name = "0..3", required_unless_present = "clear", allow_negative_numbers = true)]
+    #[arg(value_name = "0..3", required_unless_present = "remove", allow_negative_numbers = true)]
     grade: Option<Grade>,
     /// Withdraw your opinion
     #[arg(long, conflicts_with = "grade")]
-    clear: bool,
+    remove: bool,
 }
 
 /// `polity trust block`
@@ -30,7 +30,7 @@ pub(in crate::commands) struct BlockArgs {
     #[arg(value_name = "OWNER")]
     owner: String,
     /// How long, such as 7d. Default: until you unblock it
-    #[arg(long = "for", value_name = "DURATION", value_parser = text::parse_duration)]
+    #[arg(long = "for", value_name = "T", value_parser = text::parse_duration)]
     duration: Option<Duration>,
 }
 
@@ -45,7 +45,7 @@ pub(in crate::commands) struct UnblockArgs {
 pub(super) async fn set(args: SetArgs, context: &Context<'_>) -> Result<Exit, Failure> {
     let (node, info) = load(context).await?;
     let subject = subject::find(&node, &info, &args.subject).await?;
-    let grade = args.grade.filter(|_| !args.clear);
+    let grade = args.grade.filter(|_| !args.remove);
     let info = call(&*node, ChangeTrust { change: TrustChange::Set { subject, grade } }).await?;
     let name = subject::name(&info, &subject);
     let mut message = match grade {

@@ -43,11 +43,11 @@ pub(super) enum Command {
     Describe(DescribeArgs),
     /// Publish your opinion of an owner, a node or a service
     Set(change::SetArgs),
-    /// Give an owner no work, and do none for it
+    /// Give an owner and its invitees no work, and do none for them
     Block(change::BlockArgs),
     /// End a block, a quarantine or a ban
     Unblock(change::UnblockArgs),
-    /// Check by TPM what nodes have booted
+    /// Use TPMs to check which software nodes have booted
     #[command(subcommand)]
     Boot(boot::Command),
 }

@@ -1,7 +1,7 @@
 //! Collects the unproven evidence that this machine sees: offences, traffic, timing and faults.
 
 use identity::PublicKey;
-use network::OffenceRecord;
+use network::{OffenceRecord, Reach};
 use node_core::{NodeContext, peer_info_cache::PeerInfoCache};
 use protocol::{
     Roster, Time,
@@ -17,22 +17,22 @@ const MAX_OFFENCES: u64 = 16;
 
 /// Remembers what it has reported, because most sources only give totals.
 #[derive(Default)]
-pub(crate) struct Signs {
+pub(crate) struct LocalEvidence {
     offences: BTreeMap<PublicKey, OffenceRecord>,
     /// When the last reported round trip to each node was measured.
     measured: BTreeMap<PublicKey, Time>,
     /// `None` before the first look, which reports nothing: an earlier run has counted those.
-    hostings: Option<BTreeSet<(PublicKey, Hosting)>>,
+    instances: Option<BTreeSet<(PublicKey, InstanceState)>>,
 }
 
 /// What became of an instance on a host.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Hosting {
+enum InstanceState {
     Runs { service: u64, epoch: u64 },
     Failed { service: u64, time: Time },
 }
 
-impl Signs {
+impl LocalEvidence {
     /// What has happened since the last call.
     pub(crate) fn events(&mut self, context: &NodeContext, roster: &Roster) -> Vec<Input> {
         let mut offences = context.network.offences();
@@ -41,7 +41,7 @@ impl Signs {
         let audits = context.objects.shard_manager.take_audits();
         inputs.extend(audits.into_iter().map(|(node, count)| Input::Worked { node, count }));
         context.home.cluster.read_if_attached(|work| {
-            inputs.extend(self.new_hostings(work));
+            inputs.extend(self.new_instances(work));
             for (&node, _) in roster.nodes() {
                 let (counts, impossible) =
                     (work.work_counts(&node), work.history(&node).map_or(0, |it| it.impossible));
@@ -60,8 +60,16 @@ impl Signs {
         peer_info: &PeerInfoCache,
     ) -> Vec<Input> {
         let mut inputs = Vec::new();
+        // Any member can send through a relay, so its traffic and delay say nothing about it.
+        let mut relays = context.network.reachability().relays;
+        relays.extend(context.peers().iter().filter_map(
+            |peer| match context.network.reach(peer)? {
+                Reach::Relay(relay) => relay,
+                _ => None,
+            },
+        ));
         for (node, bytes) in context.network.take_unrequested_bytes() {
-            if !context.home.chain.admits(&node) {
+            if !context.home.chain.admits(&node) || relays.contains(&node) {
                 continue;
             }
             inputs.push(Input::Traffic { node, bytes });
@@ -93,35 +101,37 @@ impl Signs {
         inputs
     }
 
-    fn new_hostings(&mut self, work: &Work) -> Vec<Input> {
-        let mut hostings = BTreeSet::new();
+    fn new_instances(&mut self, work: &Work) -> Vec<Input> {
+        let mut instances = BTreeSet::new();
         for (_, record) in work.services() {
             let (service, deployment) = (record.id, &record.current);
             let running =
                 deployment.instances.values().filter(|it| it.status.phase == Phase::Running);
             for host in running.filter_map(|it| it.host) {
-                hostings.insert((host.node, Hosting::Runs { service, epoch: host.epoch }));
+                instances.insert((host.node, InstanceState::Runs { service, epoch: host.epoch }));
                 // A failure counts only because this other host runs the service.
                 let failed = deployment.refusals.iter().filter(|(node, _)| **node != host.node);
-                hostings.extend(
-                    failed.map(|(node, it)| (*node, Hosting::Failed { service, time: it.time })),
+                instances.extend(
+                    failed.map(|(node, it)| {
+                        (*node, InstanceState::Failed { service, time: it.time })
+                    }),
                 );
             }
         }
-        let input = |(node, hosting): &(PublicKey, Hosting)| {
-            let failed = u64::from(matches!(hosting, Hosting::Failed { .. }));
+        let input = |(node, state): &(PublicKey, InstanceState)| {
+            let failed = u64::from(matches!(state, InstanceState::Failed { .. }));
             Input::Worked {
                 node: *node,
                 count: WorkCount { kind: WorkKind::Services, completed: 1 - failed, failed },
             }
         };
         let inputs = self
-            .hostings
+            .instances
             .iter()
-            .flat_map(|before| hostings.difference(before))
+            .flat_map(|before| instances.difference(before))
             .map(input)
             .collect();
-        self.hostings = Some(hostings);
+        self.instances = Some(instances);
         inputs
     }
 }
@@ -132,9 +142,9 @@ mod tests {
 
     #[test]
     fn an_offence_counts_once_and_a_flood_of_them_is_bounded() {
-        let mut signs = Signs::default();
+        let mut local_evidence = LocalEvidence::default();
         let counts = [2, 2, 3, u64::MAX, 1].map(|malformed| {
-            signs
+            local_evidence
                 .new_offences(vec![(
                     PublicKey([1; 32]),
                     OffenceRecord { malformed, ..Default::default() },

@@ -3,6 +3,7 @@
 use crate::records::Decision;
 use client::whole_file::{read_bounded, replace};
 use identity::PublicKey;
+use protocol::Height;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, io, path::Path};
 use trust::Memory;
@@ -11,13 +12,15 @@ const FILE: &str = "trust.json";
 const MAX_BYTES: u64 = 256 << 20;
 
 #[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stored {
+pub(crate) struct TrustFile {
     pub(crate) memory: Memory,
     /// The decisions that `memory` includes.
     pub(crate) decisions: BTreeMap<PublicKey, Decision>,
+    /// See [`crate::findings::standing`].
+    pub(crate) updated: Option<Height>,
 }
 
-impl Stored {
+impl TrustFile {
     /// Starts empty without a readable file: ledger and catalog still have strikes and blocks.
     pub(crate) fn load(dir: &Path) -> Self {
         let read =

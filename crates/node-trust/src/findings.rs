@@ -1,0 +1,59 @@
+//! Chooses the ledger's findings that prove a lie of the owner itself.
+
+use ledger::Ledger;
+use protocol::{Cause, Finding, Height, Time};
+use trust::Input;
+
+/// `updated` is a height from which accusations had to show their job, if this node knows one.
+pub(crate) fn standing(ledger: &Ledger, updated: Option<Height>) -> Input {
+    let counts = |finding: &Finding| {
+        let owned_until = ledger.catalog_writer(&finding.node).map(|(_, until)| until);
+        is_own_lie(finding, owned_until, updated)
+    };
+    Input::Standing {
+        findings: ledger.findings().iter().filter(|it| counts(it)).cloned().collect(),
+        sanctions: ledger.sanctions().iter().filter(|it| counts(&it.finding)).cloned().collect(),
+    }
+}
+
+fn is_own_lie(finding: &Finding, owned_until: Option<Time>, updated: Option<Height>) -> bool {
+    // Under earlier rules, a home could make an honest node contradict itself about a box.
+    let is_doubtful = matches!(
+        finding.cause,
+        Cause::Commits { .. } | Cause::Reveals { .. } | Cause::Opening { .. }
+    ) && updated.is_none_or(|height| finding.height < height);
+    // The thief of a removed machine can still sign with its key.
+    !is_doubtful && owned_until >= Some(finding.time)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use identity::{Digest, PublicKey};
+    use objects::{Cid, Codec};
+    use protocol::{Attempt, JobId, TaskIndex};
+
+    #[test]
+    fn a_finding_does_not_count_after_a_removal_or_if_an_honest_node_could_get_it() {
+        let (job, task) = (JobId(Cid::of(Codec::Raw, b"job")), TaskIndex(0));
+        let counts = |until, updated: Option<u64>| {
+            [Cause::Refuted { job, task }, Cause::Commits { job, task, attempt: Attempt(0) }].map(
+                |cause| {
+                    let (node, owner) = (PublicKey([1; 32]), PublicKey([2; 32]));
+                    let finding = Finding {
+                        node,
+                        owner,
+                        cause,
+                        tx: Digest([3; 32]),
+                        height: Height(5),
+                        time: Time(50),
+                    };
+                    is_own_lie(&finding, Some(Time(until)), updated.map(Height))
+                },
+            )
+        };
+        assert_eq!(counts(50, Some(5)), [true, true]);
+        assert_eq!([counts(50, Some(6)), counts(50, None)], [[true, false]; 2]);
+        assert_eq!(counts(49, Some(0)), [false, false]);
+    }
+}
