@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterable, Mapping
+from numbers import Real
 from typing import Any
 
 from ._errors import PolityError, TaskError, UsageError, VerificationError
@@ -37,13 +38,16 @@ def _column(name: str, cells: Any) -> str:
             return name
         case range():
             return f"{name}:{cells.start}..{cells.stop}/{cells.step}"
-        case tuple([low, high]) if not isinstance(low, str):
-            return f"{name}:{low}..{high}"
-    is_list = isinstance(cells, Iterable) and not isinstance(cells, str)
-    categories = list(map(str, cells if is_list else [cells]))
-    if any("," in category for category in categories):
-        raise UsageError(f"a category of {name} has a comma", 'give a list such as ["I", "II"]')
-    return f"{name}={','.join(categories)}"
+        case tuple() if all(isinstance(edge, Real) for edge in cells):
+            edges = [f"{edge:.6f}".rstrip("0").rstrip(".") for edge in cells]
+            return f"{name}:{('..' if len(edges) == 2 else ',').join(edges)}"
+    if getattr(cells, "ndim", 0) and cells.dtype.kind in "iuf":
+        raise UsageError(
+            f"the array for {name} could mean edges or categories",
+            "pass tuple(array) for the edges of bins, or list(array) for categories",
+        )
+    categories = cells if isinstance(cells, Iterable) and not isinstance(cells, str) else [cells]
+    return f"{name}=" + ",".join(str(category).replace(",", "\\,") for category in categories)
 
 
 def options(**values: Any) -> list[str]:

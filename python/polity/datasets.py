@@ -41,8 +41,8 @@ def stats(
 
         stats("patients", mean={"age": (0, 110)}, by={"sex": ["F", "M"]}, epsilon=0.5)
 
-    A tuple gives bounds, a `range` bins, and a list categories. The texts of the command line work
-    too: `mean="age:0..110"`, `where="age>=65"`. `crosstab` and `survival` take two columns.
+    A pair gives bounds, a `range` or a longer tuple bins, and a list categories. Texts work as on
+    the command line: `where="age>=65"`. `crosstab` and `survival` take two columns.
 
     Each row is one estimate, with the noise's 95% interval in `low` and `high`. `attrs` has the
     sites, notes and remaining budget. The same question gets the same answer at no cost, unless
@@ -55,8 +55,8 @@ def stats(
         if len(pair) not in (0, 2):
             raise UsageError(f"{name} takes two columns, not {len(pair)}")
         args += [f"--{name}", *pair] if pair else []
-    # Budgets count in millionths, so 1 / 3 must be rounded.
-    args += options(epsilon=None if epsilon is None else f"{epsilon:.6f}", exact=exact)
+    # Budgets count in millionths, and six times 1 / 6 must fit into 1.
+    args += options(epsilon=None if epsilon is None else f"{epsilon:.12f}"[:-6], exact=exact)
     args += options(where=columns(where), by=columns(by), checked=checked, fresh=fresh)
     args += options(site=sites, without=without, aggregator=aggregators, partial=partial)
     answer, error = ask("stats", *args, *options(output=output), "--", dataset)

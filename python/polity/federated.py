@@ -1,13 +1,14 @@
 """Trains models on a dataset that stays at its sites. See docs/federated.md.
 
 Each site's operator approves the learner first. Totals have no noise and spend no budget, so
-training protects sites, not individual people.
+training does not protect individual people.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import re
 import tempfile
 import warnings
 from dataclasses import dataclass, field
@@ -61,7 +62,7 @@ def fit(
     The script defines `initial()`, which returns the model as numbers, arrays, lists or dicts, and
     `train(model, path)`, which returns `(model, rows)` or `(model, rows, loss)`.
 
-    `clip` bounds the Euclidean length of a site's change in one round. `start` is a model to
+    `clip` bounds the L2 norm of a site's update in one round. `start` is a model to
     continue from. `try_on` trains on that local table instead, and shows the script's output.
     `output` names a directory whose model.json is replaced after every round.
     """
@@ -135,18 +136,21 @@ class Regression:
             name, _, categories = feature.partition("=")
             values = table[name.strip()]
             if categories:
-                reference, *others = map(_category, categories.split(","))
+                texts = [it.replace("\\,", ",") for it in re.split(r"(?<!\\),", categories)]
+                reference, *others = (_category(text, values.dtype.kind) for text in texts)
                 effects = {reference: 0.0} | {other: next(estimates) for other in others}
-                total += [effects.get(_category(value), numpy.nan) for value in values]
+                keys = (_category(value, values.dtype.kind) for value in values)
+                total += [effects.get(key, numpy.nan) for key in keys]
             else:
                 total += values.astype(float) * next(estimates)
         return total if self.family == "linear" else (1 + numpy.tanh(total / 2)) / 2
 
 
-def _category(value: Any) -> Any:
-    """As at the sites, 1, 1.0 and TRUE are one category."""
+def _category(value: Any, kind: str) -> Any:
+    """As at the sites, 1, 1.0 and TRUE are one category. In a column of numbers, so is 01."""
     text = str(value).strip()
-    return {"true": "1", "false": "0"}.get(text.lower(), text.removesuffix(".0"))
+    text = {"true": "1", "false": "0"}.get(text.lower(), text.removesuffix(".0"))
+    return float(text) if kind in "iuf" and re.fullmatch(r"-?\d+\.?\d*", text) else text
 
 
 def linear(dataset: str, outcome: Columns, features: Columns, **more: Any) -> Regression:

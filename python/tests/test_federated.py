@@ -1,22 +1,28 @@
 """Statistics and federated learning on five real nodes, against pooled pandas and scikit-learn."""
 
+import base64
 import contextlib
+import hashlib
 import json
 import os
 import re
 import socket
+import struct
 import subprocess
 import time
 from dataclasses import dataclass
 from pathlib import Path
 
 import numpy
+import pandas
 import pytest
 from sklearn.datasets import load_breast_cancer
 from sklearn.linear_model import LogisticRegression
 
 import polity
 from polity import federated
+from polity._node import Node
+from polity._sites import columns
 
 # Each site needs three rows for each of 31 coefficients.
 BOUNDS = [0, 94, 190, 290, 390, 512]
@@ -97,7 +103,7 @@ def sites(tmp_path_factory, pooled):
     sites[0].run("found", home / "lines", "--demonstration", "-o", home / "genesis")
     with contextlib.ExitStack() as stack:
         for site in sites:
-            (site.data / "observed").mkdir()
+            (site.data / "captured-messages").mkdir()
             up = site.command("up", "--exit-with-stdin", "--genesis", home / "genesis")
             log = stack.enter_context((site.data / "log").open("w"))
             process = subprocess.Popen(up, stdin=subprocess.PIPE, stdout=log, stderr=log)
@@ -120,9 +126,24 @@ def script(tmp_path, monkeypatch):
     return "train.py"
 
 
+def cid_of(content):
+    cid = bytes.fromhex("01551220") + hashlib.sha256(content).digest()
+    return "b" + base64.b32encode(cid).decode().lower().rstrip("=")
+
+
 def approve(sites, *args):
     for site in sites:
         site.run("dataset", "approve", "patients", *args)
+
+
+def test_bounds_edges_and_categories_are_told_apart():
+    given = {"a": (5e-05, 0.1 + 0.2), "b": (0, 18, 60), "c": [0, 1], "d": ["x, y", "z"]}
+    assert columns(given) == ["a:0.00005..0.3", "b:0,18,60", "c=0,1", r"d=x\, y,z"]
+    with pytest.raises(polity.UsageError, match="edges or categories"):
+        columns({"a": numpy.arange(3)})
+    estimates = pandas.DataFrame({"estimate": [1.0, 2.0, 4.0]})
+    model = federated.Regression("linear", ["r=01,02", r"d=x\, y,z"], estimates, 9, 0, [])
+    assert list(model.predict(pandas.DataFrame({"r": [1, 2], "d": given["d"]}))) == [1, 7]
 
 
 def test_statistics_come_as_a_data_frame(sites, pooled):
@@ -141,7 +162,7 @@ def test_logistic_regression_equals_pooled_scikit_learn(sites, cancer, pooled):
     features, held_out = list(cancer.columns[:30]), cancer.drop(pooled.index)
     with pytest.raises(polity.PolityError, match="polity dataset approve patients logistic"):
         federated.logistic("patients", "target", features)
-    approve(sites, "logistic")
+    approve(sites, "logistic", "--columns", ",".join(cancer.columns))
     ours = federated.logistic("patients", "target", features, l2=1)
     theirs = LogisticRegression(solver="newton-cholesky", tol=1e-10)
     theirs.fit(pooled[features], pooled.target)
@@ -174,6 +195,9 @@ def test_an_approved_script_runs_and_its_output_stays_at_the_site(sites, pooled,
     with pytest.raises(polity.PolityError, match="polity dataset approve patients") as refusal:
         federated.fit("patients", script)
     cid = re.search(r"--cid (\w+)", str(refusal.value))[1]
+    Path("other.py").write_text(SCRIPT)
+    with pytest.raises(AssertionError, match="nothing was approved"):
+        approve(sites, "other.py", f"--cid={cid}")
     approve(sites, script, f"--cid={cid}", "--columns=name,mean radius")
     with pytest.warns(UserWarning, match="clipped .* in 1 of 2 rounds"):
         fitted = federated.fit("patients", script, rounds=2)
@@ -188,15 +212,33 @@ def test_an_approved_script_runs_and_its_output_stays_at_the_site(sites, pooled,
         assert detail in sites[3].run("dataset", "approvals", "patients")["last_run"]
     assert len(causes) == 1, "the asker cannot tell how a script failed"
     for site in sites:
-        assert any((site.data / "observed").iterdir())
+        assert any((site.data / "captured-messages").iterdir())
         found = subprocess.run(["grep", "-rl", PLANTED, site.data], capture_output=True, text=True)
         (file,) = map(Path, found.stdout.splitlines())
         assert (file.name, file.stat().st_mode & 0o777) == ("last-run.txt", 0o600)
 
 
+def test_a_round_needs_the_model_of_its_cid_and_is_answered_once(sites, script):
+    approve(sites, script, "--columns=name,mean radius")
+    model = struct.pack("<3d", 10, 0, 0)
+    learner = {"script": cid_of(Path(script).read_bytes())}
+    round_ = {"fit": "a" * 52, "number": 1, "learner": learner, "model": cid_of(model)}
+
+    def send(model, *without):
+        body = {"round": round_ | {"counters": 9}, "model": base64.b64encode(model).decode()}
+        body["choice"] = {"without": without}
+        return Node().request("POST", "/v1/datasets/patients/rounds", body)
+
+    with pytest.raises(polity.NodeError, match="the model is not"):
+        send(model[::-1])
+    assert len(send(model)["participants"]["sites"]) == 5
+    with pytest.raises(polity.NodeError, match="answers each round once"):
+        send(model, "Lab4")
+
+
 def test_a_trial_needs_no_node_and_shows_the_traceback(script, monkeypatch):
     monkeypatch.setenv("POLITY_DATA", "no-node")
-    Path("sample.csv").write_text("name;radius\nAnn;1,5\nBob;2\nCy;2,5\n")
+    Path("sample.csv").write_text("name;radius\nAnn;1,5\nBob;2\nCy;2,5\nDi;2\nEd;2\n")
     Path(script).write_text(SCRIPT.replace("    return model,", "    return model | {'mode': 1},"))
     with pytest.raises(federated.IncompleteFitError, match=r"KeyError.*Ann") as failure:
         federated.fit("patients", script, try_on="sample.csv", clip=8)
@@ -217,6 +259,7 @@ def test_the_script_of_the_manual_learns_with_numpy_and_pandas(sites, cancer, sc
 # This test comes last, because it ends a node.
 def test_a_fit_goes_on_without_a_site_that_dies(sites, pooled, script):
     approve(sites, script, "--columns=name,mean radius")
+    approve(sites[3:4], script, "--columns=name,mean radius", "--min-sites=5")
     fit = sites[0].command("--json", "dataset", "fit", "patients", script, "--rounds=5")
     with subprocess.Popen(fit, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as asker:
         assert asker.stderr.readline().startswith("round 1: 5 sites")
@@ -224,6 +267,6 @@ def test_a_fit_goes_on_without_a_site_that_dies(sites, pooled, script):
         stdout, stderr = asker.communicate()
     assert asker.returncode == 0, stderr
     answer = json.loads(stdout)
-    assert answer["sites"] == [site.name for site in sites[:4]]
+    assert answer["sites"] == [site.name for site in sites[:3]], "Lab3 insists on five"
     assert sum("Lab4" in warning for warning in answer["warnings"]) == 1
-    assert answer["model"]["radius"] == pytest.approx([pooled["mean radius"][: BOUNDS[4]].mean()])
+    assert answer["model"]["radius"] == pytest.approx([pooled["mean radius"][: BOUNDS[3]].mean()])

@@ -26,11 +26,8 @@ use protocol::{
     },
     printable,
 };
-use statistics::{Layout, Tally};
+use statistics::{Layout, Tally, training::DEFAULT_MIN_CELL};
 use std::{path::PathBuf, sync::atomic::Ordering};
-
-/// For training at a site whose operator has chosen no minimum.
-const DEFAULT_MIN_ROWS: u32 = 5;
 
 /// Shares whose budget charge is saved.
 struct PaidShares {
@@ -101,7 +98,7 @@ impl Datasets {
         dataset: &Dataset,
     ) -> Result<Tally, Failure> {
         let file = PathBuf::from(&dataset.path);
-        let min_cell = dataset.min_cell.unwrap_or(DEFAULT_MIN_ROWS).into();
+        let min_cell = dataset.min_cell.map_or(DEFAULT_MIN_CELL, u64::from);
         match &plan.question {
             Question::Statistics { query, checked } => {
                 let layout = Layout::new(query, *checked).map_err(Failure::refused)?;
@@ -109,12 +106,14 @@ impl Datasets {
                 tally.map_err(Failure::internal)?.map_err(Failure::refused)
             }
             Question::Training(round) => {
-                self.trainer.check(&dataset.name, round).map_err(Failure::Refused)?;
+                self.trainer
+                    .check(&dataset.name, round, plan.sites.len())
+                    .map_err(Failure::Refused)?;
                 asker.done(()).await?;
                 asker.limit_bytes = MESSAGE_BYTES + MAX_MODEL_BYTES;
                 let model: Bytes = asker.receive(STEP_TIMEOUT).await?;
                 tokio::select! {
-                    values = self.trainer.contribute(&dataset.name, &file, min_cell, round, model) => {
+                    values = self.trainer.contribute(&dataset.name, &file, round, model) => {
                         Ok(Tally { values: values.map_err(Failure::Refused)?, notes: Vec::new() })
                     }
                     failure = asker.ended(COMPUTE_TIMEOUT) => Err(failure),
@@ -129,9 +128,7 @@ impl Datasets {
         let plan = &session.plan;
         self.inquire(plan, |it| self.registry.get(&plan.dataset).admit(it))?;
         if let Question::Training(round) = &plan.question {
-            self.trainer
-                .check_sites(&plan.dataset, round, plan.sites.len())
-                .map_err(Failure::Refused)?;
+            self.trainer.check(&plan.dataset, round, plan.sites.len()).map_err(Failure::Refused)?;
         }
         let index = position(&plan.sites, self.context.me())?;
         let openings = session.read(&proceed.openings, Step::Open)?;

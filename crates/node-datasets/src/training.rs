@@ -4,6 +4,7 @@
 //! Every error text here goes to the asker. A script's output and the way it failed stay in a file
 //! for the operator.
 
+use crate::wire;
 use bytes::Bytes;
 use client::{
     DataDir, Failure,
@@ -47,43 +48,32 @@ impl Trainer {
         Self { data: context.data.clone(), sandbox, turn: Arc::default() }
     }
 
-    /// Checks that the round's learner is approved, and can run here.
-    pub(crate) fn check(&self, dataset: &str, round: &Round) -> Result<(), String> {
-        let is_script = self.approval(dataset, round.learner)?.script.is_some();
-        if is_script && Interpreter::named("python").and_then(Interpreter::installed).is_none() {
-            return Err(
-                "its node finds no Python; its operator types: polity install python".into()
-            );
+    /// Checks that the round's learner is approved for this number of sites, and can run here.
+    pub(crate) fn check(&self, dataset: &str, round: &Round, sites: usize) -> Result<(), String> {
+        let Approval { script, min_sites, .. } = self.approval(dataset, round.learner)?;
+        if sites < min_sites {
+            return Err(format!(
+                "it requires at least {min_sites} sites, and the round has {sites}"
+            ));
+        }
+        if script.is_some()
+            && Interpreter::named("python").and_then(Interpreter::installed).is_none()
+        {
+            return Err("it has no Python; its operator can run: polity install python".into());
         }
         Ok(())
-    }
-
-    /// Checks the approval again, with the final number of sites.
-    pub(crate) fn check_sites(
-        &self,
-        dataset: &str,
-        round: &Round,
-        sites: usize,
-    ) -> Result<(), String> {
-        match self.approval(dataset, round.learner)?.min_sites {
-            min_sites if sites < min_sites => Err(format!(
-                "its operator approved only rounds with at least {min_sites} sites, and this one has {sites}"
-            )),
-            _ => Ok(()),
-        }
     }
 
     pub(crate) async fn contribute(
         &self,
         dataset: &str,
         file: &Path,
-        min_cell: u64,
         round: &Round,
         model: Bytes,
     ) -> Result<Vec<u64>, String> {
         round.check_model(&model).map_err(|error| error.to_string())?;
         let turn = Arc::new(self.turn.clone().lock_owned().await);
-        let Approval { script, columns, .. } = self.approval(dataset, round.learner)?;
+        let Approval { script, columns, min_cell, .. } = self.approval(dataset, round.learner)?;
         if !block_in_place(|| Approvals::of(&self.data, dataset).begin(round)).map_err(logged)? {
             return Err("it has answered this round before, and answers each round once".into());
         }
@@ -102,12 +92,12 @@ impl Trainer {
     fn approval(&self, dataset: &str, learner: Learner) -> Result<Approval, String> {
         let approval = block_in_place(|| Approvals::of(&self.data, dataset).get(learner));
         approval.map_err(logged)?.ok_or_else(|| {
-            let approve = format!("types: polity dataset approve {dataset}");
+            let approve = format!("can run: polity dataset approve {dataset}");
             match learner {
-                Learner::Linear => format!("{learner} is not approved; its operator {approve} linear"),
-                Learner::Logistic => format!("{learner} is not approved; its operator {approve} logistic"),
+                Learner::Linear => format!("{learner} is not approved; its operator {approve} linear --columns COLUMNS"),
+                Learner::Logistic => format!("{learner} is not approved; its operator {approve} logistic --columns COLUMNS"),
                 Learner::Script(cid) => format!(
-                    "the script is not approved; its operator reads your file, and {approve} FILE --cid {cid}"
+                    "the script is not approved; after reading it, its operator {approve} FILE --cid {cid}"
                 ),
             }
         })
@@ -125,7 +115,9 @@ impl Trainer {
             return Err(WRONG_MODEL.into());
         }
         let columns = approved.columns.clone();
-        let table = approved.read(move |table| plain_table(table, &columns, min_cell)).await?;
+        let table = approved
+            .read(move |file| plain_table(|| Reader::open(file), &columns, min_cell))
+            .await?;
         let parameters = model.parameter_bytes().into();
         let run = self.sandbox.train(script, round.number, parameters, table.into()).await;
         let run = run.map_err(logged)?;
@@ -164,18 +156,18 @@ impl ApprovedRound<'_> {
             ));
         }
         let min_cell = self.min_cell;
-        self.read(move |table| design.tally(&coefficients, table, min_cell)).await
+        self.read(move |file| design.tally(&coefficients, Reader::open(file)?, min_cell)).await
     }
 
-    /// The thread keeps the turn, because it goes on when the asker hangs up.
+    /// The thread holds the lock, because it keeps running if the asker disconnects.
     async fn read<T: Send + 'static>(
         &self,
-        work: impl FnOnce(Reader) -> Result<T, Error> + Send + 'static,
+        work: impl FnOnce(&Path) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, String> {
         let (file, turn) = (self.file.to_path_buf(), self.turn.clone());
         let read = blocking(move || {
             let _turn = turn;
-            work(Reader::open(&file)?)
+            work(&file)
         });
         read.await.map_err(|_| "its node is stopping")?.map_err(|error| error.for_others())
     }
@@ -183,6 +175,5 @@ impl ApprovedRound<'_> {
 
 /// Keeps this machine's paths from the asker.
 fn logged(failure: Failure) -> String {
-    tracing::error!(?failure, "a training round failed");
-    "its node failed; its operator finds the cause in the node's log".into()
+    wire::Failure::internal(format!("{failure:?}")).to_string()
 }

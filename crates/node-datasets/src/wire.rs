@@ -1,11 +1,11 @@
 //! One stream between two nodes of a question, with bounded and timed messages.
 
-mod observer;
+mod capture;
 
 use crate::Datasets;
 use bytes::Bytes;
+use capture::MessageCapture;
 use identity::{PublicKey, canonical};
-use observer::Observer;
 use protocol::{
     datasets::message::{Reply, Request},
     port::{Protocol, Stream, StreamError, Streams, read_frame, write_frame},
@@ -72,7 +72,7 @@ pub(crate) struct Link {
     /// The maximum size of the next messages from the peer.
     pub(crate) limit_bytes: usize,
     stream: Stream,
-    observer: Option<Observer>,
+    capture: Option<MessageCapture>,
     /// The other end, if the peer is this node.
     _loopback: Option<AbortOnDropHandle<()>>,
 }
@@ -103,8 +103,8 @@ impl Datasets {
     }
 
     pub(crate) fn link(&self, peer: PublicKey, stream: Stream) -> Link {
-        let observer = Observer::of(&self.context);
-        Link { peer, limit_bytes: MESSAGE_BYTES, stream, observer, _loopback: None }
+        let capture = MessageCapture::of(&self.context);
+        Link { peer, limit_bytes: MESSAGE_BYTES, stream, capture, _loopback: None }
     }
 
     /// Whether a node is online. It answers at once for a node that was offline a moment ago.
@@ -141,8 +141,8 @@ impl Link {
             }
             Ok(None) | Err(_) => return Err(Failure::disconnected()),
         };
-        if let Some(observer) = &self.observer {
-            observer.save(self.peer, &frame).map_err(Failure::internal)?;
+        if let Some(capture) = &self.capture {
+            capture.save(self.peer, &frame).map_err(Failure::internal)?;
         }
         canonical::parse(&frame, self.limit_bytes).map_err(|_| malformed())
     }

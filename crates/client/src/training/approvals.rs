@@ -1,6 +1,6 @@
 //! The learners that a site's operator has approved for a dataset.
 //!
-//! Approvals are files in the data directory, like secrets, so no API token can approve code.
+//! Approvals are files in the data directory, like secrets, so no grant can approve code.
 
 use super::Script;
 use crate::{DataDir, Failure, text, whole_file};
@@ -29,6 +29,8 @@ pub struct Approval {
     pub columns: Vec<String>,
     /// The site joins no round with fewer sites.
     pub min_sites: usize,
+    /// The minimum number of rows in the table, and in each category of a regression.
+    pub min_cell: u64,
 }
 
 /// The approvals of one dataset, the rounds that it has answered, and the output of the last one.
@@ -156,7 +158,8 @@ mod tests {
         let begun = [(1, 2), (2, 1), (1, 2), (1, 1), (1, 3)].map(begin);
         assert_eq!(begun, [true, true, false, false, true]);
 
-        let approval = Approval { learner, script: Some(script), columns: vec![], min_sites: 3 };
+        let approval =
+            Approval { learner, script: Some(script), columns: vec![], min_sites: 3, min_cell: 5 };
         approvals().add(&approval).unwrap();
         assert_eq!(approvals().all().unwrap(), [approval]);
         let path = approvals().path_of(learner);

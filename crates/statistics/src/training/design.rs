@@ -6,6 +6,7 @@ use super::{
     fixed_point::{WIDE, from_wide, wide},
     refuse,
 };
+use crate::parse;
 use identity::canonical;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, io::Read, str::FromStr};
@@ -14,6 +15,9 @@ use tables::{Category, Defect, NumberColumn, Reader, Row};
 const MAX_COEFFICIENTS: usize = 200;
 const MAX_ENCODED_BYTES: usize = 64 * 1024;
 const MIN_ROWS_PER_COEFFICIENT: usize = 3;
+const MAX_SUM: f64 = 1e30;
+/// Adding rows in blocks keeps rounding errors below the threshold for collinearity.
+const BLOCK_ROWS: f64 = 1024.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -53,14 +57,10 @@ pub(super) struct Sums {
 impl FromStr for Variable {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let (column, categories): (_, Vec<String>) = match text.split_once('=') {
-            Some((column, list)) => (column, list.split(',').map(|it| it.trim().into()).collect()),
-            None => (text, Vec::new()),
-        };
-        if column.trim().is_empty() || categories.iter().any(String::is_empty) {
-            return Err("write a column such as age, or its categories: stage=I,II,III".into());
+        if !text.contains('=') {
+            return Ok(Self { column: text.trim().into(), categories: Vec::new() });
         }
-        Ok(Self { column: column.trim().into(), categories })
+        parse::categories(text).map(|it| Self { column: it.column, categories: it.values })
     }
 }
 
@@ -134,12 +134,17 @@ impl Design {
     ) -> Result<Vec<u64>, Error> {
         let columns = self.variables().map(|variable| Column::find(variable, &table));
         let mut columns = columns.collect::<Result<Vec<_>, _>>()?;
-        let mut sums = Sums::zero(coefficients.len());
+        columns[0].must_be_binary = self.family == Family::Logistic;
+        let [mut sums, mut block] = [coefficients.len(); 2].map(Sums::zero);
         let (mut cells, mut values) = (Vec::new(), Vec::new());
         while let Some(row) = table.next_row()? {
             cells.clear();
             for column in &mut columns {
-                cells.extend(column.read(&row)?);
+                match column.defect.is_none().then(|| column.read(&row)) {
+                    Some(Ok(cell)) => cells.extend(cell),
+                    Some(Err(defect)) => column.defect = Some(defect),
+                    None => {}
+                }
             }
             if cells.len() < columns.len() {
                 sums.incomplete_rows += 1.0;
@@ -151,15 +156,19 @@ impl Design {
             }
             // The intercept's 1 takes the place of the outcome.
             let outcome = std::mem::replace(&mut values[0], 1.0);
-            if self.family == Family::Logistic && outcome != 0.0 && outcome != 1.0 {
-                let column = &self.outcome.column;
-                return refuse(format!(
-                    "'{column}' is not always 0 or 1; name its two categories: {column}=no,yes"
-                ));
+            block.add(self.family, outcome, &values, dot(&values, coefficients));
+            if block.rows == BLOCK_ROWS {
+                sums.absorb(&mut block);
             }
-            sums.add(self.family, outcome, &values, dot(&values, coefficients));
         }
-        columns.iter().try_for_each(|column| column.numbers.finish())?;
+        sums.absorb(&mut block);
+        // The asker chooses what counts as a defect. If the first defective row decided which one is
+        // reported, refusals would spell out the rows one by one.
+        columns.sort_by_key(|column| column.index);
+        for column in &mut columns {
+            column.defect.take().map_or(Ok(()), Err)?;
+            column.numbers.finish()?;
+        }
         let min_cell = min_cell.max(MIN_CELL);
         let min_rows = min_cell.max((MIN_ROWS_PER_COEFFICIENT * coefficients.len()) as u64);
         if sums.rows < min_rows as f64 {
@@ -169,7 +178,7 @@ impl Design {
             ));
         }
         columns.iter().try_for_each(|column| column.check_cells(min_cell))?;
-        sums.counters()
+        Ok(sums.counters())
     }
 }
 
@@ -178,6 +187,8 @@ struct Column<'a> {
     name: &'a str,
     index: usize,
     numbers: NumberColumn,
+    must_be_binary: bool,
+    defect: Option<Error>,
     categories: Vec<Category>,
     /// The rows in each category. For numbers, the rows with each of the first three values.
     counts: Vec<(f64, u64)>,
@@ -188,7 +199,15 @@ impl<'a> Column<'a> {
         let categories = variable.categories.iter().map(|name| Category::new(name)).collect();
         let name = &variable.column;
         let numbers = NumberColumn::new(table, name)?;
-        Ok(Self { name, index: table.column(name)?, numbers, categories, counts: Vec::new() })
+        Ok(Self {
+            name,
+            index: table.column(name)?,
+            numbers,
+            must_be_binary: false,
+            defect: None,
+            categories,
+            counts: Vec::new(),
+        })
     }
 
     /// The number, or the index of the category; `None` if the value is missing. Skipping other
@@ -200,6 +219,11 @@ impl<'a> Column<'a> {
                 Err(tables::Error::Row { defect: Defect::NotNumber(_), .. }) => refuse(format!(
                     "'{name}' contains text; if it has categories, list them: {name}=a,b,c"
                 )),
+                Ok(Some(number)) if self.must_be_binary && number != 0.0 && number != 1.0 => {
+                    refuse(format!(
+                        "'{name}' is not always 0 or 1; name its two categories: {name}=no,yes"
+                    ))
+                }
                 number => Ok(number?),
             };
         }
@@ -269,11 +293,16 @@ impl Sums {
         header.into_iter().chain(&mut self.score).chain(self.information.iter_mut().flatten())
     }
 
-    fn counters(mut self) -> Result<Vec<u64>, Error> {
-        match self.numbers().map(|number| wide(*number)).collect::<Option<Vec<_>>>() {
-            Some(numbers) => Ok(numbers.into_flattened()),
-            None => refuse("a sum of squares exceeds 1e31; store that column in a larger unit"),
-        }
+    fn absorb(&mut self, block: &mut Self) {
+        self.numbers().zip(block.numbers()).for_each(|(sum, part)| *sum += std::mem::take(part));
+    }
+
+    /// Saturates, because a refusal would let the asker find one site's sums by bisection.
+    fn counters(mut self) -> Vec<u64> {
+        self.numbers()
+            .filter_map(|number| wide(*number).or(wide(9.0 * MAX_SUM)))
+            .flatten()
+            .collect()
     }
 
     pub(super) fn of_total(design: &Design, total: &Total) -> Result<Self, Error> {
@@ -281,6 +310,9 @@ impl Sums {
         let mut sums = Self::zero(terms);
         for (number, digits) in sums.numbers().zip(values.chunks(WIDE)) {
             *number = from_wide(digits);
+            if number.abs() > MAX_SUM {
+                return refuse("a sum of squares exceeds 1e30; store that column in a larger unit");
+            }
         }
         let min_rows = (MIN_ROWS_PER_COEFFICIENT * terms * total.sites) as f64;
         match sums.rows >= min_rows && sums.rows.fract() == 0.0 && sums.deviance >= 0.0 {

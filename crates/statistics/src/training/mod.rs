@@ -18,6 +18,7 @@ pub use plain_table::plain_table;
 
 /// The minimum number of rows in a site's table and in each of its categories, as in DataSHIELD.
 pub const MIN_CELL: u64 = 3;
+pub const DEFAULT_MIN_CELL: u64 = 5;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -85,7 +85,8 @@ impl Newton {
             Err(_) if is_logistic && previous.is_some() => return refuse(SEPARATION),
             Err(term) => {
                 return refuse(format!(
-                    "'{}' is constant, or follows from the features before it; leave it out",
+                    "'{}' is constant, or collinear with earlier features; leave it out, or subtract its \
+                     offset if it has huge, nearly equal values",
                     self.design.terms()[term]
                 ));
             }

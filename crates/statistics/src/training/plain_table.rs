@@ -7,36 +7,29 @@ use tables::{Defect, NumberColumn, Reader};
 /// The table is held in memory while the script runs.
 const MAX_BYTES: usize = 512 << 20;
 
-/// Comma-separated UTF-8 with decimal points, and with empty cells for missing values. It has only
-/// `columns`, unless that is empty.
-pub fn plain_table(
-    mut table: Reader<impl Read>,
+/// Comma-separated UTF-8 with only `columns`, unless that is empty. Columns of numbers get decimal
+/// points, and empty cells for missing values. Text stays as it is.
+pub fn plain_table<R: Read>(
+    open: impl Fn() -> Result<Reader<R>, tables::Error>,
     columns: &[String],
     min_rows: u64,
 ) -> Result<Vec<u8>, Error> {
-    let indexes: Vec<usize> = match columns {
-        [] => (0..table.columns().len()).collect(),
-        _ => columns.iter().map(|name| table.column(name)).collect::<Result<_, _>>()?,
-    };
-    // The columns that have held only numbers so far. Their decimal mark must be certain.
-    let numbers = |index: &usize| NumberColumn::new(&table, &table.columns()[*index]).ok();
-    let mut numbers: Vec<_> = indexes.iter().map(numbers).collect();
+    let mut table = open()?;
+    let names = if columns.is_empty() { table.columns() } else { columns };
+    let indexes = names.iter().map(|name| table.column(name)).collect::<Result<Vec<_>, _>>()?;
+    let are_numbers = find_numbers(open()?, names)?;
     let (mut csv, mut rows) = (String::new(), 0);
-    indexes.iter().for_each(|index| push_cell(&mut csv, &table.columns()[*index]));
+    names.iter().for_each(|name| push_cell(&mut csv, name));
     end_row(&mut csv);
     while let Some(row) = table.next_row()? {
-        for (index, numbers) in indexes.iter().zip(&mut numbers) {
-            match numbers.as_mut().and_then(|column| column.read(&row).err()) {
-                Some(tables::Error::Row { defect: Defect::NotNumber(_), .. }) => *numbers = None,
-                Some(error) => return Err(error.into()),
-                None => {}
-            }
-            let text = row.value(*index).unwrap_or_default();
-            // Other numbers stay as they are, because long ids and leading zeros would suffer.
-            match text.contains([',', '.']).then(|| row.number(*index)).flatten() {
-                Some(number) if text.parse() != Ok(number) => {
+        for (index, is_number) in indexes.iter().zip(&are_numbers) {
+            let text = row.text(*index);
+            match is_number.then(|| row.number(*index)) {
+                Some(None) => push_cell(&mut csv, ""),
+                Some(Some(number)) if text.parse() != Ok(number) => {
                     push_cell(&mut csv, &number.to_string());
                 }
+                // Rewriting plain numbers would damage long ids and leading zeros.
                 _ => push_cell(&mut csv, text),
             }
         }
@@ -46,11 +39,33 @@ pub fn plain_table(
             return refuse("a script can read at most 512 MiB; approve it for fewer columns");
         }
     }
-    numbers.iter().flatten().try_for_each(NumberColumn::finish)?;
     match min_rows.max(MIN_CELL) {
         min_rows if rows < min_rows => refuse(format!("the table has fewer than {min_rows} rows")),
         _ => Ok(csv.into_bytes()),
     }
+}
+
+/// Whether each column holds only numbers. Their decimal mark must then be certain.
+fn find_numbers(
+    mut table: Reader<impl Read>,
+    names: &[String],
+) -> Result<Vec<bool>, tables::Error> {
+    let column = |name: &String| NumberColumn::new(&table, name).map(|it| Some((it, None)));
+    let mut columns = names.iter().map(column).collect::<Result<Vec<_>, _>>()?;
+    while let Some(row) = table.next_row()? {
+        for column in &mut columns {
+            let Some((numbers, ambiguity)) = column else { continue };
+            match numbers.read(&row) {
+                Err(tables::Error::Row { defect: Defect::NotNumber(_), .. }) => *column = None,
+                Err(error) => *ambiguity = Some(error),
+                Ok(_) => {}
+            }
+        }
+    }
+    for (numbers, ambiguity) in columns.iter_mut().flatten() {
+        ambiguity.take().map_or_else(|| numbers.finish(), Err)?;
+    }
+    Ok(columns.iter().map(Option::is_some).collect())
 }
 
 fn push_cell(csv: &mut String, text: &str) {

@@ -73,6 +73,7 @@ fn unusable_tables_are_refused_with_their_cause_and_without_values() {
         ("y x", mixed("777,2", 5), "not always 0 or 1"),
         ("y x", mixed("1,777e200", 5), "larger unit"),
         ("y x", mixed("1,1", 1), "'x' is constant"),
+        ("y x", table(&[("0,0.7", 50_000), ("1,0.7", 50_000)]), "'x' is constant"),
         ("y x", mixed("1,2", 5), "--l2"),
         ("y x", separated.clone(), "--l2"),
         ("y z", separated.clone(), "no column 'z'"),
@@ -82,6 +83,18 @@ fn unusable_tables_are_refused_with_their_cause_and_without_values() {
         assert!(refusal.contains(cause) && !refusal.contains("777"), "{cause}: {refusal}");
     }
     assert_eq!(fit(Family::Logistic, "y x", 1.0, &separated).unwrap().coefficients[1].low, None);
+}
+
+#[test]
+fn a_refusal_depends_on_neither_the_order_of_rows_nor_the_coefficients() {
+    let refusal = |csv| fit(Family::Linear, "x=a,b y=a,b", 0.0, csv).unwrap_err().for_others();
+    assert_eq!(refusal("y,x\na,c\nc,a\n"), refusal("y,x\nc,a\na,c\n"));
+    let design = Design { family: Family::Linear, outcome: "y".parse().unwrap(), features: vec![] };
+    for intercept in [1e15, 1e300, f64::NAN] {
+        let csv = table(&[("1,1", 20)]);
+        let counters = design.tally(&[intercept], Reader::new(csv.as_bytes()).unwrap(), 0);
+        assert_eq!(counters.unwrap().len(), design.counters());
+    }
 }
 
 fn update(model: &Model, returned: [f64; 4]) -> Result<Vec<u64>, Error> {
@@ -116,9 +129,9 @@ fn neither_nan_nor_an_unclipped_total_reaches_the_model() {
 
 #[test]
 fn a_script_gets_plain_csv_with_only_the_approved_columns() {
-    let saved = "\u{feff}name;dose;zip\r\nAnn;1,5;01234\r\nBob;NA;\"a,\"\"b\"\r\nCy;-2;7\r\n";
-    let table = || Reader::new(saved.as_bytes()).unwrap();
-    let csv = plain_table(table(), &["zip".into(), "dose".into()], 0).unwrap();
-    assert_eq!(String::from_utf8(csv).unwrap(), "zip,dose\n01234,1.5\n\"a,\"\"b\",\n7,-2\n");
-    assert!(plain_table(table(), &[], 4).is_err());
+    let saved = "\u{feff}name;dose;zip\r\nAnn;1,5;1,2\r\nBob;NA;\"a,\"\"b\"\r\nCy;1 234;-\r\n";
+    let table = || Reader::new(saved.as_bytes());
+    let csv = plain_table(table, &["zip".into(), "dose".into()], 0).unwrap();
+    assert_eq!(String::from_utf8(csv).unwrap(), "zip,dose\n\"1,2\",1.5\n\"a,\"\"b\",\n-,1234\n");
+    assert!(plain_table(table, &[], 4).is_err());
 }

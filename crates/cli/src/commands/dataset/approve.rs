@@ -18,6 +18,7 @@ use client::{
 use objects::Cid;
 use protocol::datasets::{MAX_SITES, MIN_SITES, training::Learner};
 use serde_json::{Value, json};
+use statistics::training::{DEFAULT_MIN_CELL, MIN_CELL};
 use std::path::Path;
 
 const AFTER_APPROVE: &str = "\
@@ -28,7 +29,7 @@ approval. Training adds no noise and spends no budget; see docs/federated.md.
 Examples:
   polity dataset approve patients train.py
   polity dataset approve patients logistic --columns age,stage,died
-  polity dataset approve patients linear --min-sites 5";
+  polity dataset approve patients linear --columns age,weight --min-sites 5";
 
 const AFTER_WITHDRAW: &str = "\
 A fit that is running loses this site before its next total.
@@ -38,8 +39,9 @@ Examples:
   polity dataset withdraw patients logistic";
 
 const WARNING: &str = "\
-Training hides this site's update in a total, but does not protect individual people. It adds no \
-noise and spends no budget, and an asker who crafts models can learn about single rows.";
+Training adds no noise and spends no budget. An asker who crafts models can learn about individual \
+rows. One who varies the sites can learn this site's update, unless --min-sites counts you and all \
+your partners.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_APPROVE)]
@@ -53,11 +55,15 @@ pub(in crate::commands) struct ApproveArgs {
     /// Refuse the script unless it has this CID
     #[arg(long, value_name = "CID")]
     cid: Option<Cid>,
-    /// The only columns that it may read. Default: all
-    #[arg(long, value_name = "COLUMN,…", value_delimiter = ',')]
+    /// The only columns that it may read; required for a regression. Default: all
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     columns: Vec<String>,
-    /// Join no round with fewer sites. If that is you and all your partners, nobody can subtract
-    /// the totals of two sets of sites
+    /// The minimum number of rows in the table, and in each category of a regression
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_MIN_CELL)]
+    #[arg(value_parser = clap::value_parser!(u64).range(MIN_CELL..))]
+    min_cell: u64,
+    /// Refuse rounds with fewer sites. Count yourself and all your partners, so that nobody can
+    /// isolate your update by comparing rounds
     #[arg(long, value_name = "N", default_value_t = MIN_SITES)]
     min_sites: usize,
 }
@@ -110,15 +116,19 @@ pub(super) async fn approve(args: ApproveArgs, context: &Context<'_>) -> Result<
     let (learner, script) = read_learner(&args.learner, context)?;
     if let Some(cid) = cid.filter(|cid| learner != Learner::Script(*cid)) {
         let name = text::escape(&args.learner);
-        return Err(Failure::usage(format!("{name} is {learner}, not {cid}"))
+        return Err(Failure::usage(format!("{name} does not have the CID {cid}; it is {learner}"))
             .next("nothing was approved; get the exact file from the asker"));
+    }
+    if script.is_none() && columns.is_empty() {
+        return Err(Failure::usage("name the columns that regressions may use")
+            .next("add --columns age,stage,died; leave out names and ids"));
     }
     let info = describe(&dataset, context).await?;
     if let Some(column) = columns.iter().find(|column| !info.columns.contains(column)) {
         return Err(Failure::usage(format!("{dataset} has no column '{}'", text::escape(column)))
             .next(format!("choose from: {}", text::escape(&info.columns.join(",")))));
     }
-    let approval = Approval { learner, script, columns, min_sites };
+    let approval = Approval { learner, script, columns, min_sites, min_cell: args.min_cell };
     approvals_of(&dataset, context)?.add(&approval)?;
     context.out.data(&summary(&approval), String::new)?;
     let askers: String = info.allow.iter().map(|owner| format!(", {}", owner.name)).collect();
@@ -191,6 +201,7 @@ fn summary(approval: &Approval) -> Value {
         "cid": approval.script.as_ref().map(|script| script.cid().to_string()),
         "columns": approval.columns,
         "min_sites": approval.min_sites,
+        "min_cell": approval.min_cell,
     })
 }
 
@@ -200,5 +211,6 @@ fn fields(approval: &Approval) -> String {
     fields.extend(script.iter().map(|script| ("CID", script.cid().to_string())));
     fields.push(("columns", if columns.is_empty() { "all".into() } else { columns.join(", ") }));
     fields.push(("sites", format!("at least {min_sites}")));
+    fields.push(("cells", format!("at least {} rows", approval.min_cell)));
     out::fields(&fields)
 }

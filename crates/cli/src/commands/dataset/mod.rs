@@ -5,6 +5,7 @@ mod fit;
 mod question;
 mod settings;
 mod show;
+mod site_options;
 mod stats;
 mod table;
 
@@ -47,7 +48,7 @@ pub(super) enum Command {
     Fit(Box<fit::Args>),
     /// Let a script or a regression train on your dataset
     Approve(approve::ApproveArgs),
-    /// List what may train on your dataset, and show the last script's output
+    /// List the approvals, and show the last script's output
     Approvals(approve::ListArgs),
     /// Withdraw an approval
     Withdraw(approve::WithdrawArgs),

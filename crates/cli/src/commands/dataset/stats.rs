@@ -1,6 +1,9 @@
 //! `polity dataset stats`
 
-use super::{super::Context, dataset_name, question::QuestionOptions, show::names, table};
+use super::{
+    super::Context, dataset_name, question::QuestionOptions, show::names,
+    site_options::SiteOptions, table,
+};
 use crate::{connect, out};
 use api::{
     datasets::{Participants, SiteChoice, StatisticsAnswer},
@@ -43,18 +46,11 @@ pub(in crate::commands) struct Args {
     /// Compute the total under encryption, so that 'polity verify' can check it; slower
     #[arg(long)]
     checked: bool,
-    /// Ask only these owners or nodes. Default: all that offer the dataset
-    #[arg(long, value_name = "OWNER", help_heading = "Sites")]
-    site: Vec<String>,
-    /// Do not ask this owner or node
-    #[arg(long, value_name = "OWNER", help_heading = "Sites")]
-    without: Vec<String>,
+    #[command(flatten)]
+    sites: SiteOptions,
     /// Go on without sites that refuse or are offline
     #[arg(long, help_heading = "Sites")]
     partial: bool,
-    /// Name two or three owners that add the shares. Default: two of the sites
-    #[arg(long, value_name = "OWNER", help_heading = "Sites")]
-    aggregator: Vec<String>,
     #[command(flatten)]
     question: QuestionOptions,
 }
@@ -65,12 +61,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let layout = Layout::new(&query, checked).map_err(|error| Failure::usage(error.to_string()))?;
     let (epsilon, output) = (query.epsilon, output.filter(|_| !dry_run));
     output.iter().try_for_each(|dir| check_output(dir))?;
-    let choice = SiteChoice {
-        sites: args.site.into_iter().collect(),
-        without: args.without.into_iter().collect(),
-        aggregators: args.aggregator.into_iter().collect(),
-        partial: args.partial,
-    };
+    let choice = SiteChoice { partial: args.partial, ..args.sites.choice() };
     let node = connect::node(&context.data()?)?;
     let answer =
         call(&node, AskStatistics { dataset, query, choice, checked, fresh, dry_run }).await?;

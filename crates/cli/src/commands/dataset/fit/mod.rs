@@ -4,7 +4,7 @@ mod regression;
 mod rounds;
 mod script;
 
-use super::{super::Context, approve::read_learner, dataset_name};
+use super::{super::Context, approve::read_learner, dataset_name, site_options::SiteOptions};
 use client::{Exit, Failure, text, whole_file};
 use protocol::datasets::training::Learner;
 use rounds::Rounds;
@@ -17,11 +17,12 @@ use std::{
 
 const AFTER: &str = "\
 Each site's operator must approve the learner first; a refusal says how. You
-learn only totals over at least three sites. They have no noise, so training
-protects sites, not individual people. See docs/federated.md.
+get totals over at least three sites. They have no noise, so training
+does not protect individual people. See docs/federated.md.
 
 A script defines initial(), which returns the model as numbers, arrays, lists or
-dicts, and train(model, path), which returns (model, rows) or (model, rows, loss).
+dicts, and train(model, path), which returns (model, rows) or
+(model, rows, loss).
 
 Examples:
   polity dataset fit patients logistic --outcome died --features age sex=F,M
@@ -48,19 +49,13 @@ pub(in crate::commands) struct Args {
     /// The directory for model.json, which is replaced after every round, or for coefficients.csv
     #[arg(short, long, value_name = "DIR")]
     output: Option<PathBuf>,
-    /// Use only this site; repeatable. Default: all that offer the dataset
-    #[arg(long, value_name = "OWNER")]
-    site: Vec<String>,
-    /// Leave out this site; repeatable
-    #[arg(long, value_name = "OWNER")]
-    without: Vec<String>,
-    /// Let this owner add the shares; give two or three. Default: two of the sites
-    #[arg(long, value_name = "OWNER")]
-    aggregator: Vec<String>,
+    #[command(flatten)]
+    sites: SiteOptions,
     /// The column to predict: a number, or two categories as in died=no,yes
     #[arg(long, value_name = "COLUMN", help_heading = "Regressions")]
     outcome: Option<Variable>,
-    /// Numbers such as age, or all categories with the reference first: stage=I,II,III
+    /// The predictors, separated by spaces: a numeric column such as age, or a categorical one with
+    /// its reference first, such as stage=I,II,III
     #[arg(long, value_name = "COLUMN", num_args = 1.., requires = "outcome", help_heading = "Regressions")]
     features: Vec<Variable>,
     /// The ridge penalty: scikit-learn's alpha, or 1/C
@@ -72,7 +67,7 @@ pub(in crate::commands) struct Args {
         help_heading = "Regressions"
     )]
     l2: f64,
-    /// The maximum Euclidean length of a site's change to the model in one round
+    /// The maximum L2 norm of a site's update in one round
     #[arg(
         long,
         value_name = "X",
@@ -133,10 +128,9 @@ fn failure(error: training::Error) -> Failure {
 /// Reads the table of `--try`.
 fn read_table<T>(
     path: &Path,
-    read: impl FnOnce(tables::Reader) -> Result<T, training::Error>,
+    read: impl FnOnce(&Path) -> Result<T, training::Error>,
 ) -> Result<T, Failure> {
-    let result = tables::Reader::open(path).map_err(Into::into).and_then(read);
-    result.map_err(|error| Failure::usage(format!("{}: {error}", text::path(path))))
+    read(path).map_err(|error| Failure::usage(format!("{}: {error}", text::path(path))))
 }
 
 /// At least four significant digits.

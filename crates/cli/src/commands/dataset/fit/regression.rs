@@ -3,7 +3,9 @@
 use super::{Args, Rounds, failure, number, read_table};
 use crate::out;
 use client::{Failure, text};
-use statistics::training::{Coefficient, Design, Family, MIN_CELL, Newton, Regression, Total};
+use statistics::training::{
+    Coefficient, DEFAULT_MIN_CELL, Design, Family, Newton, Regression, Total,
+};
 
 const DEFAULT_MAX_ROUNDS: u32 = 50;
 
@@ -13,6 +15,13 @@ pub(super) async fn fit(
     mut rounds: Rounds<'_>,
 ) -> Result<(), Failure> {
     let outcome = args.outcome.clone().expect("a regression has an outcome");
+    // A column's name may contain a comma, so this is not an error.
+    if let Some(feature) = args.features.iter().find(|feature| feature.column.contains(',')) {
+        rounds.say(&format!(
+            "'{}' is read as one column; separate features by spaces.",
+            feature.column
+        ));
+    }
     let design = Design { family, outcome, features: args.features.clone() };
     let counters = design.counters();
     let mut newton = Newton::new(design, args.l2).map_err(failure)?;
@@ -20,9 +29,10 @@ pub(super) async fn fit(
     for round in 1..=max_rounds {
         let total = match &args.trial {
             None => rounds.total(newton.model(), counters).await?,
-            Some(path) => read_table(path, |table| {
+            Some(path) => read_table(path, |file| {
+                let table = tables::Reader::open(file)?;
                 let (design, coefficients) = Design::decode(&newton.model())?;
-                Ok(Total::of_one_site(&design.tally(&coefficients, table, MIN_CELL)?))
+                Ok(Total::of_one_site(&design.tally(&coefficients, table, DEFAULT_MIN_CELL)?))
             })?,
         };
         if let Some(regression) = newton.step(&total).map_err(failure)? {

@@ -37,12 +37,7 @@ impl<'a> Rounds<'a> {
         context: &'a Context<'a>,
     ) -> Result<Self, Failure> {
         // A site that refuses the first round ends the fit, so that the user can mend the cause.
-        let choice = SiteChoice {
-            sites: args.site.iter().cloned().collect(),
-            without: args.without.iter().cloned().collect(),
-            aggregators: args.aggregator.iter().cloned().collect(),
-            partial: false,
-        };
+        let choice = args.sites.choice();
         Ok(Self {
             context,
             dataset: &args.dataset,

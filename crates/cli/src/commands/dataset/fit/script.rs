@@ -9,7 +9,7 @@ use client::{
 use serde::Serialize;
 use serde_json::{Value, json};
 use statistics::training::{
-    MIN_CELL, Total,
+    DEFAULT_MIN_CELL, Total,
     averaging::{Model, Progress},
     plain_table,
 };
@@ -35,7 +35,9 @@ pub(super) async fn fit(
     mut rounds: Rounds<'_>,
     context: &Context<'_>,
 ) -> Result<(), Failure> {
-    let read = |path| read_table(path, |table| plain_table(table, &[], MIN_CELL));
+    let read = |path| {
+        read_table(path, |file| plain_table(|| tables::Reader::open(file), &[], DEFAULT_MIN_CELL))
+    };
     let trial = args.trial.as_deref().map(read).transpose()?.map(Bytes::from);
     let runtime =
         context.launch.runtime().map_err(|error| Failure::internal(format!("{error:#}")))?;
@@ -93,7 +95,7 @@ fn report(
     let clipped = history.iter().filter(|round| round.clipped_sites > 0).count();
     if clipped > 0 {
         rounds.warn(format!(
-            "updates were clipped to the length {} in {clipped} of {} rounds, which slows learning; raise --clip, or take smaller steps",
+            "updates were clipped to the L2 norm {} in {clipped} of {} rounds, which slows learning; raise --clip, or take smaller steps",
             args.clip,
             history.len()
         ));

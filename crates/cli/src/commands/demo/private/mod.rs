@@ -6,9 +6,9 @@ mod patients;
 
 use super::{Demo, network::DemoNetwork};
 use crate::out;
-use client::{DataDir, Exit, Failure, text};
+use client::{DataDir, Exit, Failure, text, training::CAPTURED_MESSAGES};
 use identity::PublicKey;
-use observations::{OBSERVED, Observations};
+use observations::Observations;
 use patients::{AGE_EFFECT, Patients, STAGE_EFFECTS};
 use std::{fs, process::Stdio};
 use tokio::process::Command;
@@ -28,8 +28,8 @@ struct Party {
 
 impl Party {
     fn set_up(data: &DataDir, patients: usize) -> Result<Self, Failure> {
-        let observed = data.root().join(OBSERVED);
-        fs::create_dir(&observed).map_err(|error| Failure::file(&observed, &error))?;
+        let captured = data.root().join(CAPTURED_MESSAGES);
+        fs::create_dir(&captured).map_err(|error| Failure::file(&captured, &error))?;
         let patients = Patients::generate(patients)?;
         if !patients.rows.is_empty() {
             let file = data.root().join("patients.csv");
@@ -55,7 +55,7 @@ impl Party {
 
 impl Demo<'_> {
     pub(super) async fn run_private(&self) -> Result<Exit, Failure> {
-        self.step("A researcher and five hospitals found a network, and start their nodes");
+        self.step("A researcher and five hospitals set up a network, and start their nodes");
         let network = DemoNetwork::found(self.dir, 1 + PATIENTS.len() as u8, 0, "")?;
         let parties = network.homes.iter().zip([0].into_iter().chain(PATIENTS));
         let parties = parties.map(|(data, patients)| Party::set_up(data, patients));
@@ -75,7 +75,7 @@ impl Demo<'_> {
         let add = "dataset add patients patients.csv --epsilon-budget 1 --allow";
         self.run_at_all(hospitals, &format!("{add} {}", researcher.name)).await?;
 
-        self.step("The researcher asks for statistics. Noise hides every single patient");
+        self.step("The researcher asks for statistics. Noise hides each individual patient");
         self.show(researcher, STATISTICS, Exit::Success).await?;
         let rows = hospitals.iter().flat_map(|hospital| &hospital.patients.rows);
         let (count, ages) = (rows.clone().count(), rows.map(|row| row.age).sum::<f64>());
@@ -97,7 +97,7 @@ impl Demo<'_> {
         let [_, second, third] = STAGE_EFFECTS;
         self.print_indented(&format!(
             "The patients were generated with the effects {AGE_EFFECT}, {second} and {third}.\n\
-             Training has no noise: it protects the hospitals, but not single patients."
+             Training has no noise: hospitals approve it only for askers whom they trust."
         ));
         Ok(())
     }

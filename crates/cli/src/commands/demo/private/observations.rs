@@ -1,7 +1,7 @@
 //! What one party of the demo could see: its node's files, and the messages that the node saved.
 
 use super::Party;
-use client::{Failure, text};
+use client::{Failure, text, training::CAPTURED_MESSAGES};
 use data_encoding::HEXLOWER;
 use identity::{Signed, canonical};
 use memchr::memmem;
@@ -16,8 +16,6 @@ use std::{
     path::Path,
 };
 
-/// Where a node of a demonstration saves each message, as `SENDER.DIGEST`.
-pub(super) const OBSERVED: &str = "observed";
 const SHOWN_SHARE_BYTES: usize = 12;
 
 #[derive(Default, Serialize)]
@@ -46,7 +44,9 @@ impl Observations {
                     continue;
                 }
                 seen.other_names += names;
-                if path.with_extension("") == root.join(OBSERVED).join(other.node.to_string()) {
+                if path.with_extension("")
+                    == root.join(CAPTURED_MESSAGES).join(other.node.to_string())
+                {
                     seen.decode(&other.name, content);
                 }
             }

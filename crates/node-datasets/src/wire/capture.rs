@@ -1,19 +1,19 @@
 //! Saves the messages that a node receives, so that `polity demo --private` can show them.
 
-use client::whole_file;
+use client::{training::CAPTURED_MESSAGES, whole_file};
 use concurrency::block_in_place;
 use identity::{Digest, PublicKey};
 use node_core::NodeContext;
 use std::{io, path::PathBuf};
 
-pub(super) struct Observer {
+pub(super) struct MessageCapture {
     dir: PathBuf,
 }
 
-impl Observer {
-    /// `None` unless the network is a demonstration, and the data directory contains `observed`.
+impl MessageCapture {
+    /// `None` unless the network is a demonstration, and the directory exists.
     pub(super) fn of(context: &NodeContext) -> Option<Self> {
-        let dir = context.data.root().join("observed");
+        let dir = context.data.root().join(CAPTURED_MESSAGES);
         (context.home.chain.genesis().params.demonstration && dir.is_dir()).then_some(Self { dir })
     }
 
