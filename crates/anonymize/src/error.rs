@@ -31,6 +31,10 @@ pub enum Error {
         "the dates in the column '{0}' may begin with either the day or the month; write them like 2024-01-31"
     )]
     AmbiguousDates(String),
+    #[error(
+        "line {line} has a value in the column '{column}' that is written like 1.2E+11 or 1.000, so different people could get one pseudonym; export the column from its source as text or plain digits (in R, after options(scipen = 99))"
+    )]
+    UnclearIdentifier { column: String, line: u64 },
     #[error("the table has more than {MAX_ROWS} rows or needs more than {} GiB of memory; drop columns, or split it into files with different people", MAX_BYTES >> 30)]
     TooLarge,
 }

@@ -82,12 +82,13 @@ impl Partitioner<'_> {
     /// The dimensions in which the rows differ.
     fn widest_first(&self, rows: &[u32]) -> Vec<usize> {
         let dimensions = &self.table.dimensions;
-        let mut bounds = vec![(u32::MAX, 0); dimensions.len()];
+        let (mut lows, mut highs) = (vec![u32::MAX; dimensions.len()], vec![0; dimensions.len()]);
         for row in rows {
-            for ((low, high), rank) in bounds.iter_mut().zip(self.table.ranks(*row)) {
-                (*low, *high) = (*rank.min(low), *rank.max(high));
+            for ((low, high), rank) in lows.iter_mut().zip(&mut highs).zip(self.table.ranks(*row)) {
+                (*low, *high) = ((*low).min(*rank), (*high).max(*rank));
             }
         }
+        let bounds = lows.into_iter().zip(highs);
         let spreads: Vec<_> =
             dimensions.iter().zip(bounds).map(|(it, (low, high))| it.spread(low, high)).collect();
         let mut columns: Vec<_> = (0..spreads.len()).filter(|at| spreads[*at] > 0.0).collect();

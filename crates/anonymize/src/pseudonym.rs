@@ -1,7 +1,6 @@
 //! Replaces identifiers by keyed hashes.
 
 use crate::Error;
-use tables::Category;
 
 pub(crate) const MIN_SECRET_CHARS: usize = 20;
 /// Users join tables by their pseudonyms, so this text and the format never change.
@@ -18,8 +17,8 @@ impl PseudonymKey {
     }
 
     /// Has 96 bits, and begins with a letter so that no spreadsheet reads it as a number.
-    pub(crate) fn pseudonym(&self, value: &str) -> String {
-        let hash = blake3::keyed_hash(&self.0, Category::key(value).as_bytes());
+    pub(crate) fn pseudonym(&self, category: &str) -> String {
+        let hash = blake3::keyed_hash(&self.0, category.as_bytes());
         ["p", &hash.to_hex()[..24]].concat()
     }
 }

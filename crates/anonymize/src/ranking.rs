@@ -57,22 +57,24 @@ impl Ranking {
         }
         let name = self.stated.column;
         if kind == Kind::Number
-            && let Err(cause) = self.column.and_then(|column| column.finish())
+            && let Err(cause) = self.column.and_then(|column| column.finish_strictly())
         {
             return Err(Error::NotNumbers { column: name, cause });
         }
-        let codes = || self.texts.iter().map(Category::key);
+        let mut keys = Texts::default();
+        if matches!(kind, Kind::Code | Kind::Category) {
+            self.texts.iter().for_each(|text| keys.push(&Category::key(text)));
+        }
         let (ranks, examples) = match kind {
             Kind::Number | Kind::Date => rank(self.numbers.iter().map(|it| ordered_bits(*it))),
-            Kind::Code => rank_texts(codes().map(|it| if is_missing(it) { "" } else { it })),
+            Kind::Code => rank_texts(keys.iter().map(|it| if is_missing(it) { "" } else { it })),
             // NA may be Namibia.
-            Kind::Category => rank_texts(codes()),
+            Kind::Category => rank_texts(keys.iter()),
         };
         let numbers = examples.iter().map(|row| self.numbers[*row as usize]).collect();
         let mut texts = Texts::default();
-        for text in examples.iter().map(|row| self.texts.get(*row as usize)) {
-            texts.push(if kind == Kind::Code { Category::key(text) } else { text });
-        }
+        let shown = if kind == Kind::Code { &keys } else { &self.texts };
+        examples.iter().for_each(|row| texts.push(shown.get(*row as usize)));
         Ok((Dimension { name, kind, texts, numbers }, ranks))
     }
 

@@ -12,7 +12,7 @@ use rayon::{
     slice::ParallelSliceMut,
 };
 use std::io::Read;
-use tables::write_row;
+use tables::{write_cell, write_row};
 
 /// The groups that threads work on before their results are collected.
 const BATCH_GROUPS: usize = 8192;
@@ -50,7 +50,9 @@ pub fn anonymize(input: impl Read, options: &Options, secret: &str) -> Result<Re
     let groups: Vec<_> = labelled.chunk_by(|a, b| a.0 == b.0).collect();
     report.groups = groups.len();
 
-    let mut text = String::new();
+    // Without the mark, Excel reads UTF-8 as Windows-1252.
+    let mut text =
+        String::from(if table.has_bom || table.guessed_encoding { "\u{feff}" } else { "" });
     let columns = table.columns.iter().filter(|(_, role)| *role != Role::Dropped);
     write_row(columns.map(|(name, _)| name.as_str()), table.delimiter, &mut text);
     for batch in groups.chunks(BATCH_GROUPS) {
@@ -88,15 +90,28 @@ fn diversity(table: &Table, rows: &[u32]) -> Option<usize> {
 
 fn write_group(table: &Table, labels: &Texts, mut rows: Vec<u32>) -> String {
     rows.sort_unstable_by(|a, b| table.copied(*a).cmp(table.copied(*b)));
+    // All rows share what stands before, between and after their copied cells.
+    let (mut shared, mut end) = (Texts::default(), String::new());
+    for (at, (_, role)) in
+        table.columns.iter().filter(|(_, role)| *role != Role::Dropped).enumerate()
+    {
+        end.extend((at > 0).then_some(char::from(table.delimiter)));
+        if let Role::Quasi(at) = role {
+            write_cell(labels.get(*at), table.delimiter, &mut end);
+        } else {
+            shared.push(&end);
+            end.clear();
+        }
+    }
+    // Readers skip a blank line.
+    end.push_str(if end.is_empty() && shared.len() == 0 { "\"\"\n" } else { "\n" });
     let mut text = String::new();
     for row in rows {
-        let mut copied = table.copied(row);
-        let cells = table.columns.iter().filter_map(|(_, role)| match role {
-            Role::Quasi(at) => Some(labels.get(*at)),
-            Role::Dropped => None,
-            _ => copied.next(),
-        });
-        write_row(cells, table.delimiter, &mut text);
+        for (before, cell) in shared.iter().zip(table.copied(row)) {
+            text.push_str(before);
+            write_cell(cell, table.delimiter, &mut text);
+        }
+        text.push_str(&end);
     }
     text
 }

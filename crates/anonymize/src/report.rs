@@ -16,7 +16,7 @@ const NOT_PROMISED: [&str; 4] = [
     "The result is not anonymous: treat it as personal data.",
     "Any column that is not generalised can identify a person to someone who knows its value.",
     "Two releases about the same people can be joined, and then single out a person.",
-    "The ranges follow from the data, so they reveal something about the values within them.",
+    "The ranges depend on the data, so they reveal something about the values within them.",
 ];
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -111,6 +111,7 @@ impl Report {
 
 fn warnings(table: &Table) -> Vec<String> {
     let mut warnings = Vec::from_iter(table.guessed_encoding.then(|| GUESSED_ENCODING.into()));
+    warnings.extend(table.totals_warning.clone());
     let mut rows: Vec<_> =
         (0..).take(table.rows.min(SAMPLE_ROWS)).map(|row| table.copied(row)).collect();
     for (name, role) in table.columns.iter().filter(|(_, role)| role.is_copied()) {

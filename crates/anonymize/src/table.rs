@@ -10,10 +10,12 @@ use crate::{
 };
 use rayon::iter::{IntoParallelIterator, ParallelIterator};
 use std::io::Read;
-use tables::Reader;
+use tables::{Reader, TotalsCheck};
 
 pub(crate) const MAX_ROWS: usize = 50_000_000;
 pub(crate) const MAX_BYTES: u64 = 8 << 30;
+/// The names of the row numbers that pandas and R write, also after reading them back.
+const ROW_NUMBERS: [&str; 3] = ["column_1", "Unnamed: 0", "...1"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
@@ -33,6 +35,8 @@ pub(crate) struct Table {
     pub(crate) sensitive: Vec<Vec<u32>>,
     pub(crate) delimiter: u8,
     pub(crate) guessed_encoding: bool,
+    pub(crate) has_bom: bool,
+    pub(crate) totals_warning: Option<String>,
     /// Row by row, a rank for each dimension.
     ranks: Vec<u32>,
     /// Row by row, `copied_width` cells.
@@ -57,14 +61,22 @@ impl Table {
         let sensitive = (0..roles.len()).filter(|at| roles[*at] == Role::Sensitive);
         let mut sensitive: Vec<_> = sensitive.map(|at| (at, Texts::default())).collect();
         let (mut copied, mut lines) = (Texts::default(), Vec::new());
+        let mut totals = TotalsCheck::default();
         while let Some(row) = reader.next_row()? {
             lines.push(row.line());
+            totals.push(&row);
             rankings.iter_mut().for_each(|ranking| ranking.push(&row));
             for (at, role) in roles.iter().enumerate().filter(|(_, role)| role.is_copied()) {
                 match key.as_ref().filter(|_| *role == Role::Pseudonym) {
-                    Some(key) => {
-                        copied.push(&row.value(at).map(|it| key.pseudonym(it)).unwrap_or_default())
+                    Some(_) if row.is_unclear_integer(at) => {
+                        let line = row.line();
+                        return Err(Error::UnclearIdentifier {
+                            column: reader.columns()[at].clone(),
+                            line,
+                        });
                     }
+                    Some(_) if row.value(at).is_none() => copied.push(""),
+                    Some(key) => copied.push(&key.pseudonym(&row.category(at))),
                     None => copied.push(row.text(at)),
                 }
             }
@@ -98,6 +110,8 @@ impl Table {
             sensitive: sensitive.collect::<Result<_, _>>()?,
             delimiter: reader.delimiter(),
             guessed_encoding: reader.guessed_encoding(),
+            has_bom: reader.has_bom(),
+            totals_warning: totals.warning(reader.columns()),
             ranks,
             copied,
         })
@@ -127,6 +141,12 @@ fn roles(reader: &Reader<impl Read>, options: &Options) -> Result<Vec<Role>, Err
     for (name, role) in quasi.chain(others) {
         if std::mem::replace(&mut roles[reader.column(name)?], role) != Role::Unchanged {
             return Err(Error::NamedTwice(name.clone()));
+        }
+    }
+    // Row numbers would reveal the order of the input.
+    for (name, role) in reader.columns().iter().zip(&mut roles) {
+        if *role == Role::Unchanged && ROW_NUMBERS.contains(&name.as_str()) {
+            *role = Role::Dropped;
         }
     }
     Ok(roles)

@@ -171,3 +171,35 @@ fn refusals_name_the_cause_and_no_value() {
         assert!(message.contains(cause) && !message.contains("PLANTED"), "{message}");
     }
 }
+
+#[test]
+fn numbers_that_saving_made_unclear_are_refused() {
+    let options = Options { pseudonyms: vec!["id".into()], ..options("x", 2) };
+    for (row, cause) in [
+        ("1e+05\t1", "one pseudonym"),
+        ("1,23457E+11\t1", "one pseudonym"),
+        ("1.000\t1", "one pseudonym"),
+        ("2\t1.200", "thousands"),
+    ] {
+        let table = format!("id\tx\n1E10\t850\n{row}\n");
+        let message = anonymize(table.as_bytes(), &options, SECRET).err().unwrap().to_string();
+        assert!(message.starts_with("line 3") && message.contains(cause), "{message}");
+    }
+}
+
+#[test]
+fn row_numbers_are_dropped_and_a_row_of_sums_is_noticed() {
+    let table = ",Unnamed: 0,x\n7,0,2\n8,1,2\n9,5,2\n10,9,6\n";
+    let Release { table: output, report } = release(table, &options("x", 2));
+    assert!(output.starts_with("x\n") && report.warnings[0].contains("line 5 has the sum"));
+    assert_eq!(release(table, &options("column_1", 2)).report.dropped, ["Unnamed: 0"]);
+}
+
+#[test]
+fn a_table_from_excel_gets_a_byte_order_mark() {
+    for table in
+        ["\u{feff}x\nö\nö".as_bytes(), b"x\n\xf6\n\xf6", b"\xff\xfex\0\n\0\xf6\0\n\0\xf6\0"]
+    {
+        assert_eq!(anonymize(table, &options("x", 2), "").unwrap().table, "\u{feff}x\nö\nö\n");
+    }
+}

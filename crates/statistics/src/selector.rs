@@ -83,14 +83,15 @@ impl<R: Read> Columns<'_, R> {
         Ok(Box::new(move |values| values.numbers[at].is_some_and(|number| holds(&number, &limit))))
     }
 
-    /// A stated category such as `NA` is not a missing value.
+    /// A stated category such as `NA` is not a missing value, and neither is `-` beside `+`.
     fn categories(&self, categories: &Categories) -> Result<Selector, Error> {
         let (at, positions) = (self.reader.column(&categories.column)?, positions(categories));
+        let has_plus = categories.values.iter().any(|value| value == "+");
         Ok(Box::new(move |values| {
-            let key = Category::key(values.row.text(at));
+            let key = &*values.row.category(at);
             match positions.binary_search_by_key(&key, |(category, _)| category.as_str()) {
                 Ok(found) => Some(positions[found].1),
-                Err(_) => (!is_missing(key)).then_some(positions.len()),
+                Err(_) => (!is_missing(key) || has_plus && key == "-").then_some(positions.len()),
             }
         }))
     }

@@ -49,7 +49,7 @@ pub(crate) fn from_windows_1252(bytes: &[u8]) -> String {
 /// A window onto an input, without its byte-order mark and with UTF-16 converted.
 pub(crate) struct Window<R> {
     input: R,
-    signature: Option<Signature>,
+    pub(crate) signature: Option<Signature>,
     pub(crate) bytes: Vec<u8>,
     /// Whether the input ends with these bytes.
     pub(crate) complete: bool,

@@ -11,9 +11,13 @@ pub enum Error {
     #[error("the file is empty; export the table again")]
     Empty,
     #[error(
-        "the first row has numbers or dates in place of column names; begin the file with a row of names"
+        "the first row has numbers or dates in place of column names; begin the file with a row of names, or rename columns such as 2019 to year_2019"
     )]
     NoHeader,
+    #[error(
+        "the name of column {0} is also among its values, so the first row may be a person's; give the file exactly one row of names, at its top, or rename that column"
+    )]
+    NameAmongValues(usize),
     /// `similar` differs from `name` only in case and punctuation. The other names stay out of the
     /// message, because a file without a header has a person's row in their place.
     #[error("the table has no column '{name}'; {}", match .similar {
@@ -35,7 +39,7 @@ pub enum Defect {
     #[error("is longer than {} MiB; look for a missing closing quote", crate::reader::MAX_ROW_BYTES >> 20)]
     TooLong,
     #[error(
-        "has more cells than the header; name every column in the first row, and put cells that contain the separator in quotes"
+        "has more cells than the header; name every column in the first row (in R, write with row.names = FALSE), and put cells that contain the separator in quotes"
     )]
     TooWide,
     #[error("has fewer cells than the header; complete or remove it")]

@@ -11,6 +11,7 @@ pub mod split;
 mod survey;
 #[cfg(test)]
 mod tests;
+mod totals;
 mod value;
 mod write;
 
@@ -18,8 +19,9 @@ pub use error::{Defect, Error};
 pub use number::NumberColumn;
 pub use reader::Reader;
 pub use survey::{ColumnSurvey, Survey, survey};
+pub use totals::TotalsCheck;
 pub use value::{Category, Row, is_missing};
-pub use write::write_row;
+pub use write::{write_cell, write_row};
 
 /// The warning for [`Reader::guessed_encoding`].
 pub const GUESSED_ENCODING: &str = "the file is not UTF-8, so it is read as Windows-1252; if letters look wrong, save it as 'CSV UTF-8'";

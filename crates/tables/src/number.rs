@@ -1,7 +1,12 @@
 //! Reads numbers with a decimal point or a decimal comma, and with separators between thousands.
 
 use crate::{Category, Defect, Error, Reader, Row, is_missing};
-use std::io::Read;
+use std::{borrow::Cow, io::Read};
+
+/// What may stand before decimals or between thousands.
+const MARKS: [char; 6] = ['.', ',', ' ', '\u{a0}', '\u{202f}', '\''];
+/// Below this, an `f64` holds every whole number.
+const EXACT_LIMIT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 
 pub(crate) struct Number {
     pub(crate) value: f64,
@@ -19,17 +24,26 @@ pub struct NumberColumn {
     mark: Option<char>,
     /// The first line with a mark, as long as all numbers with a mark are ambiguous.
     ambiguous_line: Option<u64>,
+    has_unmarked: bool,
+    delimiter: u8,
 }
 
 impl NumberColumn {
     /// # Errors
     /// As for [`Reader::column`].
     pub fn new(reader: &Reader<impl Read>, name: &str) -> Result<Self, Error> {
-        Ok(Self::at(reader.column(name)?, name))
+        Ok(Self::at(reader, reader.column(name)?))
     }
 
-    pub(crate) fn at(position: usize, name: &str) -> Self {
-        Self { name: name.into(), position, mark: None, ambiguous_line: None }
+    pub(crate) fn at(reader: &Reader<impl Read>, position: usize) -> Self {
+        Self {
+            name: reader.columns()[position].clone(),
+            position,
+            mark: None,
+            ambiguous_line: None,
+            has_unmarked: false,
+            delimiter: reader.delimiter(),
+        }
     }
 
     /// The number in this row, unless it is missing. `TRUE` is 1, and `FALSE` is 0.
@@ -45,6 +59,7 @@ impl NumberColumn {
             }
             return Err(row.error(Defect::NotNumber(self.name.clone())));
         };
+        self.has_unmarked |= number.mark.is_none();
         if let Some(mark) = number.mark {
             match self.mark.replace(mark) {
                 Some(earlier) if earlier != mark => {
@@ -63,6 +78,22 @@ impl NumberColumn {
     /// # Errors
     /// If the column has numbers such as `1,234`, and no other one shows what the mark means.
     pub fn finish(&self) -> Result<(), Error> {
+        if self.mark == Some('.') && !matches!(self.delimiter, b',' | b';') {
+            Ok(())
+        } else {
+            self.unambiguous()
+        }
+    }
+
+    /// Like [`Self::finish`], for the table's owner only: one row of a correct table can decide it.
+    ///
+    /// # Errors
+    /// Also if a column between tabs has only numbers such as `850` and `1.200`.
+    pub fn finish_strictly(&self) -> Result<(), Error> {
+        if self.has_unmarked { self.unambiguous() } else { self.finish() }
+    }
+
+    fn unambiguous(&self) -> Result<(), Error> {
         let error = |line| Error::Row { line, defect: Defect::AmbiguousNumber(self.name.clone()) };
         self.ambiguous_line.map(error).map_or(Ok(()), Err)
     }
@@ -73,9 +104,11 @@ impl NumberColumn {
 pub(crate) fn parse(text: &str, delimiter: u8) -> Option<Number> {
     let number = if let Ok(value) = text.parse::<f64>() {
         let mark = text.bytes().any(|byte| byte == b'.').then_some('.');
-        Number { value, mark, is_ambiguous: delimiter == b';' && is_grouped(text, &['.']) }
+        Number { value, mark, is_ambiguous: delimiter != b',' && is_grouped(text, &['.']) }
     } else if text.starts_with(char::is_alphabetic) {
         Number { value: Category::key(text).parse().ok()?, mark: None, is_ambiguous: false }
+    } else if !text.contains(MARKS) {
+        return None;
     } else {
         let (likely, other) = if delimiter == b',' { ('.', ',') } else { (',', '.') };
         let read = |mark| Some((with_mark(text, mark)?, mark));
@@ -87,8 +120,25 @@ pub(crate) fn parse(text: &str, delimiter: u8) -> Option<Number> {
     number.value.is_finite().then_some(number)
 }
 
+/// The digits of a whole number that is written like `7.000` or `1e+05`.
+pub(crate) fn whole(text: &str) -> Option<Cow<'_, str>> {
+    if let Some(value) = with_exponent(text) {
+        return (value.fract() == 0.0 && value.abs() < EXACT_LIMIT)
+            .then(|| (value as i64).to_string().into());
+    }
+    let whole = text.strip_suffix('0')?.trim_end_matches('0').strip_suffix(['.', ','])?;
+    (whole.parse::<i64>().is_ok() && !is_grouped(text, &[','])).then_some(whole.into())
+}
+
+/// The value of a number with an exponent as programs write it. `1E10` may be a code.
+pub(crate) fn with_exponent(text: &str) -> Option<f64> {
+    let [.., b'e' | b'E', b'+', _, _] = text.as_bytes() else { return None };
+    text.replace(',', ".").parse().ok()
+}
+
 fn with_mark(text: &str, mark: char) -> Option<f64> {
-    let separators = [if mark == '.' { ',' } else { '.' }, ' ', '\u{a0}', '\u{202f}', '\''];
+    // A space takes the place of the decimal mark.
+    let separators = MARKS.map(|other| if other == mark { ' ' } else { other });
     let (whole, fraction) = text.split_once(mark).unwrap_or((text, ""));
     if fraction.contains(separators)
         || whole.contains(separators) && !is_grouped(whole, &separators)
@@ -103,7 +153,7 @@ fn with_mark(text: &str, mark: char) -> Option<f64> {
 }
 
 /// Whether the text is a whole number with one of these separators before each three digits.
-fn is_grouped(text: &str, separators: &[char]) -> bool {
+pub(crate) fn is_grouped(text: &str, separators: &[char]) -> bool {
     text.trim_start_matches(['-', '+']).split_once(separators).is_some_and(|(first, rest)| {
         (1..=3).contains(&first.len())
             && !first.starts_with('0')

@@ -6,7 +6,7 @@
 use crate::{
     Defect, Error, Row,
     comments::{Reading, after_comments, first_line, is_comment, reading_of},
-    encoding::{Window, from_windows_1252},
+    encoding::{Signature, Window, from_windows_1252},
     split::{
         self, Cell, DELIMITERS, after_line_break, declared_delimiter, is_blank, is_title,
         split_padded_row,
@@ -76,7 +76,7 @@ impl<R: Read> Reader<R> {
         let places = 0..header.cells.len();
         let last_named = places.clone().rfind(|at| !header.text(*at).is_empty());
         let name = |at| match header.text(at) {
-            "" => format!("column_{}", at + 1),
+            "" => unnamed_column(at),
             name => name.replace("\r\n", " ").replace(char::is_control, " "),
         };
         reader.columns = places.map(name).collect();
@@ -115,6 +115,11 @@ impl<R: Read> Reader<R> {
     /// Whether a row so far was not UTF-8, and was read as Windows-1252.
     pub fn guessed_encoding(&self) -> bool {
         self.guessed_encoding
+    }
+
+    /// Whether the input begins with a byte-order mark.
+    pub fn has_bom(&self) -> bool {
+        matches!(self.window.signature, Some(Signature::Utf8 | Signature::Utf16(_)))
     }
 
     /// The next row that is not blank.
@@ -205,6 +210,10 @@ impl<R: Read> Reader<R> {
             self.text.push_str(&text);
         }
     }
+}
+
+pub(crate) fn unnamed_column(position: usize) -> String {
+    format!("column_{}", position + 1)
 }
 
 /// Where the header begins, and its delimiter.

@@ -1,6 +1,8 @@
 //! Tables as programs save them give the clean values, or the cause.
 
-use crate::{Category, Error, NumberColumn, Reader, encoding::CHUNK_BYTES, write_row};
+use crate::{
+    Category, Error, NumberColumn, Reader, encoding::CHUNK_BYTES, survey::survey_rows, write_row,
+};
 
 /// The header and the rows, with `|` between cells.
 fn read(bytes: impl AsRef<[u8]>) -> Result<Vec<String>, Error> {
@@ -81,6 +83,8 @@ fn errors_name_the_cause_and_no_value() {
         ("a\0,\0b\0", "not text"),
         ("SECRET,47\nb,52\n", "row of names"),
         ("SECRET,1970-01-31\n", "row of names"),
+        ("SECRET,2019,2020\n", "rename columns"),
+        ("a,b\n1,SECRET,2\n", "row.names = FALSE"),
         ("a,b\n\nSECRET\n", "line 3 has fewer cells"),
         ("a,b\nSECRET,1,\n", "line 2 has more cells"),
         ("a,b\n\"SECRET\"x,1\n", "line 2 has a stray quote"),
@@ -124,10 +128,20 @@ fn numbers_are_read_in_the_notation_of_their_column_or_refused() {
 
 #[test]
 fn spellings_of_a_category_are_equal_and_codes_are_not() {
-    for spelling in ["1.0", "1,0", " 1 ", "True"] {
+    for spelling in
+        ["1.0", "1,0", " 1 ", "True", "WAHR", "1.000", "1,000000", "1.000000000000000000e+00"]
+    {
         assert_eq!(Category::new(spelling), Category::new("1"));
     }
-    for (a, b) in [("01", "1"), ("250.10", "250.1"), ("C50.0", "C50"), ("1e1", "10")] {
+    for (a, b) in [
+        ("01", "1"),
+        ("250.10", "250.1"),
+        ("C50.0", "C50"),
+        ("1e1", "10"),
+        ("1,000", "1"),
+        ("1.5e+00", "1"),
+        ("1e+30", "2e+30"),
+    ] {
         assert_ne!(Category::new(a), Category::new(b));
     }
 }
@@ -137,4 +151,42 @@ fn written_cells_are_read_back_and_none_is_a_formula() {
     let mut table = "a;b;c;d\n".to_string();
     write_row(["x;\"y\"\nz", "-1,5", "=1+1", "-"], b';', &mut table);
     assert_eq!(read(table).unwrap()[1], "x;\"y\"\nz|-1,5|'=1+1|-");
+}
+
+#[test]
+fn three_zeros_are_decimals_where_the_number_is_read_so() {
+    for (table, category) in
+        [("a;b\n1,000;x", "1"), ("a\tb\n1.000\tx", "1"), ("a,b\n\"1,000\",x", "1,000")]
+    {
+        let mut reader = Reader::new(table.as_bytes()).unwrap();
+        assert_eq!(reader.next_row().unwrap().unwrap().category(0), category);
+    }
+}
+
+#[test]
+fn only_the_survey_reports_what_depends_on_several_rows() {
+    let findings = |table: &str| match survey_rows(Reader::new(table.as_bytes()).unwrap()) {
+        Ok(survey) => survey.warnings.concat(),
+        Err(error) => format!("refused: {error}"),
+    };
+    for (table, finding) in [
+        ("n;x\na;1\nb;2\nc;3\nd;4\n;10\n", "line 6 has the sum"),
+        ("n;x\na;3,33\nb;3,33\nc;3,33\nSumme;10,00\n", "line 5 has the sum"),
+        ("n\tx\na\t850\nb\t1.200\n", "thousands"),
+        ("SECRET,F,HIV\nBo,M,flu\nCy,F,flu\n", "refused: the name of column 2"),
+        ("SECRET,NA,,F\nBo,4,5,F\n", "refused: the name of column 4"),
+    ] {
+        let found = findings(table);
+        assert!(found.contains(finding) && !found.contains("SECRET"), "{table}: {found}");
+        read(table).unwrap();
+    }
+    assert_eq!(numbers('\t', &["850", "1.200"]).unwrap(), [850.0, 1.2]);
+    for table in [
+        "id\n1\n2\n3\n",
+        "x\n1\n-1\n1\n1\n",
+        "x\ty\n7.412\t7.412\n7.388\t7\n7.401\t7.4\n",
+        "age,treatment\n40,control\n50,treatment\n",
+    ] {
+        assert_eq!(findings(table), "", "{table}");
+    }
 }

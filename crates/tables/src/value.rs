@@ -41,6 +41,22 @@ impl<'a> Row<'a> {
         number::parse(self.text(column), self.delimiter).map(|number| number.value)
     }
 
+    /// The [`Category::key`] of a cell. Between semicolons, `1,000` is 1.
+    pub fn category(&self, column: usize) -> Cow<'a, str> {
+        let text = self.text(column);
+        match text.strip_suffix(",000") {
+            Some(whole) if self.delimiter == b';' && whole.parse::<i64>().is_ok() => whole.into(),
+            _ => Category::key(text),
+        }
+    }
+
+    /// Whether a cell may stand for several whole numbers, as `1.23457E+11` and `1.000` may.
+    pub fn is_unclear_integer(&self, column: usize) -> bool {
+        let text = self.text(column);
+        number::with_exponent(text).is_some()
+            || self.delimiter != b',' && text.ends_with(".000") && number::is_grouped(text, &['.'])
+    }
+
     pub(crate) fn error(&self, defect: Defect) -> Error {
         Error::Row { line: self.line, defect }
     }
@@ -61,20 +77,17 @@ impl Category {
     }
 
     pub fn matches(&self, row: &Row<'_>, column: usize) -> bool {
-        self.0 == Self::key(row.text(column))
+        self.0 == row.category(column)
     }
 
-    /// That form for the text of a cell.
-    pub fn key(text: &str) -> &str {
+    /// That form for a text. Pseudonyms are made from it, so it never changes.
+    pub fn key(text: &str) -> Cow<'_, str> {
         match text {
-            "true" | "True" | "TRUE" => "1",
-            "false" | "False" | "FALSE" => "0",
-            _ if !text.ends_with('0') => text,
-            _ => {
-                let whole =
-                    [".0", ",0", ".00", ",00"].iter().find_map(|end| text.strip_suffix(end));
-                whole.filter(|whole| whole.parse::<i64>().is_ok()).unwrap_or(text)
-            }
+            // Spreadsheets write these in their user's language.
+            "true" | "True" | "TRUE" | "WAHR" | "VRAI" | "VERDADERO" | "VERDADEIRO" | "VERO"
+            | "WAAR" => "1".into(),
+            "false" | "False" | "FALSE" | "FALSCH" | "FAUX" | "FALSO" | "ONWAAR" => "0".into(),
+            _ => number::whole(text).unwrap_or(text.into()),
         }
     }
 }
