@@ -109,7 +109,7 @@ impl Sum {
     ///
     /// # Errors
     /// If an opening is missing or invalid.
-    pub fn check_openings(&self, openings: &[Vec<u8>]) -> Result<(), Error> {
+    fn check_openings(&self, openings: &[Vec<u8>]) -> Result<(), Error> {
         self.session(openings)?;
         match &*self.scheme {
             Scheme::Checked(checked) => checked.keys(openings).map(drop),

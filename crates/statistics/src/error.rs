@@ -10,6 +10,8 @@ pub enum Error {
         "the question needs {needed} counters, and the maximum is {max}; ask for fewer bins, groups or statistics"
     )]
     TooLarge { needed: usize, max: usize },
+    #[error("the answer would be too large; ask for fewer quantiles, groups or statistics")]
+    TooManyEstimates,
     #[error("{}", .0.for_others())]
     Table(tables::Error),
     #[error("the table has no rows")]

@@ -100,9 +100,9 @@ impl Layout {
             (is_noisy, "The 95% intervals cover the added noise, and not the sampling error."),
             (!is_noisy && rows.iter().any(|row| row.low.is_some()), "The intervals cover the rounding of each site's sums. Narrower bounds reduce it."),
             (has(&["sum", "mean", "variance"]), "Missing values are left out, and values outside their bounds are clipped."),
-            (matches_text, "Categories must match exactly, also in case. --histogram counts other spellings as (other)."),
+            (matches_text, "Categories must match exactly, including case. --histogram counts other spellings as (other)."),
 (has(&["quantile"]), "A quantile is interpolated, so it may be off by up to one bin."),
-            (has(&["survival"]), "Times are rounded up to the end of their interval."),
+            (has(&["survival"]), "Times are rounded up to the end of their interval. If rows are censored within intervals, the curve is too high; narrower intervals reduce that."),
         ]
         .into_iter()
         .filter(|(applies, _)| *applies)

@@ -8,13 +8,16 @@ use crate::{
     measure::{Grid, Measure},
     selector::positions,
 };
-use protocol::datasets::question::{Axis, Decimal, Query};
+use protocol::datasets::question::{Axis, Decimal, Query, Statistic};
 use secure_sum::{Counter, Scale};
 
 /// With these, a counter stays below 2⁶⁰.
 const SHARED: Limits = Limits { counters: 16_000, rows: 100_000_000, steps: 10_000_000_000 };
 /// Decrypting an encrypted total takes a search, so its counters are coarser.
 const CHECKED: Limits = Limits { counters: 1000, rows: 10_000_000, steps: 10_000 };
+
+/// Statistics can share counters, so the work for their estimates has a limit of its own.
+const MAX_ESTIMATE_INPUTS: usize = 200_000;
 
 struct Limits {
     counters: usize,
@@ -63,11 +66,23 @@ impl Layout {
             })
         };
         let measures = query.statistics.iter().map(Measure::needed_by);
-        let inputs = measures.map(|needed| needed.into_iter().map(&mut place).collect()).collect();
+        let inputs: Vec<Vec<_>> =
+            measures.map(|needed| needed.into_iter().map(&mut place).collect()).collect();
         let groups = query.group.as_ref().map_or(1, Axis::cells);
         let needed = groups.saturating_mul(start);
         if needed > limits.counters {
             return Err(Error::TooLarge { needed, max: limits.counters });
+        }
+        let counters_read = |(statistic, inputs): (&Statistic, &Vec<usize>)| {
+            let counters: usize = inputs.iter().map(|at| parts[*at].width).sum();
+            match statistic {
+                Statistic::Quantiles { levels, .. } => counters * levels.len(),
+                _ => counters,
+            }
+        };
+        let read: usize = query.statistics.iter().zip(&inputs).map(counters_read).sum();
+        if groups.saturating_mul(read) > MAX_ESTIMATE_INPUTS {
+            return Err(Error::TooManyEstimates);
         }
         let axes = parts.iter().flat_map(|part| match &part.measure {
             Measure::Histogram(axis) => vec![axis],

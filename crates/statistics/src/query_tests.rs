@@ -288,3 +288,34 @@ fn mistakes_in_a_question_are_refused_before_it_is_asked() {
         assert!(text.parse::<Decimal>().is_err(), "{text}");
     }
 }
+
+#[test]
+fn a_refusal_does_not_depend_on_the_order_of_rows() {
+    let layout = layout("sum x:0..1; sum stage:0..1; epsilon 1");
+    let refusal = |rows| tally(&layout, rows, 1).err().unwrap().to_string();
+    assert_eq!(refusal(",I,1,1\nyes,I,1,1\n"), refusal("yes,I,1,1\n,I,1,1\n"));
+}
+
+#[test]
+fn shared_counters_do_not_allow_an_answer_of_any_size() {
+    let query = query(&("quantiles x:0..100/1;".repeat(20) + "by time:0..100/1; epsilon 1"));
+    assert!(matches!(Layout::new(&query, false), Err(Error::TooManyEstimates)));
+}
+
+#[test]
+fn events_count_however_a_site_writes_them() {
+    let count = |event: &str, yes: &str, no: &str| {
+        totals(
+            &layout(&format!("survival time:0..2/1 died={event}; epsilon 1")),
+            &format!("1,I,1,{yes}\n1,I,2,{no}\n"),
+        )
+    };
+    for (event, yes, no) in [
+        ("1", "1.000", "0.000"),
+        ("1", "1.0e+00", "0.0e+00"),
+        ("1", "VRAI", "FAUX"),
+        ("+", "+", "-"),
+    ] {
+        assert_eq!(count(event, yes, no), count("1", "1", "0"), "{yes}");
+    }
+}

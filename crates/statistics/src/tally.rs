@@ -94,13 +94,18 @@ impl Layout {
         let mut strata =
             vec![self.parts.iter().map(empty).collect::<Vec<_>>(); 2 * (self.groups + 1)];
         let (mut numbers, mut rows) = (vec![None; columns.len()], 0);
+        // Stopping at the first bad cell would tell the asker which column has one in an earlier row.
+        let mut defects: Vec<_> = columns.iter().map(|_| None).collect();
         while let Some(row) = reader.next_row()? {
             rows += 1;
             if rows > self.max_rows {
                 return Err(Error::TooManyRows(self.max_rows));
             }
-            for (number, (_, column)) in numbers.iter_mut().zip(&mut columns) {
-                *number = column.read(&row)?;
+            for (at, (_, column)) in columns.iter_mut().enumerate() {
+                match column.read(&row) {
+                    Ok(number) => numbers[at] = number,
+                    Err(error) => defects[at] = defects[at].take().or(Some(error)),
+                }
             }
             let values = Values { row, numbers: &numbers };
             let group = group.as_ref().map_or(0, |group| group(&values).unwrap_or(self.groups));
@@ -114,7 +119,9 @@ impl Layout {
                 }
             }
         }
-        columns.iter().try_for_each(|(_, column)| column.finish())?;
+        for ((_, column), defect) in columns.iter().zip(defects) {
+            defect.map_or_else(|| column.finish(), Err)?;
+        }
         if rows == 0 { Err(Error::Empty) } else { Ok(strata) }
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct QuestionOptions {
     /// bins
     #[arg(long, value_name = "BINS[@LEVELS]", value_parser = parse::quantiles, help_heading = STATISTICS)]
     quantiles: Vec<Statistic>,
-    /// A Kaplan-Meier curve, such as months:0..60/6 died=1. Rows with another value are censored
+    /// A Kaplan-Meier curve, such as months:0..60/1 died=1. Rows with another value are censored
     #[arg(long, num_args = 2, value_names = ["BINS", "EVENT"], help_heading = STATISTICS)]
     survival: Vec<String>,
     /// Use only rows that meet this condition, such as 'age>=65', sex=F or 'stage!=I,II'. Repeat it
