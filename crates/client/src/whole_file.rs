@@ -4,7 +4,7 @@ pub use offline::read::{plain, read_bounded};
 
 use disk::{Disk, RealDisk};
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{File, OpenOptions},
     io::{self, Read, Seek, SeekFrom, Write},
     os::unix::fs::OpenOptionsExt,
     path::Path,
@@ -26,8 +26,8 @@ pub fn read_end(path: &Path, most_bytes: u64) -> io::Result<Vec<u8>> {
 /// Writes a new file. It appears completely and durably, or not at all.
 pub fn create_new(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let dir = disk::parent_dir(path);
-    let draft = write_draft(dir, bytes, mode)?;
-    fs::hard_link(&draft, path)?;
+    // This prefers a rename to a hard link, which FAT lacks.
+    write_draft(dir, bytes, mode)?.persist_noclobber(path)?;
     RealDisk.sync_dir(dir)
 }
 
