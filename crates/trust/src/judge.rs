@@ -6,7 +6,7 @@ use crate::{
 };
 use identity::PublicKey;
 use protocol::{
-    Cause, Finding, Height, Machine, Right, Roster, Sanction, Time, pairs, printable,
+    Cause, Finding, Height, Machine, Roster, Sanction, Time, pairs, printable,
     trust::{Behaviour, Incident, LevelChange, Opinion, SuspicionPart, WorkCount},
 };
 use serde::{Deserialize, Serialize};
@@ -74,15 +74,10 @@ impl Machine for Judge {
 
     fn step(&mut self, now: Time, input: Input, effects: &mut Vec<LevelChange>) {
         let now = self.now.follow(now);
-        // The history gets the time at which a level ended, even if the tick is late.
-        while let Some(due) = self.deadlines.values().copied().min().filter(|due| *due <= now) {
-            self.now = due;
-            self.review_all(effects);
-        }
-        self.now = now;
+        self.advance_to(now, effects);
         match input {
             Input::Tick => {}
-            input => match self.apply(input) {
+            input => match self.apply(input, effects) {
                 Some(node) => self.review_owner_of(&node, effects),
                 None => self.review_all(effects),
             },
@@ -120,10 +115,12 @@ impl Judge {
     }
 
     /// Returns the node, if the input concerns only one.
-    fn apply(&mut self, input: Input) -> Option<PublicKey> {
+    fn apply(&mut self, input: Input, changes: &mut Vec<LevelChange>) -> Option<PublicKey> {
         match input {
             Input::Roster(roster) => self.on_roster(roster),
-            Input::Standing { findings, sanctions } => self.on_standing(findings, sanctions),
+            Input::Standing { findings, sanctions } => {
+                self.on_standing(findings, &sanctions, changes)
+            }
             Input::Opinions(opinions) => {
                 self.opinions = opinions;
                 self.outdate_ranks();
@@ -157,27 +154,45 @@ impl Judge {
         self.outdate_ranks();
     }
 
-    fn on_standing(&mut self, findings: Vec<Finding>, sanctions: Vec<Sanction>) {
-        let counted = self.memory.counted;
-        let is_new = |finding: &Finding| Some(finding.height) > counted;
-        for finding in findings.into_iter().filter(is_new) {
+    /// Replays each finding at its own time, so that a judge that learns of it late has the same
+    /// history as the others.
+    fn on_standing(
+        &mut self,
+        findings: Vec<Finding>,
+        sanctions: &[Sanction],
+        changes: &mut Vec<LevelChange>,
+    ) {
+        let (counted, now) = (self.memory.counted, self.now);
+        for finding in findings.into_iter().filter(|it| Some(it.height) > counted) {
             self.memory.counted = self.memory.counted.max(Some(finding.height));
             let Some(part) = part_of(&finding.cause) else { continue };
-            let owner = self.memory.owners.entry(finding.owner).or_default();
             let Finding { time, node, .. } = finding;
+            self.advance_to(time.min(now), changes);
+            let owner = self.memory.owners.entry(finding.owner).or_default();
+            let sanction = sanctions.iter().rfind(|it| it.finding == finding);
             let points = if Some(time) > owner.forgiven { part.weight() } else { 0 };
             let incident = Incident { time, node, behaviour: Behaviour::Lie(Box::new(finding)) };
             owner.lies.add(part, points, incident, &self.config);
+            if let Some(sanction) = sanction {
+                // `Sanction::strike` includes the strikes of the owner's party.
+                owner.strikes += 1;
+                owner.last_strike = Some(sanction.clone());
+                self.review(sanction.finding.owner, changes);
+            }
         }
-        // `Sanction::strike` includes the strikes of the owner's party, so the judge counts itself.
-        for sanction in
-            sanctions.into_iter().filter(|it| it.right == Right::Execute && is_new(&it.finding))
+        self.advance_to(now, changes);
+    }
+
+    /// Sets the clock. The history gets the time at which each level ended on the way.
+    fn advance_to(&mut self, time: Time, changes: &mut Vec<LevelChange>) {
+        while let Some((due, owner)) =
+            self.deadlines.iter().map(|(owner, due)| (*due, *owner)).min()
+            && due <= time
         {
-            self.memory.counted = self.memory.counted.max(Some(sanction.finding.height));
-            let owner = self.memory.owners.entry(sanction.finding.owner).or_default();
-            owner.strikes += 1;
-            owner.last_strike = Some(sanction);
+            self.now = due;
+            self.review(owner, changes);
         }
+        self.now = time;
     }
 
     fn on_unblock(&mut self, owner: PublicKey, at: Time) {

@@ -1,6 +1,9 @@
 //! Derives the levels of owners and nodes from the evidence, and records their changes.
 
-use crate::{Judge, judge::MAX_TEXT_CHARS};
+use crate::{
+    Judge,
+    judge::{MAX_TEXT_CHARS, OwnerMemory},
+};
 use identity::PublicKey;
 use protocol::{
     Time, printable,
@@ -53,7 +56,7 @@ impl Judge {
         }
     }
 
-    fn review(&mut self, owner: PublicKey, changes: &mut Vec<LevelChange>) {
+    pub(crate) fn review(&mut self, owner: PublicKey, changes: &mut Vec<LevelChange>) {
         let statuses: Vec<_> = self.statuses(&owner).collect();
         match statuses.iter().filter_map(|it| it.until).filter(|until| *until > self.now).min() {
             Some(until) => self.deadlines.insert(owner, until),
@@ -74,7 +77,8 @@ impl Judge {
             let is_minor = |it: &LevelChange| !it.status.level.is_excluded();
             history.remove(history[..MAX_HISTORY / 2].iter().position(is_minor).unwrap_or(0));
         }
-        let change = LevelChange { owner, time: self.now, status };
+        let time = history.last().map_or(self.now, |last| last.time.max(self.now));
+        let change = LevelChange { owner, time, status };
         history.push(change.clone());
         changes.push(change);
     }
@@ -87,24 +91,58 @@ impl Judge {
     }
 
     fn owner_status(&self, owner: &PublicKey) -> LevelStatus {
-        let own_status = |owner: &PublicKey| {
-            self.block_status(owner).into_iter().chain(self.strike_status(owner)).reduce(worse)
-        };
-        // Otherwise a banned owner could invite itself under a new name, and run tasks alone.
-        let mut sponsors = self.roster.sponsor_chain(owner).take_while(|it| *it != self.me).skip(1);
-        let sponsor = sponsors.find(|it| own_status(it).is_some_and(|it| it.level.is_excluded()));
-        let invited = sponsor.map(|sponsor| observed(LevelReason::Sponsor { sponsor }, None));
-        own_status(owner).into_iter().chain(invited).reduce(worse).unwrap_or_default()
+        let all = [self.block_status(owner), self.strike_status(owner), self.party_status(owner)];
+        all.into_iter().flatten().reduce(worse).unwrap_or_default()
     }
 
+    /// A block also covers the invitees for whom nobody has vouched, unless they were unblocked.
     fn block_status(&self, owner: &PublicKey) -> Option<LevelStatus> {
-        let until = self.memory.owners.get(owner)?.block?.until;
-        let holds = *owner != self.me && until.is_none_or(|until| self.now < until);
-        holds.then_some(LevelStatus {
-            level: Level::Quarantined,
-            reason: LevelReason::Blocked,
-            until,
+        let is_exempt = self.memory.owners.get(owner).is_some_and(|it| it.forgiven.is_some());
+        let sponsors = self.sponsors(owner).filter(|_| !is_exempt);
+        std::iter::once(*owner).chain(sponsors).find_map(|sponsor| {
+            let until = self.memory.owners.get(&sponsor)?.block?.until;
+            let holds = sponsor != self.me && until.is_none_or(|until| self.now < until);
+            let reason = if sponsor == *owner {
+                LevelReason::Blocked
+            } else {
+                LevelReason::Sponsor { sponsor }
+            };
+            holds.then_some(LevelStatus { level: Level::Quarantined, reason, until })
         })
+    }
+
+    /// Observes the party of a liar during its probation, and its invitees during its ban.
+    /// Otherwise it could invite itself under a new name for each lie.
+    fn party_status(&self, owner: &PublicKey) -> Option<LevelStatus> {
+        let head = |owner: &PublicKey| self.sponsors(owner).last().unwrap_or(*owner);
+        let forgiven = self.memory.owners.get(owner).and_then(|it| it.forgiven);
+        self.memory.owners.iter().find_map(|(liar, memory)| {
+            let sanction = memory.last_strike.as_ref()?;
+            if liar == owner || head(liar) != head(owner) || forgiven >= Some(sanction.finding.time)
+            {
+                return None;
+            }
+            let status = self.strike_status(liar).filter(|it| it.level >= Level::Observed)?;
+            let is_invitee = self.sponsors(owner).any(|it| it == *liar);
+            let until = match status.until {
+                None if !is_invitee => Some(self.end_of_probation(memory, sanction.until)?),
+                until => until,
+            };
+            Some(observed(LevelReason::Sponsor { sponsor: *liar }, until))
+        })
+    }
+
+    /// The sponsors that answer for an owner. The judging owner and its own sponsors do not, or one
+    /// liar would put a young network under observation as a whole.
+    fn sponsors(&self, owner: &PublicKey) -> impl Iterator<Item = PublicKey> + use<'_> {
+        let is_foreign = |it: &PublicKey| self.roster.sponsor_chain(&self.me).all(|own| own != *it);
+        self.roster.sponsor_chain(owner).skip(1).take_while(is_foreign)
+    }
+
+    /// `None` if it is over.
+    fn end_of_probation(&self, memory: &OwnerMemory, release: Time) -> Option<Time> {
+        let faded = self.end_of(|at| memory.lies.total(at, &self.config) > PROBATION_POINTS);
+        faded.max(Some(release.after_ms(self.config.observation_ms)).filter(|end| self.now < *end))
     }
 
     fn strike_status(&self, owner: &PublicKey) -> Option<LevelStatus> {
@@ -125,10 +163,7 @@ impl Judge {
         } else if is_forgiven {
             (Level::Released, LevelReason::Lifted, None)
         } else {
-            let faded = self.end_of(|at| memory.lies.total(at, &self.config) > PROBATION_POINTS);
-            let minimum =
-                Some(release.after_ms(self.config.observation_ms)).filter(|end| self.now < *end);
-            match faded.max(minimum) {
+            match self.end_of_probation(memory, release) {
                 Some(end) => (Level::Observed, LevelReason::Probation { strike }, Some(end)),
                 None => (Level::Released, LevelReason::Served { strike }, None),
             }

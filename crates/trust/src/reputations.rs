@@ -30,6 +30,8 @@ pub(crate) struct Reputations {
     /// The opinions about nodes and services of all owners that speak for a party.
     others: BTreeMap<Subject, Vec<AgedOpinion>>,
     parties: BTreeMap<PublicKey, Party>,
+    /// Owners whose nearest graded sponsor has the grade 0, with that sponsor.
+    invited_by_distrusted: BTreeMap<PublicKey, PublicKey>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +71,14 @@ impl Reputations {
         };
         let own = opinions.iter().filter(|it| it.by == me).map(|it| (it.subject, aged(it, me)));
         let mut this = Self { me: Some(me), own: own.collect(), ..Self::default() };
+        for owner in party_of.keys() {
+            let mut sponsors = roster.sponsor_chain(owner).take_while(|it| *it != me);
+            if let Some((sponsor, Grade::DISTRUSTED)) =
+                sponsors.find_map(|it| Some((it, this.own_grade(&it)?)))
+            {
+                this.invited_by_distrusted.insert(*owner, sponsor);
+            }
+        }
 
         let mut direct = BTreeMap::new();
         let mut speakers = party_of.clone();
@@ -137,7 +147,10 @@ impl Reputations {
             _ if Some(*owner) == self.me => (Trust::FULL, Vec::new()),
             (Some(grade), _) => (grade.into(), Vec::new()),
             (None, Some(party)) => (derived_trust(party.derived), party.through.clone()),
-            (None, None) => (Trust::NEUTRAL, Vec::new()),
+            (None, None) => match self.invited_by_distrusted.get(owner) {
+                Some(sponsor) => (Grade::DISTRUSTED.into(), vec![*sponsor]),
+                None => (Trust::NEUTRAL, Vec::new()),
+            },
         };
         Reputation { trust, own, through }
     }
@@ -156,7 +169,8 @@ impl Reputations {
                 let weight = times(self.parties.get(&it.party)?.direct, it.freshness);
                 Some((derived_trust(damped(times(weight, praise(it.grade)))), it.by))
             });
-        match praised.max().filter(|(trust, _)| of_owner.own.is_none() && *trust > of_owner.trust) {
+        let is_ungraded = of_owner.own.is_none() && of_owner.trust >= Trust::NEUTRAL;
+        match praised.max().filter(|(trust, _)| is_ungraded && *trust > of_owner.trust) {
             Some((trust, by)) => Reputation { trust, own: None, through: vec![by] },
             None => of_owner,
         }

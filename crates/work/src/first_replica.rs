@@ -112,6 +112,7 @@ impl Work {
 
     /// Starts a copy of a slow replica on another node, if one is free.
     pub(crate) fn on_straggler(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
+        self.note_missed_probe(job, task);
         if self.end_probe(job, task, step) {
             self.advance(job, task, step);
         }

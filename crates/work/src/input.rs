@@ -217,6 +217,9 @@ pub enum Input {
         job: JobId,
         nodes: BTreeSet<PublicKey>,
     },
+    /// The genesis's maximum fuel of a task that validators run again. The leader submits it under
+    /// the same condition as [`Self::Judgements`].
+    VerdictFuel(u64),
     /// Drops the summary of a finished private job. Every version that has such jobs can read it.
     Forget {
         job: JobId,

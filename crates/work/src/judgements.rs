@@ -82,7 +82,12 @@ impl Work {
             }
         };
         record.measured = Some(nodes);
-        changed.into_iter().for_each(|node| self.trust_changed(node, step));
+        for node in changed {
+            for replica in self.workers.open_replicas(&node).into_iter().filter(|it| it.0 == job) {
+                self.resend(&node, replica, step);
+            }
+            self.trust_changed(node, step);
+        }
         step.jobs_to_schedule.insert(job);
     }
 
@@ -103,7 +108,8 @@ impl Work {
             let replica = record.attempts(task).zip(record.attempt(task, candidate));
             let is_unwanted = match self.distrust(record, &node) {
                 Some(Ineligible::Blocked | Ineligible::Trust) => true,
-                Some(Ineligible::Boot) => record.measured.is_some(),
+                // A wrong quote puts the node under observation. A missing one does not.
+                Some(Ineligible::Boot) => record.measured.is_some() && self.is_observed(&node),
                 _ => false,
             };
             if is_unwanted && replica.is_some_and(|(all, at)| all.replica(at).commit.is_none()) {

@@ -139,6 +139,8 @@ pub struct Work {
     strict_classes: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     judgements: Option<judgements::Judgements>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    verdict_fuel: Option<u64>,
     #[serde(default, skip_serializing_if = "flow::Flows::is_unused")]
     flows: flow::Flows,
     #[serde(default, skip_serializing_if = "service::ServiceTable::is_unused")]
@@ -175,6 +177,7 @@ impl Work {
             heartbeats: false,
             strict_classes: false,
             judgements: None,
+            verdict_fuel: None,
             flows: flow::Flows::default(),
             services: service::ServiceTable::default(),
         }
@@ -321,6 +324,7 @@ impl Machine for Work {
             Input::Tick => self.on_tick(&mut step),
             Input::StrictClasses => self.strict_classes = true,
             Input::Judgements(all) => self.on_judgements(all, &mut step),
+            Input::VerdictFuel(fuel) => self.verdict_fuel = Some(fuel),
             Input::Boot { job, nodes } => self.on_boot(job, nodes, &mut step),
         }
         self.end_step(step);

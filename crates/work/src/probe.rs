@@ -10,12 +10,19 @@ use crate::{
     step::StepContext,
 };
 use identity::PublicKey;
-use protocol::{JobId, Limits, TaskIndex};
+use protocol::{JobId, Params, TaskIndex};
 
 /// A task waits for its probe this long, or for a quarter of its run time if that is longer.
 const MIN_WAIT_MS: u64 = 2_000;
+/// A node that kept a task waiting in vain gets no probes for this long.
+const PAUSE_MS: u64 = 60_000;
 
 impl Work {
+    /// The content of the last [`crate::Input::VerdictFuel`], or that of a default genesis.
+    pub fn verdict_fuel(&self) -> u64 {
+        self.verdict_fuel.unwrap_or_else(|| Params::default().verdict_fuel)
+    }
+
     /// Gives a task that has just started to a free observed node too, if there is one.
     pub(crate) fn start_probe(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
         let Some(candidate) = self.node_to_probe(&job, task) else { return };
@@ -31,13 +38,14 @@ impl Work {
         let order = &record.order.payload;
         let [first] = record.tasks.assigned(task)[..] else { return None };
         // Where no verdict is possible, a lying probe would spoil the task and go unpunished.
-        let allows_verdict =
-            order.kind.is_reusable() && order.limits.fuel <= Limits::default().fuel;
+        let allows_verdict = order.kind.is_reusable() && order.limits.fuel <= self.verdict_fuel();
         if order.verification.k > 1 || !allows_verdict || record.is_of_flow() {
             return None;
         }
         let is_free = |node: &&PublicKey| {
-            self.readiness_of(record, node) == Readiness::Free
+            let missed = self.workers.state(node).and_then(|it| it.info.missed_probe);
+            missed.is_none_or(|at| self.now.0.abs_diff(at.0) >= PAUSE_MS)
+                && self.readiness_of(record, node) == Readiness::Free
                 && self.ineligibility(record, node) == Some(protocol::Ineligible::Observed)
         };
         let free = self.observed().filter(is_free).filter_map(|node| record.candidate(node));
@@ -57,6 +65,20 @@ impl Work {
         if attempts.probe.is_some() && attempts.first == Some(by) {
             let took_ms = attempts.replicas.first().and_then(|it| it.took_ms).unwrap_or(0);
             self.check_straggler_at(job, task, step.now.after_ms((took_ms / 4).max(MIN_WAIT_MS)));
+        }
+    }
+
+    /// Counts a probe as failed if its time is up although the first replica has committed.
+    pub(crate) fn note_missed_probe(&mut self, job: JobId, task: TaskIndex) {
+        let Some(record) = self.jobs.get_mut(&job) else { return };
+        let Some(probe) = record.attempts(task).and_then(|it| it.probe) else { return };
+        if let Some(state) = self.workers.state_mut(&record.node(probe))
+            && let Some((attempts, _)) = record.attempts_mut(task)
+            && let [first, probe] = &mut attempts.replicas[..]
+            && first.commit.is_some()
+        {
+            probe.failed = true;
+            state.info.missed_probe = Some(self.now);
         }
     }
 

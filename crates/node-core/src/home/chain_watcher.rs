@@ -21,6 +21,7 @@ impl Home {
         loop {
             let last = *head.borrow_and_update();
             self.enable_strict_classes().await?;
+            self.submit_verdict_fuel().await?;
             next = next.max(self.chain.first_block());
             while next <= last {
                 let Some(block) = self.chain.hashed_block(next).await? else { break };
@@ -43,6 +44,16 @@ impl Home {
         let is_readable = self.chain.ledger().rules() >= STRICT_CLASS_RULES;
         if is_readable && !self.cluster.read_local(Work::has_strict_classes).0 {
             self.submit_input(Input::StrictClasses).await?;
+        }
+        Ok(())
+    }
+
+    async fn submit_verdict_fuel(&self) -> Result<(), HomeError> {
+        let ledger = self.chain.ledger();
+        let (fuel, is_readable) =
+            (ledger.params().verdict_fuel, ledger.rules() >= protocol::trust::TRUST_RULES);
+        if is_readable && self.cluster.read_local(Work::verdict_fuel).0 != fuel {
+            self.submit_input(Input::VerdictFuel(fuel)).await?;
         }
         Ok(())
     }

@@ -94,7 +94,7 @@ pub enum LevelReason {
         node: PublicKey,
         cause: String,
     },
-    /// An owner that is quarantined or banned invited it, and nobody has vouched for it.
+    /// Its sponsor is blocked or banned, or a member of its party is serving a strike.
     Sponsor {
         sponsor: PublicKey,
     },
@@ -121,7 +121,11 @@ impl fmt::Display for LevelReason {
                 write!(f, "node …{} failed its boot check: {cause}", node.short())
             }
             Self::Sponsor { sponsor } => {
-                write!(f, "its sponsor …{} is quarantined or banned", sponsor.short())
+                write!(
+                    f,
+                    "it is in one party with …{}, who is blocked or has lied",
+                    sponsor.short()
+                )
             }
         }
     }

@@ -83,15 +83,17 @@ fn only_its_own_lies_quarantine_an_owner() {
         sanction(&mut judge, 3, refuted(), 1_000);
         sanction(&mut alone, 0, refuted(), 1_000);
     }
-    assert_eq!([0, 1, 2, 3].map(|n| judge.level(&owner(n))), [Observed, Normal, Normal, Banned]);
+    assert_eq!([0, 1, 2, 3].map(|n| judge.level(&owner(n))), [Observed, Observed, Normal, Banned]);
+    judge.wait(8 * DAY_MS);
+    assert_eq!([1, 3].map(|n| judge.level(&owner(n))), [Normal, Banned]);
     assert_eq!(alone.level(&owner(0)), Normal);
 }
 
 #[test]
-fn a_block_ends_on_time_and_puts_invitees_under_observation() {
+fn a_block_ends_on_time_and_covers_invitees() {
     let mut judge = Judge::of(2, 1);
     judge.tell(Input::Block { owner: owner(1), until: Some(judge.now.after_ms(500)) });
-    assert_eq!([1, 2].map(|n| judge.judgement(&node(n)).level), [Quarantined, Observed]);
+    assert_eq!([1, 2].map(|n| judge.judgement(&node(n)).blocked), [true; 2]);
     judge.wait(500);
     assert_eq!([1, 2].map(|n| judge.judgement(&node(n))), [Default::default(); 2]);
 }
@@ -125,4 +127,29 @@ fn a_node_is_observed_while_its_boot_check_fails() {
     assert_eq!(judge.level(&owner(1)), Observed);
     judge.tell(Input::BootFailures([].into()));
     assert_eq!(judge.level(&owner(1)), Normal);
+}
+
+#[test]
+fn invitees_share_the_probation_of_their_sponsor() {
+    let mut judge = Judge::of(2, 1);
+    sanction(&mut judge, 1, refuted(), 1_000);
+    for (days, level) in [(6, Observed), (2, Normal)] {
+        judge.wait(days * DAY_MS);
+        assert_eq!(judge.about(2).history.last().unwrap().status.level, level);
+    }
+}
+
+#[test]
+fn a_judge_that_learns_of_strikes_late_has_the_same_history() {
+    let (mut judge, mut late) = (Judge::of(3, 0), Judge::of(3, 0));
+    let mut sanctions = Vec::new();
+    for n in [1, 2, 1, 1] {
+        sanction(&mut judge, n, refuted(), 1_000);
+        sanctions.extend(judge.memory.owners[&owner(n)].last_strike.clone());
+        judge.wait(5 * DAY_MS);
+    }
+    late.wait(judge.now.since_ms(late.now));
+    let findings = sanctions.iter().map(|it| it.finding.clone()).collect();
+    late.tell(Input::Standing { findings, sanctions });
+    assert_eq!([1, 2].map(|n| late.about(n)), [1, 2].map(|n| judge.about(n)));
 }

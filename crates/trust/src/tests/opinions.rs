@@ -85,3 +85,9 @@ fn opinions_about_nodes_age_and_those_about_a_sealed_service_do_not() {
         judge.wait(90 * DAY_MS);
     }
 }
+
+#[test]
+fn an_invitation_does_not_escape_distrust() {
+    let judge = judged(&[[0, 1, 0], [0, 7, 1]], &[]);
+    assert_eq!([6, 7].map(|n| judge.judgement(&node(n)).trust.0), [0, 1_000]);
+}

@@ -124,6 +124,9 @@ pub(crate) struct NodeInfo {
     /// Only tasks that were agreed on. `no_result` counts every failure at such a task.
     #[serde(with = "pairs", skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) by_kind: BTreeMap<WorkKind, NodeHistory>,
+    /// When a task last waited in vain for its probe on this node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) missed_probe: Option<Time>,
     /// Programs that the node has run, the latest last.
     pub(crate) run: Vec<Cid>,
     /// Average measured speed, in units of fuel per millisecond.

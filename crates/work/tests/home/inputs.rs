@@ -111,6 +111,7 @@ fn inputs() -> Vec<Input> {
     .chain([
         Input::Judgements(vec![(node, Default::default())]),
         Input::Boot { job, nodes: [node].into() },
+        Input::VerdictFuel(9),
     ])
     .collect()
 }
@@ -161,6 +162,7 @@ fn name(input: &Input) -> &'static str {
         Input::StrictClasses => "strict_classes",
         Input::Judgements(_) => "judgements",
         Input::Boot { .. } => "boot",
+        Input::VerdictFuel(_) => "verdict_fuel",
     }
 }
 

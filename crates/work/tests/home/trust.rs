@@ -161,6 +161,12 @@ fn a_boot_quote_counts_for_one_job_until_its_node_disconnects() {
     world.connect(node(1));
     assert_eq!(why(&world, job, 1), Some(Ineligible::Boot));
     world.step(Input::Boot { job, nodes: [node(2)].into() });
+    assert!(world.messages.is_empty(), "a missing quote neither moves nor restarts a task");
+    world.step(Input::Boot { job, nodes: [node(1)].into() });
+    assert!(world.messages.pop_front().is_some(), "a new quote resends the tasks");
+    world.step(Input::Boot { job, nodes: [node(2)].into() });
+    judge(&mut world, OBSERVED);
+    assert!(used(&world).contains(&node(2)));
     world.finish(job);
     assert!((0..4).all(|task| world.settled(job, task).executors == [node(2)]));
     assert_eq!(world.work.measured_jobs(), []);
@@ -222,5 +228,19 @@ fn draws_stay_fair_when_levels_change_at_any_moment() {
             world.finish(job);
             assert!((0..3).all(|task| world.is_final(job, task)), "seed {seed}");
         }
+    }
+}
+
+#[test]
+fn there_are_no_probes_after_a_missed_one_or_without_a_possible_verdict() {
+    let mut world = judging(&[Honest, Behaviour::Silent], OBSERVED);
+    for (wait_ms, fuel, failed) in
+        [(0, u64::MAX, 1), (0, u64::MAX, 1), (60_000, 1, 1), (0, u64::MAX, 2)]
+    {
+        world.tick_until(world.now.after_ms(wait_ms));
+        world.step(Input::VerdictFuel(fuel));
+        let job = world.submit(1, "single");
+        world.finish(job);
+        assert_eq!(world.work.work_counts(&node(1))[0].failed, failed);
     }
 }
