@@ -50,7 +50,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     };
     let (by, signature) = (owner, identity::Signature([5; 64]));
     let payload = NewKey { owner, purpose: KeyPurpose::Rotation, authorizer: owner };
-    let payload = KeyChange { new: Signed { payload, by, signature } };
+    let payload = KeyChange { new: Signed { payload, by, signature }, kept_invitations: None };
     let change = Box::new(Signed { payload, by, signature });
     let mut forms = vec![
         (ListJobs {}.into_any(), "GET /v1/jobs", ""),

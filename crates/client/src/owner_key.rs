@@ -9,7 +9,7 @@ use api::{
         list::{ChangeKey, GetOwnerKeys, GetStatus, GetValidators},
     },
 };
-use identity::{PublicKey, SecretKey};
+use identity::{Digest, PublicKey, SecretKey};
 use protocol::{KeyChange, KeyPurpose};
 use std::{
     fs::{File, TryLockError},
@@ -66,6 +66,8 @@ pub struct KeyChanger<'a, N: ?Sized> {
     authorizer: SecretKey,
     keys: OwnerKeysInfo,
     status: Status,
+    /// Set for a scheduled rotation.
+    kept_invitations: Option<Vec<Digest>>,
     /// Keeps other commands from changing keys at the same time.
     _lock: File,
 }
@@ -118,7 +120,7 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
             let message = format!("{dir}/owner.key was never a key of the owner of this line");
             return Err(Failure::usage(message).next("move that file elsewhere, and try again"));
         }
-        Ok(Self { node, data, authorizer, keys, status, _lock })
+        Ok(Self { node, data, authorizer, keys, status, kept_invitations: None, _lock })
     }
 
     /// The keys of the owner before any change.
@@ -139,12 +141,27 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
         }
         // The ledger may still take the key of an interrupted call, so that key comes first. It is not
         // enough for a revocation, because a thief of the directory has it too.
+        // Nor is a schedule's key enough for a manual rotation, which must replace the TLS authority.
+        let is_enough = purpose == KeyPurpose::Rotation
+            && (self.kept_invitations.is_some() || !self.data.has_scheduled_next_owner_key()?);
         let is_resumed = self.data.has_next_owner_key() && self.install_next_key(purpose).await?;
-        if (is_resumed && purpose == KeyPurpose::Rotation) || self.install_next_key(purpose).await?
-        {
+        if (is_resumed && is_enough) || self.install_next_key(purpose).await? {
             return Ok(self.keys);
         }
         Err(replaced(self.data))
+    }
+
+    /// Like [`Self::rotate`], but keeps the TLS authority and these invitations, and lets the owner's
+    /// other machines fetch the new key.
+    ///
+    /// # Errors
+    /// As for [`Self::rotate`].
+    pub async fn rotate_on_schedule(
+        mut self,
+        invitations: Vec<Digest>,
+    ) -> Result<OwnerKeysInfo, Failure> {
+        self.kept_invitations = Some(invitations);
+        self.rotate(KeyPurpose::Rotation).await
     }
 
     /// Makes the next key the owner's key. False if another key has replaced it already.
@@ -152,11 +169,12 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
         if !self.data.has_next_owner_key() {
             self.check_can_submit().await?;
         }
-        // Older versions cannot read a key file with an authority. The engine with kernels is ready
-        // exactly when no node runs one of them.
-        let all_updated = self.status.kernel_engine.as_ref().is_some_and(|engine| engine.ready);
-        let keeps_authority = all_updated && purpose == KeyPurpose::Rotation;
-        let next = self.data.next_owner_key(machine::entropy()?, keeps_authority)?;
+        let next =
+            self.data.next_owner_key(machine::entropy()?, self.kept_invitations.is_some())?;
+        // A rotation that began by hand stays manual, even if the schedule finishes it.
+        if !self.data.has_scheduled_next_owner_key()? {
+            self.kept_invitations = None;
+        }
         let is_recovering = self.is_recovering();
         self.keys = match self.submit(purpose, &next).await {
             Ok(keys) => keys,
@@ -221,8 +239,11 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
         purpose: KeyPurpose,
         new: &SecretKey,
     ) -> Result<OwnerKeysInfo, ApiError> {
-        let change =
-            KeyChange::sign(self.keys.owner, purpose, new, self.status.network, &self.authorizer);
+        let (owner, network) = (self.keys.owner, self.status.network);
+        let change = match self.kept_invitations.clone() {
+            Some(kept) => KeyChange::sign_scheduled(owner, kept, new, network, &self.authorizer),
+            None => KeyChange::sign(owner, purpose, new, network, &self.authorizer),
+        };
         call(self.node, ChangeKey { change: Box::new(change) }).await
     }
 

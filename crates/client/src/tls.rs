@@ -1,7 +1,7 @@
 //! TLS for the API beyond loopback: the certificate authority of an owner, and clients that trust one.
 //!
 //! The authority's key follows from the owner's key. So every machine of the owner has the same one
-//! without a further secret, and a revocation ends it. A plain rotation passes it on in `owner.key`. It is
+//! without a further secret, and only a scheduled rotation passes it on, in `owner.key`. It is
 //! an ECDSA key, because browsers refuse certificates of Ed25519.
 
 use crate::failure::Failure;

@@ -2,7 +2,7 @@
 
 use crate::{Ledger, Refusal, hashed::Rooted};
 use identity::{Digest, PublicKey, Signed, canonical};
-use protocol::{Job, KeyChange, KeyPurpose, Time, pairs};
+use protocol::{Height, Invitation, Job, KeyChange, KeyPurpose, Time, pairs};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +21,10 @@ pub(crate) struct OwnerKeys {
     pub(crate) present: PublicKey,
     /// Earlier keys that are not revoked, each with the block time at which it was replaced.
     pub(crate) retired: Vec<(PublicKey, Time)>,
+    /// The keys that a schedule has replaced since the last manual rotation or revocation, each with
+    /// the block that replaced it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) retired_on_schedule: Vec<(PublicKey, Height)>,
     /// Each overrules those after it.
     pub(crate) recovery_keys: Vec<PublicKey>,
     /// All changes, in order. Receipts need them when their blocks are long gone.
@@ -29,7 +33,20 @@ pub(crate) struct OwnerKeys {
 
 impl OwnerKeys {
     pub(crate) fn new(owner: PublicKey) -> Self {
-        Self { present: owner, retired: Vec::new(), recovery_keys: Vec::new(), changes: Vec::new() }
+        Self {
+            present: owner,
+            retired: Vec::new(),
+            retired_on_schedule: Vec::new(),
+            recovery_keys: Vec::new(),
+            changes: Vec::new(),
+        }
+    }
+
+    fn keeps(&self, invitation: &Signed<Invitation>) -> bool {
+        let last = self.changes.iter().rfind(|change| change.payload.key() == self.present);
+        let kept = last.and_then(|change| change.payload.kept_invitations.as_ref());
+        self.retired_on_schedule.iter().any(|(key, _)| *key == invitation.by)
+            && kept.is_some_and(|kept| kept.contains(&Invitation::digest(invitation)))
     }
 
     fn has_added(&self, key: &PublicKey) -> bool {
@@ -65,9 +82,25 @@ impl Ledger {
         self.keys.0.get(owner).map_or(&[], |keys| &keys.recovery_keys)
     }
 
-    /// Whether an owner has replaced this key, and has not revoked it.
-    pub fn is_retired_key(&self, owner: &PublicKey, key: &PublicKey) -> bool {
-        self.keys.0.get(owner).is_some_and(|keys| keys.retired.iter().any(|(it, _)| it == key))
+    /// Whether only scheduled rotations lead from `key` to the present key of this node's owner, and
+    /// the node was admitted before the first of them.
+    pub fn may_follow_rotations(&self, node: &PublicKey, key: &PublicKey) -> bool {
+        let Some(node) = self.roster.node(node) else { return false };
+        self.keys.0.get(&node.owner).is_some_and(|keys| {
+            keys.retired_on_schedule.iter().any(|(it, height)| it == key && node.since < *height)
+        })
+    }
+
+    /// Checks that the sponsor's present key signed an invitation, or that its last rotation kept it.
+    ///
+    /// # Errors
+    /// If neither is the case.
+    pub fn check_invitation_key(&self, invitation: &Signed<Invitation>) -> Result<(), Refusal> {
+        let sponsor = Invitation::sponsor(invitation);
+        if self.keys.0.get(&sponsor).is_some_and(|keys| keys.keeps(invitation)) {
+            return self.check_not_expelled(&sponsor);
+        }
+        self.check_present_key(&sponsor, &invitation.by)
     }
 
     /// How often an owner has revoked its earlier keys.

@@ -78,6 +78,8 @@ pub const EVIDENCE_BYTES: usize = 64 << 20;
 pub const VALIDATORS: usize = 128;
 /// Recovery keys that one owner has at a time.
 pub const RECOVERY_KEYS: usize = 8;
+/// Unused invitations that a scheduled rotation keeps valid.
+pub const KEPT_INVITATIONS: usize = 128;
 /// The state of the ledger in a checkpoint.
 pub const CHECKPOINT_BYTES: usize = 512 << 20;
 /// A signed manifest of a protected object.

@@ -3,7 +3,7 @@
 //! Both keys are primary keys, which the TPM derives again whenever it is asked. So nothing is
 //! stored in the TPM, and no file needs a backup.
 
-use crate::{BootQuote, Error, PCRS, signing_key::ATTRIBUTES};
+use crate::{BootQuote, Error, PCRS, endorsement_key::is_credential, signing_key::ATTRIBUTES};
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -64,6 +64,9 @@ impl Tpm {
 
     /// Gives the secret of a [credential](crate::EndorsementKey::credential).
     pub fn activate(&mut self, credential: &[u8]) -> Result<Vec<u8>, Error> {
+        if !is_credential(credential) {
+            return Err(Error::Credential);
+        }
         self.derive_signing_key()?;
         self.derive_endorsement_key()?;
         fs::write(self.dir.join("credential"), credential)?;

@@ -25,6 +25,8 @@ const KEY_START: &[u8] = b"\x30\x82\x01\x0a\x02\x82\x01\x01\x00";
 const KEY_END: &[u8] = b"\x02\x03\x01\x00\x01";
 /// The magic number and version of a credential file of `tpm2-tools`.
 const FILE_START: [u8; 8] = [0xba, 0xdc, 0xc0, 0xde, 0, 0, 0, 1];
+/// An HMAC and a secret, each with its size.
+const CREDENTIAL_BYTES: usize = 2 * (2 + 32);
 
 #[derive(Debug)]
 pub struct EndorsementKey {
@@ -69,6 +71,14 @@ impl EndorsementKey {
         let object = [sized(integrity.as_ref()), sealed].concat();
         Ok([FILE_START.to_vec(), sized(&object), sized(sealed_seed)].concat())
     }
+}
+
+/// Whether a file has exactly the layout of our credentials. `tpm2-tools` does not check its sizes.
+pub(crate) fn is_credential(file: &[u8]) -> bool {
+    let mut reader = Reader(file);
+    reader.require(&[&FILE_START]).is_some()
+        && reader.sized().is_some_and(|object| object.len() == CREDENTIAL_BYTES)
+        && reader.last_sized().is_some_and(|seed| seed.len() == MODULUS_BYTES)
 }
 
 fn read_modulus(public: &[u8]) -> Option<&[u8]> {

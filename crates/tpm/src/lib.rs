@@ -39,6 +39,8 @@ pub enum Error {
     SigningKey,
     #[error("the signing key was made for another node or network")]
     ForeignKey,
+    #[error("the credential is malformed")]
+    Credential,
     #[error("the enrolled TPM did not sign the quote")]
     Signature,
     #[error("the quote answers another request")]

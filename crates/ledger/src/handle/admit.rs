@@ -6,9 +6,7 @@ use crate::{
     roster_history::RosterChange,
 };
 use identity::{Digest, PublicKey, Signed};
-use protocol::{
-    Admission, Distinct, Height, Invitation, InvitationKind, ROTATION_RULES, Right, Time, Voucher,
-};
+use protocol::{Admission, Distinct, Height, Invitation, InvitationKind, Right, Time, Voucher};
 
 /// Maximum number of owners in a row that invited each other within one party. Every draw follows
 /// this chain for every node.
@@ -82,22 +80,6 @@ fn use_key(key: &PublicKey) -> Digest {
 }
 
 impl Ledger {
-    /// Checks that the sponsor's present key signed an invitation, or an earlier key that is not
-    /// revoked. An invitation has no date, so its expiry must be one that the earlier key could
-    /// have chosen before it was replaced.
-    ///
-    /// # Errors
-    /// If neither did.
-    pub fn check_invitation_key(&self, invitation: &Signed<Invitation>) -> Result<(), Refusal> {
-        let sponsor = Invitation::sponsor(invitation);
-        if self.rules() < ROTATION_RULES {
-            return self.check_present_key(&sponsor, &invitation.by);
-        }
-        let earliest =
-            invitation.payload.expires.0.saturating_sub(self.params.invitation_lifetime_ms);
-        self.check_key_at(&sponsor, &invitation.by, Time(earliest))
-    }
-
     /// Checks that an owner may bring in new owners. Machines of its own do not depend on this.
     ///
     /// # Errors

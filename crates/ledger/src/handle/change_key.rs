@@ -9,7 +9,7 @@ use crate::{
     keys::{KEY_CHANGE_RULES, OwnerKeys},
 };
 use identity::{PublicKey, Signed};
-use protocol::{KeyChange, KeyPurpose, Time, limits::RECOVERY_KEYS};
+use protocol::{Height, KeyChange, KeyPurpose, ROTATION_RULES, Time, limits::RECOVERY_KEYS};
 
 /// Changes of one owner after which its present key can make no more.
 const CHANGES: usize = 512;
@@ -18,12 +18,16 @@ const CHANGES_PER_RANK: usize = 32;
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
+    height: Height,
     time: Time,
     change: &Signed<KeyChange>,
 ) -> Result<(), Refusal> {
     let (owner, key) = (change.payload.owner(), change.payload.key());
     if !ledger.allows_key_changes() {
         return Err(Refusal::OlderRules(KEY_CHANGE_RULES));
+    }
+    if change.payload.is_scheduled() && ledger.rules() < ROTATION_RULES {
+        return Err(Refusal::OlderRules(ROTATION_RULES));
     }
     ledger.check_not_expelled(&owner)?;
     // No key is used twice, so no change can be replayed.
@@ -41,6 +45,11 @@ pub(crate) fn apply(
     }
     if let Some(rank) = rank {
         keys.recovery_keys.truncate(rank + 1);
+    }
+    if change.payload.is_scheduled() {
+        keys.retired_on_schedule.push((keys.present, height));
+    } else if change.payload.purpose() != KeyPurpose::Recovery {
+        keys.retired_on_schedule.clear();
     }
     match (change.payload.purpose(), rank) {
         (KeyPurpose::Rotation, _) => {

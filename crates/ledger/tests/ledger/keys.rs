@@ -5,7 +5,7 @@ use crate::fixture::{Polity, agree, fair, key, lie, public};
 use identity::{Digest, SecretKey, Signed};
 use ledger::{CheckedTx, Refusal};
 use protocol::{
-    InvitationKind, Job, KeyChange,
+    Invitation, InvitationKind, Job, KeyChange,
     KeyPurpose::{self, Recovery, Revocation, Rotation},
     RULES, Removal, Time, Tx,
 };
@@ -17,6 +17,18 @@ fn polity() -> Polity {
 impl Polity {
     fn key_change(&self, by: u8, purpose: KeyPurpose, new: u8) -> Tx {
         Tx::Key(Box::new(KeyChange::sign(public(1), purpose, &key(new), self.network(), &key(by))))
+    }
+
+    /// A scheduled rotation that keeps the invitations of these admissions.
+    fn scheduled(&self, by: u8, new: u8, kept: &[&Tx]) -> Tx {
+        let digest = |tx: &&Tx| match tx {
+            Tx::Admit(admission) => Invitation::digest(&admission.payload.invitation),
+            _ => panic!("not an admission"),
+        };
+        let kept = kept.iter().map(digest).collect();
+        Tx::Key(
+            KeyChange::sign_scheduled(public(1), kept, &key(new), self.network(), &key(by)).into(),
+        )
     }
 
     fn change_key(&mut self, by: u8, purpose: KeyPurpose, new: u8) {
@@ -44,26 +56,53 @@ fn after_a_rotation_the_old_key_only_finishes_its_jobs() {
         |by| Tx::Remove(Signed::new(Removal { node: public(101) }, polity.network(), &key(by)));
     assert_eq!(polity.refusal(removal(1)), replaced);
     assert_eq!(polity.refusal(removal(11)), Some(Refusal::StillVotes(public(101))));
+    assert_eq!(polity.refusal(polity.admission(InvitationKind::Machine, 1, 1, 106)), replaced);
     assert_eq!(polity.refusal(polity.key_change(1, Rotation, 12)), replaced);
 }
 
 #[test]
-fn an_invitation_survives_a_rotation_if_it_may_be_older() {
-    // The invitation expires after 50 s.
-    let refusal = |rules, purpose, lifetime_ms| {
-        let mut polity = Polity::with(|params| {
-            (params.rules, params.invitation_lifetime_ms) = (rules, lifetime_ms);
-        });
-        polity.change_key(1, purpose, 11);
-        polity.change_key(11, Rotation, 12);
-        polity.block_at(Time(40_000), vec![]);
-        polity.refusal(polity.admission(InvitationKind::Machine, 1, 1, 106))
-    };
+fn a_scheduled_rotation_keeps_only_the_invitations_that_it_names() {
+    let mut polity = polity();
     let replaced = Some(Refusal::ReplacedKey(public(1)));
-    assert_eq!(refusal(RULES, Rotation, 50_000), None);
-    assert_eq!(refusal(RULES, Rotation, 20_000), replaced, "signed after the rotation");
-    assert_eq!(refusal(RULES, Revocation, 50_000), replaced);
-    assert_eq!(refusal(7, Rotation, 50_000), replaced);
+    let [kept, other] =
+        [106, 107].map(|node| polity.admission(InvitationKind::Machine, 1, 1, node));
+    polity.block(vec![polity.scheduled(1, 11, &[&kept])]);
+    polity.block(vec![polity.scheduled(11, 12, &[&kept])]);
+    polity.change_key(12, Recovery, 21);
+    assert_eq!(polity.refusal(kept.clone()), None);
+    assert_eq!(polity.refusal(other), replaced);
+    let with_other_terms = polity.admission(InvitationKind::Owner, 1, 6, 106);
+    assert_eq!(polity.refusal(with_other_terms), replaced);
+    polity.change_key(12, Rotation, 13);
+    assert_eq!(polity.refusal(kept.clone()), replaced);
+    polity.block(vec![polity.scheduled(13, 14, &[&kept])]);
+    assert_eq!(polity.refusal(kept), replaced, "an ended invitation stays ended");
+
+    let older = Polity::with(|params| params.rules = 7);
+    assert_eq!(older.refusal(older.scheduled(1, 11, &[])), Some(Refusal::OlderRules(8)));
+}
+
+#[test]
+fn only_earlier_machines_follow_and_only_through_scheduled_rotations() {
+    for purpose in [Rotation, Revocation] {
+        let mut polity = polity();
+        let follows = |polity: &Polity, node, key| {
+            polity.ledger.may_follow_rotations(&public(node), &public(key))
+        };
+        let late = polity.admission(InvitationKind::Machine, 1, 1, 106);
+        polity.block(vec![polity.scheduled(1, 11, &[&late])]);
+        polity.block(vec![late]);
+        polity.block(vec![polity.scheduled(11, 12, &[])]);
+        assert!(follows(&polity, 101, 1) && follows(&polity, 106, 11));
+        assert!(!follows(&polity, 106, 1), "it joined after that key was replaced");
+        assert!(!follows(&polity, 102, 1), "it has another owner");
+        polity.change_key(12, purpose, 13);
+        polity.block(vec![polity.scheduled(13, 14, &[])]);
+        assert_eq!(
+            [1, 11, 12, 13].map(|key| follows(&polity, 101, key)),
+            [false, false, false, true]
+        );
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ use super::{
 use crate::own_records;
 use api::{ApiError, BootInfo, BootState, BootValue, Code};
 use client::{machine, text::short_id};
+use cluster::Leading;
 use data_encoding::HEXLOWER;
 use futures::StreamExt;
 use identity::{PublicKey, canonical};
@@ -15,12 +16,13 @@ use protocol::{
     port::{StreamError, read_frame, write_frame},
     printable,
 };
-use std::{collections::BTreeMap, fmt::Display, time::Duration};
+use std::{collections::BTreeMap, fmt::Display, sync::Arc, time::Duration};
 use tpm::SigningKey;
 
 const QUOTE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The TPM may have to derive an RSA key.
 const ENROLMENT_TIMEOUT: Duration = Duration::from_secs(150);
+const RECHECK_FAILURES_MS: u64 = 3_600_000;
 const CHECKS_AT_ONCE: usize = 64;
 pub(super) const WRONG_ANSWER: &str = "its answer does not fit the request";
 
@@ -43,6 +45,25 @@ impl MeasuredBoot {
             self.record(info, failed.contains_key(&info.node)).await?;
         }
         Ok(results)
+    }
+
+    /// Checks failed nodes again, so that the observation after a temporary fault ends by itself.
+    pub(super) async fn recheck_failures(self: Arc<Self>) -> anyhow::Result<()> {
+        let (home, mut records) = (&self.context.home, self.catalog.watch_trust());
+        loop {
+            while failures(&self.catalog).is_empty() {
+                records.changed().await?;
+            }
+            home.clock.pause(RECHECK_FAILURES_MS).await;
+            if !matches!(home.cluster.watch_leadership().now(), Leading::Yes(_)) {
+                continue;
+            }
+            for node in failures(&self.catalog).into_keys() {
+                if let Err(error) = self.check(Some(node)).await {
+                    tracing::warn!(%error, "a boot check cannot be recorded");
+                }
+            }
+        }
     }
 
     async fn check_node(&self, node: PublicKey, all: &BTreeMap<PublicKey, Enrolment>) -> BootInfo {
@@ -167,7 +188,7 @@ pub(super) fn check_unshared(
     let other = all.iter().find(|(other, it)| **other != node && it.fingerprint == fingerprint);
     let Some(other) = other.map(|(other, _)| short_id(other)) else { return Ok(()) };
     Err(refused(format!(
-        "its TPM already stands for {other}; to move it, first type: polity trust boot remove {other}"
+        "its TPM is already enrolled for {other}; to move it, first type: polity trust boot remove {other}"
     )))
 }
 

@@ -31,7 +31,7 @@ pub struct Config {
     pub tcti: String,
 }
 
-/// The capability.
+/// Provides and checks boot quotes.
 pub struct MeasuredBoot {
     context: NodeContext,
     catalog: CatalogReplica,
@@ -89,6 +89,7 @@ impl Capability for MeasuredBoot {
 
     fn spawn(self: Arc<Self>, _: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
         tasks.spawn("the boot quotes for other nodes", self.prover.clone().serve()?);
+        tasks.spawn("the boot checks of failed nodes", self.clone().recheck_failures());
         tasks.spawn("the boot checks for jobs", self.check_for_jobs());
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Passes `owner.key` to a machine of the same owner that proves that it has an earlier key.
 //!
-//! A revoked key proves nothing, and a machine that never had the key never gets it.
+//! Only a key that a schedule replaced counts, and only from a machine that was admitted before that.
 
 use super::{FIRST_RETRY_MS, KeyRotation};
 use anyhow::{Context, bail, ensure};
@@ -57,14 +57,15 @@ impl KeyRotation {
     async fn hand_over(&self, Incoming { peer, mut stream }: Incoming) -> anyhow::Result<()> {
         let (home, me) = (&self.context.home, self.context.me());
         ensure!(home.chain.has_same_owner(&peer, &me), "it belongs to another owner");
+        ensure!(self.schedule().is_some(), "the key has no schedule");
         let frame = read_frame(&mut stream, FRAME_BYTES).await?.context("no request")?;
         let request: Signed<KeyRequest> = canonical::decode(&frame, FRAME_BYTES)?;
         request.check(home.chain.network())?;
         ensure!(request.payload == KeyRequest { from: peer, to: me }, "it names other machines");
         ensure!(!home.cluster.has_removed(&peer).await?, "the cluster has removed it");
-        // One state of the ledger judges both keys, so the key after a revocation never leaves.
+        // One state of the ledger judges both keys, so no request gets past a manual rotation.
         let (ledger, owner) = (home.chain.ledger(), self.catalog.owner()?);
-        ensure!(ledger.is_retired_key(&owner, &request.by), "its key is revoked, or unknown");
+        ensure!(ledger.may_follow_rotations(&peer, &request.by), "its key does not entitle it");
         let file = self.context.data.export_owner_key(ledger.present_key(&owner))?;
         write_frame(&mut stream, file.context("this machine lacks the key")?.as_bytes()).await?;
         tracing::info!(node = %peer.short(), "passed the new owner key to a machine that had the old one");
@@ -92,11 +93,11 @@ impl KeyRotation {
         }
     }
 
-    /// This machine's key and the owner's present one, if only plain rotations lie between them.
+    /// This machine's key and the owner's present one, if it may trade the first for the second.
     fn outdated_key(&self) -> anyhow::Result<Option<(SecretKey, PublicKey)>> {
         let Ok(owner) = self.catalog.owner() else { return Ok(None) };
         let (key, ledger) = (self.context.data.owner_key()?, self.context.home.chain.ledger());
-        let key = key.filter(|key| ledger.is_retired_key(&owner, &key.public()));
+        let key = key.filter(|key| ledger.may_follow_rotations(&self.context.me(), &key.public()));
         Ok(key.map(|key| (key, ledger.present_key(&owner))))
     }
 
@@ -113,10 +114,10 @@ impl KeyRotation {
         machines.retain(|it| {
             *it != me && !self.context.home.is_local(it) && chain.has_same_owner(it, &me)
         });
-        let scheduled = self.schedule().map(|schedule| schedule.node);
-        machines.sort_by_cached_key(|it| {
-            (Some(*it) != scheduled, streams.presence(it) != Presence::Online)
-        });
+        let scheduled =
+            self.schedule().context("the schedule has ended; copy the key by hand")?.node;
+        machines
+            .sort_by_cached_key(|it| (*it != scheduled, streams.presence(it) != Presence::Online));
         for machine in machines {
             match async { timeout(TIMEOUT, self.fetch_key(machine, &old, present)).await? }.await {
                 Ok(()) => return Ok(()),

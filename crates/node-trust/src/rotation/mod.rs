@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 /// The pause after a failed attempt doubles from this value.
 const FIRST_RETRY_MS: u64 = 1_000;
 
-/// The capability.
+/// Rotates and distributes the owner's key.
 pub struct KeyRotation {
     context: NodeContext,
     catalog: CatalogReplica,

@@ -6,10 +6,10 @@ use super::{FIRST_RETRY_MS, KeyRotation};
 use crate::own_records;
 use api::{ApiError, KeySchedule, NodeApi};
 use client::{failure::Failure, owner_key::KeyChanger};
-use concurrency::lock;
-use identity::PublicKey;
+use concurrency::{block_in_place, lock};
+use identity::{Digest, PublicKey};
 use node_core::errors::{internal, refused};
-use protocol::{KeyPurpose, ROTATION_RULES, Time};
+use protocol::{Invitation, ROTATION_RULES, Time, limits::KEPT_INVITATIONS};
 use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, sync::Arc};
 
@@ -49,7 +49,7 @@ impl KeyRotation {
         let (owner, _) = self.context.owner_key()?;
         self.context.home.require_rules(ROTATION_RULES).await?;
         if self.context.home.chain.ledger().recovery_keys(&owner).is_empty() {
-            let reason = "a schedule needs a recovery line, because each rotation outdates your backup of owner.key";
+            let reason = "a schedule needs a recovery line, because each rotation makes your backup of owner.key obsolete";
             return Err(refused(reason).next("make one first: polity key recovery"));
         }
         self.rotations_left()?;
@@ -129,6 +129,26 @@ impl KeyRotation {
         }
     }
 
+    /// The unused invitations that were made on this machine.
+    fn open_invitations(&self) -> Result<Vec<Digest>, ApiError> {
+        let ledger = self.context.home.chain.ledger();
+        let stored = block_in_place(|| self.context.data.unexpired_invitations(ledger.tip().time));
+        let mut open = stored.map_err(internal)?;
+        open.retain(|it| {
+            ledger.check_invitation_key(it).is_ok()
+                && ledger
+                    .check_invitation_is_open(&Invitation::sponsor(it), &it.payload.key)
+                    .is_ok()
+        });
+        if open.len() > KEPT_INVITATIONS {
+            let reason = format!("a rotation keeps at most {KEPT_INVITATIONS} unused invitations");
+            return Err(
+                refused(reason).next("wait until some expire, or end them all: polity key rotate")
+            );
+        }
+        Ok(open.iter().map(Invitation::digest).collect())
+    }
+
     async fn rotate_if_due(&self, api: &dyn NodeApi) -> Result<(), Failure> {
         let is_due =
             || self.due().map(|due| due.is_some_and(|due| due <= self.context.home.clock.now()));
@@ -142,7 +162,7 @@ impl KeyRotation {
             if !self.context.data.has_next_owner_key() {
                 self.rotations_left()?;
             }
-            let keys = changer.rotate(KeyPurpose::Rotation).await?;
+            let keys = changer.rotate_on_schedule(self.open_invitations()?).await?;
             tracing::info!(key = %keys.present_key, "the owner's key was replaced on schedule");
         }
         Ok(())

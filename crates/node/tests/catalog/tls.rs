@@ -5,7 +5,7 @@ use crate::{
     storage::TestNetwork,
     test_network::{free_port, polity, until},
 };
-use std::fs;
+use std::{fs, time::UNIX_EPOCH};
 
 #[test]
 fn a_guest_reaches_the_api_by_tls_with_the_rights_of_its_grant() {
@@ -50,23 +50,25 @@ fn a_guest_reaches_the_api_by_tls_with_the_rights_of_its_grant() {
     assert_eq!(send("elsewhere.test", &[], "{}"), 0, "the certificate does not have this name");
     assert_eq!(send("lab.test", &["--tls-max", "1.2"], "{}"), 0);
 
-    // The restart makes the node issue a certificate with its third key.
+    network.polity(0, &["key", "recovery"]).ok();
+    let file = network.node(0).data.join("owner.key");
     for _ in 0..2 {
-        assert!(!network.polity(0, &["key", "rotate"]).ok().err.contains("key authority"));
+        let before = fs::read(&file).unwrap();
+        fs::File::open(&file).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        network.polity(0, &["key", "rotate", "--every", "90d"]).ok();
+        until("the scheduled rotation", || (fs::read(&file).unwrap() != before).then_some(()));
     }
+    // The restart makes the node issue a certificate with its third key.
     network.kill(0);
     network.restart(0);
     guest(&["name", "list"]).ok();
     assert_eq!(send("lab.test", &[], r#"{"id":"inbox/later"}"#), 200);
 
-    assert!(network.polity(0, &["key", "rotate", "--revoke"]).ok().err.contains("key authority"));
+    assert!(network.polity(0, &["key", "rotate"]).ok().err.contains("key authority"));
     let refused = until("the new certificate", || {
-        Some(guest(&["name", "list"])).filter(|output| output.err.contains("certificate"))
+        Some(guest(&["name", "list"])).filter(|output| output.code != Some(0))
     });
     assert!(refused.err.contains("key authority"), "{}", refused.err);
-    let again = ["grant", key["owner"].as_str().unwrap(), "--may", "write:inbox", "--json"];
-    let grant = network.polity(0, &again).ok().json();
-    fs::write(dir.join("grant"), grant["line"].as_str().unwrap()).unwrap();
     fs::write(&authority, network.polity(0, &["key", "authority"]).ok().out).unwrap();
     guest(&["grant", "accept", "grant", "--api", &addr, "--authority", "owner.pem"]).ok();
     guest(&["name", "list"]).ok();

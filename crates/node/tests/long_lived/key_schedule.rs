@@ -32,6 +32,13 @@ fn make_due(data: &Path) {
     File::open(data.join("owner.key")).unwrap().set_modified(UNIX_EPOCH).unwrap();
 }
 
+fn rotate_on_schedule(node: &Node) {
+    let before = stored_key(&node.data);
+    make_due(&node.data);
+    node.polity(&EVERY).ok();
+    until("the scheduled rotation", || (stored_key(&node.data) != before).then_some(()));
+}
+
 fn restart(data: &Path) -> Node {
     let mut node = Node::up(data, &[], None);
     until("the node to answer", || node.status());
@@ -119,7 +126,7 @@ fn a_scheduled_rotation_survives_kills_and_cuts_nobody_off() {
     finish(&node);
 
     // The laptop misses two rotations.
-    node.polity(&["key", "rotate"]).ok();
+    rotate_on_schedule(&node);
     let laptop = restart(&laptop);
     let mut keyless = start_new(&dir.join("keyless"), &["--join", "-"], Some(&invitation));
     keyless.ready(2);
@@ -131,19 +138,22 @@ fn a_scheduled_rotation_survives_kills_and_cuts_nobody_off() {
     laptop.polity(&["key", "schedule", "--remove"]).ok();
     until("the end of the schedule", || schedule(&node).is_none().then_some(()));
 
-    node.polity(&["key", "rotate", "--revoke"]).ok();
+    node.polity(&["key", "rotate"]).ok();
     catch_up(&laptop, &node);
-    assert_refused(run(&laptop, "revoked"), "was replaced");
+    assert_refused(run(&laptop, "replaced"), "was replaced");
     assert_eq!(stored_key(&keyless.data), None);
 
     let laptop = DataDir::at(laptop.stop());
-    let [revoked, retired] =
+    let [replaced, retired] =
         [&laptop, &DataDir::at(&data)].map(|it| it.owner_key().unwrap().unwrap());
-    node.polity(&["key", "rotate"]).ok();
+    rotate_on_schedule(&node);
     let (status, own) = (ApiClient::of(&data).status(), laptop.node_key().unwrap().unwrap());
     let me = own.public();
-    let requests = [(&retired, me), (&revoked, me), (&own, me), (&retired, status.node)];
+    let requests = [(&retired, me), (&replaced, me), (&own, me), (&retired, status.node)];
     assert_eq!(gives_key(status.clone(), &laptop, &requests), [true, false, false, false]);
+    node.polity(&["key", "schedule", "--remove"]).ok();
+    assert_eq!(gives_key(status.clone(), &laptop, &requests[..1]), [false]);
+    node.polity(&EVERY).ok();
     node.polity(&["cluster", "remove", &me.to_string()]).ok();
     assert_eq!(gives_key(status, &laptop, &requests[..1]), [false]);
 }
@@ -175,10 +185,7 @@ fn a_schedule_leaves_the_last_changes_for_emergencies() {
     node.polity(&["key", "rotate", "--recovery", "line"]).ok();
     node.polity(&EVERY).ok();
     assert_eq!(schedule(node).unwrap().rotations_left, 1);
-    let before = stored_key(&node.data);
-    make_due(&node.data);
-    node.polity(&EVERY).ok();
-    until("the last rotation", || (stored_key(&node.data) != before).then_some(()));
+    rotate_on_schedule(node);
     assert_refused(node.polity(&EVERY), "only 32 more times");
     assert!(node.polity(&["doctor", "--json"]).out.contains("schedule is stuck"));
     node.polity(&["key", "rotate", "--revoke"]).ok();

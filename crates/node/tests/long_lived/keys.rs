@@ -41,7 +41,7 @@ fn an_owner_recovers_a_stolen_key_and_locks_the_thief_out() {
     let mut thief = start_new(&dir.join("thief"), &args, None);
     thief.ready(2);
     save_recovery_line(&thief, "thief.txt");
-    thief.polity(&["key", "rotate", "--revoke"]).ok();
+    thief.polity(&["key", "rotate"]).ok();
     run(&thief, "stolen").ok();
     catch_up(owner, &thief);
     assert_refused(run(owner, "locked-out"), "--recovery");

@@ -57,7 +57,7 @@ fn a_job_runs_only_on_nodes_that_show_the_pinned_values() {
     for (line, reason) in [
         (format!("enrol {own} {fingerprint}"), "[tpm]"),
         (format!("enrol {steady} {fingerprint}"), "another fingerprint"),
-        (format!("enrol {twin} {fingerprint}"), "already stands for"),
+        (format!("enrol {twin} {fingerprint}"), "already enrolled for"),
         (format!("enrol {twin} --maker issuer.pem"), "is missing"),
         (format!("enrol {twin} --maker issuer.key"), "no certificate"),
         (format!("enrol {twin}"), "needs the TPM's fingerprint"),

@@ -28,7 +28,7 @@ pub const PROOF_RULES: u32 = 8;
 /// The first rules under which every node has the engine with kernels.
 pub const KERNEL_RULES: u32 = 8;
 
-/// The first rules under which invitations and the TLS authority survive a rotation of the owner's key.
+/// The first rules under which an owner's key can be replaced on a schedule.
 pub const ROTATION_RULES: u32 = 8;
 
 /// The module from which programs import the kernels.

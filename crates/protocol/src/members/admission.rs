@@ -5,7 +5,7 @@
 //! admission cannot reuse it, because the one-time key signs which owner and node join.
 
 use crate::{Error, Time, chain::genesis::check_name};
-use identity::{NetworkId, PublicKey, Sign, Signed};
+use identity::{Digest, NetworkId, PublicKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
 
 /// Whom an invitation admits.
@@ -34,6 +34,11 @@ pub struct Invitation {
 }
 
 impl Invitation {
+    /// Identifies an invitation with all its terms.
+    pub fn digest(invitation: &Signed<Self>) -> Digest {
+        Digest::of("polity kept invitation", &[&canonical::encode(invitation)])
+    }
+
     /// The owner in whose name an invitation is signed.
     pub fn sponsor(invitation: &Signed<Self>) -> PublicKey {
         invitation.payload.owner.unwrap_or(invitation.by)

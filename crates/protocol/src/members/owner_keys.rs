@@ -3,8 +3,8 @@
 //! An owner keeps its first public key as its id for ever. Each later key is signed by an earlier
 //! one, so the signed changes alone lead a reader from the id to any key of the owner.
 
-use crate::Error;
-use identity::{NetworkId, PublicKey, SecretKey, Sign, Signed};
+use crate::{Error, limits::KEPT_INVITATIONS};
+use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -44,6 +44,9 @@ impl Sign for NewKey {
 #[serde(deny_unknown_fields)]
 pub struct KeyChange {
     pub new: Signed<NewKey>,
+    /// Only in a scheduled rotation: the digests of the unused invitations that stay valid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_invitations: Option<Vec<Digest>>,
 }
 
 impl Sign for KeyChange {
@@ -60,7 +63,24 @@ impl KeyChange {
         authorizer: &SecretKey,
     ) -> Signed<Self> {
         let statement = NewKey { owner, purpose, authorizer: authorizer.public() };
-        Signed::new(Self { new: Signed::new(statement, network, new) }, network, authorizer)
+        let new = Signed::new(statement, network, new);
+        Signed::new(Self { new, kept_invitations: None }, network, authorizer)
+    }
+
+    /// Signs a scheduled rotation, which keeps these invitations valid.
+    pub fn sign_scheduled(
+        owner: PublicKey,
+        invitations: Vec<Digest>,
+        new: &SecretKey,
+        network: NetworkId,
+        authorizer: &SecretKey,
+    ) -> Signed<Self> {
+        let new = Self::sign(owner, KeyPurpose::Rotation, new, network, authorizer).payload.new;
+        Signed::new(Self { new, kept_invitations: Some(invitations) }, network, authorizer)
+    }
+
+    pub fn is_scheduled(&self) -> bool {
+        self.kept_invitations.is_some()
     }
 
     pub fn owner(&self) -> PublicKey {
@@ -85,6 +105,12 @@ impl KeyChange {
         change.payload.new.check(network)?;
         if change.payload.new.payload.authorizer != change.by {
             return Err(Error::invalid("change of keys", "the new key names another signer"));
+        }
+        if change.payload.is_scheduled() && change.payload.purpose() != KeyPurpose::Rotation {
+            return Err(Error::invalid("change of keys", "only a rotation can keep invitations"));
+        }
+        if change.payload.kept_invitations.as_ref().is_some_and(|it| it.len() > KEPT_INVITATIONS) {
+            return Err(Error::invalid("change of keys", "it keeps too many invitations"));
         }
         Ok(())
     }

@@ -42,7 +42,10 @@ fn only_a_tpm_with_both_keys_opens_a_credential_and_no_handle_stays() {
     let mixed = endorsement.credential(&foreign, &[7; 32]).unwrap();
     for (tpm, chip) in tpms.iter_mut().zip(&chips) {
         assert!(matches!(tpm.activate(&mixed), Err(Error::Tool { .. })));
-        assert!(matches!(tpm.activate(&credential[..20]), Err(Error::Tool { .. })));
+        let wrong_size = [&credential[..8], &[0, 69, 0], &credential[10..]].concat();
+        for malformed in [credential[..20].to_vec(), wrong_size, credential.repeat(2)] {
+            assert!(matches!(tpm.activate(&malformed), Err(Error::Credential)));
+        }
         for kind in ["transient", "persistent", "loaded-session", "saved-session"] {
             assert_eq!(chip.tool(&format!("getcap handles-{kind}")), "", "{kind}");
         }

@@ -6,8 +6,8 @@ use serde_json::json;
 
 pub(super) const AFTER: &str = "\
 Your nodes show certificates of this authority when their API answers with TLS
-([gateway.tls] in config.toml). It is part of owner.key. A plain rotation keeps
-it; 'polity key rotate' with --revoke or --recovery replaces it.
+([gateway.tls] in config.toml). It is part of owner.key. A scheduled rotation
+keeps it; every other rotation replaces it.
 A browser that trusts it believes you about every site, so give it to single
 tools, or to a browser profile that is only for Polity.
 

@@ -14,14 +14,17 @@ use protocol::KeyPurpose;
 use std::time::Duration;
 
 const AFTER: &str = "\
-You stay the same owner, with the same nodes. Your receipts, grants, invitations
-and TLS authority stay valid, and your running jobs go on. Your other machines
-that have the old key fetch the new one.
+You stay the same owner, with the same nodes. Your receipts stay valid, and your
+running jobs go on. Invitations that nobody has used yet become invalid.
 
 If somebody else may have the old key, use --recovery, or without a recovery
 line --revoke. Then jobs that the old key ordered get no further results, and
-services and flows stop until you start them again. Grants and invitations end,
-and clients that use TLS need the new output of 'polity key authority'.
+services and flows stop until you start them again.
+
+Clients that use TLS need the new output of 'polity key authority'.
+
+A scheduled rotation (--every) keeps the TLS authority and the invitations made
+on this machine, and your other machines that have the old key fetch the new one.
 
 Examples:
   polity key rotate
@@ -59,22 +62,14 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let keys = changer.rotate(purpose).await?;
     context.out.data(&keys, || keys.present_key.to_string())?;
     let file = text::path(&data.root().join("owner.key"));
-    if data.authority()?.is_some_and(|authority| authority.origin != keys.present_key) {
-        context.out.print_message(context.advice(&format!(
-            "Your new key is in {file}. Copy it to your backup; your other machines that have the old \
-             one fetch it. This does not lock out a thief of the old key. For that, type:\n  \
-             polity key rotate --revoke"
-        )));
-    } else {
-        context.out.print_message(format!(
-            "Your new key is in {file}. Copy it to your backup, and to other machines that had the \
-             old one."
-        ));
-        context.out.print_message(context.advice(
-            "Your TLS authority has changed with the key. If clients of your API or your services \
-             trust the old one, give them the output of:\n  polity key authority",
-        ));
-    }
+    context.out.print_message(format!(
+        "Your new key is in {file}. Copy it to your backup, and to other machines that had the old \
+         one."
+    ));
+    context.out.print_message(context.advice(
+        "Your TLS authority has changed with the key. If clients of your API or your services trust \
+         the old one, give them the output of:\n  polity key authority",
+    ));
     if revokes {
         let mut machines = node.nodes().await?;
         machines.retain(|info| info.owner == keys.owner && info.node != status.node);

@@ -69,8 +69,8 @@ pub(in crate::commands) enum Command {
     Pin {
         /// An enrolled node
         node: String,
-        /// The registers, each as N, or as N=SHA256 for a value that you know [default: those
-        /// pinned before, or 0,2,4,7,8,9,11,12]
+        /// The registers, each as N, or as N=SHA256 for a value that you know. Default: those
+        /// pinned before, or 0,2,4,7,8,9,11,12
         #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = parse_register)]
         pcrs: Vec<Register>,
         /// Do not ask
@@ -212,7 +212,7 @@ fn report(
         vec![names.of(&info.node), state.into(), pcrs.join(","), source]
     };
     let rows: Vec<_> = all.iter().map(row).collect();
-    context.out.data(json, || out::list(&["NODE", "STATE", "PCRS", "TPM KNOWN BY"], &rows))?;
+    context.out.data(json, || out::list(&["NODE", "STATE", "PCRS", "VERIFIED BY"], &rows))?;
     for info in all {
         if let Some(reason) = &info.reason {
             let line = format!("{}: {reason}", names.of(&info.node));
