@@ -64,7 +64,9 @@ def with_owners(
     nodes = node.request("GET", "/v1/nodes?dial=false")
     keys = {*(needs or {}).get("owners", ())}
     for owner in [owners] if isinstance(owners, str) else owners:
-        found = {one["owner"] for one in nodes if owner in (one["owner"], one["owner_name"])}
+        # Owners choose their names, so what looks like a key is never taken for a name.
+        field = "owner" if owner.startswith("z6Mk") else "owner_name"
+        found = {one["owner"] for one in nodes if one[field] == owner}
         if len(found) != 1:
             count = "several owners are" if found else "no owner is"
             raise UsageError(f"{count} called {owner!r}", "see their keys: polity node list --json")

@@ -116,7 +116,11 @@ fn door_opens(dir: &Path, owner: u8, peer: PublicKey, job: JobId) -> bool {
             })
         });
         let file = tempfile::NamedTempFile::new().unwrap();
-        let blobs = Arc::new(storage::BlockFile::at(file.path().into(), &Default::default()));
+        let blobs = Arc::new(storage::BlockFile::at(
+            file.path().into(),
+            &Default::default(),
+            Arc::default(),
+        ));
         let clock = Arc::new(node_core::clock::SystemClock::default());
         let fetcher = Fetcher::through(open, blobs, Arc::new(network), clock, Default::default());
         let fetched = fetcher.fetch(cid_of(VALUE), &[peer]).await;
@@ -170,6 +174,8 @@ fn nothing_of_a_private_job_reaches_other_owners() {
     assert!(api.call(ListDisputes {}).unwrap().is_empty());
     [&named, &liar].iter().for_each(|node| wait_for_deletion(&node.data));
 
+    cancels_a_job_whose_results_never_arrive(&home);
+
     // A worker is killed with the data on its disk, and the job ends without it.
     fs::write(
         dir.join("endless.wasm"),
@@ -179,8 +185,10 @@ fn nothing_of_a_private_job_reaches_other_owners() {
         .unwrap(),
     )
     .unwrap();
+    let [own, other] = [2, 3].map(|owner| node_key(owner).public().to_string());
+    let places = ["--owner", "owner 3", "--owner", "owner 4", "--node", &own, "--node", &other];
     let endless =
-        ["run", "endless.wasm", "--private", "--input", FILE, "--owner", "owner 3", "--detach"];
+        [&["run", "endless.wasm", "--private", "--input", FILE, "--detach"][..], &places].concat();
     let running = home.polity(&endless).ok().out;
     assert_eq!(home.polity(&endless).ok().out, running, "the same command finds its job");
     until("the input to arrive", || {
@@ -188,16 +196,18 @@ fn nothing_of_a_private_job_reaches_other_owners() {
     });
     named.kill();
     outsider.stop();
+    liar.stop();
     let (running, peer) = (running.trim().parse().unwrap(), node_key(2).public());
-    assert_eq!([5, 3].map(|owner| door_opens(dir, owner, peer, running)), [false, true]);
+    // Owner 4 is named, but its node has no task.
+    assert_eq!([5, 4, 3].map(|owner| door_opens(dir, owner, peer, running)), [false, false, true]);
     assert!(home.polity(&["job", "forget", "last"]).err.contains("not finished"));
     home.polity(&["cluster", "backup", "-o", "home.backup"]).ok();
     home.polity(&["job", "cancel", "last"]).ok();
     api.events_until(running, |_| false);
     home.kill();
-    let mut nodes = [1, 2, 4].map(up);
+    let mut nodes = [1, 2, 3, 4].map(up);
     nodes.iter_mut().for_each(|node| node.ready(5));
-    let [home, named, outsider] = nodes;
+    let [home, named, liar, outsider] = nodes;
     wait_for_deletion(&named.data);
     home.polity(&["storage", "gc", "--grace", "0s"]).ok();
     home.polity(&["job", "get", &job.to_string(), "-o", "again"]).ok();
@@ -246,6 +256,19 @@ fn refuses_bad_options(home: &Node) {
         assert!(refused.code != Some(0) && refused.err.contains(cause), "{refused:?}");
     }
     assert!(!home.data.join("private").exists());
+}
+
+/// The liar does not serve the outputs that it claims.
+fn cancels_a_job_whose_results_never_arrive(home: &Node) {
+    let (api, liar) = (ApiClient::of(&home.data), node_key(4).public().to_string());
+    let alone =
+        ["--owner", "owner 4", "--node", &liar, "--verify", "single", "--array", "40", "--detach"];
+    let job = run(home, &alone).ok().out.trim().parse().unwrap();
+    until("the receipt to wait", || {
+        api.job(job).troubles.into_iter().find(|it| it.reason.contains("has not arrived"))
+    });
+    home.polity(&["job", "cancel", "last"]).ok();
+    until("the job to end", || api.job(job).summary.receipt);
 }
 
 fn results_verify(dir: &Path, home: &Node) {

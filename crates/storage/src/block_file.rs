@@ -19,7 +19,10 @@ use std::{
     io::{self, BufReader, Read},
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, OnceLock},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 const HEAD_BYTES: usize = 5;
@@ -32,6 +35,9 @@ struct Inner {
     path: PathBuf,
     reserve_bytes: u64,
     quota_bytes: u64,
+    /// The size of all files that share the quota, and this file's part of it.
+    used_bytes: Arc<AtomicU64>,
+    own_bytes: AtomicU64,
     /// Where the next record goes. Locked while the index is built, and while records are appended.
     end: Mutex<u64>,
     index: OnceLock<Index>,
@@ -50,13 +56,19 @@ impl BlockFile {
         File::options().append(true).create(true).mode(0o600).open(path).map(drop)
     }
 
-    /// Uses an existing file, within the reserve and the quota of `config`.
-    pub fn at(path: PathBuf, config: &Config) -> Self {
+    /// Uses an existing file, within the reserve and the quota of `config`. Files with the same `used_bytes`
+    /// share the quota.
+    pub fn at(path: PathBuf, config: &Config, used_bytes: Arc<AtomicU64>) -> Self {
+        // The first use reports a file that cannot be read.
+        let size_bytes = path.metadata().map_or(0, |about| about.len());
+        used_bytes.fetch_add(size_bytes, Relaxed);
         let Config { reserve_bytes, quota_bytes, .. } = *config;
         Self(Arc::new(Inner {
             path,
             reserve_bytes,
             quota_bytes,
+            used_bytes,
+            own_bytes: size_bytes.into(),
             end: Mutex::new(0),
             index: OnceLock::new(),
         }))
@@ -161,17 +173,21 @@ impl Inner {
         let file = File::options().write(true).open(&self.path).map_err(failed)?;
         let mut end = lock(&self.end);
         let start = *end;
-        self.check_room(start, records.len() as u64)?;
+        self.check_room(records.len() as u64)?;
         file.write_all_at(&records, start).map_err(failed)?;
         *end += records.len() as u64;
+        for count in [&*self.used_bytes, &self.own_bytes] {
+            count.fetch_add(records.len() as u64, Relaxed);
+        }
         drop(end);
         file.sync_data().map_err(failed)?;
         lock(index).extend(places.into_iter().map(|(cid, (at, size))| (cid, (start + at, size))));
         Ok(())
     }
 
-    fn check_room(&self, used_bytes: u64, new_bytes: u64) -> Result<(), BlobError> {
+    fn check_room(&self, new_bytes: u64) -> Result<(), BlobError> {
         let Self { reserve_bytes, quota_bytes, .. } = *self;
+        let used_bytes = self.used_bytes.load(Relaxed);
         if quota_bytes > 0 && used_bytes + new_bytes > quota_bytes {
             return Err(BlobError::Quota { used_bytes, new_bytes, quota_bytes });
         }
@@ -212,6 +228,12 @@ impl Inner {
     }
 }
 
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.used_bytes.fetch_sub(*self.own_bytes.get_mut(), Relaxed);
+    }
+}
+
 /// `None` at the end of the file, and at bytes that are not a whole record.
 fn read_record(file: &mut impl Read) -> io::Result<Option<(Cid, Vec<u8>)>> {
     let mut take = |count: usize| {
@@ -245,7 +267,7 @@ mod tests {
     async fn a_torn_or_damaged_record_loses_no_other_blob() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("blocks");
-        let open = || BlockFile::at(path.clone(), &Config::default());
+        let open = || BlockFile::at(path.clone(), &Config::default(), Arc::default());
         let blobs = vec![blob("one"), blob(""), blob("three")];
         let (cids, all): (Vec<_>, Vec<_>) =
             blobs.iter().map(|(cid, bytes)| (*cid, Some(bytes.clone()))).unzip();
@@ -267,10 +289,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("blocks");
         BlockFile::create(&path).unwrap();
-        let file = BlockFile::at(path.clone(), &Config { quota_bytes: 50, ..Config::default() });
+        let (config, used_bytes) =
+            (Config { quota_bytes: 50, ..Config::default() }, Arc::<AtomicU64>::default());
+        let file = BlockFile::at(path.clone(), &config, used_bytes.clone());
+        fs::write(dir.path().join("other"), [0; 20]).unwrap();
+        let other = BlockFile::at(dir.path().join("other"), &config, used_bytes);
         let cid = blob("a").0;
         assert_eq!(file.put(vec![(cid, "b".into())]).await, Err(BlobError::Mismatch(cid)));
-        assert!(matches!(file.put(vec![blob("a"), blob("b")]).await, Err(BlobError::Quota { .. })));
+        assert!(matches!(file.put(vec![blob("b")]).await, Err(BlobError::Quota { .. })));
+        drop(other);
+        file.put(vec![blob("b")]).await.unwrap();
         fs::remove_file(&path).unwrap();
         assert!(file.put(vec![blob("a")]).await.is_err() && !path.exists());
     }

@@ -69,7 +69,7 @@ impl Home {
     ) -> anyhow::Result<JobState> {
         let Some(store) = self.private.get(&job) else { return Ok(JobState::Unknown) };
         let (me, home) = (self.key.public(), store.order.payload.home);
-        let mut is_forgotten = false;
+        let mut is_unwanted = store.is_submitter_blocked();
         if store.is_own() {
             let state = self.private_state(job, me).await?;
             match state {
@@ -81,11 +81,11 @@ impl Home {
                 return Ok(state);
             }
             // An owner can have several clusters.
-            is_forgotten = matches!(store.stage(), Stage::Running | Stage::Finished)
+            is_unwanted = matches!(store.stage(), Stage::Running | Stage::Finished)
                 || home == me
                 || self.other_members().contains(&home);
         }
-        let state = if is_forgotten { JobState::Unknown } else { self.state_at_home(&store).await };
+        let state = if is_unwanted { JobState::Unknown } else { self.state_at_home(&store).await };
         if state != JobState::Running {
             self.private.delete(job).await?;
             tracing::info!(%job, "deleted the files of a private job");

@@ -1,13 +1,17 @@
 //! Answers peers that ask about private jobs. No other code lets a peer read their stores.
 
 use super::{Home, HomeError};
-use crate::private::wire::{JobState, MESSAGE_BYTES, PRIVATE, Request, TIMEOUT};
+use crate::private::{
+    PrivateStore,
+    wire::{JobState, MESSAGE_BYTES, PRIVATE, Request, TIMEOUT},
+};
 use concurrency::{StreamLimits, StreamPermits};
 use identity::{PublicKey, canonical};
 use protocol::{
     Job, JobId,
     port::{Incoming, Offence, read_frame, write_frame},
 };
+use storage::exchange::Serve;
 use tokio::time::timeout;
 use work::Work;
 
@@ -41,6 +45,9 @@ impl Home {
             match request.inspect_err(|_| self.streams.penalise(peer, Offence::Malformed))? {
                 Request::Blocks(job) => {
                     let Some(store) = self.private.get(&job) else { return Ok(()) };
+                    if !self.needs_blocks(&store, peer).await? {
+                        return Ok(());
+                    }
                     return Ok(store.serve(Incoming { peer, stream }).await?);
                 }
                 Request::State(job) => self.private_state(job, peer).await?,
@@ -52,6 +59,29 @@ impl Home {
                 },
             };
         Ok(timeout(TIMEOUT, write_frame(&mut stream, &canonical::encode(&state))).await??)
+    }
+
+    /// A node of a named owner needs a task, which it gets only if it meets the job's requirements.
+    async fn needs_blocks(
+        &self,
+        store: &PrivateStore,
+        peer: PublicKey,
+    ) -> Result<bool, cluster::Error> {
+        if !store.may_serve(peer, &store.order.payload.table) {
+            return Ok(false);
+        }
+        if store.is_of_submitter(&peer) {
+            return Ok(!store.is_own() || !self.cluster.has_removed(&peer).await?);
+        }
+        let has_task = |work: &Work| {
+            work.job(&store.job).is_some_and(|record| {
+                record
+                    .started_tasks()
+                    .flat_map(|task| record.replicas(task))
+                    .any(|(_, node, _)| node == peer)
+            })
+        };
+        Ok(self.cluster.read_local(has_task).0 || self.cluster.read(has_task).await?)
     }
 
     /// What this node's cluster knows about a private job, as far as `asker` may know it.

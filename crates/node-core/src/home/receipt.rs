@@ -83,7 +83,7 @@ impl Home {
             && let Err(reason) = self.collect_private(store, &record).await
         {
             self.record_error(job, Step::Receipt, reason);
-            if self.clock.now() < record.order().payload.expires {
+            if !record.is_abandoned() && self.clock.now() < record.order().payload.expires {
                 return Ok(());
             }
         }

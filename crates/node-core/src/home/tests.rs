@@ -78,6 +78,8 @@ async fn world(input_bytes: usize) -> World {
         clock: clock.clone(),
         storage: Default::default(),
         exchange: Default::default(),
+        restrictions: Default::default(),
+        used_bytes: Arc::default(),
     })
     .unwrap();
     let home = Home {

@@ -48,7 +48,8 @@ pub(crate) enum Stage {
 impl PrivateStore {
     pub(super) fn new(parts: Arc<Parts>, order: Signed<Job>, stage: Stage) -> Arc<Self> {
         let job = order.payload.id();
-        let blocks = BlockFile::at(parts.path(&job, "blocks"), &parts.storage);
+        let blocks =
+            BlockFile::at(parts.path(&job, "blocks"), &parts.storage, parts.used_bytes.clone());
         let (chain, streams, signed) = (parts.chain.clone(), parts.streams.clone(), order.clone());
         let open: OpenExchange = Box::new(move |peer| {
             let is_open = Job::is_open_to(&signed, chain.ledger().roster(), &peer);
@@ -97,6 +98,10 @@ impl PrivateStore {
         self.is_of_submitter(&self.parts.streams.me())
     }
 
+    pub(crate) fn is_submitter_blocked(&self) -> bool {
+        self.parts.restrictions.of(&Job::submitter(&self.order)).is_blocked
+    }
+
     pub(crate) fn is_of_submitter(&self, node: &PublicKey) -> bool {
         let ledger = self.parts.chain.ledger();
         ledger.roster().node(node).is_some_and(|it| it.owner == Job::submitter(&self.order))
@@ -111,11 +116,8 @@ impl PrivateStore {
         self.blocks.put(blobs).await
     }
 
-    /// Answers requests for blocks. A peer that may have none learns nothing: its stream just ends.
+    /// Answers requests for blocks, as far as [`Serve`] allows.
     pub(crate) async fn serve(self: Arc<Self>, request: Incoming) -> io::Result<()> {
-        if !self.may_serve(request.peer, &self.order.payload.table) {
-            return Ok(());
-        }
         let Parts { streams, clock, exchange: config, .. } = &*self.parts;
         let blobs = Arc::new(self.blocks.clone());
         exchange::answer_stream(
@@ -136,6 +138,7 @@ impl Serve for PrivateStore {
         self.is_of_submitter(&peer)
             || (self.is_own()
                 && Job::is_open_to(&self.order, self.parts.chain.ledger().roster(), &peer)
+                && !self.parts.restrictions.of(&peer).is_blocked
                 && self.stage() != Stage::Finished
                 && !lock(&self.outputs).contains(cid))
     }

@@ -9,7 +9,7 @@ pub(crate) mod wire;
 pub use job_store::PrivateStore;
 pub(crate) use job_store::Stage;
 
-use crate::chain::Chain;
+use crate::{chain::Chain, restrictions::Restrictions};
 use concurrency::{blocking, lock};
 use disk::{Disk, RealDisk, if_present};
 use identity::{Signed, canonical};
@@ -23,7 +23,7 @@ use std::{
     io,
     os::unix::fs::DirBuilderExt,
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::AtomicU64},
     time::{Duration, Instant},
 };
 use storage::{BlockFile, exchange};
@@ -41,6 +41,9 @@ pub struct Parts {
     pub clock: Arc<dyn Clock>,
     pub storage: storage::Config,
     pub exchange: exchange::Config,
+    pub restrictions: Restrictions,
+    /// The size of all private files, which share one quota.
+    pub used_bytes: Arc<AtomicU64>,
 }
 
 /// Cheap to clone.

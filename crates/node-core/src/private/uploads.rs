@@ -5,31 +5,37 @@ use concurrency::lock;
 use disk::if_present;
 use identity::Digest;
 use protocol::port::BlobError;
-use std::{fs, path::PathBuf, sync::Arc, time::Instant};
+use std::{fs, io, path::PathBuf, sync::Arc, time::Instant};
 use storage::BlockFile;
 
 pub(super) struct Upload {
     blocks: Arc<BlockFile>,
+    secret: Digest,
     last_use: Instant,
 }
 
 impl PrivateStores {
-    /// The blocks of an upload, which begins if there is none with this name.
+    /// The blocks of an upload, which begins if there is none with this name. Also returns a random
+    /// secret that is lost with the upload.
     ///
     /// # Errors
     /// If the disk fails.
-    pub async fn upload(&self, name: &str) -> Result<Arc<BlockFile>, BlobError> {
+    pub async fn upload(&self, name: &str) -> Result<(Arc<BlockFile>, Digest), BlobError> {
         let path = self.upload_path(name);
         self.change(move |shared| {
             shared.parts.make_dir()?;
             BlockFile::create(&path)?;
             let mut uploads = lock(&shared.uploads);
-            let blocks = match uploads.remove(&path) {
-                Some(upload) => upload.blocks,
-                None => Arc::new(BlockFile::at(path.clone(), &shared.parts.storage)),
-            };
-            uploads.insert(path, Upload { blocks: blocks.clone(), last_use: Instant::now() });
-            Ok(blocks)
+            let (parts, last_use) = (&shared.parts, Instant::now());
+            let mut secret = Digest::default();
+            getrandom::fill(&mut secret.0).map_err(|error| io::Error::other(error.to_string()))?;
+            let upload = uploads.entry(path.clone()).or_insert_with(|| {
+                let blocks =
+                    Arc::new(BlockFile::at(path, &parts.storage, parts.used_bytes.clone()));
+                Upload { blocks, secret, last_use }
+            });
+            upload.last_use = last_use;
+            Ok((upload.blocks.clone(), upload.secret))
         })
         .await
     }

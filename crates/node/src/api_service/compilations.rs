@@ -1,6 +1,6 @@
 //! Tells which programs are being compiled, so that a waiting user learns why nothing happens.
 
-use super::ApiService;
+use super::{ApiService, private_jobs::sees_private};
 use api::{CompilationInfo, request::list::ListCompilations};
 use futures::FutureExt;
 use identity::PublicKey;
@@ -13,12 +13,18 @@ use work::Work;
 const MAX_NODES: usize = 32;
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    routes.on(|api, ListCompilations { job }, _| api.list_compilations(job).map(Ok).boxed());
+    routes.on(|api, ListCompilations { job }, call| {
+        api.list_compilations(job, sees_private(&call.caller)).map(Ok).boxed()
+    });
 }
 
 impl ApiService {
     /// A job that is not live waits for no compilation.
-    async fn list_compilations(&self, job: Option<JobId>) -> Vec<CompilationInfo> {
+    async fn list_compilations(
+        &self,
+        job: Option<JobId>,
+        sees_private: bool,
+    ) -> Vec<CompilationInfo> {
         let compilations = self.context.executor.compilations();
         let local = compilations.local().into_iter();
         let local =
@@ -27,6 +33,15 @@ impl ApiService {
         let now = self.home().clock.now();
         let (found, _) = self.home().cluster.read_local(|work| program_and_nodes(work, job, now));
         let Some((program, mut nodes)) = found else { return Vec::new() };
+        // The order of a private job hides its program. Nodes only report on a public one.
+        let program = match self.home().private.get(&job) {
+            None => Some(program),
+            Some(_) if !sees_private => None,
+            Some(_) => self.table(job, program).await.ok().and_then(|table| {
+                table.private().and_then(|terms| terms.public.get(&terms.program).copied())
+            }),
+        };
+        let Some(program) = program else { return Vec::new() };
         nodes.retain(|node| !self.home().is_local(node));
         nodes.truncate(MAX_NODES);
         let remote = compilations.remote(&*self.home().streams, &nodes, program).await;

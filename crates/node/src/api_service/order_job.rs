@@ -26,11 +26,11 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 impl ApiService {
     async fn order_job(&self, order: JobOrder) -> Result<OrderedJob, ApiError> {
         let (owner, key) = self.context.owner_key()?;
-        let mut content = canonical::encode(&order);
-        if order.kind.is_private() {
-            // The nonce goes on the ledger, and must not confirm a guess of the order.
-            content.extend(Digest::of("polity private nonce", &[key.seed()]).as_bytes());
-        }
+        // The nonce goes on the ledger, and must not confirm a guess of a private order.
+        let content = match order.kind.is_private() {
+            true => canonical::encode(&order.upload),
+            false => canonical::encode(&order),
+        };
         let nonce = match &order.idempotency_key {
             Some(key) => work::keyed_nonce(key, &content),
             None => random_nonce()?,
@@ -43,9 +43,10 @@ impl ApiService {
         let program = self.cid_of_program(order.program).await?;
         let upload = self.upload_of(&order).await?;
         let (table, engine) = match &upload {
-            Some(upload) => {
+            Some((upload, secret)) => {
                 // A repeated request gets the same salt.
-                let salt = Digest::of("polity private salt", &[key.seed(), nonce.as_bytes()]);
+                let salt =
+                    Digest::of("polity private salt", &[secret.as_bytes(), nonce.as_bytes()]);
                 self.private_table(&order, program, upload, salt).await?
             }
             None => {
@@ -66,7 +67,7 @@ impl ApiService {
         }
         let job = signed.payload.clone();
         let mut blobs = blobs_of(vec![(table_block.cid, table_block.bytes)]);
-        if let Some(upload) = upload {
+        if let Some((upload, _)) = upload {
             blobs = blobs.chain(private_jobs::blocks_in(upload).await?).boxed();
         }
         let submission = Submission { order: signed, after: order.after, blobs };

@@ -89,7 +89,7 @@ impl ApiService {
     }
 
     pub(super) async fn put_private(&self, upload: String, blocks: Blocks) -> Result<(), ApiError> {
-        let upload = self.home().private.upload(&upload).await.map_err(blob_error)?;
+        let (upload, _) = self.home().private.upload(&upload).await.map_err(blob_error)?;
         store_blobs(&*upload, blocks).await
     }
 
@@ -97,7 +97,7 @@ impl ApiService {
     pub(super) async fn upload_of(
         &self,
         order: &JobOrder,
-    ) -> Result<Option<Arc<BlockFile>>, ApiError> {
+    ) -> Result<Option<(Arc<BlockFile>, Digest)>, ApiError> {
         match (order.kind.is_private(), &order.upload) {
             (true, Some(name)) => {
                 self.home().private.upload(name).await.map(Some).map_err(blob_error)

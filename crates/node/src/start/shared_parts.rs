@@ -74,8 +74,11 @@ impl SharedParts {
         let ipfs = Ipfs::start(&config.ipfs, steady.clone(), &store, &network, &unrevealed, tasks)?;
         let fetcher =
             exchange::Fetcher::new(blobs, streams.clone(), clock.clone(), config.exchange.clone());
+        let restrictions = Restrictions::pending();
         let private = PrivateStores::load(private::Parts {
             dir: root.join("private"),
+            restrictions: restrictions.clone(),
+            used_bytes: Arc::default(),
             chain: chain.clone(),
             streams: streams.clone(),
             clock: clock.clone(),
@@ -96,7 +99,7 @@ impl SharedParts {
             messenger,
             tx_routes,
             submit,
-            restrictions: Restrictions::pending(),
+            restrictions,
             ipfs,
         };
         Ok((parts, inbound))

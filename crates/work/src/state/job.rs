@@ -73,6 +73,9 @@ pub struct JobRecord {
     /// A paused job starts no replicas.
     #[serde(default)]
     pub(crate) paused: bool,
+    /// A private job was cancelled, so its receipt does not wait for results that have not arrived.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) abandoned: bool,
     /// The number of the last assignment to this job, or of the one before its admission.
     #[serde(rename = "served", default)]
     pub(crate) last_turn: u64,
@@ -149,6 +152,7 @@ impl JobRecord {
             times: JobTimes::default(),
             unfinished: Vec::new(),
             paused: false,
+            abandoned: false,
             last_turn,
             tasks_to_reassign: BTreeSet::new(),
             measured: None,
@@ -188,6 +192,10 @@ impl JobRecord {
     /// Whether the job starts no replicas until it is resumed.
     pub fn is_paused(&self) -> bool {
         self.paused
+    }
+
+    pub fn is_abandoned(&self) -> bool {
+        self.abandoned
     }
 
     /// Tasks that have not ended.
