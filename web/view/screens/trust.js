@@ -85,7 +85,9 @@ function reasonText(reason) {
   if (elsewhere)
     return [nodeLink(elsewhere.node), " behaves unusually towards ", nodeLink(elsewhere.machine)];
   if (boot) return [nodeLink(boot.node), ` failed its boot check: ${boot.cause}`];
-  return sponsor ? ["its sponsor ", ownerLink(sponsor.sponsor), " is quarantined or banned"] : null;
+  return sponsor
+    ? ["it is in one party with ", ownerLink(sponsor.sponsor), ", who is blocked or has lied"]
+    : null;
 }
 
 /** @type {(status: import("../types").LevelStatus) => Child} */
