@@ -68,6 +68,7 @@ impl CommandSummary {
             paused: is_open && rollout.halt.is_some(),
             running: 0,
             open: false,
+            private: false,
         }
     }
 }

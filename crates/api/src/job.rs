@@ -83,6 +83,9 @@ pub struct JobSummary {
     /// Whether tasks can be added: it is a standing order that is neither closed nor expired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub open: bool,
+    /// Whether only the submitter and the owners that it named get its files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private: bool,
 }
 
 impl JobSummary {
@@ -268,6 +271,7 @@ mod tests {
             paused: false,
             running: 0,
             open: false,
+            private: false,
         };
         let times = [now.after_ms(86_400_000), Time(5), now, now.after_ms(2_000)];
         let mut jobs: Vec<_> = times.map(job).into();

@@ -40,6 +40,8 @@ pub(crate) struct ProgressDisplay<'a> {
     reported: BTreeSet<(TaskIndex, bool)>,
     /// Lost nodes that were reported. Each is reported once, however many tasks it had.
     lost: BTreeSet<PublicKey>,
+    /// Nodes that were reported because they refused a private job.
+    refusing: BTreeSet<PublicKey>,
     /// Tasks and nodes that were reported because the node had no result.
     without_result: BTreeSet<(TaskIndex, PublicKey)>,
 }
@@ -57,7 +59,7 @@ impl<'a> ProgressDisplay<'a> {
             bar.enable_steady_tick(Duration::from_millis(500));
             bar
         });
-        let (reported, lost, without_result) = Default::default();
+        let (reported, lost, refusing, without_result) = Default::default();
         let counts = String::new();
         Self {
             out,
@@ -69,6 +71,7 @@ impl<'a> ProgressDisplay<'a> {
             sealed,
             reported,
             lost,
+            refusing,
             without_result,
         }
     }
@@ -161,6 +164,15 @@ impl Observer for ProgressDisplay<'_> {
                 let (task, node) = (name(task), node.short());
                 self.remark(format!(
                     "node …{node} is lost; others take over its tasks, such as {task}"
+                ));
+            }
+            JobEvent::Skipped { node, reason: SkipReason::Refused, .. }
+                if table.private().is_some() && self.refusing.insert(*node) =>
+            {
+                self.remark(format!(
+                    "node …{} refused the job; its owner may have blocked you. If the job now \
+                     waits, ask the owner, then cancel it and run it again",
+                    node.short()
                 ));
             }
             JobEvent::Unsettled { task, why } => {

@@ -160,6 +160,7 @@ pub(crate) fn summary() -> JobSummary {
         paused: false,
         running: 0,
         open: false,
+        private: false,
     }
 }
 

@@ -35,6 +35,7 @@ pub(super) fn summary(summary: &Summary) -> JobSummary {
         paused: false,
         running: 0,
         open: false,
+        private: summary.private.is_some(),
     }
 }
 

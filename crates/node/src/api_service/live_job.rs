@@ -31,6 +31,7 @@ pub(super) fn summary(job: JobId, record: &JobRecord) -> JobSummary {
         paused: record.is_paused(),
         running: progress.running,
         open: record.is_open(),
+        private: record.order().payload.kind.is_private(),
     }
 }
 

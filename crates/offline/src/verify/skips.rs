@@ -12,12 +12,14 @@ const MAX_LINES: usize = 20;
 pub(super) fn lines(receipt: &ValidReceipt) -> Vec<String> {
     let mut chosen = counts(receipt);
     chosen.retain(|skip, _| skip.reason == SkipReason::Unfit);
+    // A receipt need not say who owns a skipped node.
+    let why = match receipt.receipt.body.order.payload.kind.is_private() {
+        true => "not of an owner that this private job names, or left out by its submitter",
+        false => "blocked, not trusted enough, or unfit for the job",
+    };
     let line = |(skip, tasks): (&Skip, &usize)| {
         let (node, tasks) = (skip.node.short(), text::plural(*tasks, "task"));
-        row(
-            "skipped",
-            &format!("…{node} in {tasks}: blocked, not trusted enough, or unfit for the job"),
-        )
+        row("skipped", &format!("…{node} in {tasks}: {why}"))
     };
     let mut lines: Vec<_> = chosen.iter().take(MAX_LINES).map(line).collect();
     if chosen.len() > MAX_LINES {

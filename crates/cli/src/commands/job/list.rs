@@ -47,7 +47,7 @@ fn row(job: &JobSummary) -> Vec<String> {
     vec![
         text::short_id(job.job),
         text::format_time(job.issued),
-        state.into(),
+        if job.private { format!("{state} (private)") } else { state.into() },
         match job.state {
             JobState::Running => job.priority.to_string(),
             JobState::Finished => "-".into(),
@@ -82,9 +82,12 @@ mod tests {
             paused: false,
             running: 0,
             open: false,
+            private: false,
         };
         let states = [job(0, 0, false), job(0, 1, false), job(1, 0, false), job(7, 1, true)]
             .map(|job| row(&job)[2].clone());
         assert_eq!(states, ["finished", "failed", "failed", "cancelled"]);
+        let private = JobSummary { private: true, ..job(0, 0, false) };
+        assert_eq!(row(&private)[2], "finished (private)");
     }
 }

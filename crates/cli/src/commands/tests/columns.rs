@@ -67,6 +67,7 @@ fn jobs() {
         paused: false,
         running: 0,
         open: false,
+        private: false,
     };
     assert_fits("job list", &jobs::table(&[summary]));
 }

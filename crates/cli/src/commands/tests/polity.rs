@@ -228,6 +228,7 @@ impl FakePolity {
             paused: false,
             running: 0,
             open: false,
+            private: false,
         };
         let events = self.events_of(&order.payload, &outcomes, &lies, &unsettled, root.cid);
         StoredJob { order, after: Vec::new(), table, events, receipt, summary, lies }

@@ -59,6 +59,7 @@ fn job(n: u8, priority: Priority, settled: u32) -> JobSummary {
         paused: n == 3,
         running: if n == 1 { 9 } else { 0 },
         open: false,
+        private: false,
     }
 }
 

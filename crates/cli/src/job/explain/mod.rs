@@ -6,6 +6,7 @@ mod ended;
 pub(crate) mod machines;
 mod owners;
 mod placing;
+mod private;
 mod task;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! Explains which owners could run a task, and why nodes were passed over.
 
-use super::{Explanation, JobFacts, NAMED, capital};
+use super::{Explanation, JobFacts, NAMED, capital, private::NOT_NAMED};
 use crate::{
     job::limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS},
     reachability::{self, Reached},
@@ -68,7 +68,7 @@ impl JobFacts<'_> {
     /// All parties with their names and availability.
     fn parties(&self) -> BTreeMap<PublicKey, (String, Availability)> {
         let mut all: BTreeMap<PublicKey, (String, Availability)> = BTreeMap::new();
-        for node in self.nodes {
+        for node in self.nodes.iter().filter(|info| !self.is_outsider(&info.node)) {
             let availability = match (node.barred_until, node.connected) {
                 (Some(until), _) => Availability::Barred(until),
                 (None, true) => Availability::Available,
@@ -152,6 +152,7 @@ impl JobFacts<'_> {
             (_, SkipReason::NoResult) => "could not run it".into(),
             (_, SkipReason::Refuted) => "gave a wrong result".into(),
             (_, SkipReason::Sanctioned) => "sanctioned".into(),
+            (_, SkipReason::Unfit) if self.is_outsider(node) => NOT_NAMED.into(),
             (_, SkipReason::Unfit) => match self.distrust(node) {
                 Some(reason) => self.ineligible_reason(reason),
                 None => "does not meet the job's requirements, or takes no tasks now".into(),
@@ -209,6 +210,7 @@ impl JobFacts<'_> {
             NoResult::HostFailure => {
                 "look for the problem on that machine with: polity doctor".into()
             }
+            NoResult::Refused if self.is_private() => self.after_refusal(),
             NoResult::Refused => "compare the clocks with: polity doctor".into(),
             NoResult::OtherEngine => "compare the versions with: polity doctor".into(),
             NoResult::MissingObject | NoResult::Cancelled | NoResult::Busy => return None,

@@ -1,6 +1,6 @@
 //! Explains the position of a job in the queue, and which nodes are eligible for it.
 
-use super::{Explanation, JobFacts};
+use super::{Explanation, JobFacts, private::NOT_NAMED};
 use crate::out;
 use api::{Factors, Ineligible, NodeEligibility};
 use client::text;
@@ -113,11 +113,15 @@ impl JobFacts<'_> {
             ));
         }
         let enough = eligible >= usize::from(self.detail.order.payload.verification.k);
+        // More owners would see the data of a private job, so that is no advice for it.
         let next = reasons
             .iter()
+            .filter(|(_, nodes)| !nodes.iter().all(|node| self.is_outsider(node)))
             .find_map(|(misfit, nodes)| suggestion(misfit, nodes))
             .filter(|_| !enough);
-        Some(Explanation { text, next })
+        let refusal = self.private_refusal().filter(|_| !enough);
+        let next = next.filter(|_| refusal.is_none());
+        Some(Explanation { text, next }.and(refusal))
     }
 
     /// Why a node is not eligible, in words.
@@ -162,7 +166,7 @@ impl JobFacts<'_> {
             Ineligible::Disk => {
                 format!("less than {} free on their disks", text::format_size(needs.disk_bytes))
             }
-            Ineligible::Owner => "of owners that the job does not name".into(),
+            Ineligible::Owner => NOT_NAMED.into(),
             Ineligible::Node => "not named by the job".into(),
             Ineligible::Far => match needs.near_ms {
                 Some(ms) => format!("answer more slowly than in {ms} ms"),
@@ -177,6 +181,7 @@ impl JobFacts<'_> {
                 None => "trusted too little".into(),
             },
             Ineligible::Boot => "without the valid boot quote that --measured-boot needs".into(),
+            Ineligible::Class if self.is_private() => NOT_NAMED.into(),
             Ineligible::Class => format!("may not see {} data", needs.class),
         }
     }

@@ -1,6 +1,7 @@
 //! Tests of explanations with made-up jobs, nodes and states.
 
 mod ended;
+mod private;
 
 use super::*;
 use api::{
@@ -128,6 +129,7 @@ fn detail(state: TaskState, dispute: Option<DisputeState>) -> JobDetail {
             paused: false,
             running: 0,
             open: false,
+            private: false,
         },
         order: Signed::new(order, network, &SecretKey::from_seed([1; 32])),
         ordered: None,

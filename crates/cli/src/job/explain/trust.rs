@@ -11,6 +11,7 @@ impl JobFacts<'_> {
         let places = &self.detail.placing.nodes;
         let reason = places.iter().find_map(|place| self.distrust(&place.node))?;
         let left = self.nodes.iter().filter(|info| self.distrust(&info.node).is_none());
+        let left = left.filter(|info| !self.is_outsider(&info.node));
         let left = left.map(|info| info.party).collect::<BTreeSet<_>>().len();
         (left < self.detail.order.payload.verification.k.into()).then(|| {
             let left = if left == 0 { "none".into() } else { format!("only {left}") };

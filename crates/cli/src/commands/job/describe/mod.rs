@@ -8,6 +8,7 @@ use crate::commands::fleet;
 use crate::{connect, job::select, out};
 use api::{JobDetail, JobState, NodeApi, ReplicaDetail, ReplicaState, Status, TaskDetail};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text, verify::single_owner};
+use identity::PublicKey;
 use protocol::Time;
 use std::time::Duration;
 
@@ -80,16 +81,10 @@ impl JobPage<'_> {
             ("job", detail.summary.job.to_string()),
             ("state", self.state()),
             ("tasks", tasks::counts(&detail.tasks)),
-            ("submitter", self.submitter()),
+            ("submitter", self.owner(detail.summary.submitter)),
             ("taken by", self.names.node(&order.home)),
             match order.kind.is_private() {
-                true => (
-                    "private",
-                    format!(
-                        "open to the submitter and {}; nobody audits it",
-                        text::plural(order.terms.needs.owners.len(), "named owner")
-                    ),
-                ),
+                true => ("private", format!("open to {}; nobody audits it", self.readers())),
                 false => ("program", order.program.to_string()),
             },
             (
@@ -148,10 +143,20 @@ impl JobPage<'_> {
         }
     }
 
-    fn submitter(&self) -> String {
-        let by = self.detail.summary.submitter;
-        let short = by.short();
-        match self.names.owner_name(&by) {
+    /// Who gets the files of a private job.
+    fn readers(&self) -> String {
+        let owners = &self.detail.order.payload.terms.needs.owners;
+        if owners.is_empty() {
+            return "the submitter alone".into();
+        }
+        let names: Vec<_> = owners.iter().map(|owner| self.owner(*owner)).collect();
+        let count = text::plural(names.len(), "named owner");
+        format!("the submitter and {count}: {}", names.join(", "))
+    }
+
+    fn owner(&self, key: PublicKey) -> String {
+        let short = key.short();
+        match self.names.owner_name(&key) {
             Some(name) => format!("{name} (…{short})"),
             None => format!("…{short}"),
         }
