@@ -105,10 +105,6 @@ impl Sum {
             }
     }
 
-    /// Checks the openings as [`Self::share`] does, for a site that has not spent its budget yet.
-    ///
-    /// # Errors
-    /// If an opening is missing or invalid.
     fn check_openings(&self, openings: &[Vec<u8>]) -> Result<(), Error> {
         self.session(openings)?;
         match &*self.scheme {

@@ -98,10 +98,10 @@ impl Layout {
             || matches!(self.query.group, Some(Axis::Categories(_)));
         [
             (is_noisy, "The 95% intervals cover the added noise, and not the sampling error."),
-            (!is_noisy && rows.iter().any(|row| row.low.is_some()), "The intervals cover the rounding of each site's sums. Narrower bounds reduce it."),
+            (!is_noisy && rows.iter().any(|row| row.low.is_some()), "The intervals cover the rounding of each site's sums. Narrower bounds reduce it, and --checked increases it."),
             (has(&["sum", "mean", "variance"]), "Missing values are left out, and values outside their bounds are clipped."),
-            (matches_text, "Categories must match exactly, including case. --histogram counts other spellings as (other)."),
-(has(&["quantile"]), "A quantile is interpolated, so it may be off by up to one bin."),
+            (matches_text, "Categories must match exactly, including case, so NA does not match an empty cell. --histogram counts other spellings as (other)."),
+            (has(&["quantile"]), "A quantile is interpolated, so it may be off by up to one bin."),
             (has(&["survival"]), "Times are rounded up to the end of their interval. If rows are censored within intervals, the curve is too high; narrower intervals reduce that."),
         ]
         .into_iter()
@@ -242,7 +242,8 @@ impl Estimator<'_> {
 
 fn count(total: f64, margin: Option<f64>) -> Estimate {
     let rows = |rows: f64| if rows > 0.0 { rows.round() } else { 0.0 };
-    let (low, high) = margin.map(|margin| (rows(total - margin), rows(total + margin))).unzip();
+    let (low, high) =
+        margin.map(|margin| (rows(total - margin), rows(total.max(0.0) + margin))).unzip();
     Estimate { value: Some(rows(total)), low, high, ..Estimate::default() }
 }
 

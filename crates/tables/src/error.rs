@@ -25,6 +25,8 @@ pub enum Error {
         None => "check the spelling, and that the first row has the column names".into(),
     })]
     NoColumn { name: String, similar: Option<String> },
+    #[error("the table has a single column; separate its cells with commas, semicolons or tabs")]
+    OneColumn,
     #[error("the table has two columns named '{0}'; rename one")]
     TwoColumns(String),
     #[error("line {line} {defect}")]

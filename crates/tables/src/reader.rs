@@ -99,6 +99,9 @@ impl<R: Read> Reader<R> {
         match (places.next(), places.next()) {
             (Some(at), None) => Ok(at),
             (Some(_), Some(_)) => Err(Error::TwoColumns(name)),
+            (None, _) if matches!(&self.columns[..], [only] if only.split(' ').any(|it| it == name)) => {
+                Err(Error::OneColumn)
+            }
             (None, _) => {
                 let letters =
                     |name: &str| name.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");

@@ -190,3 +190,9 @@ fn only_the_survey_reports_what_depends_on_several_rows() {
         assert_eq!(findings(table), "", "{table}");
     }
 }
+
+#[test]
+fn a_table_with_spaces_between_its_cells_gets_that_cause() {
+    let reader = Reader::new("t status sex\n35 0 1\n".as_bytes()).unwrap();
+    assert!(matches!(reader.column("sex"), Err(crate::Error::OneColumn)));
+}

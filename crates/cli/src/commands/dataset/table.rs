@@ -48,6 +48,8 @@ fn cells(row: &Estimate) -> [String; 6] {
     };
     let is_whole = [row.value, row.low, row.high].iter().flatten().all(|it| it.fract() == 0.0);
     let places = if is_whole { 0 } else { (f64::from(digits - 1) - size.log10().floor()) as usize };
+    // A curve whose points are rounded differently would seem to rise.
+    let places = if row.statistic == "survival" && interval.is_some() { 3 } else { places };
     let value = match row.value {
         None => "too few rows".into(),
         Some(value) if interval.is_some() => format!("{value:.places$}"),
