@@ -24,6 +24,9 @@ pub struct SchedulingStatus {
     /// estimate it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_ms: Option<u64>,
+    /// Whether `wait_ms` is based on the rate at which the queue moved in the past.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub wait_from_history: bool,
     /// The node that the score chose for the first replica, of the first unfinished task in the
     /// request.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -99,6 +99,10 @@ impl Metrics {
         counter.fetch_add(count, Ordering::Relaxed);
     }
 
+    pub(crate) fn agreed_tasks(&self) -> u64 {
+        self.succeeded.load(Ordering::Relaxed) + self.failed.load(Ordering::Relaxed)
+    }
+
     /// Records how long the scheduler took, if it assigned replicas.
     pub(crate) fn record_decision(&self, took: Duration, effects: &[Effect]) {
         let assigns = |effect: &Effect| {

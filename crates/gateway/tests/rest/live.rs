@@ -6,8 +6,8 @@ use api::{
     request::{
         AnyAnswer, AnyRequest as Any, Request,
         list::{
-            GetRights, GetSimulation, GrantReading, ListBlocks, ListCompilations, ListProtected,
-            RepeatJob, SetFaults,
+            GetLoadHistory, GetRights, GetSimulation, GrantReading, ListBlocks, ListCompilations,
+            ListProtected, RepeatJob, SetFaults,
         },
     },
 };
@@ -42,6 +42,9 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
             let program = objects::Cid::of(objects::Codec::Raw, b"program");
             let compilation = api::CompilationInfo { program, node: Some(node), permille: 370 };
             ListCompilations::reply(ready(Ok(vec![compilation])))
+        }
+        Any::GetLoadHistory(_) => {
+            GetLoadHistory::reply(ready(Ok(vec![api::HourlyLoad::default()])))
         }
         Any::GetRights(_) => {
             GetRights::reply(ready(Ok(Rights { may_submit: true, may_manage: false })))

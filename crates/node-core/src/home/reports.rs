@@ -9,6 +9,11 @@ use std::collections::BTreeSet;
 use work::Work;
 
 impl Home {
+    /// The number of tasks that got a result under this node's lead since it started.
+    pub fn agreed_tasks(&self) -> u64 {
+        self.metrics.agreed_tasks()
+    }
+
     pub fn job_events(&self) -> &JobEventBus {
         &self.job_events
     }

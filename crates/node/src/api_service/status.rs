@@ -3,7 +3,7 @@
 use super::{ApiService, disputes, owner, reach};
 use api::{
     NodeInfo, Status, Totals,
-    request::list::{GetMetrics, GetStatus, ListNodes},
+    request::list::{GetLoadHistory, GetMetrics, GetStatus, ListNodes},
 };
 use futures::FutureExt;
 use identity::PublicKey;
@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on(|api, GetStatus {}, _| api.survey_status().map(Ok).boxed());
+    routes.on_sync(|api, GetLoadHistory {}, _| Ok(api.load_history.hours(api.home().clock.now())));
     routes.on(|api, GetMetrics {}, _| api.render_metrics().map(Ok).boxed());
     routes.on(|api, ListNodes { dial }, _| api.list_nodes(dial.unwrap_or(true)).map(Ok).boxed());
 }

@@ -6,7 +6,7 @@ use super::{
 };
 use api::HourlyLoad;
 use protocol::{Speed, Time};
-use std::fs;
+use std::{env::consts::ARCH, fs};
 
 #[test]
 fn a_restarted_machine_yields_to_the_preferred_one_and_knows_its_past() {
@@ -35,12 +35,12 @@ fn a_restarted_machine_yields_to_the_preferred_one_and_knows_its_past() {
     assert!(doctor.contains("The processor has become 22% slower over 17 days."), "{doctor}");
     assert_eq!(cluster.node(1).polity(&["node", "history"]).ok().out.lines().count(), 25);
 
-    let group = until("a group", || {
+    until("a group", || {
         let groups = cluster.node(2).polity(&["node", "list", "--groups", "--json"]).ok().json();
-        groups[0]["group"].as_str().map(String::from)
+        groups[0]["group"].as_str()?.contains(ARCH).then_some(())
     });
-    let run = |group| ["run", "nothing.wasm", "--verify", "single", "--group", group];
-    cluster.node(2).polity(&run(&group)).ok();
+    let run = |group| ["run", "nothing.wasm", "--verify", "single", "--group", group, "-o", group];
+    cluster.node(2).polity(&run(ARCH)).ok();
     let refusal = cluster.node(2).polity(&run("mips")).err;
-    assert!(refusal.contains("polity node list --groups"), "{refusal}");
+    assert!(refusal.contains("no node that is online is in the group"), "{refusal}");
 }

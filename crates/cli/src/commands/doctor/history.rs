@@ -70,13 +70,13 @@ fn compare(hours: &[HourlyLoad], now: Time) -> Vec<Check> {
     if let Some((now, usual)) = surge(past, recent, |it| it.received_bytes, MIN_UNUSUAL_BYTES) {
         let (now, usual) = (text::format_size(now), text::format_size(usual));
         let message =
-            format!("This node has lately received {now} an hour; it usually receives {usual}.");
+            format!("This node has recently received {now} an hour; it usually receives {usual}.");
         checks.push(Check::warn("history", message).next(SEE_HOURS));
     }
     if let Some((now, usual)) = surge(past, recent, |it| it.cpu_permille, MIN_UNUSUAL_CPU_PERMILLE)
     {
         let (now, usual) = (now / 10, usual / 10);
-        let message = format!("The processors have lately been {now}% busy; {usual}% is usual.");
+        let message = format!("The processors have recently been {now}% busy; {usual}% is usual.");
         checks.push(Check::warn("history", message).next(SEE_HOURS));
     }
     if checks.is_empty() {
@@ -105,7 +105,8 @@ fn loss_percent(part: &Part, before: &[HourlyLoad], after: &[HourlyLoad]) -> Opt
 
 fn sudden_drop(part: &Part, past: &[HourlyLoad], recent: &[HourlyLoad]) -> Option<Check> {
     let loss = loss_percent(part, past, recent).filter(|loss| *loss >= 2 * part.decline_percent)?;
-    let message = format!("The {} has been {loss}% slower than usual for some hours.", part.name);
+    let message =
+        format!("The {} has been {loss}% slower than usual for several hours.", part.name);
     Some(Check::warn("history", message).next(part.advice))
 }
 
@@ -192,8 +193,8 @@ mod tests {
                 (speed.disk_mib_s, hour.cpu_permille, hour.received_bytes) = (100, 900, 1 << 32);
             }
         });
-        assert_eq!(departing[0], "The disk has been 90% slower than usual for some hours.");
-        assert!(departing[1].starts_with("This node has lately received 4"), "{departing:?}");
-        assert_eq!(departing[2], "The processors have lately been 90% busy; 5% is usual.");
+        assert_eq!(departing[0], "The disk has been 90% slower than usual for several hours.");
+        assert!(departing[1].starts_with("This node has recently received 4"), "{departing:?}");
+        assert_eq!(departing[2], "The processors have recently been 90% busy; 5% is usual.");
     }
 }

@@ -4,6 +4,7 @@ use crate::out;
 use api::NodeInfo;
 use client::{failure::Failure, text};
 use identity::PublicKey;
+use protocol::limits::NAMED;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,8 +28,11 @@ pub(super) fn groups(nodes: &[NodeInfo]) -> Vec<Group> {
             11..=60 => (1, "regional"),
             _ => (2, "remote"),
         };
+        // A node states its own processor, which must not pass for another part of a name.
+        let arch =
+            ["x86_64", "aarch64"].into_iter().find(|it| *it == profile.arch).unwrap_or("other");
         let gpu = if profile.gpus.is_empty() { "" } else { "-gpu" };
-        let group = groups.entry((order, format!("{distance}-{}{gpu}", profile.arch))).or_default();
+        let group = groups.entry((order, format!("{distance}-{arch}{gpu}"))).or_default();
         group.nodes.insert(node.node);
         group.parties.insert(node.party);
         group.cores += u64::from(profile.cores);
@@ -49,6 +53,11 @@ pub(in crate::commands) fn members(
     if found.is_empty() {
         let message = format!("no node that is online is in the group '{}'", text::escape(name));
         return Err(Failure::usage(message).next("list the groups with: polity node list --groups"));
+    }
+    if found.len() > NAMED {
+        let message =
+            format!("the group '{name}' has {} nodes, and an order can name {NAMED}", found.len());
+        return Err(Failure::usage(message).next("choose them with --near and --arch instead"));
     }
     Ok(found)
 }
@@ -78,7 +87,7 @@ mod tests {
             (1, 0, "x86_64"),
             (2, 10, "x86_64"),
             (3, 2, "aarch64"),
-            (4, 90, "x86_64"),
+            (4, 90, "local"),
             (5, 30, "x86_64"),
         ];
         let nodes = machines.map(|(n, rtt_ms, arch)| NodeInfo {
@@ -88,7 +97,7 @@ mod tests {
             ..node(n, &[])
         });
         let names: Vec<_> = groups(&nodes).into_iter().map(|it| it.group).collect();
-        assert_eq!(names, ["local-aarch64", "local-x86_64", "remote-x86_64"]);
+        assert_eq!(names, ["local-aarch64", "local-x86_64", "remote-other"]);
         let numbers = |name| -> Vec<u8> {
             members(name, &nodes).unwrap().iter().map(|key| key.0[0]).collect()
         };

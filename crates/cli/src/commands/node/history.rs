@@ -23,14 +23,14 @@ Examples:
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
     /// How many of the latest hours to show
-    #[arg(long, value_name = "N", default_value_t = 24)]
-    hours: usize,
+    #[arg(long, value_name = "N", default_value = "24")]
+    hours: std::num::NonZeroUsize,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let mut hours = call(&node, GetLoadHistory {}).await?;
-    hours.drain(..hours.len().saturating_sub(args.hours));
+    hours.drain(..hours.len().saturating_sub(args.hours.get()));
     let head = ["HOUR", "CPU", "TASKS", "BACKLOG", "RECEIVED", "FUEL/MS"];
     context.out.data(&hours, || match hours.is_empty() {
         true => "Nothing is recorded yet: the node takes a sample every minute.\n".into(),
