@@ -62,7 +62,9 @@ def stats(
     answer, error = ask("stats", *args, *options(output=output), "--", dataset)
     if error:
         raise error
-    frame = frame_of(answer.pop("rows")).astype(dict.fromkeys(["value", "low", "high"], float))
+    numbers = dict.fromkeys(["value", "low", "high"], float)
+    names = ["statistic", "column", "group", "cell", *numbers]
+    frame = frame_of(answer.pop("rows"), columns=names).astype(numbers)
     frame.attrs.update(answer)
     for entry in answer["left_out"]:
         warnings.warn(f"{entry['site']['name']} is left out: {entry['cause']}", stacklevel=2)

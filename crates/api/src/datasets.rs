@@ -26,6 +26,9 @@ pub struct DatasetSettings {
     /// the owners that are members at that time.
     pub partners: Vec<String>,
     pub remove_partners: Vec<String>,
+    /// Owners of which one must be an aggregator of each question. Replaces the earlier list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub aggregators: Vec<String>,
     /// Consents to exact answers with this minimum cell size, for one set of sites. 0 withdraws
     /// the consent.
     pub min_cell: Option<u32>,
@@ -43,6 +46,8 @@ pub struct DatasetInfo {
     pub epsilon_spent: Decimal,
     pub allow: Vec<NamedKey>,
     pub partners: Vec<NamedKey>,
+    /// One of these must be an aggregator. If there are none, any partners may be.
+    pub aggregators: Vec<NamedKey>,
     pub min_cell: Option<u32>,
     /// Why the file cannot be read now.
     pub problem: Option<String>,

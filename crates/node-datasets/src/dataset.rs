@@ -37,6 +37,8 @@ pub(crate) struct Dataset {
     pub(crate) spent: Decimal,
     pub(crate) allow: BTreeSet<PublicKey>,
     pub(crate) partners: BTreeSet<PublicKey>,
+    /// If there are any, one of these owners must be an aggregator.
+    pub(crate) aggregators: BTreeSet<PublicKey>,
     pub(crate) min_cell: Option<u32>,
     /// The owners of the sites of all exact answers since the operator's consent.
     exact_sites: BTreeSet<PublicKey>,
@@ -75,6 +77,10 @@ impl Dataset {
         self.allow = &(&self.allow | &owners(&settings.allow)?) - &owners(&settings.deny)?;
         self.partners =
             &(&self.partners | &owners(&settings.partners)?) - &owners(&settings.remove_partners)?;
+        if !settings.aggregators.is_empty() {
+            self.aggregators = owners(&settings.aggregators)?;
+            self.partners.extend(&self.aggregators);
+        }
         self.budget = settings.epsilon_budget.unwrap_or(self.budget);
         if self.budget < Decimal::ZERO {
             return Err(ApiError::new(Code::Malformed, "a budget cannot be negative")
@@ -99,6 +105,7 @@ impl Dataset {
         (self.is_offered, self.budget, self.min_cell) = (false, Decimal::ZERO, None);
         self.allow.clear();
         self.partners.clear();
+        self.aggregators.clear();
     }
 
     pub(crate) fn is_offered_to(&self, asker: PublicKey, operator: PublicKey) -> bool {
@@ -129,6 +136,16 @@ impl Dataset {
             let cause =
                 format!("it does not accept {other} as a partner (ask with --without {other})");
             return refuse(&cause, &format!("--partner {other}"));
+        }
+        if !self.aggregators.is_empty()
+            && self.aggregators.is_disjoint(&inquiry.owners(&plan.aggregators))
+        {
+            let names: Vec<_> =
+                self.aggregators.iter().map(|it| members::quoted(roster, it)).collect();
+            return Err(Failure::Refused(format!(
+                "it requires {} as an aggregator; choose two or three with --aggregator",
+                names.join(" or ")
+            )));
         }
         let (cost, left) = (plan.question.cost(), self.left_after(Decimal::ZERO));
         if cost > Decimal::ZERO && self.budget_node != Some(site) {

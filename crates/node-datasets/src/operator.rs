@@ -20,8 +20,8 @@ use std::{
 
 const CHUNK_BYTES: u64 = 1 << 20;
 const ALL_ARE_PARTNERS: &str = "Every current member is a partner. Two partners that collude with \
-    an asker can read individual rows. Drop those you do not trust with the option --remove-partner \
-    of 'polity dataset set'.";
+    an asker can read individual rows. To prevent that, require an aggregator that you trust: \
+    polity dataset set NAME --aggregator OWNER";
 
 impl Datasets {
     pub(crate) async fn add(&self, request: AddDataset) -> Result<DatasetInfo, ApiError> {
@@ -59,7 +59,7 @@ impl Datasets {
                 }));
             }
             if settings.partners.is_empty() {
-                notes.push(ALL_ARE_PARTNERS.into());
+                notes.extend(settings.aggregators.is_empty().then(|| ALL_ARE_PARTNERS.into()));
                 dataset.partners = roster.nodes().map(|(_, node)| node.owner).collect();
             }
             dataset.columns = survey.columns.iter().map(|column| column.name.clone()).collect();
@@ -140,6 +140,7 @@ impl Datasets {
             epsilon_spent: dataset.spent,
             allow: named(&dataset.allow),
             partners: named(&dataset.partners),
+            aggregators: named(&dataset.aggregators),
             min_cell: dataset.min_cell,
             problem: opened.err().map(|error| error.to_string()),
             notes: too_few.into_iter().collect(),

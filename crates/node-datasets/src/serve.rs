@@ -66,6 +66,7 @@ impl Datasets {
     async fn dispatch(&self, link: &mut Link) -> Result<(), Failure> {
         let (peer, owner) = (link.peer, self.owner_of(link.peer)?);
         match link.receive(PROMPT_TIMEOUT).await? {
+            Request::Offers if self.is_blocked(peer) => link.done(Vec::<Offer>::new()).await,
             Request::Offers => link.done(self.offers_to(owner)?).await,
             Request::Spending { dataset } => link.done(self.spending.get(peer, &dataset)?).await,
             Request::Prepare(plan) => {
@@ -117,10 +118,7 @@ impl Datasets {
         asker: PublicKey,
         signed: &Signed<Plan>,
     ) -> Result<(), Failure> {
-        if [asker, self.owner_of(asker)?]
-            .iter()
-            .any(|key| self.context.restrictions.of(key).is_blocked)
-        {
+        if self.is_blocked(asker) {
             return Err(Failure::refused("its operator has blocked you"));
         }
         if signed.by != asker || signed.check(self.network_id()).is_err() {
@@ -133,7 +131,21 @@ impl Datasets {
             ));
         }
         plan.check().map_err(Failure::refused)?;
+        if let Some(node) =
+            plan.sites.iter().chain(&plan.aggregators).find(|it| self.is_blocked(**it))
+        {
+            let name =
+                members::quoted(self.context.home.chain.ledger().roster(), &self.owner_of(*node)?);
+            return Err(Failure::Refused(format!(
+                "its operator has blocked {name}; leave out one of them with --without"
+            )));
+        }
         plan.check_parties(asker, |node| self.party_of(*node).ok()).map_err(Failure::refused)
+    }
+
+    fn is_blocked(&self, node: PublicKey) -> bool {
+        let is_blocked = |key| self.context.restrictions.of(&key).is_blocked;
+        is_blocked(node) || self.owner_of(node).is_ok_and(is_blocked)
     }
 
     pub(crate) fn owner_of(&self, node: PublicKey) -> Result<PublicKey, Failure> {

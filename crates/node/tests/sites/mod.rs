@@ -105,6 +105,15 @@ fn refusals_name_the_site_and_cost_nothing(sites: &Sites) {
     sites.run(2, "set patients --remove-partner @5").ok();
     assert_fails(&sites.ask(mean), &["owner 2: it does not accept 'owner 5'"]);
     sites.run(2, "set patients --partner @5").ok();
+    sites.run(2, "set patients --aggregator @3").ok();
+    let with_others = format!("{mean} --aggregator @4 --aggregator @5");
+    assert_fails(&sites.ask(&with_others), &["owner 2: it requires 'owner 3' as an aggregator"]);
+    sites
+        .run(2, "set patients --aggregator @2 --aggregator @4 --aggregator @3 --aggregator @5")
+        .ok();
+    sites.nodes[1].polity(&["trust", "block", "owner 5"]).ok();
+    assert_fails(&sites.ask(&with_others), &["owner 2: its operator has blocked 'owner 5'"]);
+    sites.nodes[1].polity(&["trust", "unblock", "owner 5"]).ok();
     assert_eq!(sites.spent(), before);
 }
 
@@ -131,7 +140,7 @@ impl Sites {
             dir,
             &addresses,
             1,
-            Params { demonstration: true, ..Params::default() },
+            Params { demonstration: true, rules: protocol::RULES, ..Params::default() },
         );
         let genesis = dir.join("genesis.polity").display().to_string();
         let up = |home: &PathBuf| Node::up_with(&recording(), home, &["--genesis", &genesis], None);

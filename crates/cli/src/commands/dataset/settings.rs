@@ -20,7 +20,8 @@ what all answers together reveal about one row.
 
 Partners are the owners that may be the other sites, and that may add up your
 shares. Two partners that collude with an asker can read the values of
-individual rows. The default is every owner that is a member today.
+individual rows. The default is every owner that is a member today. With
+--aggregator, your rows stay secret as long as that owner is honest.
 
 Examples:
   polity dataset add patients patients.csv --epsilon-budget 3 --allow 'Lab A'
@@ -79,6 +80,9 @@ struct Consent {
     /// Accept this owner as another site or aggregator; can be repeated
     #[arg(long, value_name = "OWNER")]
     partner: Vec<String>,
+    /// Answer only if this owner, which may be you, is an aggregator; if repeated, any one of them
+    #[arg(long, value_name = "OWNER")]
+    aggregator: Vec<String>,
     /// Also answer without noise. Two such answers can reveal one person, so trust all who may ask
     #[arg(long, requires = "min_cell")]
     exact: bool,
@@ -90,11 +94,19 @@ struct Consent {
 
 impl From<Consent> for DatasetSettings {
     fn from(consent: Consent) -> Self {
-        let Consent { epsilon_budget, allow, partner: partners, exact, min_cell } = consent;
+        let Consent {
+            epsilon_budget,
+            allow,
+            partner: partners,
+            aggregator: aggregators,
+            exact,
+            min_cell,
+        } = consent;
         Self {
             epsilon_budget,
             allow,
             partners,
+            aggregators,
             min_cell: min_cell.filter(|_| exact),
             ..Self::default()
         }

@@ -105,6 +105,9 @@ pub(super) fn print_own(info: &DatasetInfo, context: &Context<'_>) -> Result<Exi
         ),
         ("partners", names(&info.partners)),
     ];
+    if !info.aggregators.is_empty() {
+        fields.push(("aggregator", format!("one of {}", names(&info.aggregators))));
+    }
     fields.extend(info.problem.clone().map(|problem| ("problem", problem)));
     let log: String = info.log.iter().map(log_entry).collect();
     context.out.data(info, || out::fields(&fields) + &log)?;
