@@ -54,7 +54,8 @@ pub struct TpmInfo {
 #[serde(rename_all = "snake_case")]
 pub enum BootState {
     /// The quote shows the pinned values. Only such a node runs jobs that ask for measured boot.
-    Passed,
+    #[serde(rename = "passed")]
+    Verified,
     /// The quote is valid, but the owner has pinned no values.
     Unpinned,
     /// The quote is valid, and shows other values.

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
+#[path = "forms/datasets.rs"]
+mod datasets;
+
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
@@ -181,7 +184,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     forms.extend(fleet_forms());
     forms.extend(catalog_forms());
     forms.extend(live_forms());
-    forms.extend(dataset_forms());
+    forms.extend(datasets::dataset_forms());
     forms
 }
 
@@ -262,57 +265,6 @@ fn catalog_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             attest.into_any(),
             "POST /v1/ledger/attestations",
             r#"{"type":"job","payload":{},"signature":"0x"}"#,
-        ),
-    ]
-}
-
-fn dataset_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
-    use api::{
-        datasets::{Base64, DatasetSettings, SiteChoice},
-        request::list,
-    };
-    use protocol::datasets::{
-        question::{Query, Statistic},
-        training::{Learner, Round},
-    };
-    let (name, settings, choice) =
-        (|| "a".to_string(), DatasetSettings::default, SiteChoice::default);
-    let query = Query { statistics: vec![Statistic::Count], ..Query::default() };
-    let (checked, fresh, dry_run, model) = (false, false, true, Base64(vec![1].into()));
-    let round = Round {
-        fit: Digest([7; 32]),
-        number: 1,
-        learner: Learner::Linear,
-        model: cid(),
-        counters: 2,
-    };
-    let ask =
-        list::AskStatistics { dataset: name(), query, choice: choice(), checked, fresh, dry_run };
-    vec![
-        (
-            list::AddDataset { dataset: name(), path: "/a".into(), settings: settings() }
-                .into_any(),
-            "POST /v1/datasets",
-            r#"{"dataset":"a","path":"/a","settings":{"epsilon_budget":null,"allow":[],"deny":[],"partners":[],"remove_partners":[],"min_cell":null}}"#,
-        ),
-        (list::ListDatasets {}.into_any(), "GET /v1/datasets", ""),
-        (list::GetDataset { dataset: name() }.into_any(), "GET /v1/datasets/a", ""),
-        (
-            list::ChangeDataset { dataset: name(), settings: settings() }.into_any(),
-            "POST /v1/datasets/a/changes",
-            r#"{"settings":{"epsilon_budget":null,"allow":[],"deny":[],"partners":[],"remove_partners":[],"min_cell":null}}"#,
-        ),
-        (list::RemoveDataset { dataset: name() }.into_any(), "DELETE /v1/datasets/a", ""),
-        (list::ListDatasetOffers {}.into_any(), "GET /v1/dataset-offers", ""),
-        (
-            ask.into_any(),
-            "POST /v1/datasets/a/statistics",
-            r#"{"query":{"statistics":["count"]},"choice":{"sites":[],"without":[],"aggregators":[],"partial":false},"checked":false,"fresh":false,"dry_run":true}"#,
-        ),
-        (
-            list::RunRound { dataset: name(), round, model, choice: choice() }.into_any(),
-            "POST /v1/datasets/a/rounds",
-            r#"{"round":{"fit":"DIGEST","number":1,"learner":"linear","model":"CID","counters":2},"model":"AQ==","choice":{"sites":[],"without":[],"aggregators":[],"partial":false}}"#,
         ),
     ]
 }

@@ -44,6 +44,7 @@ macro_rules! requests {
 
         /// A request of the list.
         #[derive(Clone, Debug, PartialEq, Eq)]
+        #[allow(clippy::large_enum_variant, reason = "a request is moved only a few times")]
         pub enum AnyRequest { $( $name($name), )+ }
 
         impl AnyRequest {

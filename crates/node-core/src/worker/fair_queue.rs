@@ -193,6 +193,7 @@ mod tests {
 
     fn queues(capacity: usize, max_in_progress: usize) -> Queues<u32> {
         Queues {
+            restrictions: Restrictions::default(),
             capacity,
             max_in_progress,
             length: 0,

@@ -102,7 +102,7 @@ impl MeasuredBoot {
                 let failure = Failure { time: self.context.home.clock.now(), reason };
                 own_records::write(&self.catalog, &name, &failure).await
             }
-            (BootState::Passed | BootState::Unpinned, true) => {
+            (BootState::Verified | BootState::Unpinned, true) => {
                 own_records::end(&self.catalog, &name).await
             }
             _ => Ok(()),
@@ -204,7 +204,7 @@ fn compare(
     let changed = pinned.iter().filter(|value| !values.contains(value));
     let changed: Vec<_> = changed.map(|it| format!("PCR {} ({})", it.pcr, it.meaning())).collect();
     if changed.is_empty() {
-        return (BootState::Passed, None);
+        return (BootState::Verified, None);
     }
     let changed = changed.join(", ");
     let reason =

@@ -50,7 +50,7 @@ impl MeasuredBoot {
             tracing::warn!(%error, "a boot check cannot be recorded, so no node passes it");
             Vec::new()
         });
-        let passed = results.iter().filter(|info| info.state == BootState::Passed);
+        let passed = results.iter().filter(|info| info.state == BootState::Verified);
         let nodes: BTreeSet<_> = passed.map(|info| info.node).collect();
         for (job, allowed) in jobs {
             if allowed.as_ref() != Some(&nodes) {

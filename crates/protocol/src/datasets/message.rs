@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub enum Request {
     /// Asks for each [`Offer`] to the sender's owner.
     Offers,
-    /// Asks for the highest [`Spending`] that a node of the sender's owner has reported.
+    /// Asks for the highest [`Spending`] that the sender has reported.
     Spending { dataset: String },
     /// Asks a site to compute its vector. The model follows if the site accepts, and then
     /// [`Proceed`], or `None` to withdraw the question.

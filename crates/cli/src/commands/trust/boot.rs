@@ -201,7 +201,7 @@ fn report(
 ) -> Result<(), Failure> {
     let row = |info: &BootInfo| {
         let state = match info.state {
-            BootState::Passed => "passed",
+            BootState::Verified => "passed",
             BootState::Unpinned => "unpinned",
             BootState::Changed => "changed",
             BootState::Failed => "failed",
