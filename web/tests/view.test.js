@@ -192,6 +192,9 @@ test("every other screen shows what the node has, as it happens", async () => {
     await sees(text);
     await inspect(page, name.toLowerCase());
   }
+  await page.goto(`${server.origin}/nodes/${JSON.parse(ok("node", "describe", "--json")).node}`);
+  await sees("Load by the hour");
+  await sees(/^local-/);
   await page.goto(`${server.origin}/jobs/nonsense`);
   await page.getByRole("alert").getByText(/./).waitFor();
 });

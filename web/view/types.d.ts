@@ -28,8 +28,22 @@ export interface NodeInfo {
   addresses: string[];
   rtt_ms?: number;
   about?: { version: string };
-  profile?: { labels: Record<string, string>; arch: string; cores: number; memory_bytes: number };
+  profile?: {
+    labels: Record<string, string>;
+    arch: string;
+    cores: number;
+    memory_bytes: number;
+    gpus?: string[];
+  };
   load?: { used: number; slots: number; history: number; cordon?: string | null };
+}
+
+export interface HourlyLoad {
+  start: number;
+  cpu_permille: number;
+  tasks: number;
+  backlog_minutes: number;
+  received_bytes: number;
 }
 
 export interface JobSummary {

@@ -2,7 +2,7 @@
 
 import { call, get } from "../api.js";
 import { h } from "../dom.js";
-import { activity, button, card, facts, faultButtons, heading, tag } from "../components.js";
+import { activity, button, card, facts, faultButtons, heading, table, tag } from "../components.js";
 import { state } from "../state.js";
 import { date, duration, plural, short, size } from "../format.js";
 import { disputeCard } from "./disputes.js";
@@ -22,10 +22,42 @@ function drainButton({ node, owner, load }) {
       );
 }
 
+/**
+ * The name that `polity node list --groups` gives the node's group.
+ * @param {import("../types").NodeInfo} node
+ */
+function groupOf({ connected, profile, rtt_ms }) {
+  if (!connected || !profile || rtt_ms === undefined) return null;
+  const distance = rtt_ms <= 10 ? "local" : rtt_ms <= 60 ? "regional" : "remote";
+  const arch = ["x86_64", "aarch64"].includes(profile.arch) ? profile.arch : "other";
+  return `${distance}-${arch}${profile.gpus?.length ? "-gpu" : ""}`;
+}
+
+/** @param {import("../types").HourlyLoad[]} hours */
+function historyCard(hours) {
+  const rows = hours
+    .slice(-24)
+    .map((hour) => [
+      date(hour.start),
+      `${Math.floor(hour.cpu_permille / 10)}%`,
+      String(hour.tasks),
+      `${hour.backlog_minutes} min`,
+      size(hour.received_bytes),
+    ]);
+  return card(
+    "Load by the hour",
+    rows.length > 0
+      ? table(["Hour", "Processors", "Tasks", "Backlog", "Received"], rows.reverse())
+      : h("p.empty", null, "The node takes a sample every minute."),
+  );
+}
+
 /** @type {(route: import("../types").Route) => import("../types").Screen} */
 export function nodeScreen({ id }) {
   /** @type {import("../types").Dispute[]} */
   let disputes = [];
+  /** @type {import("../types").HourlyLoad[] | null} */
+  let hours = null;
 
   function render() {
     const node = state.nodes.get(id);
@@ -81,6 +113,7 @@ export function nodeScreen({ id }) {
               .join(", "),
           ],
           ["Round trip", node.rtt_ms ? duration(node.rtt_ms) : null],
+          ["Group", groupOf(node)],
           ["Version", node.about?.version],
           [
             "Addresses",
@@ -89,10 +122,15 @@ export function nodeScreen({ id }) {
           ],
         ]),
       ),
+      hours && historyCard(hours),
       own.slice(0, 10).map(disputeCard),
     ];
   }
 
-  const load = async () => void (disputes = await get("/v1/ledger/disputes"));
+  async function load() {
+    disputes = await get("/v1/ledger/disputes");
+    if (id === state.status.node && !state.simulation) hours ??= await get("/v1/status/history");
+  }
+
   return { title: `Node ${short(id)}`, topics: ["ledger"], load, render };
 }

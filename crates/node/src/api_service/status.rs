@@ -77,7 +77,11 @@ impl ApiService {
 
     async fn render_metrics(&self) -> String {
         let of_capabilities: String = self.capabilities.iter().map(|it| it.metrics()).collect();
-        self.home().render_metrics().await + &of_capabilities
+        let (mut traffic, name) =
+            (node_core::metrics::MetricsText::default(), "polity_received_bytes_total");
+        traffic.header(name, "Bytes from other nodes since this node started", "counter");
+        traffic.line(name, &[], self.context.network.received_bytes());
+        self.home().render_metrics().await + &traffic.into_string() + &of_capabilities
     }
 
     async fn list_nodes(&self, dial: bool) -> Vec<NodeInfo> {
