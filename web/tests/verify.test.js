@@ -78,6 +78,19 @@ test("it says what the command line says, and names the liar", async (context) =
   assert.equal(words(shown), words(printed.replace("--genesis", "your entry on this page")));
 });
 
+test("it verifies a private job, and says that nobody audited it", async (context) => {
+  writeFileSync(join(world.dir, "secret.py"), "print(42)\n");
+  const ran = world.polity("run", "secret.py", "--private", "-o", "private");
+  assert.equal(ran.status, 0, ran.stderr);
+  const page = await trusting(context);
+  const genesisOfNode = readdirSync(world.dir, { recursive: true }).find((path) =>
+    path.endsWith("polity-embedded/genesis.polity"),
+  );
+  await page.getByLabel("genesis file").setInputFiles(join(world.dir, genesisOfNode));
+  assert.match(await drop(page, join(world.dir, "private")), /^Verified/);
+  assert.match(words(await page.locator("pre").textContent()), /nobody audited/);
+});
+
 test("it finds a changed file and a missing one", async (context) => {
   const page = await trusting(context);
   const [copy, result] = copyOfResults("changed");

@@ -131,7 +131,7 @@ fn door_opens(dir: &Path, owner: u8, peer: PublicKey, job: JobId) -> bool {
 
 /// Owner 1 is the validator, 2 submits, 3 and the liar 4 are named, and 5 is another outsider.
 #[test]
-fn nothing_of_a_private_job_reaches_other_owners() {
+fn nothing_of_a_private_job_or_a_dataset_reaches_other_owners() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let params =
@@ -150,6 +150,7 @@ fn nothing_of_a_private_job_reaches_other_owners() {
     let [validator, home, named, liar, outsider] = nodes;
     let (secrets, api) = (plant(dir), ApiClient::of(&home.data));
     refuses_bad_options(&home);
+    let (rows, table) = ask_sites(dir, &validator, [&home, &named, &outsider]);
 
     run(&home, &["--owner", "owner 3", "--save", "job.toml", "--dry-run"]).ok();
     home.polity(&["run", "job.toml", "-o", "out"]).ok();
@@ -233,15 +234,34 @@ fn nothing_of_a_private_job_reaches_other_owners() {
         assert_eq!(secrets.on_disk(path), [""; 0]);
     }
 
+    for node in [&validator, &home, &named, &liar, &outsider] {
+        assert_eq!(rows.on_node(&node.data), [""; 0]);
+    }
+    assert_eq!(rows.on_disk(&dir.join("home.backup")), [""; 0]);
+
     // From here on the test itself tells the nodes a CID.
     let cid = cid_of(VALUE);
     for api in [&home, &named, &outsider].map(|node| ApiClient::of(&node.data)) {
-        assert_eq!(api.call(HasBlocks { cids: vec![cid] }).unwrap(), [false]);
+        assert_eq!(api.call(HasBlocks { cids: vec![cid, table] }).unwrap(), [false; 2]);
         assert!(api.call(GetBlock { cid }).is_err());
     }
     let is_served = |cid| get(gateway, &format!("/ipfs/{cid}"), "").starts_with(b"HTTP/1.1 200");
-    assert_eq!([cid_of("0\n"), cid].map(is_served), [true, false]);
+    assert_eq!([cid_of("0\n"), cid, table].map(is_served), [true, false, false]);
     only_the_owner_reads(&home, job);
+}
+
+/// Asks three sites a question. Returns the secrets of their table, and its CID.
+fn ask_sites(dir: &Path, asker: &Node, sites: [&Node; 3]) -> (Planted, Cid) {
+    let (name, path) = ("patient-e40c17", dir.join("site.csv"));
+    let table = format!("name,age\n{name},61\n");
+    fs::write(&path, &table).unwrap();
+    let add =
+        ["dataset", "add", "ward", path.to_str().unwrap(), "--epsilon-budget=1", "--allow=owner 1"];
+    for site in sites {
+        site.polity(&add).ok();
+    }
+    asker.polity(&["dataset", "stats", "ward", "--mean=age:0..110", "--epsilon=1"]).ok();
+    (Planted::default().value(name).cid(cid_of(&table)), cid_of(&table))
 }
 
 fn refuses_bad_options(home: &Node) {
