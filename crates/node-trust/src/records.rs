@@ -192,7 +192,7 @@ mod tests {
         assert_eq!(opinion_name(&expected.subject), name);
         for bad in [
             Record { holder: Some(key(2)), ..good.clone() },
-            Record { version: Some("2".parse().unwrap()), ..good.clone() },
+            Record { version: Some("2.0.0".parse().unwrap()), ..good.clone() },
             Record { entry: None, ..good },
             record(key(1), &name, r#"{"grade":4}"#),
             record(key(1), &name, &format!(r#"{{"grade":3,"x":"{}"}}"#, "x".repeat(2_000))),
