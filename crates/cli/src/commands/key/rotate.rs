@@ -24,7 +24,7 @@ services and flows stop until you start them again.
 Clients that use TLS need the new output of 'polity key authority'.
 
 A scheduled rotation (--every) keeps the TLS authority and the invitations made
-on this machine, and your other machines that have the old key fetch the new one.
+on this machine. Your other machines that have the old key fetch the new one.
 
 Examples:
   polity key rotate
