@@ -1,6 +1,8 @@
 """Runs Python on machines whose owners do not have to trust each other, with receipts."""
 
-from . import datasets, federated
+# These stay out of __all__, so that `import *` does not replace scikit-learn's `datasets`.
+from . import datasets as datasets
+from . import federated as federated
 from ._errors import (
     CannotTravelError,
     NodeError,
@@ -28,8 +30,6 @@ __all__ = [
     "UsageError",
     "Verification",
     "VerificationError",
-    "datasets",
-    "federated",
     "job",
     "model",
     "run",
