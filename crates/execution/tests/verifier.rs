@@ -14,7 +14,7 @@ use fixture::{disputed, key, network, proven, standing};
 use identity::{Digest, NetworkId, Signed, canonical};
 use objects::{Cid, Codec};
 use protocol::{
-    Agreements, Attempt, Body, End, Evidence, Limits, NotAgreed, Receipt, TaskIndex,
+    Agreements, Attempt, Body, End, Evidence, Limits, NotAgreed, PrivateTerms, Receipt, TaskIndex,
     fleet::CommandReceipt,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -140,6 +140,7 @@ fn forged_receipts() -> Vec<(&'static str, Receipt)> {
     };
     vec![
         ("the seal of another node", Receipt::seal(fixture::body(), network(), &key(102))),
+        ("a private order that commits to another salt", with_another_salt()),
         ("another outcome", with_body(|body| body.outcomes[1].fuel += 1)),
         ("another table", with_body(|body| body.table.args.clear())),
         ("another order", with_body(change_order)),
@@ -183,4 +184,32 @@ fn altered<T: Serialize + DeserializeOwned>(name: &str, value: &T) -> Vec<(Strin
     let copies: Vec<_> = (0..bytes.len()).step_by(STRIDE).filter_map(alter).collect();
     assert!(copies.len() > 10, "{name}: only {} copies can be read", copies.len());
     copies
+}
+
+fn with_another_salt() -> Receipt {
+    let job = fixture::order().payload;
+    let table = |salt| {
+        let (salt, public) = (Digest([salt; 32]), Default::default());
+        fixture::table().with_private(Some(PrivateTerms {
+            salt,
+            program: job.program,
+            seed: job.seed,
+            public,
+        }))
+    };
+    let receipt = |committed_salt| {
+        let mut order = job.clone().concealed_by(&table(1));
+        order.seed = job.clone().concealed_by(&table(committed_salt)).seed;
+        sealed(Body {
+            order: Signed::new(order, network(), &key(1)),
+            table: table(1),
+            outcomes: Vec::new(),
+            parts: Vec::new(),
+            dissent: Vec::new(),
+            unsettled: (0..3).map(|task| (TaskIndex(task), NotAgreed::Expired)).collect(),
+            ..fixture::body()
+        })
+    };
+    receipt(1).verify(Some(network())).unwrap();
+    receipt(2)
 }
