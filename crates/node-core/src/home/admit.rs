@@ -107,7 +107,7 @@ impl OrderChecker<'_> {
         let (roster, job) = (self.chain.ledger().roster().clone(), &order.payload);
         let is_own = roster.node(&self.me).is_some_and(|me| me.owner == Job::submitter(order));
         if !is_own || !Job::is_open_to(order, &roster, &self.me) {
-            return Err(refused("this private job is closed to the node that is to take it")
+            return Err(refused("this node is not allowed to hold this private job")
                 .next("submit it to a node of your own, with the class internal"));
         }
         if let Some(owner) = job.terms.needs.owners.iter().find(|it| roster.owner(it).is_none()) {
@@ -357,7 +357,9 @@ impl Home {
             return Err(ApiError::new(Code::Refused, message));
         }
         if !job.matches_privacy_of(&table) {
-            return Err(refused("the order and its table differ in their privacy"));
+            return Err(refused(
+                "the order and its task table disagree on whether the job is private",
+            ));
         }
         let is_public =
             |root: &Cid| table.private().is_none_or(|terms| terms.public.contains(root));

@@ -116,7 +116,7 @@ impl Home {
         JobState::Running
     }
 
-    /// Has nodes review their stores of a job now. Returns those that do not answer that it is unknown.
+    /// Asks nodes to review their stores of a job. Returns those that do not confirm the deletion.
     pub(super) async fn request_reviews(
         &self,
         job: JobId,

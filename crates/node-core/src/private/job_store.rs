@@ -29,7 +29,7 @@ pub struct PrivateStore {
     /// The public files, once a worker has read the task table.
     pub(crate) public: OnceLock<BTreeSet<Cid>>,
     pub(crate) stage: Mutex<Stage>,
-    /// Blocks that tasks wrote on this node. Other replicas must not confirm a guess with them.
+    /// Outputs written here. Other replicas cannot fetch them, so they cannot confirm a guessed result.
     outputs: Mutex<HashSet<Cid>>,
     parts: Arc<Parts>,
 }

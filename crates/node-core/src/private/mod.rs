@@ -1,6 +1,6 @@
 //! The stores of private jobs: one file for each job, apart from the node's store (decision 63).
 //!
-//! Peers reach them only through `home/private_door.rs`. `home/private_cleanup.rs` deletes them.
+//! Peers reach them only through `home/private_server.rs`. `home/private_cleanup.rs` deletes them.
 
 mod job_store;
 mod uploads;

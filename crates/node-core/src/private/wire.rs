@@ -16,7 +16,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Request {
-    /// The stream goes on as one of the exchange, with the blocks of this job.
+    /// Switches the stream to the block exchange, for this job's blocks.
     Blocks(JobId),
     /// A worker asks a node of the submitter for the [`JobState`].
     State(JobId),

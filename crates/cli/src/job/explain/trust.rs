@@ -16,7 +16,9 @@ impl JobFacts<'_> {
         (left < self.detail.order.payload.verification.k.into()).then(|| {
             let left = if left == 0 { "none".into() } else { format!("only {left}") };
             let needed = self.required_agreement();
-            let text = format!("No draw is possible: {needed}, and your trust leaves {left}.");
+            let text = format!(
+                "No draw is possible: {needed}, but your blocks and trust settings leave {left}."
+            );
             Explanation { text, next: suggestion(reason, &[]) }
         })
     }

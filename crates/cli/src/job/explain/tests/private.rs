@@ -7,7 +7,11 @@ fn the_advice_for_a_private_job_is_about_the_named_owner() {
     let refused = Ineligible::Skipped { reason: SkipReason::Refused };
     for (misfit, cause, next) in [
         (refused, "may have blocked you", "once that is mended: polity job cancel"),
-        (Ineligible::Blocked, "your trust leaves only 1", "polity trust unblock"),
+        (
+            Ineligible::Blocked,
+            "your blocks and trust settings leave only 1",
+            "polity trust unblock",
+        ),
         (Ineligible::Offline, "Not connected", "polity up"),
     ] {
         let mut places = vec![scored(1, 900), ineligible(2, misfit)];
