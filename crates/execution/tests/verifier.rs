@@ -206,6 +206,7 @@ fn with_another_salt() -> Receipt {
             outcomes: Vec::new(),
             parts: Vec::new(),
             dissent: Vec::new(),
+            vouchers: Vec::new(),
             unsettled: (0..3).map(|task| (TaskIndex(task), NotAgreed::Expired)).collect(),
             ..fixture::body()
         })
