@@ -26,7 +26,7 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 42] = [
+pub(crate) const CRATES: [(&str, Layer); 48] = [
     ("disk", Layer::Base),
     ("kernels", Layer::Base),
     ("secure-sum", Layer::Base),
@@ -39,6 +39,7 @@ pub(crate) const CRATES: [(&str, Layer); 42] = [
     ("ledger", Layer::StateMachines),
     ("work", Layer::StateMachines),
     ("catalog", Layer::StateMachines),
+    ("accounts", Layer::StateMachines),
     ("trust", Layer::StateMachines),
     ("sim", Layer::Simulation),
     ("network", Layer::Adapters),
@@ -49,6 +50,7 @@ pub(crate) const CRATES: [(&str, Layer); 42] = [
     ("dataflow", Layer::Adapters),
     ("native", Layer::Adapters),
     ("containers", Layer::Adapters),
+    ("archive", Layer::Adapters),
     ("tpm", Layer::Adapters),
     ("gateway", Layer::Interfaces),
     ("offline", Layer::Interfaces),
@@ -57,11 +59,15 @@ pub(crate) const CRATES: [(&str, Layer); 42] = [
     ("model-hub", Layer::Interfaces),
     ("model-import", Layer::Interfaces),
     ("inference", Layer::Interfaces),
+    ("s3-endpoint", Layer::Interfaces),
     ("statistics", Layer::Interfaces),
     ("anonymize", Layer::Interfaces),
     ("cli", Layer::Interfaces),
     ("node-core", Layer::Core),
     ("node-catalog", Layer::Capabilities),
+    ("node-accounts", Layer::Capabilities),
+    ("node-buckets", Layer::Capabilities),
+    ("node-tiers", Layer::Capabilities),
     ("node-trust", Layer::Capabilities),
     ("node-datasets", Layer::Capabilities),
     ("node-fleet", Layer::Capabilities),

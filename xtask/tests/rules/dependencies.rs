@@ -21,8 +21,8 @@ fn may_depend(from: &str, to: &str) -> bool {
             other == Layer::Values
                 || matches!(
                     (from, to),
-                    ("cli" | "snapshot", "client")
-                        | ("cli", "anonymize" | "snapshot" | "statistics")
+                    ("cli" | "s3-endpoint" | "snapshot", "client")
+                        | ("cli", "anonymize" | "s3-endpoint" | "snapshot" | "statistics")
                         | ("client" | "statistics", "offline")
                         | ("cli", "inference" | "model-hub" | "model-import")
                         | ("inference", "client" | "model-import")
@@ -34,9 +34,10 @@ fn may_depend(from: &str, to: &str) -> bool {
             other == Layer::Values || (other == Layer::StateMachines && from == "cluster")
         }
         Layer::Core | Layer::Capabilities => match other {
-            // Services write names, and opinions are records of the catalog.
+            // Buckets and services write names, and opinions are records of the catalog.
             Layer::Capabilities => {
-                matches!((from, to), ("node-services" | "node-trust", "node-catalog"))
+                to == "node-catalog"
+                    && matches!(from, "node-buckets" | "node-services" | "node-trust")
             }
             Layer::Core => own == Layer::Capabilities,
             Layer::Simulation | Layer::Node | Layer::Xtask => false,

@@ -7,23 +7,24 @@ use crate::{
 };
 
 /// Libraries by the start of their names, and the crates that may use them.
-const OWNERS: [(&str, &[&str]); 21] = [
+const OWNERS: [(&str, &[&str]); 22] = [
     ("libp2p", &["network"]),
     ("commonware-", &["consensus"]),
     ("openraft", &["cluster"]),
     ("wasmtime", &["execution"]),
     ("cranelift", &["execution"]),
     ("redb", &["storage"]),
-    ("reqwest", &["dataflow", "model-hub"]),
+    ("reqwest", &["archive", "dataflow", "model-hub"]),
     ("rumqttc", &["dataflow"]),
-    ("rusty-s3", &["dataflow"]),
+    ("rusty-s3", &["archive", "dataflow"]),
     ("tokio-postgres", &["dataflow"]),
     ("prio", &["secure-sum"]),
     ("elastic-elgamal", &["secure-sum"]),
+    ("s3s", &["s3-endpoint"]),
     ("landlock", &["native"]),
     ("axum", &["gateway"]),
     // Services serve HTTP to boxes, and the client speaks it to services. `inference` serves models.
-    ("hyper", &["gateway", "client", "inference", "node-services"]),
+    ("hyper", &["gateway", "client", "inference", "node-services", "s3-endpoint"]),
     ("tonic", &["gateway"]),
     ("clap", &["cli"]),
     ("indicatif", &["cli"]),
@@ -35,11 +36,14 @@ const OWNERS: [(&str, &[&str]); 21] = [
         &[
             "cli",
             "node-core",
+            "node-accounts",
+            "node-buckets",
             "node-catalog",
             "node-datasets",
             "node-fleet",
             "node-flows",
             "node-services",
+            "node-tiers",
             "node-trust",
             "polity",
             "xtask",

@@ -1,0 +1,3 @@
+//! Keeps the accounts between one owner and the others: usage, debts, credit and settlements.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
