@@ -154,6 +154,7 @@ pub struct RoundAnswer {
 /// Bytes as Base64 text with padding.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(extend("format" = "byte")))]
 #[serde(try_from = "String", into = "String")]
 pub struct Base64(#[cfg_attr(feature = "schema", schemars(with = "String"))] pub Bytes);
 

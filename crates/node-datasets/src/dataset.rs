@@ -83,13 +83,13 @@ impl Dataset {
         }
         self.budget = settings.epsilon_budget.unwrap_or(self.budget);
         if self.budget < Decimal::ZERO {
-            return Err(ApiError::new(Code::Malformed, "a budget cannot be negative")
+            return Err(ApiError::new(Code::Refused, "a budget cannot be negative")
                 .next("give one such as: --epsilon-budget 3"));
         }
         if let Some(rows) = settings.min_cell {
             if (1..MIN_CELL).contains(&rows) {
                 return Err(ApiError::new(
-                    Code::Malformed,
+                    Code::Refused,
                     "cells that small would show individual rows",
                 )
                 .next(format!("choose --min-cell {MIN_CELL} or more")));

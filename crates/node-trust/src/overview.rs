@@ -76,7 +76,7 @@ pub fn check_change(change: &TrustChange, roster: &Roster, me: PublicKey) -> Res
                 .next("to keep tasks off one of your machines: polity node cordon NODE"))
         }
         Block { for_ms: Some(ms), .. } if !(1..=MAX_BLOCK_MS).contains(&ms) => {
-            Err(ApiError::new(Code::Malformed, "a block lasts from 1 ms to ten years")
+            Err(ApiError::new(Code::Refused, "a block lasts from 1 ms to ten years")
                 .next("leave the duration out for a block without an end"))
         }
         Set { subject: Subject::Owner(owner), .. } | Block { owner, .. } | Unblock { owner } => {

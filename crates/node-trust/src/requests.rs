@@ -147,7 +147,7 @@ async fn is_sealed(node: &dyn NodeApi, root: Cid) -> Result<bool, ApiError> {
     let (mut waiting, mut seen) = (vec![root], BTreeSet::new());
     while let Some(cid) = waiting.pop() {
         let service = Service::decode(&call(node, GetBlock { cid }).await?).map_err(|error| {
-            ApiError::new(Code::Malformed, format!("{cid} is not a service: {error}"))
+            ApiError::new(Code::Refused, format!("{cid} is not a service: {error}"))
         })?;
         if !service.networks.is_empty() || seen.len() > TREE_INSTANCES {
             return Ok(false);

@@ -105,6 +105,10 @@ pub enum RowFilter {
 /// `"0.5"`, because signed values have no floating point.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(
+    feature = "schema",
+    schemars(extend("pattern" = r"^-?(0*[0-9]{1,12}([.][0-9]{0,6})?|[.][0-9]{1,6}|0*10{12}([.]0{0,6})?)$"))
+)]
 #[serde(try_from = "String", into = "String")]
 pub struct Decimal(i64);
 

@@ -10,6 +10,7 @@ use std::{fmt, str::FromStr};
 /// 0 is distrust, 1 is neutral, 2 is trust, and 3 is full trust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(extend("maximum" = 3)))]
 #[serde(try_from = "u8", into = "u8")]
 pub struct Grade(u8);
 
