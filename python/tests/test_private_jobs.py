@@ -12,6 +12,8 @@ def _has(directory, text):
 def test_a_private_job_keeps_its_files_apart_until_it_is_forgotten(node, guests, weather, tmp_path):
     file = tmp_path / "patient-41c7.csv"
     file.write_bytes((weather / "JFK-2013-W03.csv").read_bytes())
+    # Uploads of other tests stay until they expire.
+    earlier = set(node.glob("private/*"))
     job = polity.run(guests / "cycles.wasm", each=file, private=True, progress=False)
     (result,) = job.results()
     content = result.files["patient-41c7.json"].read()
@@ -20,7 +22,7 @@ def test_a_private_job_keeps_its_files_apart_until_it_is_forgotten(node, guests,
     assert _has(node / "private", file.stem)
     assert not _has(node / "store/packs", file.stem)
     assert job.forget() == []
-    assert not any((node / "private").iterdir())
+    assert set(node.glob("private/*")) <= earlier
 
 
 def test_an_unknown_owner_is_refused(node, guests):

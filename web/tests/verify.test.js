@@ -87,7 +87,8 @@ test("it verifies a private job, and says that nobody audited it", async (contex
     path.endsWith("polity-embedded/genesis.polity"),
   );
   await page.getByLabel("genesis file").setInputFiles(join(world.dir, genesisOfNode));
-  assert.match(await drop(page, join(world.dir, "private")), /^Verified/);
+  const verdict = words(await drop(page, join(world.dir, "private")));
+  assert.equal(verdict, "The signatures hold, but The job was private, so nobody audited it.");
   assert.match(words(await page.locator("pre").textContent()), /nobody audited/);
 });
 
