@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import functools
 import hashlib
 import statistics
 import sys
 import weakref
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import FIRST_COMPLETED, Future, InvalidStateError, wait
 from pathlib import Path
 from typing import Any
 
 from . import _call
 from ._call_task import CallTask
 from ._compilation import reporting_compilation
-from ._errors import NodeError, UsageError
+from ._errors import NodeError, PolityError, UsageError
 from ._node import Node
 from ._order import warn_if_nobody_can_run
 from ._program import program
@@ -52,6 +53,7 @@ class Dispatcher:
         self._files = files
         self._program: dict[str, str] = {}
         self.is_prepared = False
+        self._given_up: Future[Result] = Future()
         self._functions: dict[bytes, str] = {}
         self._own_files: dict[tuple[Path, int, int], str] = {}
         self._places: weakref.WeakKeyDictionary[CallTask, tuple[StandingOrder, int]] = (
@@ -90,17 +92,28 @@ class Dispatcher:
         loaded: Future[Result] = Future()
         self._store_program()
         arguments = [*program().arguments, "--load"]
-        self._open_order().add(arguments, self._program, [({}, loaded.set_result)])
+        order = self._open_order()
+        task = order.add(arguments, self._program, [({}, loaded.set_result)])
         if "needs" in self._settings:
             warn_if_nobody_can_run(self._node, self.orders[-1].job)
         # This first task waits for the nodes that lack the compiled interpreter.
         with reporting_compilation(
             self._node, self.orders[-1].job, lambda line: print(line, file=sys.stderr, flush=True)
         ):
-            loaded.result().check()
+            wait([loaded, self._given_up], return_when=FIRST_COMPLETED)
+        if not loaded.done():
+            order.abandon(task)
+            self.abandon([])
+            self._given_up.result()
+        loaded.result().check()
         self.is_prepared = True
         # Those jobs have succeeded, and the node may forget them before the next order.
         self._settings.pop("after", None)
+
+    def give_up(self) -> None:
+        """Ends the wait of `prepare`, which can last as long as the job."""
+        with contextlib.suppress(InvalidStateError):
+            self._given_up.set_exception(PolityError("the executor was terminated"))
 
     def add(self, tasks: list[CallTask], on_result: Callable[[CallTask, Result], None]) -> None:
         """Adds tasks that have the same own modules. `on_result` hears when replicas agree."""

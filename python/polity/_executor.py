@@ -195,6 +195,7 @@ class Executor(futures.Executor):
         self.shutdown(wait=False, cancel_futures=True)
         error = BrokenProcessPool("the executor was terminated while the call was running")
         self._scheduler.fail_all(error)
+        self._dispatcher.give_up()
 
     kill_workers = terminate_workers
 

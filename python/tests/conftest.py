@@ -40,7 +40,13 @@ def stand_in(tmp_path, monkeypatch):
     # No command may start another node.
     monkeypatch.setenv("POLITY", "/nonexistent/polity")
     threading.Thread(target=server.serve_forever, daemon=True).start()
+    earlier = set(threading.enumerate())
     yield server
+    # An executor that outlives its test would talk to the next stand-in, and block Python's exit.
+    for thread in set(threading.enumerate()) - earlier:
+        if thread.name == "polity-calls":
+            thread.join(timeout=60)
+            assert not thread.is_alive(), "an executor was not shut down"
     server.shutdown()
     server.server_close()
 

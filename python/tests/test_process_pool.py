@@ -208,3 +208,10 @@ def test_generators_that_repeat_in_every_task_are_named(stand_in):
             pool.submit(lambda: GENERATOR.random()).result()
         with pytest.warns(RuntimeWarning, match="initializer gives random the same seed"):
             list(pool.map(lambda _: draw(), range(2)))
+
+
+def test_a_terminated_executor_does_not_wait_for_a_job_that_never_starts(stand_in, monkeypatch):
+    monkeypatch.setattr(stand_in, "run", lambda *_: None)
+    with polity.Executor() as pool:
+        pool.terminate_workers()
+    assert stand_in.jobs["job0"]["cancelled"]
