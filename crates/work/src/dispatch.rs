@@ -49,6 +49,7 @@ impl Work {
                 self.assign_to_node(node, &mut queue, step);
             }
             self.start_tasks(jobs_to_schedule, &mut queue, step);
+            self.preempt(&queue, step);
         }
     }
 
@@ -127,7 +128,7 @@ impl Work {
 
     /// Whether a job may run one more task. Tasks that wait for reassignment count as running
     /// already.
-    fn may_start_task(&self, queue: &QueueSnapshot, at: usize) -> bool {
+    pub(crate) fn may_start_task(&self, queue: &QueueSnapshot, at: usize) -> bool {
         let entry = &queue.entries()[at];
         let room = queue.open < u64::from(self.config.open_tasks)
             || entry.running < self.config.open_least;
@@ -194,6 +195,7 @@ impl Work {
             && let Some((attempts, _)) = record.attempts_mut(task)
         {
             attempts.waiting.remove(&candidate);
+            self.resume_first_replica(job, task, node, step);
             self.advance(job, task, step);
         }
     }
@@ -258,8 +260,24 @@ impl Work {
             .find(free)
             .copied()
             .map(Assignment::Reassigned);
-        let next = (record.progress.waiting > 0).then_some(Assignment::New(TaskIndex(record.next)));
-        tasks_to_reassign.or(next)
+        let next =
+            || (record.progress.waiting > 0).then(|| self.new_task_for(record, candidate))?;
+        tasks_to_reassign.or_else(|| next().map(Assignment::New))
+    }
+
+    /// Whether a node can run first replicas of a job, now or once it has a free slot.
+    pub(crate) fn can_start(&self, record: &JobRecord, node: &PublicKey) -> bool {
+        self.workers.is_up(node)
+            && self.workers.readiness(node) != Readiness::Stalled
+            && record.candidate(node).is_some()
+            && self.is_eligible(record, node)
+            && self.may_be_first(record, node)
+    }
+
+    /// How many replicas of this home a node runs at once.
+    pub(crate) fn cores(&self, node: &PublicKey) -> usize {
+        let cores = self.workers.profile(node).map_or(1, |profile| profile.cores.max(1));
+        usize::from(cores).min(self.workers.slots() as usize)
     }
 
     /// Assigns the first replica of a task to a node.
@@ -276,7 +294,7 @@ impl Work {
             let alone = record.order.payload.verification.k == 1;
             let candidate_order =
                 if alone { Vec::new() } else { self.candidate_order_of(&job, task) };
-            self.open_task(job, TaskAttempts { candidate_order, ..TaskAttempts::default() }, step);
+            self.open_task(job, task, candidate_order, step);
         }
         let Some(record) = self.jobs.get_mut(&job) else { return false };
         record.tasks_to_reassign.remove(&task);
@@ -300,19 +318,25 @@ impl Work {
         }
         let task = TaskIndex(record.next);
         let candidate_order = self.candidate_order_of(&job, task);
-        self.open_task(job, TaskAttempts { candidate_order, ..TaskAttempts::default() }, step);
+        self.open_task(job, task, candidate_order, step);
         self.advance(job, task, step);
         Some(Assignment::New(task))
     }
 
-    /// Marks the next task of a job as running.
-    fn open_task(&mut self, job: JobId, attempts: TaskAttempts, step: &StepContext<'_>) {
+    /// Marks a waiting task as running.
+    fn open_task(
+        &mut self,
+        job: JobId,
+        task: TaskIndex,
+        candidate_order: Vec<CandidateIndex>,
+        step: &StepContext<'_>,
+    ) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let task = TaskIndex(record.next);
-        record.next += 1;
+        let attempts = TaskAttempts { candidate_order, ..TaskAttempts::default() };
         let times = TaskTimes { began: Some(step.now), agreed: None };
         let state = TaskState::Open(Box::new(attempts));
         record.tasks.begin(task, TaskRecord { assigned: Vec::new(), state, times });
+        record.remove_waiting(task);
         record.progress.waiting -= 1;
         record.progress.running += 1;
     }

@@ -220,6 +220,11 @@ pub enum Input {
     /// The genesis's maximum fuel of a task that validators run again. The leader submits it under
     /// the same condition as [`Self::Judgements`].
     VerdictFuel(u64),
+    /// Comes before the order of a job, and only if [`crate::Work::are_members_updated`].
+    LargeInputs {
+        job: JobId,
+        inputs: crate::LargeInputs,
+    },
     /// Drops the summary of a finished private job. Every version that has such jobs can read it.
     Forget {
         job: JobId,

@@ -47,8 +47,10 @@ mod input;
 mod judgements;
 mod keyed_nonce;
 mod lease;
+mod locality;
 mod outbox;
 mod place;
+mod preemption;
 mod probe;
 mod queue_snapshot;
 mod quota;
@@ -68,6 +70,7 @@ pub use effect::Effect;
 pub use error::Error;
 pub use input::Input;
 pub use keyed_nonce::{have_same_key, is_keyed_nonce, keyed_nonce};
+pub use locality::LargeInputs;
 pub use queue_snapshot::FAIR_TURN;
 pub use reservation::Reservation;
 pub use score::{Score, Weights};
@@ -141,6 +144,11 @@ pub struct Work {
     judgements: Option<judgements::Judgements>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     verdict_fuel: Option<u64>,
+    #[serde(default, skip_serializing_if = "locality::Locality::is_empty")]
+    locality: locality::Locality,
+    /// Nodes that made room for a critical job, and the turn until which background jobs wait there.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
+    yielding: BTreeMap<(PublicKey, JobId), u64>,
     #[serde(default, skip_serializing_if = "flow::Flows::is_unused")]
     flows: flow::Flows,
     #[serde(default, skip_serializing_if = "service::ServiceTable::is_unused")]
@@ -178,6 +186,8 @@ impl Work {
             strict_classes: false,
             judgements: None,
             verdict_fuel: None,
+            locality: locality::Locality::default(),
+            yielding: BTreeMap::new(),
             flows: flow::Flows::default(),
             services: service::ServiceTable::default(),
         }
@@ -186,6 +196,12 @@ impl Work {
     /// When the next [`Input::Tick`] is due, if anything waits for time to pass.
     pub fn next_deadline(&self) -> Option<Time> {
         self.timers.next()
+    }
+
+    /// Whether every member of the cluster knows locality and pre-emption. They came with
+    /// [`Input::VerdictFuel`].
+    pub fn are_members_updated(&self) -> bool {
+        self.verdict_fuel.is_some()
     }
 
     /// The job whose task a statement with this id is about.
@@ -325,6 +341,7 @@ impl Machine for Work {
             Input::StrictClasses => self.strict_classes = true,
             Input::Judgements(all) => self.on_judgements(all, &mut step),
             Input::VerdictFuel(fuel) => self.verdict_fuel = Some(fuel),
+            Input::LargeInputs { job, inputs } => self.on_large_inputs(job, inputs),
             Input::Boot { job, nodes } => self.on_boot(job, nodes, &mut step),
         }
         self.end_step(step);

@@ -188,7 +188,7 @@ impl Work {
         }
     }
 
-    fn queue(&mut self, job: JobId, task: TaskIndex, candidate: CandidateIndex) {
+    pub(crate) fn queue(&mut self, job: JobId, task: TaskIndex, candidate: CandidateIndex) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let node = record.node(candidate);
         if let Some((attempts, _)) = record.attempts_mut(task)

@@ -105,7 +105,10 @@ impl Work {
 
     /// Whether a node has the capacity for a replica of a job now.
     pub(crate) fn readiness_of(&self, record: &JobRecord, node: &PublicKey) -> Readiness {
-        self.workers.readiness_for(node, record.resources(), self.held_back(record, node))
+        match self.workers.readiness_for(node, record.resources(), self.held_back(record, node)) {
+            Readiness::Free if self.must_yield(record, node) => Readiness::Wait,
+            readiness => readiness,
+        }
     }
 
     /// Resources that the replicas of a submitter use on a node.

@@ -28,7 +28,8 @@ pub struct Weights {
     pub history: u32,
     /// Round-trip time to the node. Default 100.
     pub latency: u32,
-    /// Whether the node has run the program before, or is the home's own node. Default 100.
+    /// The node's share of the job's large inputs. If no node has any: whether it has run the program
+    /// before, or is the home's own node. Default 100.
     pub locality: u32,
     /// Price of the node. Default 50.
     pub price: u32,
@@ -99,6 +100,10 @@ impl Work {
                 None => MIDDLE,
             },
             locality: match (self.workers.has_run(node, program), *node == self.me) {
+                (_, is_home) if !record.input_shares.is_empty() => {
+                    let held = record.input_shares.get(node).copied().unwrap_or(0);
+                    if is_home { held.max(MIDDLE) } else { held }
+                }
                 (true, _) => BEST,
                 (false, true) => MIDDLE,
                 (false, false) => 0,
@@ -140,7 +145,7 @@ impl Work {
 }
 
 /// `part` of `whole`, in thousandths.
-fn share(part: u64, whole: u64) -> u32 {
+pub(crate) fn share(part: u64, whole: u64) -> u32 {
     let share = u128::from(part) * u128::from(BEST) / u128::from(whole.max(1));
     u32::try_from(share).unwrap_or(BEST).min(BEST)
 }

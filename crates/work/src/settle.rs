@@ -93,6 +93,7 @@ impl Work {
         let ran =
             attempts.live().into_iter().filter_map(|attempt| attempts.replica(attempt).took_ms);
         self.record_work(&job, task, &attempts);
+        self.record_holders(&job, &outcome, &nodes);
         self.record_speeds(&nodes, outcome.fuel, ran.collect());
         step.event(job, JobEvent::Agreed { outcome: outcome.clone(), executors: nodes.clone() });
         // A flow fetches what it needs, and keeps it for its own time.
@@ -151,17 +152,19 @@ impl Work {
     /// Ends all tasks that have not started.
     fn unsettle_rest(&mut self, job: JobId, why: &NotAgreed, step: &mut StepContext<'_>) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let from = TaskIndex(record.next);
-        let count = record.tasks.end_rest(from, why.clone());
+        let earmarked = std::mem::take(&mut record.earmarked).into_values().flatten();
+        let first = earmarked.fold(TaskIndex(record.next), TaskIndex::min);
         record.next = record.task_count();
         record.progress.waiting = 0;
-        record.progress.unsettled += count;
-        if count >= RANGE_TASKS {
-            step.event(job, JobEvent::UnsettledRange { from, count, why: why.clone() });
-            return;
-        }
-        for task in (from.0..from.0 + count).map(TaskIndex) {
-            step.event(job, JobEvent::Unsettled { task, why: why.clone() });
+        for (from, count) in record.tasks.end_rest(first, why) {
+            record.progress.unsettled += count;
+            if count >= RANGE_TASKS {
+                step.event(job, JobEvent::UnsettledRange { from, count, why: why.clone() });
+                continue;
+            }
+            for task in (from.0..from.0 + count).map(TaskIndex) {
+                step.event(job, JobEvent::Unsettled { task, why: why.clone() });
+            }
         }
     }
 

@@ -65,6 +65,10 @@ impl<'a> StepContext<'a> {
         self.assigns.entry(to).or_default().insert(replica);
     }
 
+    pub(crate) fn unassign(&mut self, to: To, replica: (TaskIndex, Attempt)) {
+        self.assigns.entry(to).or_default().remove(&replica);
+    }
+
     /// Sends the commitment set of a replica to its node at the end of the step.
     pub(crate) fn show(&mut self, to: To, task: TaskIndex) {
         self.sets.entry(to).or_default().insert(task);
@@ -79,6 +83,8 @@ impl Work {
     /// Ends a step: assigns free slots, starts tasks, publishes agreements, finishes jobs, and
     /// sends messages.
     pub(crate) fn end_step(&mut self, mut step: StepContext<'_>) {
+        self.dispatch(&mut step);
+        step.jobs_to_schedule.extend(self.jobs_with_earmarks());
         self.dispatch(&mut step);
         while let Some(job) = step.changed_jobs.pop_first() {
             self.publish(job, &mut step);

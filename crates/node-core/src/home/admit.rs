@@ -276,6 +276,7 @@ impl Home {
                 .await
                 .map_err(too_few_copies)?;
         }
+        self.report_inputs(&admitted.order().payload).await?;
         self.submit_order(admitted, after).await?;
         Ok(id)
     }

@@ -3,6 +3,7 @@
 
 mod add_tasks;
 mod admit;
+mod cached_copies;
 mod chain_watcher;
 mod changes;
 mod effects;
@@ -101,6 +102,7 @@ pub struct Home {
     job_errors: Arc<JobErrors>,
     incoming_outputs: Arc<incoming_outputs::IncomingOutputs>,
     large_files: Arc<LargeFiles>,
+    read_counts: Arc<cached_copies::ReadCounts>,
 }
 
 /// How long a client waits while the cluster has no leader.
@@ -149,6 +151,7 @@ pub async fn run(
     tasks.spawn(home.clone().run_leader_tasks(own_profiles, peer_info));
     tasks.spawn(home.clone().serve_private());
     tasks.spawn(home.clone().clean_private_stores());
+    tasks.spawn(home.clone().make_cached_copies());
     let mut past_events = JoinSet::new();
     past_events.spawn(home.clone().read_past_events());
     let mut runner = EffectRunner::new(home.clone());
@@ -209,6 +212,7 @@ impl Home {
             job_errors: Arc::default(),
             incoming_outputs: Arc::default(),
             large_files: Arc::default(),
+            read_counts: Arc::default(),
         }
     }
 

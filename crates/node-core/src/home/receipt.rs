@@ -149,7 +149,7 @@ impl Home {
         Ok((table, added))
     }
 
-    async fn read_table(
+    pub(super) async fn read_table(
         &self,
         cid: Cid,
         private: Option<&PrivateStore>,

@@ -179,6 +179,10 @@ impl Replicas {
         let Some(ReplicaState::Expected(expected)) = self.states.get_mut(replica_id) else {
             return None;
         };
+        // A replica that was closed and assigned again can be in the queue twice.
+        if expected.running.is_some() {
+            return None;
+        }
         let (running, closed) = oneshot::channel();
         expected.running = Some(running);
         Some(closed)

@@ -72,7 +72,9 @@ impl ApiService {
 
     pub(super) async fn fetch_block(&self, cid: Cid) -> Result<Bytes, ApiError> {
         self.home().wait_for_outputs(&[cid]).await.map_err(blob_error)?;
-        self.context.objects.block(cid).await.map_err(object_unavailable)
+        let block = self.context.objects.block(cid).await.map_err(object_unavailable)?;
+        self.home().count_read(cid, block.len() as u64);
+        Ok(block)
     }
 
     async fn fetch_blocks(&self, cids: Vec<Cid>) -> Result<Vec<Bytes>, ApiError> {
@@ -87,6 +89,9 @@ impl ApiService {
             return Ok(vec![
                 self.context.objects.fetch_first(&wanted).await.map_err(object_unavailable)?,
             ]);
+        }
+        for (cid, block) in wanted.into_iter().zip(&blocks) {
+            self.home().count_read(cid, block.len() as u64);
         }
         Ok(blocks)
     }

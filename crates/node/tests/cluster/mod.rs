@@ -7,6 +7,7 @@ mod advice;
 mod chaos;
 mod failover;
 mod maintenance;
+mod placement;
 mod private_job;
 mod recovery;
 mod removal;

@@ -133,6 +133,8 @@ fn sort(record: &JobRecord, batch: &CommitBatch) -> SortedLeaves {
             continue;
         };
         match attempts.replica(leaf.attempt).commit {
+            // The node drops this outcome, so it could not reveal it in time. It will commit again.
+            None if attempts.replica(leaf.attempt).is_stopped() => {}
             None => sorted.fresh.push(*leaf),
             Some((_, hidden)) if hidden == leaf.hidden => sorted.again.push(leaf.task),
             Some(_) => sorted.contradictory.push(*leaf),

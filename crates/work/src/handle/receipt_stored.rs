@@ -19,6 +19,7 @@ impl Work {
             return;
         }
         let Some(record) = self.jobs.remove(&job) else { return };
+        self.locality.remove_job(&job);
         if let Some(again) = record.receipt_retry_at {
             self.timers.remove(again, Timer::Store(job));
         }

@@ -58,6 +58,7 @@ impl Work {
     pub(crate) fn start_job(&mut self, job: JobId, parties: usize, step: &mut StepContext<'_>) {
         let Some(record) = self.jobs.get(&job) else { return };
         if parties >= usize::from(record.order.payload.verification.k) {
+            self.earmark_tasks(&job);
             step.jobs_to_schedule.insert(job);
         } else {
             self.unsettle_all(job, &NotAgreed::NoCandidates, step);

@@ -60,8 +60,14 @@ pub struct JobRecord {
     /// Whether tasks can be added.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) open: bool,
-    /// The first task that has not started.
+    /// The first task that has not started and is not earmarked.
     pub(crate) next: u32,
+    /// Tasks that have not started, by the node that has their inputs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
+    pub(crate) earmarked: BTreeMap<CandidateIndex, BTreeSet<TaskIndex>>,
+    /// Thousandths of the large inputs that nodes had when the job started.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
+    pub(crate) input_shares: BTreeMap<PublicKey, u32>,
     pub(crate) progress: Progress,
     #[serde(default)]
     pub(crate) times: JobTimes,
@@ -148,6 +154,8 @@ impl JobRecord {
             additions: Vec::new(),
             open,
             next: 0,
+            earmarked: BTreeMap::new(),
+            input_shares: BTreeMap::new(),
             progress: Progress { waiting: count, ..Progress::default() },
             times: JobTimes::default(),
             unfinished: Vec::new(),

@@ -37,9 +37,17 @@ pub(crate) struct Replica {
     /// Why the node has no result, if it said so since the last assignment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) no_result: Option<NoResult>,
+    /// A critical job stopped the replica once.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(crate) preempted: bool,
 }
 
 impl Replica {
+    /// Whether the node was told to drop the replica, and has not got it again.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.preempted && !self.live
+    }
+
     /// The revealed outcome.
     pub(crate) fn outcome(&self) -> Option<OutcomeDigest> {
         self.reveal.map(|(_, reveal)| reveal.outcome)

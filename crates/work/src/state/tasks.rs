@@ -120,13 +120,21 @@ impl Tasks {
         self.rows.insert(task, row);
     }
 
-    /// Ends all tasks from `from` on, none of which may have started. Returns their number.
-    pub(crate) fn end_rest(&mut self, from: TaskIndex, why: NotAgreed) -> u32 {
-        let count = self.count.saturating_sub(from.0);
-        if count > 0 {
-            self.ended.insert(from, EndedRange { count, why });
+    /// Ends the tasks from `from` on that have not started. Returns the start and length of each range.
+    pub(crate) fn end_rest(
+        &mut self,
+        mut from: TaskIndex,
+        why: &NotAgreed,
+    ) -> Vec<(TaskIndex, u32)> {
+        let mut ranges = Vec::new();
+        for end in self.rows.range(from..).map(|(task, _)| task.0).chain([self.count]) {
+            if let count @ 1.. = end.saturating_sub(from.0) {
+                self.ended.insert(from, EndedRange { count, why: why.clone() });
+                ranges.push((from, count));
+            }
+            from = TaskIndex(end.saturating_add(1));
         }
-        count
+        ranges
     }
 
     /// Why a task ended that never started.

@@ -112,6 +112,7 @@ fn inputs() -> Vec<Input> {
         Input::Judgements(vec![(node, Default::default())]),
         Input::Boot { job, nodes: [node].into() },
         Input::VerdictFuel(9),
+        Input::LargeInputs { job, inputs: Default::default() },
     ])
     .collect()
 }
@@ -161,6 +162,7 @@ fn name(input: &Input) -> &'static str {
         Input::Unconnected(_) => "unconnected",
         Input::StrictClasses => "strict_classes",
         Input::Judgements(_) => "judgements",
+        Input::LargeInputs { .. } => "large_inputs",
         Input::Boot { .. } => "boot",
         Input::VerdictFuel(_) => "verdict_fuel",
     }
