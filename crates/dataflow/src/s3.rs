@@ -18,8 +18,6 @@ const LIST_BYTES: usize = 4 << 20;
 /// The only start of a listing that the library accepts.
 const LIST_ROOT: &str = r#"<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">"#;
 const TRUNCATED: &str = "<IsTruncated>true</IsTruncated>";
-/// In the endpoint of a store that wants the bucket in the host name.
-const BUCKET_IN_HOST: &str = "://{bucket}.";
 
 pub(crate) struct Bucket {
     client: Client,
@@ -167,31 +165,11 @@ fn no_listing(reason: &str) -> Error {
     ))
 }
 
-/// Whether a URL can name the object. It cannot have `.` or `..` between slashes.
-pub(crate) fn is_addressable(key: &str) -> bool {
-    !key.split('/').any(|segment| matches!(segment, "." | ".."))
-}
-
 fn parse(address: &S3Address) -> Result<(rusty_s3::Bucket, String), Error> {
     let wrong = |what: &str| Error::Failed(what.into());
-    let path = address.url.strip_prefix("s3://").unwrap_or_default();
-    let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
-    let is_name =
-        name.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter));
-    if name.is_empty() || !is_name || !is_addressable(path) {
-        return Err(wrong("The URL names no bucket or prefix. Write s3://BUCKET/PREFIX."));
-    }
-    if address.access_key.is_some() != address.secret_key.is_some() {
-        return Err(wrong(
-            "Give both an access key and a secret key, or none for a public bucket.",
-        ));
-    }
-    if address.region.is_empty() {
-        return Err(wrong("The region is empty. Most stores other than AWS take us-east-1."));
-    }
-    let is_in_host = address.endpoint.contains(BUCKET_IN_HOST);
-    let style = if is_in_host { UrlStyle::VirtualHost } else { UrlStyle::Path };
-    let endpoint = http::parse_url(&address.endpoint.replace(BUCKET_IN_HOST, "://"))?;
+    let (name, prefix) = address.bucket_and_prefix().map_err(wrong)?;
+    let style = if address.has_bucket_in_host() { UrlStyle::VirtualHost } else { UrlStyle::Path };
+    let endpoint = http::parse_url(&address.server_url())?;
     let bucket = rusty_s3::Bucket::new(endpoint, style, name.to_string(), address.region.clone());
     Ok((bucket.map_err(|error| wrong(&format!("The endpoint is wrong: {error}.")))?, prefix.into()))
 }

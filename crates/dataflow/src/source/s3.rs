@@ -4,10 +4,13 @@ use super::{Chunk, Source, decode_position, encode_position};
 use crate::{
     Error,
     decode::{Decoder, Output},
-    s3::{Bucket, is_addressable},
+    s3::Bucket,
 };
 use bytes::{Buf, BytesMut};
-use protocol::{flow::Format, port::Answer};
+use protocol::{
+    flow::{Format, S3Address},
+    port::Answer,
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, time::Duration};
 
@@ -109,7 +112,7 @@ impl S3Source {
     async fn fetch(&mut self, output: &mut Output) -> Result<(), Error> {
         let key = self.position.key.clone();
         let offset = self.position.offset + self.pending.len() as u64;
-        let piece = match is_addressable(&key) {
+        let piece = match S3Address::is_addressable(&key) {
             true => self.bucket.read(&key, offset, READ_BYTES).await?,
             false => None,
         };

@@ -6,6 +6,7 @@
 mod batch;
 mod check;
 mod connector;
+mod s3_address;
 mod spec;
 
 pub use batch::{Batch, Offset, Origin, Span, StageStep, StateFile, StepTask};

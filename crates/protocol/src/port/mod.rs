@@ -3,6 +3,7 @@
 //!
 //! A port has a real implementation and a fake one in `sim`. Both pass the same contract tests.
 
+mod archive;
 mod blobs;
 mod clock;
 mod gossip;
@@ -14,6 +15,7 @@ mod providers;
 mod runtime;
 mod streams;
 
+pub use archive::{Archive, ArchiveAddress, ArchiveError, MAX_ARCHIVED_BYTES};
 pub use blobs::{BlobError, Blobs};
 pub use clock::Clock;
 pub use gossip::{Gossip, GossipError, Message, Topic};
