@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 /// The tests that need a tool, by the start of `CRATE/PROGRAM/TEST`.
 const NEEDS: &[(&str, &[Tool])] = &[
+    ("archive/archive/bucket::", &[Tool::S3Server]),
     ("containers/", &[Tool::Namespaces, Tool::Servers]),
     ("dataflow/connectors/", &[Tool::Namespaces, Tool::Servers, Tool::S3Server]),
     ("execution/examples/", &[Tool::Guests]),
