@@ -68,7 +68,8 @@ impl HttpRequest {
         if method == "POST" {
             let body = serde_json::to_string(request).map_err(malformed)?;
             let (path, body) = split_body::<R>(path, body)?;
-            return Ok(Self { method, path, body: body.into() });
+            let body = super::attachment::join(body.into(), request.attachment());
+            return Ok(Self { method, path, body });
         }
         let text = serde_urlencoded::to_string(request).map_err(malformed)?;
         let fields: Vec<(String, String)> = serde_urlencoded::from_str(&text).map_err(malformed)?;

@@ -6,7 +6,8 @@ macro_rules! requests {
         $name:ident { $( $(#[$field_meta:meta])* $field:ident: $type:ty ),* $(,)? }
             -> $answer:ty as $format:ident,
             $scope:ident, $method:literal, $base:tt $rest:literal
-            $(, check $check:ident)? $(, check_answer $check_answer:ident)? $(, body_bytes $body_bytes:ident)?;
+            $(, check $check:ident)? $(, check_answer $check_answer:ident)? $(, body_bytes $body_bytes:ident)?
+            $(, attachment $attachment:ident)?;
     )+) => {
         $(
             #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +29,11 @@ macro_rules! requests {
                 $( fn check_answer(&self, answer: &$answer) -> Result<(), ApiError> {
                     checks::$check_answer(self, answer)
                 } )?
+                $(
+                    const HAS_ATTACHMENT: bool = true;
+                    fn attachment(&self) -> &[u8] { &self.$attachment }
+                    fn attach(&mut self, content: Bytes) { self.$attachment = content; }
+                )?
                 fn into_any(self) -> AnyRequest { AnyRequest::$name(self) }
                 fn from_any(request: AnyRequest) -> Option<Self> {
                     if let AnyRequest::$name(request) = request { Some(request) } else { None }

@@ -1,6 +1,6 @@
 //! JSON schemas of requests and answers, from which the gateway describes the API.
 
-use super::{DagCbor, Json, Raw, Text};
+use super::{Attached, DagCbor, Json, Raw, Text};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 /// The schemas of one request of the list.
@@ -32,4 +32,4 @@ macro_rules! not_json {
     };
 }
 
-not_json! { DagCbor Raw Text }
+not_json! { Attached DagCbor Raw Text }

@@ -6,7 +6,7 @@ use crate::{
     private::{PrivateStore, PrivateStores},
 };
 use cluster::Cluster;
-use futures::{StreamExt, future, stream::FuturesUnordered};
+use futures::{FutureExt, StreamExt, future, stream::FuturesUnordered};
 use identity::{PublicKey, Signed, canonical};
 use objects::{Cid, Codec};
 use protocol::{
@@ -23,6 +23,8 @@ use work::Work;
 const MIRROR: Protocol = Protocol("/polity/mirror/1");
 /// The most roots in one request.
 const MAX_ROOTS: usize = 4_096;
+/// The maximum number of single blocks in one request, so that a slow link carries them in time.
+const MAX_BLOCKS: usize = 64;
 /// The largest request.
 const REQUEST_BYTES: usize = 512 << 10;
 /// The largest reply.
@@ -43,6 +45,9 @@ struct MirrorRequest {
     /// The private job into whose store they go.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     private: Option<Signed<Job>>,
+    /// Whether to leave out the blocks below the roots. Only buckets ask for that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    alone: bool,
 }
 
 /// Whether the member has all of them now.
@@ -72,6 +77,36 @@ pub(super) async fn copy_to_majority(
     cluster: &Cluster<Work>,
     streams: &dyn Streams,
 ) -> Result<(), String> {
+    let request = |member| request_copies(streams, member, roots, private).boxed();
+    ask_majority(cluster, streams, &request).await
+}
+
+impl super::Home {
+    /// Copies stored blocks to a majority of the cluster's voters, without the blocks below them.
+    pub async fn copy_blocks_to_majority(&self, cids: &[Cid]) -> Result<(), api::ApiError> {
+        let streams = &*self.streams;
+        for some in cids.chunks(MAX_BLOCKS) {
+            let request = |member| {
+                let request = MirrorRequest { roots: some.to_vec(), private: None, alone: true };
+                ask(streams, member, request).map(move |result| (member, result)).boxed()
+            };
+            ask_majority(&self.cluster, streams, &request).await.map_err(|reason| {
+                let message = format!("too few machines could store the content: {reason}");
+                api::ApiError::new(api::Code::Unavailable, message)
+                    .next("see who is away with: polity cluster status")
+            })?;
+        }
+        Ok(())
+    }
+}
+
+type Copying<'a> = future::BoxFuture<'a, (PublicKey, Result<(), String>)>;
+
+async fn ask_majority<'a>(
+    cluster: &Cluster<Work>,
+    streams: &dyn Streams,
+    request: &(dyn Fn(PublicKey) -> Copying<'a> + Sync),
+) -> Result<(), String> {
     // A cluster worker's list of voters may be stale or empty.
     if cluster.is_worker() {
         cluster.read(|_| ()).await.map_err(|error| error.to_string())?;
@@ -80,8 +115,7 @@ pub(super) async fn copy_to_majority(
     let needed = (others.len() + usize::from(votes)) / 2 + 1;
     let mut copies = usize::from(votes);
     let mut reasons = BTreeMap::new();
-    let requests = others.into_iter().map(|member| request_copies(streams, member, roots, private));
-    let mut requests = FuturesUnordered::from_iter(requests);
+    let mut requests = FuturesUnordered::from_iter(others.into_iter().map(request));
     while copies < needed {
         match requests.next().await {
             Some((_, Ok(()))) => copies += 1,
@@ -121,15 +155,24 @@ pub(super) async fn request_copies(
 ) -> (PublicKey, Result<(), String>) {
     for chunk in roots.chunks(MAX_ROOTS) {
         let private = private.map(|store| store.order.clone());
-        let request =
-            send_request(streams, member, MirrorRequest { roots: chunk.to_vec(), private });
-        match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
-            Ok(Ok(MirrorReply::Here)) => {}
-            Ok(Ok(MirrorReply::Lacking { reason }) | Err(reason)) => return (member, Err(reason)),
-            Err(_) => return (member, Err("it took too long".into())),
+        let request = MirrorRequest { roots: chunk.to_vec(), private, alone: false };
+        if let Err(reason) = ask(streams, member, request).await {
+            return (member, Err(reason));
         }
     }
     (member, Ok(()))
+}
+
+async fn ask(
+    streams: &dyn Streams,
+    member: PublicKey,
+    request: MirrorRequest,
+) -> Result<(), String> {
+    match tokio::time::timeout(REQUEST_TIMEOUT, send_request(streams, member, request)).await {
+        Ok(Ok(MirrorReply::Here)) => Ok(()),
+        Ok(Ok(MirrorReply::Lacking { reason }) | Err(reason)) => Err(reason),
+        Err(_) => Err("it took too long".into()),
+    }
 }
 
 async fn send_request(
@@ -192,11 +235,15 @@ async fn answer(
     stores: &PrivateStores,
 ) -> std::io::Result<()> {
     let Some(request) = read_frame(&mut stream, REQUEST_BYTES).await? else { return Ok(()) };
-    let Ok(MirrorRequest { roots, private }) = canonical::decode(&request, REQUEST_BYTES) else {
+    let Ok(MirrorRequest { roots, private, alone }) = canonical::decode(&request, REQUEST_BYTES)
+    else {
         streams.penalise(peer, Offence::Malformed);
         return Ok(());
     };
     let copied = async {
+        if alone {
+            return fetcher.fetch_all(&roots, &[peer]).await;
+        }
         let store = match &private {
             Some(order) => stores.open(order).await?,
             None => None,

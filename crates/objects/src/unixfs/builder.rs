@@ -57,6 +57,17 @@ impl FileBuilder {
         }
     }
 
+    /// Adds a whole chunk by its CID. False, and no change, if the file does not end at the boundary
+    /// of a chunk, or the CID is of another kind than those made here.
+    pub fn push_chunk(&mut self, cid: Cid, blocks: &mut Vec<Block>) -> bool {
+        let fits = self.chunk.is_empty() && cid == Cid::from_digest(Codec::Raw, cid.digest());
+        if fits {
+            let size_bytes = self.chunk_bytes as u64;
+            self.add(0, FileRoot { cid, size_bytes, dag_size_bytes: size_bytes }, blocks);
+        }
+        fits
+    }
+
     /// Ends the file and appends its last blocks, the root at the end. A file of at most one chunk
     /// is a single raw block.
     pub fn finish(mut self, blocks: &mut Vec<Block>) -> FileRoot {
