@@ -16,6 +16,7 @@
 #[cfg(test)]
 extern crate self as protocol;
 
+pub mod accounts;
 mod batch_check;
 pub mod catalog;
 mod chain;

@@ -1,6 +1,7 @@
 //! The tests of this crate that need no private items, in one program, because each one links
 //! everything.
 
+mod accounts;
 mod bound;
 mod contracts;
 mod endless;

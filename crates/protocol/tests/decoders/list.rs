@@ -13,6 +13,7 @@ use protocol::{
     PeerInfo, PeerReport, PeerStatus, Profile, ProgressReply, ProgressRequest, ProvenLeaf, Receipt,
     RecoveryReport, Reveal, RevealBatch, Reveals, TaskTable, ToHome, ToWorker, Tx, Verdicts,
     Verification, VotePair,
+    accounts::{self, Statement},
     datasets::{message, receipt::QuestionReceipt},
     durability::{KeepReply, KeepRequest, Placement, slot_of},
     fleet::{CommandReceipt, GrantChain, HolderProof, JournalEntry},
@@ -32,6 +33,8 @@ pub(crate) type Decoder = fn(&[u8]) -> bool;
 /// Every decoder with its name.
 pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("about", decodes::<PeerStatus>),
+    ("account_entry", account_entry),
+    ("account_statement", account_statement),
     ("accusation", accusation),
     ("admission", admission),
     ("agreements", agreements),
@@ -59,6 +62,7 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("edge_message", edge_message),
     ("evidence", evidence),
     ("evidence_content", evidence_content),
+    ("features", decodes::<service::Features>),
     ("file", unixfs),
     ("finality", decodes::<Finality>),
     ("fleet_record", fleet_tx),
@@ -80,6 +84,7 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("keep_reply", decodes::<KeepReply>),
     ("keep_request", decodes::<KeepRequest>),
     ("key_change", decodes::<Signed<KeyChange>>),
+    ("licence_order", licence_order),
     ("links", links),
     ("manifest", manifest),
     ("outcome", outcome),
@@ -119,6 +124,10 @@ fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 
 fn decodes<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
     read::<T>(bytes).is_some()
+}
+
+fn licence_order(bytes: &[u8]) -> bool {
+    read::<service::LicenceOrder>(bytes).is_some_and(|it| it.amount().is_ok())
 }
 
 fn service(bytes: &[u8]) -> bool {
@@ -244,6 +253,18 @@ fn question_receipt(bytes: &[u8]) -> bool {
     assert_eq!(QuestionReceipt::decode(&receipt.encode()).ok().as_ref(), Some(&receipt));
     assert!(receipt.verify_signers(Some(NETWORK)).is_err(), "not of the pinned network");
     receipt.verify_signers(None).is_ok()
+}
+
+/// Nodes post whatever decodes and has valid signatures, so that must not panic either.
+fn account_entry(bytes: &[u8]) -> bool {
+    let Some(entry) = read::<accounts::Entry>(bytes) else { return false };
+    let mut account = accounts::Account::new(entry.parties().0);
+    entry.posting().iter().for_each(|posting| account.add(posting));
+    true
+}
+
+fn account_statement(bytes: &[u8]) -> bool {
+    Statement::verify(bytes, None, &protocol::port::Sequential).is_ok()
 }
 
 fn command_receipt(bytes: &[u8]) -> bool {

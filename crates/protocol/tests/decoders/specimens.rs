@@ -1,5 +1,7 @@
 //! One valid input for each decoder, all from a small network with one job and its receipt.
 
+#[path = "account.rs"]
+mod account;
 #[path = "command.rs"]
 mod command;
 #[path = "dataset.rs"]
@@ -39,6 +41,10 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
     let sample = Sample::new();
     match decoder {
         "about" => canonical::encode(&sample.about()),
+        "account_entry" => canonical::encode(&account::entry()),
+        "account_statement" => {
+            include_bytes!("../../../offline/tests/golden/statement.polity").to_vec()
+        }
         "accusation" => canonical::encode(&sample.accusation()),
         "admission" => canonical::encode(&sample.admission()),
         "agreements" => canonical::encode(&sample.agreements()),
@@ -104,6 +110,8 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         "dataset_request" => canonical::encode(&dataset::request()),
         "host_request" => canonical::encode(&service::request()),
         "image_page" => canonical::encode(&service::image_page()),
+        "licence_order" => canonical::encode(&service::licence_order()),
+        "features" => canonical::encode(&protocol::service::Features::current([].into(), true)),
         "service" => canonical::encode(&service::service()),
         "job_event" => sample.job_event(),
         "journal_entry" => canonical::encode(&command::journal()[2]),
