@@ -13,7 +13,9 @@ use client::{
     failure::Failure,
     job::{interpreter, script::notebook},
     pins, text,
-    verify::{self, NetworkPins, QuestionCheck, RerunInputs, RerunOrder},
+    verify::{
+        self, NetworkPins, QuestionCheck, RerunInputs, RerunOrder, statement::StatementCheck,
+    },
 };
 use std::path::{Path, PathBuf};
 
@@ -24,9 +26,9 @@ network accepted them. For evidence it prints which node gave a wrong result,
 and what the validators found. Then it lists what is not proven.
 
 Your network is the one that you name with --genesis. Otherwise the command
-trusts the networks of your node and of the node in the background, and those
-whose hashes are in ~/.config/polity/networks. This matters because anybody can
-found a network and write receipts for it.
+trusts the networks of your node, of the node in the background and of
+'polity network list', and those whose hashes are in ~/.config/polity/networks.
+This matters because anybody can found a network and write receipts for it.
 
 A receipt can be genuine although tasks failed or have no result. The exit code
 is then still 0, but the last line says how many tasks these are. A receipt
@@ -40,6 +42,9 @@ come from different programs.
 For the answer of 'polity dataset stats' it checks who signed, computes the
 table again, and compares it with result.csv. If the question had --checked, it
 also proves that the total is the sum of what the sites signed, plus noise.
+
+For the statement of an account it checks the proof of every entry, adds them up
+again, and compares the CSV file and the journal in its directory.
 
 With --rerun the tasks also run on this machine, so that you need not trust
 anybody. The command finds the program and the inputs by their content; they may
@@ -65,7 +70,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A receipt, a directory of results with its receipt, or an evidence file
+    /// A receipt, a directory of results with its receipt, an evidence file, or a statement
     #[arg(value_name = "RECEIPT|EVIDENCE")]
     file: PathBuf,
     /// Directory of the results. Default: that of the receipt
@@ -98,16 +103,30 @@ pub(super) fn write_page(dir: &Path, out: Out) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+pub(super) fn load_pins(
+    genesis: Option<&str>,
+    context: &Context<'_>,
+) -> Result<NetworkPins, Failure> {
     // A missing data directory is no error here: the directories are only searched for pinned
     // networks.
     let data = match &context.data {
         Some(_) => vec![context.data()?],
-        None => [DataDir::own(), DataDir::embedded()].into_iter().flatten().collect(),
+        None => [DataDir::own(), DataDir::embedded()]
+            .into_iter()
+            .flatten()
+            .chain(DataDir::networks()?)
+            .collect(),
     };
-    let pins = pins::load(args.genesis.as_deref(), &data)?;
+    pins::load(genesis, &data)
+}
+
+pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let pins = load_pins(args.genesis.as_deref(), context)?;
     if let Some(receipt) = QuestionCheck::find(&args.file) {
         return verify_question(&receipt, &args, &pins, context.out);
+    }
+    if let Some(statement) = StatementCheck::find(&args.file) {
+        return verify_statement(&statement, &args, &pins, context.out);
     }
     let mut checked = verify::check_at(&args.file, args.outputs.as_deref(), &pins)?;
     let directory = args.file.parent().filter(|_| !args.file.is_dir()).unwrap_or(&args.file);
@@ -187,7 +206,24 @@ fn verify_question(
     Ok(checked.exit())
 }
 
-fn print_headline(exit: Exit, caveats: &[String], out: Out) {
+fn verify_statement(
+    path: &Path,
+    args: &Args,
+    pins: &NetworkPins,
+    out: Out,
+) -> Result<Exit, Failure> {
+    if args.rerun || args.with_page {
+        return Err(Failure::usage("--rerun and --with-page are for receipts, not for statements")
+            .next("leave out the option"));
+    }
+    let exports = args.outputs.as_deref().or(args.file.is_dir().then_some(args.file.as_path()));
+    let checked = StatementCheck::new(path, exports, pins)?;
+    out.data(&checked.json(), || checked.text())?;
+    print_headline(checked.exit(), &checked.caveats(), out);
+    Ok(checked.exit())
+}
+
+pub(super) fn print_headline(exit: Exit, caveats: &[String], out: Out) {
     out.print_message(match exit {
         Exit::Success if caveats.is_empty() => out.paint(Tone::Good, "OK"),
         Exit::Success => format!("{}, but {}", out.paint(Tone::Warn, "OK"), caveats.join("; ")),

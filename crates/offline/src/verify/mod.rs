@@ -17,6 +17,7 @@ mod receipt_set;
 mod rerun;
 pub mod single_owner;
 mod skips;
+pub mod statement;
 mod unsuccessful_tasks;
 
 pub use command::{CommandCheck, ValidCommand};
