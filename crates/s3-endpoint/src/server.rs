@@ -1,0 +1,134 @@
+//! Accepts connections, and limits their number and their idle time.
+
+use crate::{
+    ServerConfig, access::Access, body::BodyMeter, operations::Operations, request_checks,
+};
+use client::{DataDir, connect::Tcp};
+use hyper::{
+    Request, StatusCode,
+    body::{Body as _, Incoming},
+    header::{self, HeaderValue},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use s3s::{
+    HttpResponse, StdError, s3_error,
+    service::{S3Service, S3ServiceBuilder},
+};
+use socket2::SockRef;
+use std::{collections::HashMap, convert::Infallible, io, net::IpAddr, sync::Arc, time::Duration};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::{TcpListener, TcpStream},
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use tokio_rustls::TlsAcceptor;
+
+/// With the connections to the node, this stays below the usual limit of 1,024 open files.
+const MAX_CONNECTIONS: usize = 768;
+/// Does not apply to loopback, where a proxy may speak for many clients.
+const CONNECTIONS_PER_ADDRESS: usize = 256;
+const BUFFER_BYTES: usize = 256 << 10;
+/// For a handshake, and for the head of the next request.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(300);
+const LINGER: Duration = Duration::from_secs(5);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// A connection with or without TLS.
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
+/// Answers clients that have an access key of `data`, until the future is dropped.
+pub async fn serve(
+    listener: TcpListener,
+    tls: Option<ServerConfig>,
+    data: DataDir,
+    node: Tcp,
+) -> Infallible {
+    let (access, mut builder) = (Access::new(data, node), S3ServiceBuilder::new(Operations));
+    builder.set_auth(access.clone());
+    builder.set_access(access);
+    let (service, tls) = (builder.build(), tls.map(|tls| TlsAcceptor::from(Arc::new(tls))));
+    let (mut connections, mut clients) = (JoinSet::new(), HashMap::<_, IpAddr>::new());
+    loop {
+        let Ok((stream, client)) = listener.accept().await else {
+            // The process is probably out of files until some connections end.
+            sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        // A broken connection concerns only its client.
+        while let Some(ended) = connections.try_join_next_with_id() {
+            clients.remove(&ended.map_or_else(|error| error.id(), |(id, _)| id));
+        }
+        let ip = client.ip().to_canonical();
+        let has_room = ip.is_loopback()
+            || clients.values().filter(|it| **it == ip).count() < CONNECTIONS_PER_ADDRESS;
+        if has_room && clients.len() < MAX_CONNECTIONS {
+            let task = connections.spawn(serve_connection(stream, tls.clone(), service.clone()));
+            clients.insert(task.id(), ip);
+        }
+    }
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    tls: Option<TlsAcceptor>,
+    service: S3Service,
+) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    SockRef::from(&stream).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
+    let stream: Box<dyn Transport> = match tls {
+        Some(tls) => Box::new(timeout(HEAD_TIMEOUT, tls.accept(stream)).await??),
+        None => Box::new(stream),
+    };
+    let service = service_fn(move |request| Box::pin(answer(service.clone(), request)));
+    let mut connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEAD_TIMEOUT)
+        .max_buf_size(BUFFER_BYTES)
+        .serve_connection(TokioIo::new(stream), service);
+    (&mut connection).await.map_err(io::Error::other)?;
+    // Closing with unread bytes resets the connection, and a refused client would lose the reason.
+    let mut stream = connection.into_parts().io.into_inner();
+    timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await?.map(drop)
+}
+
+async fn answer(service: S3Service, request: Request<Incoming>) -> io::Result<HttpResponse> {
+    let (has_body, meter) = (!request.body().is_end_stream(), BodyMeter::default());
+    let answered =
+        match request_checks::check_signed(request.method(), request.uri(), request.headers()) {
+            Ok(()) => {
+                let response = service.call(meter.attach(request)).await;
+                let response = response.map_err(|error| io::Error::other(StdError::from(error)))?;
+                meter.take_failure().map_or_else(|| explain(response), Err)
+            }
+            Err(error) => Err(error),
+        };
+    let mut response =
+        answered.or_else(|error| error.to_http_response()).map_err(io::Error::other)?;
+    if has_body && !response.status().is_success() {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    // `s3s` sets this status only for GET.
+    if response.status() == StatusCode::OK && response.headers().contains_key(header::CONTENT_RANGE)
+    {
+        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+    }
+    Ok(response)
+}
+
+/// `s3s` has no message for the commonest mistake.
+fn explain(response: HttpResponse) -> s3s::S3Result<HttpResponse> {
+    match response.body().bytes() {
+        Some(xml) if xml.ends_with(b"<Code>SignatureDoesNotMatch</Code></Error>") => {
+            Err(s3_error!(
+                SignatureDoesNotMatch,
+                "check the secret key, and that no proxy changes the path or the Host header"
+            ))
+        }
+        _ => Ok(response),
+    }
+}
