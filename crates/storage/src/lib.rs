@@ -32,6 +32,7 @@ pub use disk::is_exhausted;
 pub use error::Error;
 pub use journal::Journal;
 pub use store::{
-    CompactOptions, CompactReport, GcOptions, GcReport, Hold, Label, PackImage, PackRecord, Pin,
-    PinKey, PinMode, Progress, Round, ScrubOptions, ScrubReport, Store, open,
+    Access, BlockState, BundleKey, BundleRecord, ColdCopy, CompactOptions, CompactReport,
+    GcOptions, GcReport, Hold, Label, PackImage, PackRecord, Pin, PinKey, PinMode, Progress,
+    Recalled, RecallingGate, Round, ScrubOptions, ScrubReport, Store, Tiering, Walk, open,
 };

@@ -43,6 +43,12 @@ pub enum BlobError {
         /// The limit.
         quota_bytes: u64,
     },
+    /// The blob is in a colder tier, which does not deliver it.
+    #[error("{0}")]
+    Tier(String),
+    /// The store is full, and its blobs cannot move to a colder tier.
+    #[error("the store is full, and {0}")]
+    NoRoom(String),
     /// Reading or writing failed otherwise.
     #[error("storage: {0}")]
     Io(String),

@@ -127,10 +127,10 @@ pub(super) struct Inner {
     pub(super) config: Config,
     pub(super) open: OpenExchange,
     /// Counts the open streams to each peer.
-    permits: Mutex<HashMap<PublicKey, Arc<Semaphore>>>,
+    permits: Arc<Mutex<HashMap<PublicKey, Arc<Semaphore>>>>,
     /// Streams that no session uses now. At most one for each peer, so that the limit of its server
     /// is not reached.
-    idle: Mutex<HashMap<PublicKey, IdleStream>>,
+    idle: Arc<Mutex<HashMap<PublicKey, IdleStream>>>,
     /// Blobs that are being fetched now.
     transfers: Mutex<HashMap<Cid, WeakShared<Transfer>>>,
     /// Peers that were asked first and answered later than another, each with the time until which
@@ -168,7 +168,7 @@ impl Fetcher {
     ) -> Self {
         config.fetch_window = config.fetch_window.clamp(1, MAX_WANTS);
         config.fetch_streams_per_peer = config.fetch_streams_per_peer.max(1);
-        let (permits, idle, transfers) = (Mutex::default(), Mutex::default(), Mutex::default());
+        let (permits, idle, transfers) = (Arc::default(), Arc::default(), Mutex::default());
         let (overtaken, abandoned) = (Mutex::default(), Mutex::default());
         let inner = Inner {
             blobs,
@@ -181,6 +181,24 @@ impl Fetcher {
             transfers,
             overtaken,
             abandoned,
+        };
+        Self { inner: Arc::new(inner) }
+    }
+
+    /// A fetcher into other blobs, which shares the streams and limits of this one.
+    pub fn with_blobs(&self, blobs: Arc<dyn Blobs>) -> Self {
+        let (this, original) = (&self.inner, self.inner.clone());
+        let inner = Inner {
+            blobs,
+            streams: this.streams.clone(),
+            clock: this.clock.clone(),
+            config: this.config.clone(),
+            open: Box::new(move |peer| (original.open)(peer)),
+            permits: this.permits.clone(),
+            idle: this.idle.clone(),
+            transfers: Mutex::default(),
+            overtaken: Mutex::default(),
+            abandoned: Mutex::default(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -247,7 +265,7 @@ impl Inner {
     /// again.
     pub(super) async fn read_local(&self, cid: Cid) -> Result<Option<Bytes>, FetchError> {
         match self.blobs.get(cid).await {
-            Err(BlobError::Corrupt(_)) => Ok(None),
+            Err(BlobError::Corrupt(_) | BlobError::Tier(_)) => Ok(None),
             result => Ok(result?),
         }
     }

@@ -2,6 +2,8 @@
 
 use identity::PublicKey;
 use objects::Cid;
+use protocol::port::Blobs;
+use std::sync::Arc;
 
 /// Decides which peer may fetch which blob. For example, the outputs of a task may be fetched only
 /// after they are revealed. The server asks for every single blob, so the answer must come quickly.
@@ -10,6 +12,11 @@ pub trait Serve: Send + Sync + 'static {
     /// Whether `peer` may have the blob. To withhold certain bytes, compare digests and not CIDs:
     /// the same bytes have a different CID with every codec.
     fn may_serve(&self, peer: PublicKey, cid: &Cid) -> bool;
+
+    /// The blobs that the exchange reads for `peer`, if they are not the same for all peers.
+    fn blobs_for(&self, _peer: PublicKey) -> Option<Arc<dyn Blobs>> {
+        None
+    }
 }
 
 impl<F: Fn(PublicKey, &Cid) -> bool + Send + Sync + 'static> Serve for F {

@@ -108,7 +108,13 @@ impl RequestHandler {
         if open.is_empty() {
             return vec![None];
         }
-        match self.shared.blobs.get_some_to_send(open, AT_ONCE_BYTES).await {
+        let blobs = self.shared.gate.blobs_for(self.peer);
+        match blobs
+            .as_ref()
+            .unwrap_or(&self.shared.blobs)
+            .get_some_to_send(open, AT_ONCE_BYTES)
+            .await
+        {
             Ok(found) if !found.is_empty() => found,
             Ok(_) => vec![None],
             Err(error) => {

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future, stream::FuturesUnordered};
 use identity::PublicKey;
 use objects::Cid;
+use protocol::port::BlobError;
 use std::{
     collections::HashMap,
     sync::{
@@ -55,14 +56,20 @@ impl Session {
     /// stored.
     pub(super) async fn load(&mut self, cids: &[Cid]) -> Result<HashMap<Cid, Bytes>, FetchError> {
         let mut found = HashMap::with_capacity(cids.len());
-        for (cid, bytes) in cids.iter().zip(read_all(&*self.inner.blobs, cids).await?) {
+        let (stored, tier_error) = match read_all(&*self.inner.blobs, cids).await {
+            // Peers may have what a tier does not deliver. If not, the tier is the cause.
+            Err(error @ BlobError::Tier(_)) => (Vec::new(), Some(error)),
+            stored => (stored?, None),
+        };
+        for (cid, bytes) in cids.iter().zip(stored) {
             if let Some(bytes) = bytes {
                 found.insert(*cid, bytes);
             }
         }
         let wants: Vec<_> = cids.iter().filter(|cid| !found.contains_key(cid)).copied().collect();
         if !wants.is_empty() {
-            self.ask_peers(wants, &mut found).await?;
+            let asked = self.ask_peers(wants, &mut found).boxed().await;
+            asked.map_err(|error| tier_error.map_or(error, FetchError::Store))?;
         }
         Ok(found)
     }

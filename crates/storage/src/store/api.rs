@@ -146,7 +146,11 @@ impl Store {
     /// # Errors
     /// [`Error::Blob`].
     pub async fn sizes(&self, cids: Vec<Cid>) -> Result<Vec<Option<u64>>, Error> {
+        let sees_cold = self.sees_cold();
         self.query(move |shared| {
+            if sees_cold {
+                return Ok(shared.present_sizes(&cids)?);
+            }
             let found = shared.index.find(&cids).map_err(IndexError::into_blob_error)?;
             Ok(found.into_iter().map(|at| at.map(|at| u64::from(at.length))).collect())
         })

@@ -8,6 +8,7 @@
 
 mod age;
 mod api;
+mod cold;
 mod compact;
 mod gc;
 mod image;
@@ -27,6 +28,9 @@ mod status;
 mod transient;
 mod writer;
 
+pub use cold::{
+    Access, BlockState, BundleKey, BundleRecord, ColdCopy, Recalled, RecallingGate, Tiering, Walk,
+};
 pub use compact::{CompactOptions, CompactReport};
 pub use gc::{GcOptions, GcReport};
 pub use image::{PackImage, PackRecord};
@@ -69,7 +73,7 @@ const MAINTENANCE_QUEUE: usize = 4;
 /// Stores blobs by their CID. Clones share the store, and it closes when the last of them is
 /// dropped, which waits for the disk.
 #[derive(Clone, Debug)]
-pub struct Store(Arc<Inner>);
+pub struct Store(Arc<Inner>, Access);
 
 /// Rust drops the fields in this order: first long-running work is told to stop, then the threads
 /// end, and then the lock of the directory is released.
@@ -107,12 +111,15 @@ fn open_on(disk: Arc<dyn Disk>, dir: &Path, config: Config, clock: Clock) -> Res
     config.check()?;
     let data_dir = DataDir::open(&*disk, dir, "store", FORMAT)?;
     let packs = Packs::open(disk.clone(), &dir.join("packs"), config.max_blob_bytes)?;
+    let cold = cold::ColdIndex::open(disk.clone(), dir.join("cold.redb"))?;
     let index = Index::open(disk, &dir.join("index.redb"), config.index_cache_bytes)?;
     let tail = recover::sync_index(&packs, &index)?;
     let (queue, readers, checkers) = (config.queue, config.readers, config.checkers);
     let (recent, stop) = (RecentBlobs::default(), StopSignal::default());
     let transient = transient::TransientUse::default();
-    let shared = Arc::new(Shared { packs, index, recent, transient, config, stop, clock });
+    let tiering = tokio::sync::watch::Sender::new(None);
+    let shared =
+        Arc::new(Shared { packs, index, cold, tiering, recent, transient, config, stop, clock });
 
     let start = Error::io(dir);
     let reading = reader::Reader { shared: shared.clone() };
@@ -132,51 +139,56 @@ fn open_on(disk: Arc<dyn Disk>, dir: &Path, config: Config, clock: Clock) -> Res
     let (maintenance, scrub) =
         (maintenance("store-care").map_err(&start)?, maintenance("store-scrub").map_err(&start)?);
     let _stop = StopOnDrop(shared.clone());
-    Ok(Store(Arc::new(Inner {
-        _stop,
-        maintenance,
-        scrub,
-        checks,
-        writer,
-        readers,
-        shared,
-        _data_dir: data_dir,
-    })))
+    let inner =
+        Inner { _stop, maintenance, scrub, checks, writer, readers, shared, _data_dir: data_dir };
+    Ok(Store(Arc::new(inner), Access::Owner))
 }
 
 impl Blobs for Store {
     fn put(&self, blobs: Vec<(Cid, Bytes)>) -> Answer<'static, Result<(), BlobError>> {
-        let inner = self.0.clone();
+        let store = self.clone();
         Box::pin(async move {
+            let inner = &store.0;
             inner.check_sizes(blobs.iter().map(|(_, bytes)| bytes))?;
             blobs.iter().for_each(|(_, bytes)| inner.shared.transient.note_put(bytes));
             let small = recent_blobs::copy_small(blobs.iter().map(|(cid, bytes)| (cid, bytes)));
             let make = |(cid, bytes)| PreparedBlob::check(cid, bytes);
             let blobs = inner.prepare(blobs, |(_, bytes)| bytes.len(), make).await?;
-            inner.write(Put { blobs, small }).await
+            store.write(Put { blobs, small }).await
         })
     }
 
     fn put_checked(&self, blobs: Vec<Checked>) -> Answer<'static, Result<(), BlobError>> {
-        let inner = self.0.clone();
+        let store = self.clone();
         Box::pin(async move {
+            let inner = &store.0;
             let blocks = || blobs.iter().map(Checked::block);
             inner.check_sizes(blocks().map(|block| &block.bytes))?;
             blocks().for_each(|block| inner.shared.transient.note_put(&block.bytes));
             let small = recent_blobs::copy_small(blocks().map(|block| (&block.cid, &block.bytes)));
             let cost_bytes = |blob: &Checked| blob.block().bytes.len() / CHECKSUM_SPEEDUP;
             let blobs = inner.prepare(blobs, cost_bytes, |blob| Ok(PreparedBlob::of(blob))).await?;
-            inner.write(Put { blobs, small }).await
+            store.write(Put { blobs, small }).await
         })
     }
 
     fn get(&self, cid: Cid) -> Answer<'static, Result<Option<Bytes>, BlobError>> {
-        let inner = self.0.clone();
+        let store = self.clone();
         Box::pin(async move {
+            let inner = &store.0;
             let mut found = inner.shared.recent.get(&cid);
             if found.is_none() {
                 let read = inner.readers.ask(|reply| ReadRequest::Get(cid, reply));
-                found = read.await.unwrap_or_else(thread_died)?;
+                found = match read.await.unwrap_or_else(thread_died) {
+                    hot @ (Ok(None) | Err(BlobError::Corrupt(_))) if store.sees_cold() => {
+                        let cold = store.read_cold(&[cid], vec![None], 0).await?.pop().flatten();
+                        if cold.is_some() { cold } else { hot? }
+                    }
+                    hot => hot?,
+                };
+            }
+            if found.is_some() {
+                store.note_uses(&[cid], false).await;
             }
             Ok(found.inspect(|bytes| inner.shared.transient.note_read(cid, bytes)))
         })
@@ -187,9 +199,8 @@ impl Blobs for Store {
         cids: Vec<Cid>,
         limit_bytes: usize,
     ) -> Answer<'static, Result<Vec<Option<Bytes>>, BlobError>> {
-        let inner = self.0.clone();
         let some = GetSome { cids, limit_bytes, check: IntegrityCheck::Cid };
-        Box::pin(async move { inner.read_some(some).await })
+        Box::pin(self.clone().read_some(some))
     }
 
     fn get_some_to_send(
@@ -197,9 +208,8 @@ impl Blobs for Store {
         cids: Vec<Cid>,
         limit_bytes: usize,
     ) -> Answer<'static, Result<Vec<Option<Bytes>>, BlobError>> {
-        let inner = self.0.clone();
         let some = GetSome { cids, limit_bytes, check: IntegrityCheck::Checksum };
-        Box::pin(async move { inner.read_some(some).await })
+        Box::pin(self.clone().read_some(some))
     }
 
     fn sizes(&self, cids: Vec<Cid>) -> Answer<'static, Result<Vec<Option<u64>>, BlobError>> {
@@ -217,10 +227,14 @@ impl Blobs for Store {
     }
 
     fn has(&self, cids: Vec<Cid>) -> Answer<'static, Result<Vec<bool>, BlobError>> {
-        let inner = self.0.clone();
+        let store = self.clone();
         Box::pin(async move {
+            let inner = &store.0;
             if cids.iter().all(|cid| inner.shared.recent.has(cid)) {
                 return Ok(vec![true; cids.len()]);
+            }
+            if store.sees_cold() {
+                return Ok(store.states(cids).await?.iter().map(BlockState::is_present).collect());
             }
             inner
                 .readers

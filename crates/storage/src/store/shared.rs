@@ -1,17 +1,25 @@
 //! The state that all threads of a store share, and the signal that ends them.
 
-use super::{index::Index, pack::Packs, recent_blobs::RecentBlobs, transient::TransientUse};
+use super::{
+    cold::{ColdIndex, Tiering},
+    index::Index,
+    pack::Packs,
+    recent_blobs::RecentBlobs,
+    transient::TransientUse,
+};
 use crate::Config;
 use concurrency::lock;
 use std::{
     fmt,
-    sync::{Arc, Condvar, Mutex, PoisonError},
+    sync::{Arc, Condvar, Mutex, PoisonError, Weak},
     time::Duration,
 };
 
 pub(super) struct Shared {
     pub(super) packs: Packs,
     pub(super) index: Index,
+    pub(super) cold: ColdIndex,
+    pub(super) tiering: tokio::sync::watch::Sender<Option<Weak<dyn Tiering>>>,
     pub(super) recent: RecentBlobs,
     pub(super) transient: TransientUse,
     pub(super) config: Config,

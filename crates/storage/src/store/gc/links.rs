@@ -6,7 +6,7 @@ use objects::{Cid, Codec, LinkCid};
 ///
 /// Accepts more than a reader of the object would: a possible link keeps its target alive. Leaves
 /// out CIDs of kinds that the store cannot hold, and follows blocks that are in their own CIDs.
-pub(super) fn links(cid: &Cid, bytes: &[u8]) -> (Vec<Cid>, bool) {
+pub(in crate::store) fn links(cid: &Cid, bytes: &[u8]) -> (Vec<Cid>, bool) {
     let mut found = Vec::new();
     let is_whole = match cid.codec() {
         Codec::Raw => Some(()),

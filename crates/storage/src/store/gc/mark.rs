@@ -82,7 +82,7 @@ impl<'a> Marker<'a> {
         }
         let (leaves, nodes): (Vec<_>, Vec<_>) =
             links.into_iter().partition(|link| link.codec() == Codec::Raw);
-        let found = self.shared.index.find(&leaves).map_err(IndexError::into_blob_error)?;
+        let found = self.shared.present_sizes(&leaves)?;
         for (leaf, found) in leaves.iter().zip(found) {
             self.live.add_leaf(leaf);
             if found.is_none() {
@@ -95,7 +95,8 @@ impl<'a> Marker<'a> {
     /// Reports a linked block that the store lacks.
     fn report_missing(&self, cid: Cid, report: &mut GcReport) -> Result<(), Error> {
         let is_damaged = self.shared.index.is_damaged(&cid).map_err(IndexError::into_blob_error)?;
-        if is_damaged && cid.codec() != Codec::Raw {
+        // A block with links that is only in a tier has yet to come back, like a damaged one.
+        if cid.codec() != Codec::Raw && (is_damaged || self.shared.states(&[cid])?[0].is_cold()) {
             report.damaged += 1;
             return Ok(());
         }

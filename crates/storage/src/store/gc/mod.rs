@@ -9,6 +9,8 @@ mod links;
 mod live;
 mod mark;
 
+pub(super) use links::links;
+
 use super::{
     age::RecordTimes,
     index::IndexError,
@@ -140,7 +142,8 @@ impl<'a> Collection<'a> {
     ) -> Result<Self, Error> {
         let grace_ms = options.grace_ms.min(KEEP_TIMES_MS);
         let pack_usage = shared.index.pack_usage().map_err(IndexError::into_blob_error)?;
-        let blobs = pack_usage.iter().map(|usage| usage.blobs).sum();
+        let blobs =
+            pack_usage.iter().map(|usage| usage.blobs).sum::<u64>() + shared.cold.count()?;
         let live = LiveSet::new(blobs, shared.config.gc_memory_bytes);
         Ok(Self {
             shared,
@@ -174,7 +177,8 @@ impl<'a> Collection<'a> {
             );
             return Ok(());
         }
-        report.is_complete = self.sweep(report)?;
+        report.is_complete =
+            self.sweep(report)? && (self.only_transient || self.sweep_cold(report)?);
         if report.is_complete && !self.is_dry {
             let before_ms = self.shared.now_ms().saturating_sub(self.grace_ms.max(KEEP_TIMES_MS));
             self.shared.index.forget_times(before_ms).map_err(IndexError::into_blob_error)?;
@@ -217,6 +221,52 @@ impl<'a> Collection<'a> {
                 return Ok(false);
             }
         }
+    }
+
+    /// Sweeps the blocks that are only in tiers. Their last use stands for the time of their put.
+    fn sweep_cold(&mut self, report: &mut GcReport) -> Result<bool, Error> {
+        let mut after = None;
+        while !(self.must_stop)() && (report.damaged == 0 || self.is_dry) {
+            let cids = self.shared.cold.list(after, SLICE_RECORDS)?;
+            if cids.is_empty() {
+                return Ok(true);
+            }
+            let (mut part, mut dead) = (GcReport::default(), Vec::new());
+            for block in self.shared.states(&cids)?.iter().filter(|block| block.is_cold()) {
+                let (blobs, bytes) = if self.mark.live.is_live(&block.cid) {
+                    (&mut part.kept_blobs, &mut part.kept_bytes)
+                } else if block.used_ms >= self.since_ms {
+                    (&mut part.young_blobs, &mut part.young_bytes)
+                } else {
+                    dead.push(block.cid);
+                    (&mut part.freed_blobs, &mut part.freed_bytes)
+                };
+                *blobs += 1;
+                *bytes += block.size_bytes;
+            }
+            if !self.is_dry && !dead.is_empty() {
+                let sweep =
+                    |reply| MaintenanceJob::SweepCold(dead, self.since_ms, self.seen_pins, reply);
+                match self.writer.ask(|reply| Job::Maintenance(sweep(reply)))? {
+                    SweepResult::Pinned(pins) => {
+                        self.seen_pins += pins.len();
+                        for (root, mode) in pins {
+                            if !self.mark.root(root, mode, report)? {
+                                return Ok(false);
+                            }
+                        }
+                        continue;
+                    }
+                    SweepResult::Overrun => return Err(Error::Busy),
+                    SweepResult::Done(freed) => {
+                        (part.freed_blobs, part.freed_bytes) = (freed.blobs, freed.bytes)
+                    }
+                }
+            }
+            report.add(&part);
+            after = cids.last().copied();
+        }
+        Ok(self.shared.cold.count()? == 0)
     }
 
     /// Sweeps some blobs. False if the collection was stopped.

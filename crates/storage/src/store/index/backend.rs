@@ -5,7 +5,7 @@ use redb::StorageBackend;
 use std::{io, sync::Arc};
 
 #[derive(Debug)]
-pub(super) struct Backend(pub(super) Arc<dyn DiskFile>);
+pub(in crate::store) struct Backend(pub(in crate::store) Arc<dyn DiskFile>);
 
 impl StorageBackend for Backend {
     fn len(&self) -> io::Result<u64> {

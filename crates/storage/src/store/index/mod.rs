@@ -7,11 +7,12 @@ mod change;
 mod query;
 mod tables;
 
+pub(super) use backend::Backend;
 pub(super) use change::Reclaimed;
 pub(super) use query::PackUsage;
+pub(super) use tables::{Key, cid, key};
 
 use crate::Error;
-use backend::Backend;
 use concurrency::{read_lock, write_lock};
 use disk::{Disk, OpenMode};
 use protocol::port::BlobError;
@@ -182,7 +183,7 @@ impl Drop for OpenDatabase {
 }
 
 /// Turns a panic into an error, because the database panics on some kinds of damage.
-fn catch_panic<T>(run: impl FnOnce() -> Result<T, IndexError>) -> Result<T, IndexError> {
+pub(super) fn catch_panic<T>(run: impl FnOnce() -> Result<T, IndexError>) -> Result<T, IndexError> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
         let reason = "it is damaged".into();
         Err(IndexError { is_full: false, is_damage: true, reason })

@@ -4,7 +4,7 @@ use super::{super::record::CID_BYTES, IndexError};
 use objects::Cid;
 use redb::{Database, ReadTransaction, TableDefinition};
 
-pub(super) type Key = [u8; CID_BYTES];
+pub(in crate::store) type Key = [u8; CID_BYTES];
 
 /// The value of a pin: pack and offset of its record, the first pack that can have one, and the
 /// encoded pin.
@@ -34,12 +34,12 @@ const FORMAT: &str = "format";
 /// The format version of the index.
 const VERSION: u64 = 2;
 
-pub(super) fn key(cid: &Cid) -> Key {
+pub(in crate::store) fn key(cid: &Cid) -> Key {
     cid.to_bytes().try_into().expect("our CIDs have 36 bytes")
 }
 
 /// The CID of a key; `None` if the key is damaged.
-pub(super) fn cid(key: &Key) -> Option<Cid> {
+pub(in crate::store) fn cid(key: &Key) -> Option<Cid> {
     Cid::try_from(&key[..]).ok()
 }
 

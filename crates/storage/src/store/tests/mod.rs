@@ -1,5 +1,6 @@
 //! Tests of stores with damaged files.
 
+mod cold;
 mod collect;
 mod model;
 mod pins;

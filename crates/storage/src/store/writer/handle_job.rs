@@ -80,7 +80,13 @@ impl Writer {
         if !new.is_empty() {
             let blob_bytes: u64 = new.iter().map(|blob| u64::from(blob.length())).sum();
             let bytes: u64 = new.iter().map(|blob| blob.record_bytes()).sum();
-            self.check_quota(batch.new_bytes + blob_bytes)?;
+            match self.check_quota(batch.new_bytes + blob_bytes) {
+                // Deleting from a bucket writes to its index before anything can be freed.
+                Err(BlobError::Quota { used_bytes, new_bytes, quota_bytes })
+                    if used_bytes + new_bytes - quota_bytes <= quota_bytes / 16
+                        && new.iter().all(|blob| blob.cid.codec() == objects::Codec::DagCbor) => {}
+                checked => checked?,
+            }
             self.check_space(batch.parts.length() + bytes, self.shared.config.reserve_bytes)?;
         }
         for (cid, found) in cids.into_iter().zip(found) {
@@ -96,14 +102,35 @@ impl Writer {
             Ok(found) => found,
             Err(failure) => return drop(reply.send(Err(failure.into_blob_error()))),
         };
+        let cold = match self.touch_cold(&cids) {
+            Ok(cold) => cold,
+            Err(error) => return drop(reply.send(Err(error))),
+        };
         let mut here = Vec::with_capacity(cids.len());
         for (cid, found) in cids.into_iter().zip(found) {
             if let Some(at) = found {
                 self.note_repeated_put(cid, at, batch);
             }
-            here.push(found.is_some() || batch.names.contains(&cid));
+            here.push(found.is_some() || batch.names.contains(&cid) || cold.contains(&cid));
         }
         batch.on_durable(|result| drop(reply.send(result.map(|()| here))));
+    }
+
+    /// Records a use by the owner, also of blocks that are about to be fetched. Returns those that
+    /// are only in tiers.
+    fn touch_cold(&self, cids: &[Cid]) -> Result<HashSet<Cid>, BlobError> {
+        let shared = &self.shared;
+        if !shared.cold.is_enabled() {
+            return Ok(HashSet::new());
+        }
+        let is_due = shared.cold.note_uses(cids, shared.now_ms(), true);
+        let blocks = shared.states(cids)?.into_iter();
+        let cold: HashSet<_> =
+            blocks.filter(|it| it.is_cold() && it.is_present()).map(|it| it.cid).collect();
+        if is_due || !cold.is_empty() {
+            shared.cold.save_uses()?;
+        }
+        Ok(cold)
     }
 
     /// Makes sure that a collection treats a repeated put of an old blob like a new blob.
@@ -134,7 +161,7 @@ impl Writer {
     }
 
     fn add_pin(&mut self, mut pin: Pin, batch: &mut Batch) -> Result<(), Error> {
-        let found = self.shared.index.find(&[pin.root]).map_err(IndexError::into_blob_error)?;
+        let found = self.shared.present_sizes(&[pin.root])?;
         if found[0].is_none() && !batch.names.contains(&pin.root) {
             return Err(Error::Missing(pin.root));
         }

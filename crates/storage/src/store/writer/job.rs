@@ -50,6 +50,10 @@ pub(in crate::store) enum MaintenanceJob {
     Begin(Reply<Tail>),
     /// Remove dead blobs. The number says how many of the new pins the collection has marked.
     Sweep(Vec<(Cid, Location)>, usize, Reply<SweepResult>),
+    /// The same for cold blobs, unless they were used from this time on.
+    SweepCold(Vec<Cid>, u64, usize, Reply<SweepResult>),
+    /// See [`crate::Store::demote`].
+    Demote(Vec<Cid>, u8, Reply<()>),
     /// The collection has ended.
     End,
     /// Begin a new pack, so that the last one can be rewritten.
@@ -81,7 +85,10 @@ impl Job {
             Self::Maintenance(MaintenanceJob::Begin(reply) | MaintenanceJob::Seal(reply)) => {
                 drop(reply.send(Err(error)))
             }
-            Self::Maintenance(MaintenanceJob::Sweep(_, _, reply)) => drop(reply.send(Err(error))),
+            Self::Maintenance(MaintenanceJob::Demote(.., reply)) => drop(reply.send(Err(error))),
+            Self::Maintenance(
+                MaintenanceJob::Sweep(.., reply) | MaintenanceJob::SweepCold(.., reply),
+            ) => drop(reply.send(Err(error))),
             Self::Maintenance(MaintenanceJob::Retire(_, reply)) => drop(reply.send(Err(error))),
             Self::Maintenance(MaintenanceJob::End) => {}
         }

@@ -3,7 +3,7 @@
 
 use super::{
     super::{
-        index::IndexError,
+        index::{IndexError, Reclaimed},
         pack::{Location, Tail},
         pin::PinMode,
     },
@@ -52,6 +52,10 @@ impl Writer {
             }
             MaintenanceJob::End => self.collecting = None,
             MaintenanceJob::Sweep(dead, seen, reply) => drop(reply.send(self.sweep(dead, seen))),
+            MaintenanceJob::SweepCold(dead, since_ms, seen, reply) => {
+                drop(reply.send(self.sweep_cold(&dead, since_ms, seen)))
+            }
+            MaintenanceJob::Demote(cids, tier, reply) => drop(reply.send(self.demote(&cids, tier))),
             MaintenanceJob::Seal(reply) => drop(reply.send(self.seal())),
             MaintenanceJob::Retire(pack, reply) => drop(reply.send(self.retire(pack))),
         }
@@ -70,14 +74,54 @@ impl Writer {
             return Ok(SweepResult::Pinned(collecting.pinned[seen..].to_vec()));
         }
         dead.retain(|(cid, _)| !collecting.touched.contains(cid));
+        if self.shared.cold.is_enabled() && !dead.is_empty() {
+            self.shared.cold.forget(&dead.iter().map(|(cid, _)| *cid).collect::<Vec<_>>())?;
+            self.shared.note_change();
+        }
+        self.forget(&dead).map(SweepResult::Done)
+    }
+
+    fn sweep_cold(
+        &mut self,
+        dead: &[Cid],
+        since_ms: u64,
+        seen: usize,
+    ) -> Result<SweepResult, BlobError> {
+        let checked = self.sweep(Vec::new(), seen)?;
+        if !matches!(checked, SweepResult::Done(_)) {
+            return Ok(checked);
+        }
+        let mut dead = self.shared.states(dead)?;
+        dead.retain(|block| block.is_cold() && block.used_ms < since_ms);
+        self.shared.cold.forget(&dead.iter().map(|block| block.cid).collect::<Vec<_>>())?;
+        self.shared.note_change();
+        let bytes = dead.iter().map(|block| block.size_bytes).sum();
+        Ok(SweepResult::Done(Reclaimed { blobs: dead.len() as u64, bytes }))
+    }
+
+    fn demote(&mut self, cids: &[Cid], tier: u8) -> Result<(), BlobError> {
+        let shared = self.shared.clone();
+        let _no_other_removal = concurrency::lock(&shared.cold.removal);
+        let mut blocks = shared.states(cids)?;
+        blocks.retain(|block| block.is_in(tier));
+        let cids: Vec<_> = blocks.iter().map(|block| block.cid).collect();
+        shared.cold.remove_copies(&cids, 0..tier)?;
+        let leaves = blocks.iter().filter(|block| block.is_leaf()).filter_map(|block| {
+            let (pack, offset) = block.position?;
+            Some((block.cid, Location { pack, offset, length: block.size_bytes as u32 }))
+        });
+        self.forget(&leaves.collect::<Vec<_>>()).map(drop)
+    }
+
+    fn forget(&mut self, dead: &[(Cid, Location)]) -> Result<Reclaimed, BlobError> {
         self.shared.recent.forget(dead.iter().map(|(cid, _)| cid));
-        let reclaimed = self.shared.index.forget(&dead).map_err(IndexError::into_blob_error)?;
+        let reclaimed = self.shared.index.forget(dead).map_err(IndexError::into_blob_error)?;
         self.used_bytes = self.used_bytes.saturating_sub(reclaimed.bytes);
-        for (cid, _) in &dead {
+        for (cid, _) in dead {
             // If the blob comes back it counts as new.
             self.touched.remove(cid);
         }
-        Ok(SweepResult::Done(reclaimed))
+        Ok(reclaimed)
     }
 
     fn seal(&mut self) -> Result<Tail, BlobError> {

@@ -110,11 +110,20 @@ impl Writer {
         if self.must_repair || self.shared.index.is_closed() {
             self.repair().map_err(|error| self.explain(&error))?;
         }
-        if self.tail.end >= self.shared.config.pack_bytes {
+        if self.tail.end >= self.pack_bytes() {
             self.begin_pack().map_err(|error| self.explain(&error))?;
         }
         let pack = self.shared.packs.pack(self.tail.pack);
         Ok(pack.map_err(|error| self.explain(&error))?.framing)
+    }
+
+    /// With tiers, blocks leave all the time, and only whole packs return their space.
+    fn pack_bytes(&self) -> u64 {
+        let config = &self.shared.config;
+        match self.shared.cold.is_enabled() && config.quota_bytes > 0 {
+            true => config.pack_bytes.min((config.quota_bytes / 16).max(1 << 20)),
+            false => config.pack_bytes,
+        }
     }
 
     fn begin_pack(&mut self) -> io::Result<()> {
@@ -130,6 +139,9 @@ impl Writer {
             Ok(()) => {
                 self.used_bytes += batch.new_bytes;
                 self.remember(&batch.rows, now_ms);
+                if !batch.rows.is_empty() {
+                    self.shared.note_change();
+                }
                 self.shared.recent.insert(std::mem::take(&mut batch.small));
             }
             Err(error) => {
