@@ -8,8 +8,10 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod accounts;
 pub mod backup;
 mod boot;
+pub mod buckets;
 mod catalog;
 mod chain;
 pub mod client;
@@ -44,6 +46,7 @@ mod service;
 mod status;
 mod storage;
 mod task_result;
+pub mod tiers;
 mod trust;
 mod validators;
 mod verify_text;
@@ -78,7 +81,7 @@ pub use job_order::{
 };
 pub use line::{FoundingLine, GrantLine, GrantToken, JoinLine, KnownPeer, LineError, RecoveryLine};
 pub use live::{
-    BlockSummary, ChangeEvents, Changes, Faults, ReadOnlyToken, Rights, SimulatedNode,
+    BlockSummary, ChangeEvents, Changes, Faults, GuestInfo, ReadOnlyToken, Rights, SimulatedNode,
     SimulationInfo, Topic,
 };
 pub use load_history::HourlyLoad;
@@ -92,7 +95,8 @@ pub use protocol::{
 };
 pub use scheduling_status::{NodeEligibility, ReplicaUsage, SchedulingStatus};
 pub use service::{
-    InstanceInfo, LogPage, ServiceChange, ServiceInfo, ServiceOrder, SlotInfo, StateCost,
+    InstanceInfo, LICENCE_PREFIX, LicenceInfo, LicenceRequest, LogPage, ServiceChange, ServiceInfo,
+    ServiceOrder, SlotInfo, StateCost,
 };
 pub use status::{KernelEngine, LedgerSync, NodeInfo, PeerStatusInfo, Reach, Reachability, Status};
 pub use storage::{

@@ -34,6 +34,9 @@ pub struct SchedulingStatus {
     /// Suitable nodes, the best first, followed by unsuitable ones: at most about a hundred.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<NodeEligibility>,
+    /// The inputs of unfinished tasks that are not hot on this node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recall: Option<crate::tiers::PendingRecall>,
 }
 
 /// The running replicas of one submitter.

@@ -8,22 +8,24 @@ mod datasets;
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
-        AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, AppendLines, Attest, CancelJob,
-        ChangeCluster, ChangeCommand, ChangeFlow, ChangeKey, ChangeService, ChangeTrust, CheckBoot,
-        CheckGrants, CheckName, CloseJob, CompareTrial, ElectValidators, EndKeySchedule,
-        EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob, GetBlock, GetBlocks, GetBoxes,
-        GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob,
-        GetKeySchedule, GetLoadHistory, GetMetrics, GetName, GetOwnerKeys, GetOwnerTrust,
+        AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, AppendLines, Attest, BuyLicence,
+        CancelJob, ChangeAccount, ChangeBucket, ChangeCluster, ChangeCommand, ChangeFlow,
+        ChangeKey, ChangeService, ChangeTiers, ChangeTrust, CheckBoot, CheckGrants, CheckName,
+        CloseJob, CompareTrial, ElectValidators, EndKeySchedule, EndorseOwner, EnrolTpm,
+        ExpelOwner, FindResults, ForgetJob, GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster,
+        GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob, GetKeySchedule,
+        GetLoadHistory, GetMetrics, GetName, GetObject, GetOwnerKeys, GetOwnerTrust,
         GetPrivateBlocks, GetPrivateFile, GetReceipt, GetRights, GetService, GetServiceLog,
-        GetServiceTrust, GetSimulation, GetStatus, GetStoreStats, GetTpm, GetTrust, GetTx,
-        GetValidators, GrantReading, HasBlocks, Invite, ListBlocks, ListCommands, ListCompilations,
-        ListDevices, ListDisputes, ListEvidence, ListFlowOrders, ListFlows, ListInvitations,
-        ListJobs, ListNodes, ListPins, ListProtected, ListRecords, ListRecoveries, ListResults,
-        ListSanctions, ListServices, LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob,
-        PinBoot, ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode,
+        GetServiceTrust, GetSimulation, GetStatement, GetStatus, GetStoreStats, GetTiers, GetTpm,
+        GetTrust, GetTx, GetValidators, GrantReading, HasBlocks, Invite, ListAccounts, ListBlocks,
+        ListBuckets, ListCommands, ListCompilations, ListDevices, ListDisputes, ListEvidence,
+        ListFlowOrders, ListFlows, ListInvitations, ListJobs, ListNodes, ListObjects, ListPins,
+        ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
+        LocateContent, LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob, PinBoot,
+        ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode,
         RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant,
-        RunService, SearchNames, SetFaults, SetKeySchedule, SetName, StartFlow, SyncCatalog,
-        TraceLine, WithdrawInvitation,
+        RunService, SearchNames, SetFaults, SetKeySchedule, SetName, StartFlow,
+        StoreBucketDirectory, SyncCatalog, TraceLine, WithdrawInvitation,
     },
     visit_requests,
 };
@@ -253,6 +255,20 @@ fn catalog_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/services/a/changes",
             r#"{"change":{"scale":{"instances":0}}}"#,
         ),
+        (
+            BuyLicence {
+                service: "a".into(),
+                licence: Box::new(api::LicenceRequest {
+                    seller: owner,
+                    limits: Default::default(),
+                    minutes: 1,
+                    budget: None,
+                }),
+            }
+            .into_any(),
+            "POST /v1/services/a/licences",
+            r#"{"licence":{"seller":"KEY","limits":{},"minutes":1,"budget":null}}"#,
+        ),
         (RemoveService { service: "a".into() }.into_any(), "DELETE /v1/services/a", ""),
         (
             GetServiceLog { service: "a".into(), instance: "0/db.0".into(), from: 7 }.into_any(),
@@ -282,6 +298,26 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         ),
         (GetTrust {}.into_any(), "GET /v1/trust", ""),
         (GetOwnerTrust { owner: PublicKey([3; 32]) }.into_any(), "GET /v1/trust/owners/KEY", ""),
+        (ListAccounts {}.into_any(), "GET /v1/accounts", ""),
+        (
+            ChangeAccount {
+                owner: PublicKey([3; 32]),
+                change: api::accounts::AccountChange::Credit { limit: "0.5".parse().ok() },
+            }
+            .into_any(),
+            "POST /v1/accounts/KEY/changes",
+            r#"{"change":{"credit":{"limit":"0.5"}}}"#,
+        ),
+        (
+            GetStatement {
+                owner: PublicKey([3; 32]),
+                from: protocol::Time(1),
+                until: protocol::Time(2),
+            }
+            .into_any(),
+            "GET /v1/accounts/KEY/statement?from=1&until=2",
+            "",
+        ),
         (GetServiceTrust { cid: cid() }.into_any(), "GET /v1/trust/services/CID", ""),
         (
             ChangeTrust { change: api::TrustChange::Unblock { owner: PublicKey([3; 32]) } }
@@ -289,6 +325,40 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/trust",
             r#"{"change":{"unblock":{"owner":"KEY"}}}"#,
         ),
+        (ListBuckets {}.into_any(), "GET /v1/buckets", ""),
+        (
+            ChangeBucket {
+                bucket: "b".into(),
+                change: api::buckets::BucketChange::Create,
+                data: Default::default(),
+            }
+            .into_any(),
+            "POST /v1/buckets/b/changes",
+            r#"{"change":"create"}"#,
+        ),
+        (
+            GetObject { bucket: "b".into(), key: "a b".into(), ..Default::default() }.into_any(),
+            "GET /v1/buckets/b/object?key=a%20b&offset=0&length=0",
+            "",
+        ),
+        (
+            ListObjects { bucket: "b".into(), ..Default::default() }.into_any(),
+            "POST /v1/buckets/b/listings",
+            r#"{"of":"objects","prefix":"","delimiter":"","after":"","limit":0}"#,
+        ),
+        (
+            StoreBucketDirectory { bucket: "b".into(), path: "a".into() }.into_any(),
+            "POST /v1/buckets/b/directories",
+            r#"{"path":"a"}"#,
+        ),
+        (GetTiers {}.into_any(), "GET /v1/tiers", ""),
+        (
+            ChangeTiers { change: api::tiers::TierChange::Recall { content: "a".into() } }
+                .into_any(),
+            "POST /v1/tiers",
+            r#"{"change":{"recall":{"content":"a"}}}"#,
+        ),
+        (LocateContent { content: "a".into() }.into_any(), "GET /v1/tiers/content?content=a", ""),
         (GetRights {}.into_any(), "GET /v1/rights", ""),
         (GetLoadHistory {}.into_any(), "GET /v1/status/history", ""),
         (GrantReading {}.into_any(), "POST /v1/grants/readers", "{}"),
@@ -386,8 +456,15 @@ fn order() -> Signed<protocol::Job> {
 fn fleet_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     let (job, device) = (JobId(cid()), PublicKey([3; 32]));
     let (may, labels) = ([Permission::Run].into(), Default::default());
-    let grant =
-        Grant { holder: device, may, labels, issued: Time(1), until: Time(2), parent: None };
+    let grant = Grant {
+        holder: device,
+        may,
+        labels,
+        issued: Time(1),
+        until: Time(2),
+        parent: None,
+        limits: Default::default(),
+    };
     let chain = GrantChain::try_from(vec![signed(grant)]).unwrap();
     vec![
         (
@@ -494,7 +571,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 113);
+    assert_eq!(decoder.types, 125);
 }
 
 #[test]

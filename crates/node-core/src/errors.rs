@@ -44,8 +44,8 @@ pub fn blob_error(error: BlobError) -> ApiError {
     let code = match &error {
         BlobError::Mismatch(_) => Code::ContentMismatch,
         BlobError::TooLarge { .. } => Code::TooLarge,
-        BlobError::Full { .. } | BlobError::Quota { .. } => Code::DiskFull,
-        BlobError::Corrupt(_) => Code::ObjectUnavailable,
+        BlobError::Full { .. } | BlobError::Quota { .. } | BlobError::NoRoom(_) => Code::DiskFull,
+        BlobError::Corrupt(_) | BlobError::Tier(_) => Code::ObjectUnavailable,
         BlobError::Io(_) => Code::Internal,
     };
     ApiError::new(code, error.to_string())

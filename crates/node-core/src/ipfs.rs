@@ -79,7 +79,7 @@ impl Ipfs {
             return Ok(None);
         }
         let (bitswap, service) = bitswap::start(
-            Arc::new(store.clone()),
+            Arc::new(store.with_access(storage::Access::HotOnly)),
             Arc::new(network.clone()),
             steady,
             unrevealed.clone(),

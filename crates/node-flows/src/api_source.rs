@@ -67,7 +67,7 @@ impl FlowHandle {
                 return Err(self.no_room()?);
             };
             let _permit = permit?;
-            match self.try_append(&source, format, bytes.clone(), &sequence, end).await {
+            match Box::pin(self.try_append(&source, format, bytes.clone(), &sequence, end)).await {
                 Err(Fault::Outdated) => self.catch_up().await?,
                 done => {
                     done?;

@@ -6,6 +6,7 @@ mod gateways;
 mod jobs;
 mod ledger_role;
 mod polity;
+mod public_content;
 mod shared_parts;
 mod tx_routes;
 
@@ -142,6 +143,8 @@ impl Node {
             started: Instant::now(),
             keyed_orders: KeyedOrders::default(),
             revocation_quota: RevocationQuota::default(),
+            guests: crate::api_service::Guests::new(config.guests.clone()),
+            verified_tokens: Default::default(),
             interpreters: StoredInterpreters::default(),
             maintenance,
             capabilities: capabilities.clone(),
@@ -151,7 +154,7 @@ impl Node {
         for capability in capabilities.iter() {
             capability.clone().spawn(&api, &mut tasks)?;
         }
-        let gateways = Gateways::start(&startup, api, &context.network, &mut tasks).await?;
+        let gateways = Gateways::start(&startup, api, &context, &mut tasks).await?;
         log_ready(&startup, &context.network, gateways.api.addr());
         polity::remind_of_keys(&startup, &parts.chain.ledger());
         Ok(Self {

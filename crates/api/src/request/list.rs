@@ -5,7 +5,8 @@
 #[cfg(feature = "schema")]
 use super::{AnswerSchema, RequestSchemas};
 use super::{
-    DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, checks, decode_answer, rows::requests,
+    Attached, DagCbor, HttpRequest, Json, Raw, Request, Scope, Text, checks, decode_answer,
+    rows::requests,
 };
 #[cfg(doc)]
 use crate::Code;
@@ -14,11 +15,13 @@ use crate::{
     CatalogStatus, ClusterChange, ClusterInfo, CommandChange, CommandInfo, CommandSummary,
     CompilationInfo, DisputeInfo, EntryInfo, EvidenceInfo, ExpulsionInfo, Faults, FinalBlock,
     FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, InvitationInfo, JobDetail, JobOrder,
-    JobSummary, JoinLine, KeySchedule, KnownTask, LineTrace, LogPage, Metadata, NameInfo, NamePage,
-    NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx, ProtectedObjectInfo, ReadOnlyToken,
-    RecordPage, RecoveryInfo, Rights, SanctionInfo, ServiceChange, ServiceInfo, ServiceOrder,
-    SimulationInfo, Status, StoreStats, StreamPage, TaskOrder, TaskResult, TpmInfo,
-    TrialComparison, TrustChange, TrustInfo, ValidatorsInfo,
+    JobSummary, JoinLine, KeySchedule, KnownTask, LicenceInfo, LicenceRequest, LineTrace, LogPage,
+    Metadata, NameInfo, NamePage, NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx,
+    ProtectedObjectInfo, ReadOnlyToken, RecordPage, RecoveryInfo, Rights, SanctionInfo,
+    ServiceChange, ServiceInfo, ServiceOrder, SimulationInfo, Status, StoreStats, StreamPage,
+    TaskOrder, TaskResult, TpmInfo, TrialComparison, TrustChange, TrustInfo, ValidatorsInfo,
+    accounts::{AccountChange, AccountInfo},
+    buckets::{BucketChange, BucketInfo, Listed, ObjectData, ObjectInfo, ObjectPage},
     datasets::{
         Base64, DatasetInfo, DatasetOffers, DatasetSettings, RoundAnswer, SiteChoice,
         StatisticsAnswer,
@@ -32,6 +35,7 @@ use crate::{
         STATUS_PATH, STOCK_PATH, TRUST_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
+    tiers::{ContentLocation, TierChange, TierReport, TiersInfo},
 };
 use bytes::Bytes;
 use identity::{Digest, PublicKey, Signed};
@@ -612,6 +616,11 @@ requests! {
     ChangeService { service: String, change: ServiceChange }
         -> ServiceInfo as Json, Manage, "POST", SERVICES_PATH "/{service}/changes";
 
+    /// Buys a licence for another owner's service, and keeps it among this machine's grants. After
+    /// [`Code::Unavailable`] the same request completes the same purchase.
+    BuyLicence { service: String, licence: Box<LicenceRequest> }
+        -> LicenceInfo as Json, Manage, "POST", SERVICES_PATH "/{service}/licences";
+
     /// Ends a service at once, and forgets its state.
     RemoveService { service: String } -> () as Json, Manage, "DELETE", SERVICES_PATH "/{service}";
 
@@ -701,6 +710,63 @@ requests! {
     RunRound { dataset: String, round: Round, model: Base64, #[serde(default)] choice: SiteChoice }
         -> RoundAnswer as Json, Submit, "POST", "/v1/datasets" "/{dataset}/rounds",
         body_bytes ORDER_BYTES;
+
+    /// Lists this owner's accounts, after a brief exchange of entries with the connected nodes.
+    ListAccounts {} -> Vec<AccountInfo> as Json, Manage, "GET", "/v1/accounts" "";
+
+    /// Sets a credit or records a payment, for all machines of this node's owner.
+    ChangeAccount { owner: PublicKey, change: AccountChange }
+        -> AccountInfo as Json, Manage, "POST", "/v1/accounts" "/{owner}/changes";
+
+    /// Writes the statement of an account from `from` on and before `until`.
+    GetStatement { owner: PublicKey, from: Time, until: Time }
+        -> Bytes as Raw, Manage, "GET", "/v1/accounts" "/{owner}/statement";
+
+    /// Lists the buckets of this node's cluster.
+    ListBuckets {} -> Vec<BucketInfo> as Json, Read, "GET", "/v1/buckets" "";
+
+    /// Changes a bucket, and answers when a majority of the cluster has the change and its content on
+    /// disk. The answer is the last object, upload or part that was written. A grant needs
+    /// `write:BUCKET`. A zero byte and up to 8 MiB of content may follow the JSON.
+    ChangeBucket { bucket: String, change: BucketChange, #[serde(skip)] data: Bytes }
+        -> Option<ObjectInfo> as Json, Command, "POST", "/v1/buckets" "/{bucket}/changes",
+        body_bytes ORDER_BYTES, attachment data;
+
+    /// Describes an object, or one of its unfinished uploads, as JSON. A zero byte and the requested
+    /// content follow, as far as the object has it, and at most 8 MiB.
+    #[derive(Default)]
+    GetObject {
+        bucket: String,
+        key: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")] upload: Option<String>,
+        #[serde(default)] offset: u64,
+        #[serde(default)] length: u64,
+    } -> ObjectData as Attached, Read, "GET", "/v1/buckets" "/{bucket}/object";
+
+    /// Lists at most 1,000 keys and common prefixes of a bucket, in the order of their bytes.
+    #[derive(Default)]
+    ListObjects {
+        bucket: String,
+        #[serde(default)] of: Listed,
+        #[serde(default)] prefix: String,
+        #[serde(default)] delimiter: String,
+        #[serde(default)] after: String,
+        limit: u32,
+    } -> ObjectPage as Json, Read, "POST", "/v1/buckets" "/{bucket}/listings";
+
+    /// Stores a directory with the objects whose keys begin with `path` and a slash, as they are now.
+    /// The empty path means the whole bucket.
+    StoreBucketDirectory { bucket: String, path: String }
+        -> Cid as Json, Command, "POST", "/v1/buckets" "/{bucket}/directories";
+
+    /// Lists the tiers of this node, and their policies.
+    GetTiers {} -> TiersInfo as Json, Manage, "GET", "/v1/tiers" "";
+
+    /// Changes tiers or policies, or moves content, and answers when that is done.
+    ChangeTiers { change: TierChange } -> TierReport as Json, Manage, "POST", "/v1/tiers" "";
+
+    /// Tells in which tiers the content of a name or CID is. Downloads nothing.
+    LocateContent { content: String } -> ContentLocation as Json, Submit, "GET", "/v1/tiers" "/content";
 
     /// Tells what the caller may do.
     GetRights {} -> Rights as Json, Read, "GET", RIGHTS_PATH "";

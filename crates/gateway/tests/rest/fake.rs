@@ -361,7 +361,10 @@ impl RequestHandler for FakeNode {
             other => fleet::answer(&other)
                 .or_else(|| catalog::answer(other.clone()))
                 .or_else(|| services::answer(&other))
+                .or_else(|| crate::tiers::answer(&other))
                 .or_else(|| crate::trust::answer(&other))
+                .or_else(|| crate::accounts::answer(&other))
+                .or_else(|| crate::buckets::answer(&other))
                 .or_else(|| crate::datasets::answer(&other))
                 .or_else(|| live::answer(other))
                 .unwrap_or_else(unsupported),

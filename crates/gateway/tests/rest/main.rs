@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod accounts;
 mod boot;
+mod buckets;
 mod catalog;
 mod cluster;
 mod datasets;
@@ -18,6 +20,7 @@ mod orders;
 mod schema;
 mod services;
 mod storage;
+mod tiers;
 mod trust;
 
 use api::{ApiError, Code, NodeApi, Submission, blobs_of, frame::Frame, path};

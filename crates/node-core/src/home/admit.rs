@@ -21,7 +21,10 @@ use protocol::{
     port::{Blobs, Clock},
 };
 use std::collections::BTreeSet;
-use work::Work;
+use work::{
+    Work,
+    guests::{Guest, GuestInput},
+};
 
 /// Bytes of blocks that are written together.
 const BATCH_BYTES: usize = 8 << 20;
@@ -217,6 +220,15 @@ impl OrderChecker<'_> {
 impl Home {
     /// Checks an order, stores its blocks, and puts the job into the log.
     pub async fn admit(&self, submission: Submission) -> Result<JobId, Refused> {
+        self.admit_for(submission, None).await
+    }
+
+    /// As [`Self::admit`], and charges the job to a guest.
+    pub async fn admit_for(
+        &self,
+        submission: Submission,
+        guest: Option<Guest>,
+    ) -> Result<JobId, Refused> {
         let kind = submission.order.payload.kind;
         if kind.names_devices() {
             let message = format!("commands to devices go to {}", api::path::COMMANDS_PATH);
@@ -277,6 +289,10 @@ impl Home {
                 .map_err(too_few_copies)?;
         }
         self.report_inputs(&admitted.order().payload).await?;
+        if let Some(guest) = guest {
+            let input = work::Input::Guest(GuestInput::Job { job: id, guest });
+            self.submit_input_with_timeout(input).await.map_err(unavailable)?;
+        }
         self.submit_order(admitted, after).await?;
         Ok(id)
     }
@@ -367,7 +383,10 @@ impl Home {
         let mut roots = table.roots();
         roots.insert(job.program_for(&table));
         for root in &roots {
-            self.check_file_in(self.blobs_of(private.filter(|_| !is_public(root))), *root).await?;
+            match private.filter(|_| !is_public(root)) {
+                None => self.check_file(*root).await?,
+                private => self.check_file_in(self.blobs_of(private), *root).await?,
+            }
         }
         roots.insert(job.table);
         Ok(roots.into_iter().partition(is_public))
@@ -375,6 +394,9 @@ impl Home {
 
     /// Checks that every block of a file is here.
     pub(crate) async fn check_file(&self, root: Cid) -> Result<(), Refused> {
+        if futures::FutureExt::boxed(self.is_cold_file(root, FILE_BYTES)).await? {
+            return Ok(());
+        }
         self.check_file_in(&self.store, root).await
     }
 

@@ -22,6 +22,8 @@ const RESEND_PAUSE: Duration = Duration::from_secs(1);
 const MAX_RESEND_PAUSE: Duration = Duration::from_secs(8);
 
 pub(super) struct Lease {
+    /// The wait for a tier of this node counts like the preparation of a program.
+    pub(super) waits_for_tier: bool,
     probed_at: Instant,
     /// The replicas of the last probe.
     owed: Vec<Replica>,
@@ -47,6 +49,7 @@ pub(super) struct Actions {
 impl Lease {
     pub(super) fn new(now: Instant) -> Self {
         Self {
+            waits_for_tier: false,
             probed_at: now,
             owed: Vec::new(),
             runs_all: false,
@@ -88,6 +91,9 @@ impl Lease {
             // A node of an earlier version cannot report its progress.
             ProbeReply::Alive => (missing, running) = (owed.clone(), owed.clone()),
             ProbeReply::NoReply => missing.clone_from(&owed),
+        }
+        if self.waits_for_tier {
+            (preparing, running) = (owed.first().map(|replica| replica.0), Vec::new());
         }
         let is_silent = matches!(reply, ProbeReply::NoReply);
         let still_owed: BTreeSet<_> = owed.iter().collect();
@@ -169,6 +175,18 @@ mod tests {
             _ => (0, ProbeReply::NoReply),
         };
         assert_eq!(probe(rarely).0, None);
+    }
+
+    #[test]
+    fn a_worker_that_waits_for_a_tier_keeps_its_lease_and_is_asked_again() {
+        let start = Instant::now();
+        let mut lease = Lease { waits_for_tier: true, ..Lease::new(start) };
+        for round in 1..100 {
+            let now = start + MAX_RESEND_PAUSE * round;
+            let actions = lease.update(owed(0), &says(ReplicaProgress::Unknown), now);
+            assert!(actions.renew.is_some() && !lease.has_expired());
+            assert_eq!(actions.resend.is_empty(), round == 1);
+        }
     }
 
     #[test]

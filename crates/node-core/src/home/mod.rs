@@ -6,8 +6,10 @@ mod admit;
 mod cached_copies;
 mod chain_watcher;
 mod changes;
+mod cold_inputs;
 mod effects;
 mod event_replay;
+mod guest_outputs;
 mod incoming_outputs;
 mod job_errors;
 mod jobs_in_progress;
@@ -41,6 +43,7 @@ pub use task_table::table_block;
 pub use workers::{HomeFaultInjection, HonestHome, Workers};
 
 use crate::{
+    accounting::Accounting,
     chain::{Chain, Submit},
     job_events::JobEventBus,
     measure::OwnProfiles,
@@ -78,6 +81,7 @@ pub struct Parts {
     pub cluster: Cluster<Work>,
     pub workers: Workers,
     pub known: ResultCache,
+    pub accounting: Accounting,
 }
 
 /// The parts of the node that the home uses. Cheap to clone.
@@ -93,6 +97,7 @@ pub struct Home {
     pub private: PrivateStores,
     /// The jobs, replicated among the machines of the owner.
     pub cluster: Cluster<Work>,
+    pub accounting: Accounting,
     upgrade: RulesUpgrade,
     metrics: Arc<Metrics>,
     workers: Workers,
@@ -103,6 +108,9 @@ pub struct Home {
     incoming_outputs: Arc<incoming_outputs::IncomingOutputs>,
     large_files: Arc<LargeFiles>,
     read_counts: Arc<cached_copies::ReadCounts>,
+    /// Shared while content is stored that no root names yet. A collection whose grace time is too
+    /// short to spare such content takes it exclusively.
+    pub collection_lock: Arc<tokio::sync::RwLock<()>>,
 }
 
 /// How long a client waits while the cluster has no leader.
@@ -203,6 +211,7 @@ impl Home {
             fetcher: parts.fetcher,
             private: parts.private,
             cluster: parts.cluster,
+            accounting: parts.accounting,
             upgrade: parts.upgrade,
             metrics: Arc::default(),
             workers: parts.workers,
@@ -213,6 +222,7 @@ impl Home {
             incoming_outputs: Arc::default(),
             large_files: Arc::default(),
             read_counts: Arc::default(),
+            collection_lock: Arc::default(),
         }
     }
 

@@ -79,6 +79,7 @@ impl Home {
         mut lease: Lease,
     ) -> Result<(PublicKey, Lease), HomeError> {
         let reply = self.workers.request_progress(node, &replicas).await;
+        lease.waits_for_tier = self.waits_for_tier(node, &reply).await;
         let Actions { resend, heartbeat, renew } = lease.update(replicas, &reply, Instant::now());
         if !resend.is_empty() {
             self.resend_messages(node, &resend).await;

@@ -101,7 +101,7 @@ impl Home {
         node: PublicKey,
         checked: CheckedMessage,
     ) -> Result<(), HomeError> {
-        let CheckedMessage { job, replicas, input } = checked;
+        let CheckedMessage { job, replicas, mut input } = checked;
         match self.was_assigned(&job, &node, &replicas).await? {
             Some(true) => {}
             Some(false) => {
@@ -116,6 +116,7 @@ impl Home {
                 return Ok(());
             }
         }
+        self.excuse_missing_inputs(&mut input).await;
         match self.submit_input(input).await {
             Err(cluster::Error::TooLarge { size_bytes, limit_bytes }) => {
                 tracing::info!(%job, node = %node.short(), size_bytes, limit_bytes,

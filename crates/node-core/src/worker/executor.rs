@@ -67,6 +67,8 @@ pub struct Executor {
     /// The runtime for boxes, and the homes whose tasks it takes.
     boxes: Option<(Arc<dyn Runtime>, IsAdmitted)>,
     fetcher: Fetcher,
+    /// A fetcher that never reads from tiers, and the homes whose jobs get it.
+    foreign: Option<(Fetcher, IsAdmitted)>,
     private: Option<PrivateStores>,
     /// See [`Sources::runtime_name`].
     program_secret: Digest,
@@ -93,6 +95,7 @@ impl Executor {
         Self {
             runtime,
             boxes: None,
+            foreign: None,
             private: None,
             program_secret: Digest::default(),
             fetcher,
@@ -109,6 +112,14 @@ impl Executor {
     /// Lets the tasks of some homes run in boxes.
     pub fn with_boxes(self, runtime: Arc<dyn Runtime>, homes: IsAdmitted) -> Self {
         Self { boxes: Some((runtime, homes)), ..self }
+    }
+
+    pub fn with_foreign_fetcher(self, fetcher: Fetcher, homes: IsAdmitted) -> Self {
+        Self { foreign: Some((fetcher, homes)), ..self }
+    }
+
+    fn foreign_fetcher(&self, job: &Job) -> Option<&Fetcher> {
+        self.foreign.as_ref().filter(|(_, homes)| homes(&job.home)).map(|(fetcher, _)| fetcher)
     }
 
     /// Lets the tasks of private jobs run on the node with this key.
@@ -164,7 +175,7 @@ impl Executor {
         nodes: &[PublicKey],
     ) -> Result<(), NoResult> {
         let (id, job, private) = (source.id, &source.order, self.private_store(order).await?);
-        let from = Sources { nodes, private: private.as_ref() };
+        let from = Sources { nodes, private: private.as_ref(), foreign: self.foreign_fetcher(job) };
         let span = tracing::info_span!("prefetch", job = %id);
         let fetch = async {
             let table = self.table(id, job, from).await?;
@@ -227,7 +238,7 @@ impl Executor {
         let TaskSource { id, order, index } = replica.source().ok_or(NoResult::Refused)?;
         let outputs = self.output_writer.expect_outputs();
         let private = self.private_store(&replica.order).await?;
-        let from = Sources { nodes: &replica.from, private: private.as_ref() };
+        let from = Sources { nodes: &replica.from, private: private.as_ref(), foreign: None };
         let (done, fingerprint) = self.run(id, &order, index, from, edit).await?;
         let (outcome, blocks) = describe(replica.job, replica.task, &done, fingerprint);
         let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();
@@ -279,6 +290,7 @@ impl Executor {
         from: Sources<'_>,
         edit: fn(&mut RunRequest),
     ) -> Result<(RunOutput, Digest), NoResult> {
+        let from = Sources { foreign: self.foreign_fetcher(job), ..from };
         let runtime = self.runtime_of(job)?;
         let table = with_timeout(self.table(id, job, from)).await?;
         let spec = table.task_of(task).ok_or(NoResult::MissingObject)?;

@@ -14,11 +14,13 @@ const MAX_PUBLIC_FILES: usize = 1_024;
 pub(super) struct Sources<'a> {
     pub(super) nodes: &'a [PublicKey],
     pub(super) private: Option<&'a Arc<PrivateStore>>,
+    /// Replaces the ordinary fetcher in another owner's job.
+    pub(super) foreign: Option<&'a Fetcher>,
 }
 
 impl<'a> Sources<'a> {
     pub(super) fn ordinary(nodes: &'a [PublicKey]) -> Self {
-        Self { nodes, private: None }
+        Self { nodes, private: None, foreign: None }
     }
 
     /// Checks that order, table and store agree on the job's privacy, and notes its public files.
@@ -40,7 +42,7 @@ impl<'a> Sources<'a> {
     }
 
     pub(super) fn fetcher_of(self, root: &Cid, ordinary: &'a Fetcher) -> &'a Fetcher {
-        self.store_of(root).map_or(ordinary, |store| &store.fetcher)
+        self.store_of(root).map_or(self.foreign.unwrap_or(ordinary), |store| &store.fetcher)
     }
 
     /// The name under which the runtime keeps a program. That of a private one depends on a secret of

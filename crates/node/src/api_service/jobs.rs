@@ -101,6 +101,11 @@ impl ApiService {
         let live = self.home().cluster.read(live).await.map_err(unavailable)?;
         if let Some((places, mut detail)) = live {
             self.add_local_details(&mut detail, places).await;
+            if let Some(tiering) = self.home().store.tiering().filter(|_| from.0 == 0) {
+                let (bytes, problem) = tiering.pending(job).await;
+                detail.placing.recall =
+                    (bytes > 0).then_some(api::tiers::PendingRecall { bytes, problem });
+            }
             return Ok(detail);
         }
         match self.find_job(job).await? {

@@ -80,8 +80,9 @@ async fn run(
         }
         MaintenanceTask::Verify => verify(maintenance, progress).await,
         MaintenanceTask::Collect { dry_run, grace_ms } => {
-            let roots = maintenance.gc_roots().await?;
             let options = maintenance.config.gc_options(dry_run, grace_ms);
+            let _paused = maintenance.pause_writes(&options).await;
+            let roots = maintenance.gc_roots().await?;
             let report = maintenance.home.store.gc(roots, options).await.map_err(store_error)?;
             let given_back = report
                 .compaction
@@ -183,6 +184,18 @@ async fn protect(
     progress: ProgressSender,
 ) -> Result<MaintenanceReport, ApiError> {
     pin(maintenance.clone(), root, PinMode::Recursive, None, &[], progress.clone()).await?;
+    let mut walk = maintenance.home.store.walk(vec![root]);
+    while maintenance.home.store.tiering().is_some()
+        && let Some(page) = walk.next_page().await.map_err(blob_error)?
+    {
+        if page.iter().any(storage::BlockState::is_cold) {
+            return Err(ApiError::new(
+                Code::Refused,
+                "protected content must be hot, and some of this is in a tier",
+            )
+            .next(format!("bring it back with: polity storage recall {root}")));
+        }
+    }
     let limits = DagLimits { blocks: BLOCKS, bytes: u64::MAX };
     let made = maintenance
         .objects

@@ -83,7 +83,11 @@ impl ApiService {
         }
         self.home().wait_for_outputs(&cids).await.map_err(blob_error)?;
         let wanted = cids.clone();
-        let here = self.home().store.get_some(cids, path::BLOBS_BYTES).await.map_err(blob_error)?;
+        let here = match self.home().store.get_some(cids, path::BLOBS_BYTES).await {
+            // A peer may have the block. If none does, the fetch below reports the tier.
+            Err(protocol::port::BlobError::Tier(_)) => Vec::new(),
+            here => here.map_err(blob_error)?,
+        };
         let blocks: Vec<Bytes> = here.into_iter().map_while(|block| block).collect();
         if blocks.is_empty() {
             return Ok(vec![
@@ -198,7 +202,7 @@ impl ApiService {
 }
 
 /// Groups blocks into batches that are written together.
-fn batches(
+pub(super) fn batches(
     blocks: Blocks,
 ) -> impl stream::Stream<Item = Result<Vec<(Cid, Bytes)>, ApiError>> + Send {
     stream::unfold(Some(blocks), |blocks| async move {
@@ -222,6 +226,10 @@ fn batches(
 }
 
 fn object_unavailable(error: storage::exchange::FetchError) -> ApiError {
+    if let storage::exchange::FetchError::Store(error @ protocol::port::BlobError::Tier(_)) = error
+    {
+        return blob_error(error).next("see the tiers with: polity storage tier list");
+    }
     ApiError::new(Code::ObjectUnavailable, error.to_string())
         .next("try again when more nodes are connected: polity node list")
 }

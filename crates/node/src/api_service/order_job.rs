@@ -1,6 +1,6 @@
 //! Completes an order for a job, signs it with the key of this machine's owner, and submits it.
 
-use super::{ApiService, keyed_orders, private_jobs};
+use super::{ApiService, guests::GuestView, keyed_orders, private_jobs};
 use api::{
     ApiError, Code, JobOrder, JobPaths, OrderedJob, Submission, TaskOrder, Totals, blobs_of,
     defaults,
@@ -19,12 +19,16 @@ use protocol::{Job, JobId, Scheduling, TaskIndex, TaskTable, port::Blobs};
 use std::collections::{BTreeMap, btree_map::Entry};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    routes.on(|api, OrderJob { order }, _| api.order_job(order).boxed());
-    routes.on(|api, RepeatJob { job }, _| api.repeat_job(job).boxed());
+    routes.on(|api, OrderJob { order }, _| api.order_job(order, None).boxed());
+    routes.on(|api, RepeatJob { job }, _| api.repeat_job(job, None).boxed());
 }
 
 impl ApiService {
-    async fn order_job(&self, order: JobOrder) -> Result<OrderedJob, ApiError> {
+    pub(super) async fn order_job(
+        &self,
+        order: JobOrder,
+        guest: Option<&GuestView>,
+    ) -> Result<OrderedJob, ApiError> {
         let (owner, key) = self.context.owner_key()?;
         // The nonce goes on the ledger, and must not confirm a guess of a private order.
         let content = match order.kind.is_private() {
@@ -71,7 +75,7 @@ impl ApiService {
             blobs = blobs.chain(private_jobs::blocks_in(upload).await?).boxed();
         }
         let submission = Submission { order: signed, after: order.after, blobs };
-        let repeated = match self.admit_and_log(submission).await {
+        let repeated = match self.admit_and_log(submission, guest).await {
             Ok(_) => false,
             // Another request with the same key was a moment faster.
             Err(error) if error.code == Code::Duplicate => true,
@@ -87,7 +91,11 @@ impl ApiService {
         Ok(describe(&job, verify_reason, repeated))
     }
 
-    pub(super) async fn repeat_job(&self, job: JobId) -> Result<OrderedJob, ApiError> {
+    pub(super) async fn repeat_job(
+        &self,
+        job: JobId,
+        guest: Option<&GuestView>,
+    ) -> Result<OrderedJob, ApiError> {
         let (owner, key) = self.context.owner_key()?;
         let no_tasks = TaskIndex(u32::MAX);
         let earlier = self.job_detail(job, no_tasks).await?.order.payload;
@@ -114,15 +122,25 @@ impl ApiService {
         };
         let ordered = describe(&job, format!("{}, as ordered before", job.verification), false);
         let order = Signed::new(job, self.home().chain.network(), &key);
-        self.admit_and_log(Submission { order, after: Vec::new(), blobs: blobs_of(Vec::new()) })
-            .await?;
+        self.admit_and_log(
+            Submission { order, after: Vec::new(), blobs: blobs_of(Vec::new()) },
+            guest,
+        )
+        .await?;
         Ok(ordered)
     }
 
-    pub(super) async fn admit_and_log(&self, submission: Submission) -> Result<JobId, ApiError> {
+    pub(super) async fn admit_and_log(
+        &self,
+        submission: Submission,
+        guest: Option<&GuestView>,
+    ) -> Result<JobId, ApiError> {
         let (tasks, by) = (submission.order.payload.tasks, submission.order.by);
         let job = submission.order.payload.id();
-        let admitted = self.home().admit(submission).await;
+        let admitted = match guest {
+            Some(guest) => guest.admit(submission).await,
+            None => self.home().admit(submission).await,
+        };
         match &admitted {
             Ok(_) => tracing::info!(%job, by = %by.short(), tasks, "accepted a job"),
             Err(error) => {
@@ -193,7 +211,13 @@ impl ApiService {
             issued,
             expires: issued.after_ms(lifetime_ms),
             nonce,
-            terms: Scheduling { priority, deadline, needs },
+            terms: Scheduling {
+                priority,
+                deadline,
+                needs,
+                price: order.price,
+                budget: order.budget,
+            },
             kind: order.kind,
             owner: None,
             command: None,
@@ -229,6 +253,10 @@ pub(super) async fn input_sizes_in(
 }
 
 async fn file_size(store: &dyn Blobs, root: Cid, what: &str) -> Result<u64, ApiError> {
+    if root.codec() == objects::Codec::Raw {
+        let sizes = store.sizes(vec![root]).await.map_err(blob_error)?;
+        return sizes[0].ok_or_else(|| missing(root, what));
+    }
     let bytes = store.get(root).await.map_err(blob_error)?;
     let bytes = bytes.ok_or_else(|| missing(root, what))?;
     let mut walker = FileWalker::new(root, u64::MAX);

@@ -19,6 +19,8 @@ use storage::{GcOptions, Pin, PinMode, ScrubOptions, exchange::FetchError};
 
 /// Damaged blocks or pins that are read from a list in one request.
 const PAGE: usize = 256;
+/// A grace time from this on outlasts any write to a bucket.
+const SAFE_GRACE_MS: u64 = 6 * 3_600_000;
 /// Pause before unused memory is returned to the operating system again.
 const RELEASE_MEMORY_MS: u64 = 60_000;
 
@@ -185,12 +187,24 @@ impl Maintenance {
         }
     }
 
+    /// Makes writes to buckets wait for a collection that could free their new content.
+    pub(crate) async fn pause_writes(
+        &self,
+        options: &GcOptions,
+    ) -> Option<tokio::sync::RwLockWriteGuard<'_, ()>> {
+        if options.dry_run || options.grace_ms >= SAFE_GRACE_MS {
+            return None;
+        }
+        Some(self.home.collection_lock.write().await)
+    }
+
     async fn collect_garbage_if_needed(&self) -> Result<(), String> {
         let store = &self.home.store;
         let status = store.status().await.map_err(|error| error.to_string())?;
-        if !status.wants_gc() {
+        if !status.wants_gc() && !store.tiering().is_some_and(|tiers| tiers.take_shortage()) {
             return Ok(());
         }
+        let _paused = self.pause_writes(&self.config.gc_options(false, None)).await;
         let roots = self.gc_roots().await.map_err(|error| error.to_string())?;
         let collected = store.gc(roots, self.config.gc_options(false, None)).await;
         let report = collected.map_err(|error| error.to_string())?;

@@ -2,12 +2,15 @@
 
 use crate::{misbehave, startup::StartupContext};
 use execution::Engine;
+use node_accounts::AccountService;
+use node_buckets::Buckets;
 use node_catalog::CatalogReplica;
 use node_core::{Capability, NodeContext, TaskSet, peer_info_cache::PeerInfoCache};
 use node_datasets::Datasets;
 use node_fleet::Fleet;
 use node_flows::Flows;
 use node_services::{OpenBoxes, Services};
+use node_tiers::Tiers;
 use node_trust::{TrustService, boot::MeasuredBoot, rotation::KeyRotation};
 use std::sync::Arc;
 
@@ -27,7 +30,8 @@ impl Capabilities {
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
         let StartupContext { config, executors, .. } = startup;
-        let flows = Flows::new(context.clone(), engine);
+        let accounts = AccountService::start(context, config.accounts.clone(), config.price, tasks);
+        let flows = Arc::new(Flows::new(context.clone(), engine));
         let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
         let catalog = CatalogReplica::start(context.clone(), config.catalog, tasks).await?;
         let trust = TrustService::new(context.clone(), catalog.clone(), config.trust.clone());
@@ -43,15 +47,22 @@ impl Capabilities {
         let services = Services::new(context.clone(), config.services.clone(), parts)?;
         let fault = misbehave::in_questions(config.misbehave);
         let datasets = Datasets::start(context.clone(), fault, tasks)?;
+        let hot: Vec<Arc<dyn Capability>> =
+            vec![Arc::new(fleet.clone()), Arc::new(services.clone()), flows.clone()];
+        let tiers = Tiers::open(context.clone(), hot).await?;
         let all: Vec<Arc<dyn Capability>> = vec![
             Arc::new(fleet.clone()),
+            // Before the catalog: listing the roots of buckets updates their names.
+            Buckets::start(context.clone(), catalog.clone(), tasks),
             Arc::new(catalog),
             Arc::new(services.clone()),
-            Arc::new(flows),
+            flows,
+            tiers,
             Arc::new(datasets),
             Arc::new(trust),
             Arc::new(boot),
             Arc::new(rotation),
+            accounts,
         ];
         Ok(Self { all: all.into(), fleet, services })
     }

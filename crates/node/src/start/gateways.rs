@@ -1,10 +1,11 @@
 //! Starts the listeners of the API.
 
+use super::public_content::PublicContent;
 use crate::startup::StartupContext;
 use anyhow::Context;
 use api::NodeApi;
 use network::Network;
-use node_core::{TaskSet, certificates};
+use node_core::{NodeContext, TaskSet, certificates};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -20,10 +21,11 @@ impl Gateways {
     pub(super) async fn start(
         startup: &StartupContext,
         node: Arc<dyn NodeApi>,
-        network: &Network,
+        context: &NodeContext,
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
-        let (api, stop_api) = serve_api(startup, node.clone(), network, tasks).await?;
+        let (api, stop_api) = serve_api(startup, node.clone(), &context.network, tasks).await?;
+        let node = Arc::new(PublicContent { node, store: context.home.store.clone() });
         let (stop_ipfs, stopped) = oneshot::channel();
         let ipfs = gateway::ipfs::serve(&startup.config.ipfs.gateway, node, stopped).await?;
         if let Some(running) = &ipfs {

@@ -26,7 +26,11 @@ pub(super) fn create_executor(
     boxes: containers::Boxes,
 ) -> Arc<Executor> {
     let SharedParts { store, unrevealed, fetcher, .. } = parts;
+    let (chain, me) = (parts.chain.clone(), startup.key.public());
+    let is_foreign = Arc::new(move |home: &_| !chain.has_same_owner(home, &me));
+    let store = store.with_access(storage::Access::HotOnly);
     let executor = Executor::new(engine, store.clone(), fetcher.clone(), unrevealed.clone())
+        .with_foreign_fetcher(fetcher.with_blobs(Arc::new(store)), is_foreign)
         .with_private(parts.private.clone(), &startup.key)
         .with_spill_dir(startup.options.data.root().into(), startup.config.storage.reserve_bytes);
     let (chain, me, accept) =
@@ -93,6 +97,7 @@ pub(super) fn create_home(
         cluster,
         workers,
         known,
+        accounting: parts.accounting.clone(),
     }))
 }
 
@@ -166,6 +171,7 @@ fn start_executor(
         commitment_log,
         box_outcomes: worker::BoxOutcomes::new(outcomes_dir),
         restrictions: parts.restrictions.clone(),
+        accounting: (key.public() == startup.key.public()).then(|| parts.accounting.clone()),
         unrevealed: unrevealed.clone(),
     };
     tasks.spawn("the executor", async move {

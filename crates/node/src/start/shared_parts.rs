@@ -6,6 +6,7 @@ use anyhow::Context;
 use network::Network;
 use node_core::{
     TaskSet,
+    accounting::Accounting,
     chain::{Chain, Submit},
     durability::{self, Members, Pins},
     fetch::ObjectFetcher,
@@ -18,7 +19,7 @@ use node_core::{
 use protocol::port::Streams;
 use std::sync::Arc;
 use storage::{
-    Store,
+    Access, RecallingGate, Store,
     erasure::{self, ShardManager},
     exchange,
 };
@@ -37,6 +38,7 @@ pub(super) struct SharedParts {
     /// Submits transactions of this node.
     pub(super) submit: Submit,
     pub(super) restrictions: Restrictions,
+    pub(super) accounting: Accounting,
     ipfs: Option<Ipfs>,
 }
 
@@ -62,12 +64,13 @@ impl SharedParts {
             Messenger::with_loss(streams.clone(), misbehave::message_loss(config.misbehave));
         let receiving = messenger.clone().receive(chain.is_admitted());
         tasks.spawn("the messages of other nodes", async move { Ok(receiving.await?) });
-        let (blobs, unrevealed) = (Arc::new(store.clone()), Arc::new(UnrevealedOutputs::default()));
+        let blobs = Arc::new(store.with_access(Access::Cache));
+        let unrevealed = Arc::new(UnrevealedOutputs::default());
         let serving = exchange::serve(
             blobs.clone(),
             streams.clone(),
             clock.clone(),
-            unrevealed.clone(),
+            Arc::new(RecallingGate(store.clone(), unrevealed.clone())),
             config.exchange.clone(),
         )?;
         tasks.spawn("the exchange of objects", async move { Ok(serving.ended().await?) });
@@ -100,6 +103,7 @@ impl SharedParts {
             tx_routes,
             submit,
             restrictions,
+            accounting: Accounting::default(),
             ipfs,
         };
         Ok((parts, inbound))
@@ -112,13 +116,14 @@ impl SharedParts {
         tasks: &mut TaskSet,
     ) -> anyhow::Result<(ObjectFetcher, Members)> {
         let StartupContext { config, clock, .. } = startup;
+        let hot = Arc::new(self.store.with_access(Access::HotOnly));
         let parts = erasure::Parts {
-            blobs: Arc::new(self.store.clone()),
+            blobs: hot.clone(),
             streams: self.streams.clone(),
             steady: startup.steady.clone(),
             clock: clock.clone(),
             keep: Arc::new(Pins { store: self.store.clone(), clock: clock.clone() }),
-            fetcher: self.fetcher.clone(),
+            fetcher: self.fetcher.with_blobs(hot),
             // These streams come on top of the fetcher's: the server of a peer counts both together.
             exchange: exchange::Config { fetch_streams_per_peer: 2, ..config.exchange.clone() },
             network: self.chain.network(),

@@ -119,6 +119,7 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("ListServices", Readers, ""),
     ("GetService", ReadersAndCallers, ""),
     ("ChangeService", Owner, ""),
+    ("BuyLicence", Owner, ""),
     ("RemoveService", Owner, ""),
     ("GetServiceLog", Owner, ""),
     ("GetBoxes", Readers, ""),
@@ -130,6 +131,9 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("GetOwnerTrust", Readers, ""),
     ("GetServiceTrust", Readers, ""),
     ("ChangeTrust", Owner, ""),
+    ("ListAccounts", Owner, ""),
+    ("ChangeAccount", Owner, ""),
+    ("GetStatement", Owner, ""),
     ("AddDataset", Owner, ""),
     ("ListDatasets", Owner, ""),
     ("GetDataset", Owner, ""),
@@ -138,6 +142,14 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("ListDatasetOffers", Owner, ""),
     ("AskStatistics", Owner, ""),
     ("RunRound", Owner, ""),
+    ("ListBuckets", Readers, ""),
+    ("ChangeBucket", Writers, r#"{"change":"remove"}"#),
+    ("GetObject", Readers, "?key=a"),
+    ("ListObjects", Readers, ""),
+    ("StoreBucketDirectory", Writers, r#"{"path":""}"#),
+    ("GetTiers", Owner, ""),
+    ("ChangeTiers", Owner, ""),
+    ("LocateContent", Owner, ""),
     ("GetRights", Readers, ""),
     ("GrantReading", Owner, ""),
     ("GetSimulation", Readers, ""),
@@ -175,6 +187,42 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("GET /storage/chunks/{snapshot_id}/{chunk_index}", Readers, ""),
 ];
 
+/// The rows that are also open to the right `submit`. `guests.rs` shows what a guest gets there.
+const OPEN_TO_GUESTS: &[&str] = &[
+    "OrderJob",
+    "RepeatJob",
+    "AddTasks",
+    "CloseJob",
+    "CancelJob",
+    "PauseJob",
+    "ResumeJob",
+    "ListJobs",
+    "GetJob",
+    "ListResults",
+    "GetReceipt",
+    "ListCompilations",
+    "FindResults",
+    "GetBlock",
+    "GetBlocks",
+    "HasBlocks",
+    "ListCommands",
+    "GetCommand",
+    "ListDevices",
+    "GetStatus",
+    "ListNodes",
+    "GetHead",
+    "GetValidators",
+    "GetSimulation",
+    "GetRights",
+    "CheckGrants",
+    "POST /v1/jobs",
+    "GET /v1/jobs/{job}/events",
+    "GET /v1/events",
+    "POST /v1/files",
+    "GET /v1/files/{*path}",
+    "POST /v1/blobs/put",
+];
+
 impl Allowed {
     fn includes(self, caller: &str) -> bool {
         match self {
@@ -187,7 +235,7 @@ impl Allowed {
             ReadersAndCallers => Readers.includes(caller) || Callers.includes(caller),
             Holders => {
                 ReadersAndCallers.includes(caller)
-                    || ["call elsewhere", "read below call"].contains(&caller)
+                    || ["call elsewhere", "read below call", "submit"].contains(&caller)
             }
             Anybody => true,
         }
@@ -249,6 +297,7 @@ fn callers(node: &Node, member: (String, Holder)) -> Vec<(&'static str, String)>
         ("call elsewhere", owner.grant("call:other").token()),
         ("read below call", owner.grant("call:notes").grant_as_released("read").token()),
         ("released call", owner.grant_as_released("call:notes").token()),
+        ("submit", owner.grant("submit").token()),
         ("read", owner.grant("read").token()),
         ("run", owner.grant("run").token()),
         ("write elsewhere", owner.grant("write:other").token()),
@@ -278,7 +327,9 @@ fn every_route_admits_the_callers_of_its_row_and_no_others() {
             let status = answer.status;
             let error = if status >= 400 { answer.rest() } else { String::new() };
             let is_unanswered = [405, 429, 500].contains(&status) || error.contains("no such path");
-            if is_unanswered || (status != 401) != allowed.includes(caller) {
+            let is_allowed =
+                allowed.includes(caller) || (*caller == "submit" && OPEN_TO_GUESTS.contains(name));
+            if is_unanswered || (status != 401) != is_allowed {
                 wrong.push(format!("{name} as {caller}: {status} {error}"));
             }
         }

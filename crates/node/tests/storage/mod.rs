@@ -7,6 +7,7 @@ mod content;
 mod durable;
 mod http;
 mod load;
+mod tiers;
 
 use protocol::{Params, RULES};
 use std::{
@@ -25,8 +26,12 @@ pub(crate) struct TestNetwork {
 impl TestNetwork {
     /// Starts nodes with additional settings for each one.
     pub(crate) fn up(count: u8, settings: impl Fn(usize) -> String) -> Self {
+        Self::with_params(count, Params::default(), settings)
+    }
+
+    fn with_params(count: u8, params: Params, settings: impl Fn(usize) -> String) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let homes = found(dir.path(), count, 1, Params { rules: RULES, ..Params::default() });
+        let homes = found(dir.path(), count, 1, Params { rules: RULES, ..params });
         let genesis = dir.path().join("genesis.polity");
         let mut network = Self { nodes: Vec::new(), homes, dir };
         for (at, home) in network.homes.iter().enumerate() {

@@ -67,7 +67,7 @@ impl Work {
     }
 
     /// The job that statements with this id are about.
-    pub(crate) fn job_of(&self, id: JobId) -> JobId {
+    pub fn job_of(&self, id: JobId) -> JobId {
         self.additions.get(&id).copied().unwrap_or(id)
     }
 }

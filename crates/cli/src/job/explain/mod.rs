@@ -90,6 +90,7 @@ impl<'a> JobFacts<'a> {
         };
         explanation
             .and(self.engine_problem())
+            .and(self.pending_recall())
             .and(queue)
             .and(self.clock_problem())
             .and(self.audits())

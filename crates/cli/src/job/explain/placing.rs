@@ -59,8 +59,28 @@ impl JobFacts<'_> {
         )
     }
 
+    pub(super) fn pending_recall(&self) -> Option<Explanation> {
+        let recall = self.detail.placing.recall.as_ref()?;
+        let need = format!("Its tasks need {} from colder tiers", text::format_size(recall.bytes));
+        Some(match &recall.problem {
+            None => Explanation::new(format!("{need}, which the home fetches ahead of them.")),
+            Some(problem) => {
+                let problem = protocol::printable(problem, 600);
+                Explanation::new(format!("{need}, and wait because {problem}."))
+                    .next("polity storage tier list")
+            }
+        })
+    }
+
     fn submitter_limit(&self) -> Option<Explanation> {
         let cap = self.detail.placing.capped?;
+        if let Some(budget) = self.detail.order.payload.terms.budget
+            && cap.replicas < cap.allowed
+        {
+            return Some(Explanation::new(format!(
+                "It starts only as many tasks as its budget of {budget} is expected to cover."
+            )));
+        }
         let replicas = text::plural(cap.replicas as usize, "replica");
         let allowed = text::format_number(cap.allowed);
         Some(

@@ -1,0 +1,155 @@
+//! The tiers and policies of this node on disk, and its connections to the tiers.
+
+use crate::{Result, Tiers};
+use anyhow::Context;
+use api::{
+    ApiError, Code,
+    tiers::{Tier, TierKeyText, TierPolicy},
+};
+use archive::{BundleStore, TierKey};
+use concurrency::{block_in_place, lock};
+use disk::{Disk, RealDisk};
+use identity::Digest;
+use node_core::errors::{internal, refused};
+use protocol::{
+    port::{ArchiveAddress, ArchiveError},
+    printable,
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{collections::BTreeMap, path::Path, sync::MutexGuard};
+
+/// Holds the keys, so only its owner can read it.
+pub(crate) const FILE: &str = "tiers.json";
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Settings {
+    pub(crate) tiers: BTreeMap<Tier, TierSettings>,
+    pub(crate) policies: Vec<TierPolicy>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TierSettings {
+    pub(crate) address: ArchiveAddress,
+    pub(crate) key: TierKeyText,
+    pub(crate) is_shared: bool,
+    /// The name of this node's inventory in the tier.
+    pub(crate) inventory: String,
+    pub(crate) is_restoring: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Connection {
+    /// Dropped after an error, so that the next request reads the secret again.
+    pub(crate) bundles: Option<BundleStore>,
+    pub(crate) problem: Option<String>,
+    pub(crate) recalled_bytes: u64,
+    /// The digest of the inventory that was written last.
+    pub(crate) inventory: Option<Digest>,
+    /// When the tier's list of bundles was last compared with the index.
+    pub(crate) listed_ms: u64,
+}
+
+pub(crate) fn read_json<T: DeserializeOwned + Default>(
+    dir: &Path,
+    name: &str,
+) -> anyhow::Result<T> {
+    let path = dir.join(name);
+    let bytes = disk::if_present(RealDisk.read(&path));
+    let bytes = bytes.with_context(|| format!("cannot read {}", path.display()))?;
+    // The parser's message could quote a key.
+    bytes.map_or(Ok(T::default()), |bytes| serde_json::from_slice(&bytes)).map_err(|error| {
+        anyhow::anyhow!(
+            "{} is damaged in line {}; repair it or move it away",
+            path.display(),
+            error.line()
+        )
+    })
+}
+
+pub(crate) fn write_json(dir: &Path, name: &str, value: &impl Serialize) -> Result<()> {
+    let bytes = serde_json::to_vec_pretty(value).map_err(internal)?;
+    block_in_place(|| RealDisk.replace(dir, name, &bytes))
+        .map_err(|error| internal(format!("cannot write {}: {error}", dir.join(name).display())))
+}
+
+impl Tiers {
+    pub(crate) fn change_settings(&self, change: &dyn Fn(&mut Settings)) -> Result<()> {
+        let _saving = lock(&self.saving);
+        let mut settings = self.settings.borrow().clone();
+        change(&mut settings);
+        write_json(self.context.data.root(), FILE, &settings)?;
+        self.settings.send_replace(settings);
+        Ok(())
+    }
+
+    pub(crate) fn settings_of(&self, tier: Tier) -> Result<TierSettings> {
+        self.settings.borrow().tiers.get(&tier).cloned().ok_or_else(|| {
+            ApiError::new(Code::NotFound, format!("this node has no {tier} tier"))
+                .next(format!("add one with: polity storage tier add {tier} LOCATION"))
+        })
+    }
+
+    pub(crate) fn connection(&self, tier: Tier) -> MutexGuard<'_, Connection> {
+        lock(&self.connections[tier as usize])
+    }
+
+    pub(crate) async fn bundle_store(&self, tier: Tier) -> Result<BundleStore> {
+        if let Some(bundles) = self.connection(tier).bundles.clone() {
+            return Ok(bundles);
+        }
+        let opened = self.connect(tier, &self.settings_of(tier)?).await;
+        let bundles = opened
+            .inspect_err(|error| self.connection(tier).problem = Some(error.message.clone()))?;
+        self.connection(tier).bundles = Some(bundles.clone());
+        Ok(bundles)
+    }
+
+    pub(crate) async fn connect(&self, tier: Tier, settings: &TierSettings) -> Result<BundleStore> {
+        let (data, failed) = (&self.context.data, |error| tier_error(tier, &error));
+        let secret = settings.address.secret().map(|name| {
+            data.secret(name).map_err(refused)?.ok_or_else(|| {
+                let name = printable(name, 80);
+                refused(format!("the {tier} tier needs the secret '{name}', which this node lacks"))
+                    .next(format!("set it with: polity secret set {name}"))
+            })
+        });
+        let secret = secret.transpose()?;
+        let secret = secret.as_deref().map(String::as_str);
+        let key = TierKey::parse(&settings.key.0).map_err(failed)?;
+        let archive =
+            archive::open(&settings.address, secret, data.root()).await.map_err(failed)?;
+        Ok(BundleStore::new(archive, &key))
+    }
+
+    /// Remembers how a request to a tier ended.
+    pub(crate) fn track<T>(&self, tier: Tier, result: Result<T, ArchiveError>) -> Result<T> {
+        self.connection(tier).problem = None;
+        result.map_err(|error| self.track_failure(tier, &error))
+    }
+
+    pub(crate) fn track_failure(&self, tier: Tier, error: &ArchiveError) -> ApiError {
+        let (error, mut connection) = (tier_error(tier, error), self.connection(tier));
+        (connection.bundles, connection.problem) = (None, Some(error.message.clone()));
+        error
+    }
+}
+
+pub(crate) fn tier_error(tier: Tier, error: &ArchiveError) -> ApiError {
+    let code = match error {
+        ArchiveError::Unavailable(_) => Code::Unavailable,
+        ArchiveError::Full(_) => Code::DiskFull,
+        ArchiveError::Refused(_) | ArchiveError::WrongKey => Code::Refused,
+        ArchiveError::Missing(_) | ArchiveError::Damaged(_) => Code::ObjectUnavailable,
+    };
+    ApiError::new(
+        code,
+        format!("the {tier} tier failed: {}", error.to_string().trim_end_matches('.')),
+    )
+}
+
+/// Whether a tier has lost or changed a bundle, so that waiting does not help.
+pub(crate) fn is_damage(error: &ApiError) -> bool {
+    error.code == Code::ObjectUnavailable
+}

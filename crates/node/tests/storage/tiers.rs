@@ -1,0 +1,263 @@
+//! Content moves to colder tiers and back on real nodes, also when tiers and nodes fail.
+
+use super::{TestNetwork, listing, random_bytes};
+use crate::test_network::{CommandOutput, api_client::ApiClient, fast_blocks, program, until};
+use api::{
+    request::list::{GetTiers, LocateContent},
+    tiers::{ContentLocation, TiersInfo},
+};
+use protocol::Params;
+use std::{fs, path::PathBuf, process::Stdio};
+
+const QUOTA_BYTES: u64 = 4 << 20;
+const SWEEP: &str = "run copy.wasm --fresh --each weather/*.bin --arg {}";
+
+/// The first node has the tiers.
+impl TestNetwork {
+    fn run(&mut self, at: usize, line: &str) -> CommandOutput {
+        self.polity(at, &Vec::from_iter(line.split(' ')))
+    }
+
+    #[track_caller]
+    fn ok(&mut self, line: &str) -> String {
+        self.run(0, line).ok().out.trim().into()
+    }
+
+    #[track_caller]
+    fn fails(&mut self, line: &str, cause: &str) {
+        let output = self.run(0, line);
+        let text = Vec::from_iter(
+            [&output.out, &output.err].into_iter().flat_map(|it| it.split_whitespace()),
+        )
+        .join(" ");
+        assert!(output.code != Some(0) && text.contains(cause), "{line}: {text}");
+    }
+
+    fn add_directory(&mut self, tier: &str) {
+        fs::create_dir_all(self.path(tier)).unwrap();
+        self.ok(&format!("storage tier add {tier} ./{tier} --key-file {tier}.key"));
+    }
+
+    fn add_program(&mut self) {
+        fs::create_dir(self.path("cold")).unwrap();
+        fs::write(self.path("tier.sh"), include_str!("tier.sh")).unwrap();
+        self.ok(&format!(
+            "storage tier add cold --key-file cold.key -- /bin/sh {}",
+            self.path("tier.sh").display()
+        ));
+    }
+
+    fn write_files(&self, name: &str, files: u64, bytes: usize) {
+        let dir = self.path(&format!("in-{name}"));
+        fs::create_dir(&dir).unwrap();
+        let seed: u64 =
+            name.bytes().fold(0, |seed, byte| (seed * 31 + u64::from(byte)) % 1_000_003);
+        for n in 0..files {
+            fs::write(dir.join(format!("{n}.bin")), random_bytes(seed * 1_000 + n, bytes)).unwrap();
+        }
+    }
+
+    fn store(&mut self, name: &str, files: u64, bytes: usize) {
+        self.write_files(name, files, bytes);
+        self.ok(&format!("name set {name} in-{name}"));
+    }
+
+    #[track_caller]
+    fn assert_reads(&mut self, at: usize, content: &str, name: &str) {
+        self.run(at, &format!("get {content} -o got")).ok();
+        assert!(listing(&self.path("got")) == listing(&self.path(&format!("in-{name}"))));
+        fs::remove_dir_all(self.path("got")).unwrap();
+    }
+
+    fn api(&self) -> ApiClient {
+        ApiClient::of(&self.homes[0])
+    }
+
+    fn tiers(&self) -> TiersInfo {
+        self.api().call(GetTiers {}).unwrap()
+    }
+
+    fn locate(&self, content: &str) -> ContentLocation {
+        self.api().call(LocateContent { content: content.into() }).unwrap()
+    }
+
+    /// The largest first.
+    fn bundles(&self, tier: &str) -> Vec<PathBuf> {
+        let files = fs::read_dir(self.path(tier)).unwrap().map(Result::unwrap);
+        let bundles =
+            files.filter(|file| file.file_name().to_string_lossy().starts_with("bundle-"));
+        let mut bundles: Vec<_> = bundles.map(|file| file.path()).collect();
+        bundles
+            .sort_by_cached_key(|path| std::cmp::Reverse(path.metadata().ok().map(|it| it.len())));
+        bundles
+    }
+}
+
+fn small_store(_: usize) -> String {
+    format!("[storage]\nquota_bytes = {QUOTA_BYTES}\n")
+}
+
+#[test]
+fn a_node_holds_five_times_its_quota_and_all_comes_back_from_tier_and_key() {
+    let mut network = TestNetwork::up(1, small_store);
+    program(network.dir.path());
+    network.add_directory("cold");
+    network.store("weather", 16, 5 << 18);
+    network.write_files("pinned", 1, 1_000);
+    let pinned = network.ok("put in-pinned");
+    network.ok("storage gc --grace 0s");
+    assert!(network.tiers().hot_bytes <= QUOTA_BYTES);
+    let packs = listing(&network.homes[0]).into_iter().filter(|(name, _)| name.ends_with(".pack"));
+    assert!(packs.map(|(_, bytes)| bytes.len() as u64).sum::<u64>() < 2 * QUOTA_BYTES);
+    network.ok(&format!("{SWEEP} --verify single -o out"));
+    network.ok("verify out --genesis genesis.polity");
+    network.fails("storage recall weather", "keeps at most");
+    network.fails("storage tier remove cold", "only copy");
+    network.ok("storage tier sync cold");
+    network.kill(0);
+
+    let mut new = TestNetwork::up(1, small_store);
+    for name in ["cold", "cold.key", "in-weather", "in-pinned"] {
+        fs::rename(network.path(name), new.path(name)).unwrap();
+    }
+    drop(network);
+    new.fails("storage tier add cold ./cold --key-file other.key", "another key");
+    new.add_directory("cold");
+    new.ok("storage tier restore cold --take-over");
+    new.ok("storage gc --grace 0s");
+    new.ok("storage tier sync cold");
+    new.assert_reads(0, "weather", "weather");
+    new.assert_reads(0, &pinned, "pinned");
+
+    new.ok("name remove weather");
+    new.ok(&format!("unpin {pinned}"));
+    new.ok("storage gc --grace 0s");
+    new.ok("storage tier sync cold");
+    assert_eq!(new.bundles("cold"), [] as [PathBuf; 0]);
+    new.ok("storage tier remove cold");
+}
+
+#[test]
+fn a_lost_or_changed_bundle_is_named_and_never_costs_a_good_copy() {
+    let mut network = TestNetwork::up(1, small_store);
+    network.add_directory("cold");
+    network.store("weather", 4, 50_000);
+    network.ok("storage move weather --to cold");
+    network.ok("storage recall weather");
+    fs::remove_file(&network.bundles("cold")[0]).unwrap();
+    network.ok("storage move weather --to cold");
+    assert!(network.locate("weather").hot_bytes < 1_000);
+
+    let bundle = network.bundles("cold").remove(0);
+    let (good, mut changed) = (fs::read(&bundle).unwrap(), fs::read(&bundle).unwrap());
+    changed[75_000] ^= 1;
+    fs::write(&bundle, changed).unwrap();
+    network.fails("get weather -o broken", "has changed in the tier");
+    network.fails("storage tier verify cold", "has changed in the tier");
+    assert_eq!(network.locate("weather").damaged_bytes, 50_000);
+    network.ok("storage gc --grace 0s");
+    fs::write(&bundle, good).unwrap();
+    network.ok("storage tier verify cold");
+    network.assert_reads(0, "weather", "weather");
+
+    fs::rename(network.path("cold"), network.path("away")).unwrap();
+    network.write_files("large", 6, 1 << 20);
+    network.fails("put in-large", "the store is full, and the cold tier failed");
+    fs::rename(network.path("away"), network.path("cold")).unwrap();
+    let large = network.ok("put in-large");
+    network.assert_reads(0, &large, "large");
+}
+
+#[test]
+fn a_kill_in_any_step_of_a_move_loses_nothing_and_leaves_no_bundle_behind() {
+    let mut network = TestNetwork::up(1, |_| String::new());
+    network.add_program();
+    network.store("weather", 3, 10_000);
+    fs::write(network.path("full"), "").unwrap();
+    network.fails("storage move weather --to cold", "the cold tier failed");
+    fs::remove_file(network.path("full")).unwrap();
+    let mut kill_at = |step: &str, line: &str| {
+        let (pid, file) = (network.node(0).pid(), network.path(&format!("kill-{step}")));
+        fs::write(&file, pid.to_string()).unwrap();
+        assert_ne!(network.run(0, line).code, Some(0));
+        assert!(!file.exists(), "the node reached {step}");
+        network.restart(0);
+        network.assert_reads(0, "weather", "weather");
+    };
+    kill_at("after-delete", "storage tier sync cold");
+    for step in ["before-put", "after-put", "after-get"] {
+        kill_at(step, "storage move weather --to cold");
+    }
+    network.ok("storage move weather --to cold");
+    network.kill(0);
+    network.restart(0);
+    network.ok("storage tier sync cold");
+    assert_eq!(network.bundles("cold").len(), 2, "one with the files, one with their directory");
+    network.assert_reads(0, "weather", "weather");
+}
+
+#[test]
+fn only_executors_and_auditors_cause_downloads_and_their_wait_is_no_fault() {
+    let params = Params { audit_per_mille: 1_000, ..fast_blocks() };
+    let mut network = TestNetwork::with_params(2, params, |_| String::new());
+    program(network.dir.path());
+    network.add_program();
+    network.store("weather", 2, 20_000);
+    network.store("audited", 1, 20_000);
+    network.ok("storage move weather --to cold");
+    let root = network.locate("weather").roots[0];
+    assert_ne!(network.run(1, &format!("get {root} -o stolen")).code, Some(0));
+    assert_eq!(network.tiers().tiers[0].recalled_bytes, 0);
+
+    // The failed request also drops the downloads that the node has kept.
+    fs::rename(network.path("cold"), network.path("away")).unwrap();
+    network.fails("storage tier sync cold", "the cold tier failed");
+    let line = format!("{SWEEP} --verify 2of2 -o out");
+    let mut sweep = network.node(0).command(&Vec::from_iter(line.split(' ')));
+    let sweep = sweep.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let job = until("the job", || network.api().jobs().pop()).job;
+    until("the tasks to be assigned", || {
+        (network.api().job(job).tasks[0].replicas.len() == 2).then_some(())
+    });
+    until("a worker to miss its input", || {
+        network.node(0).log().contains("waits for a tier").then_some(())
+    });
+    let explanation = network.ok(&format!("job explain {job}"));
+    assert!(explanation.contains("from colder tiers, and wait"), "{explanation}");
+    assert_eq!(network.locate("weather").waiting_jobs, [job]);
+    fs::rename(network.path("away"), network.path("cold")).unwrap();
+    CommandOutput::from(sweep.wait_with_output().unwrap()).ok();
+    assert!(network.api().job(job).tasks.iter().all(|task| task.skipped.is_empty()));
+
+    network.kill(1);
+    network.ok("run copy.wasm --each audited/*.bin --arg {} --verify single -o alone");
+    network.ok("storage move audited --to cold");
+    network.restart(1);
+    let job = network.api().jobs()[0].job;
+    until("the audit", || (network.api().job(job).audits.audited > 0).then_some(()));
+}
+
+#[test]
+fn protected_content_survives_the_loss_of_nodes_while_policies_move_other_content() {
+    let mut network = TestNetwork::up(4, |_| String::new());
+    network.add_directory("warm");
+    network.add_directory("cold");
+    network.store("safe", 4, 100_000);
+    network.store("weather", 4, 100_000);
+    let safe = network.locate("safe").roots[0].to_string();
+    network.ok(&format!("storage protect {safe} 2+2"));
+    network.ok("storage policy safe --cold-after 0s");
+    network.ok("storage policy weather --warm-after 0s --cold-after 30d");
+    let is_in = |network: &TestNetwork, tier: usize| {
+        (network.locate("weather").tiers[tier].recall_bytes >= 400_000).then_some(())
+    };
+    until("the content to be warm", || is_in(&network, 0));
+    network.ok("storage policy weather --warm-after 0s --cold-after 1s");
+    network.kill(1);
+    until("the content to be cold", || is_in(&network, 1));
+    assert_eq!(network.locate("safe").only_hot_bytes, network.locate("safe").bytes);
+    let weather = network.locate("weather").roots[0].to_string();
+    network.assert_reads(2, &weather, "weather");
+    network.kill(0);
+    network.assert_reads(3, &safe, "safe");
+}
