@@ -107,4 +107,12 @@ pub struct GrantStatus {
     pub refusal: Option<String>,
     /// Whether the reason is a revocation.
     pub revoked: bool,
+    /// What this node could still serve under a licence of its owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calls_left: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_left: Option<u64>,
+    /// What the jobs of the right `submit` have cost in this cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spent: Option<protocol::accounts::Amount>,
 }

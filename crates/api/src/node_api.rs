@@ -63,12 +63,27 @@ pub trait NodeApi: StorageApi + ClusterApi {
         unsupported()
     }
 
+    /// As [`Self::connect_service`], within the limits of a licence that was authenticated.
+    fn connect_licensed(
+        &self,
+        _licence: protocol::fleet::Grant,
+        _service: String,
+        _slot: Option<String>,
+    ) -> Reply<'_, protocol::port::Stream> {
+        unsupported()
+    }
+
     /// The rights of a caller whose token comes from a grant.
     ///
     /// # Errors
     /// [`crate::Code::Unauthorized`] with the reason.
     fn authenticate(&self, _token: &GrantToken) -> Result<Caller, ApiError> {
         Err(ApiError::new(crate::Code::Unauthorized, "this node takes no grants"))
+    }
+
+    /// The API as a guest sees it: with only its own jobs and files. `None` for other callers.
+    fn for_guest(&self, _caller: &Caller) -> Option<std::sync::Arc<dyn NodeApi>> {
+        None
     }
 
     /// Waits until a token that [`Self::authenticate`] has accepted no longer holds, and gives the

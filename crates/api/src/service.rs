@@ -1,13 +1,18 @@
 //! Services as clients order and see them.
 
-use identity::PublicKey;
+use identity::{Digest, PublicKey};
 use objects::Cid;
 use protocol::{
     JobId, NodeRequirements, Time,
-    service::{InstancePath, Listener, Phase, SavedState, Settings},
+    accounts::Amount,
+    fleet::GrantLimits,
+    service::{Cost, InstancePath, Listener, Phase, SavedState, Settings},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// A connection to this prefix and the id of a held licence reaches the service of its issuer.
+pub const LICENCE_PREFIX: &str = "licence.";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -35,7 +40,14 @@ pub enum ServiceChange {
     Scale { instances: u16 },
     /// Lets this node pass every connection at an IP address and port to the service. Port 0 chooses a
     /// free one.
-    Publish { address: String, slot: Option<String>, tls: bool },
+    Publish {
+        address: String,
+        slot: Option<String>,
+        tls: bool,
+        /// Passes only HTTP requests with the token of a licence.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        licensed: bool,
+    },
     /// Ends all listeners of the service.
     Unpublish {},
 }
@@ -108,6 +120,31 @@ pub struct LogPage {
     pub text: String,
     /// The value of `from` for what follows.
     pub next: u64,
+}
+
+/// A licence that this node's owner wants from another owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LicenceRequest {
+    pub seller: PublicKey,
+    /// The seller chooses `nodes`, and by default `slot`.
+    #[serde(default)]
+    pub limits: GrantLimits,
+    /// How long the licence lasts.
+    pub minutes: u32,
+    /// The maximum that it may cost. Without this the node only asks for the price.
+    pub budget: Option<Amount>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LicenceInfo {
+    pub cost: Cost,
+    pub amount: Amount,
+    pub until: Time,
+    /// The id of the licence, if it was bought.
+    pub grant: Option<Digest>,
 }
 
 impl ServiceInfo {

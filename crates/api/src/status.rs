@@ -227,6 +227,8 @@ pub struct NodeInfo {
     /// The status that it last reported while it was connected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<PeerStatusInfo>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub features: Option<protocol::service::Features>,
     /// The profile that it measured and published, if the node that answered has received it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<Profile>,

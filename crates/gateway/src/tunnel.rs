@@ -39,7 +39,11 @@ pub(crate) async fn connect(
     }
     let busy = |_| ApiError::new(Code::Busy, "too many connections to services are open");
     let permit = state.tunnels.try_acquire_owned().map_err(busy)?;
-    let mut slot = state.api.connect_service(service, slot).await?.compat();
+    let connecting = match caller.licence() {
+        Some(licence) => state.api.connect_licensed(licence.clone(), service, slot),
+        None => state.api.connect_service(service, slot),
+    };
+    let mut slot = connecting.await?.compat();
     let lease = request.extensions().get::<Lease>().cloned();
     let upgrade = hyper::upgrade::on(request);
     // The task ends with the caller's grant or either connection. The node closes its own when it stops.

@@ -206,6 +206,12 @@ impl Network {
         self.shared.changed.notify_one();
     }
 
+    /// The protocols under which this node accepts streams.
+    pub fn protocols(&self) -> BTreeSet<String> {
+        let accepted = self.shared.acceptors.protocols();
+        accepted.iter().map(|name| self.shared.names.plain(name.as_ref())).collect()
+    }
+
     /// The protocols that a connected peer has announced.
     pub fn protocols_of(&self, peer: &PublicKey) -> BTreeSet<String> {
         let protocols = lock(&self.shared.protocols);

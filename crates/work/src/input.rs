@@ -194,6 +194,12 @@ pub enum Input {
     Flow(FlowInput),
     /// The record of a service changes.
     Service(ServiceInput),
+    /// A machine takes calls or bytes from a licence, or returns unused ones.
+    LicenceCount(crate::service::CountInput),
+    /// A bucket changes. Earlier versions cannot read this, so buckets wait for new rules.
+    Bucket(crate::buckets::BucketInput),
+    /// Earlier versions cannot read this, so guests wait for new rules.
+    Guest(crate::guests::GuestInput),
     /// As [`Self::Led`], with the home's previous own node. Written by versions without clusters of
     /// several nodes.
     Lead,

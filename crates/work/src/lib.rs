@@ -33,6 +33,8 @@
 
 mod accuse;
 mod advance;
+pub mod buckets;
+mod budget;
 mod clock;
 mod config;
 mod dispatch;
@@ -42,6 +44,7 @@ mod eligibility;
 mod error;
 mod first_replica;
 pub mod flow;
+pub mod guests;
 mod handle;
 mod input;
 mod judgements;
@@ -153,6 +156,10 @@ pub struct Work {
     flows: flow::Flows,
     #[serde(default, skip_serializing_if = "service::ServiceTable::is_unused")]
     services: service::ServiceTable,
+    #[serde(default, skip_serializing_if = "buckets::BucketTable::is_unused")]
+    buckets: buckets::BucketTable,
+    #[serde(default, skip_serializing_if = "guests::Guests::is_unused")]
+    guests: guests::Guests,
 }
 
 impl Work {
@@ -183,6 +190,8 @@ impl Work {
             runtime_stats: RuntimeStats::default(),
             reservations: BTreeMap::new(),
             heartbeats: false,
+            buckets: buckets::BucketTable::default(),
+            guests: guests::Guests::default(),
             strict_classes: false,
             judgements: None,
             verdict_fuel: None,
@@ -263,6 +272,10 @@ impl Work {
         disputed
     }
 
+    pub fn buckets(&self) -> &buckets::BucketTable {
+        &self.buckets
+    }
+
     /// Counters of ignored messages by reason.
     pub fn counts(&self) -> &Counts {
         &self.counts
@@ -333,8 +346,11 @@ impl Machine for Work {
             Input::Windows { node, windows } => self.on_windows(node, windows, &mut step),
             Input::Quota { submitter, quota } => self.on_quota(submitter, quota, &mut step),
             Input::Reserve { id, reservation } => self.on_reserve(&id, reservation, &mut step),
+            Input::LicenceCount(input) => self.on_licence_count(&input),
             Input::Service(input) => self.on_service(input, &mut step),
             Input::Flow(input) => self.on_flow(input, &mut step),
+            Input::Bucket(input) => self.buckets.apply(input),
+            Input::Guest(input) => self.on_guest(input),
             Input::Lead => self.on_lead(&mut step),
             Input::Led { by } => self.on_led(by, &mut step),
             Input::Tick => self.on_tick(&mut step),
@@ -344,6 +360,7 @@ impl Machine for Work {
             Input::LargeInputs { job, inputs } => self.on_large_inputs(job, inputs),
             Input::Boot { job, nodes } => self.on_boot(job, nodes, &mut step),
         }
+        self.stop_guests_at_limits(&mut step);
         self.end_step(step);
     }
 }

@@ -2,15 +2,45 @@
 
 use super::{
     Request,
-    list::{GetService, RevokeGrant},
+    list::{self, GetService, RevokeGrant},
 };
 use crate::{ApiError, Code};
 use identity::PublicKey;
 use protocol::{
     catalog::Name,
-    fleet::{Grant, Permission},
+    fleet::{Grant, GrantChain, Permission},
 };
 use std::sync::Arc;
+
+/// The requests that a guest may send. The node answers them only about the guest's own jobs and files.
+const GUEST_REQUESTS: &[&str] = &[
+    list::OrderJob::NAME,
+    list::RepeatJob::NAME,
+    list::AddTasks::NAME,
+    list::CloseJob::NAME,
+    list::CancelJob::NAME,
+    list::PauseJob::NAME,
+    list::ResumeJob::NAME,
+    list::ListJobs::NAME,
+    list::GetJob::NAME,
+    list::ListResults::NAME,
+    list::GetReceipt::NAME,
+    list::ListCompilations::NAME,
+    list::FindResults::NAME,
+    list::GetBlock::NAME,
+    list::GetBlocks::NAME,
+    list::HasBlocks::NAME,
+    list::ListCommands::NAME,
+    list::GetCommand::NAME,
+    list::ListDevices::NAME,
+    list::GetStatus::NAME,
+    list::ListNodes::NAME,
+    list::GetHead::NAME,
+    list::GetValidators::NAME,
+    list::GetSimulation::NAME,
+    list::GetRights::NAME,
+    list::CheckGrants::NAME,
+];
 
 /// What a request may do. Each right includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,11 +58,12 @@ pub enum Scope {
 /// The caller of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// `None` for a grant that only calls services.
+    /// `None` for a grant that only calls services or submits jobs.
     scope: Option<Scope>,
     /// The holder, and what its grant allows.
     grant: Option<(PublicKey, Arc<Grant>)>,
     is_observed: bool,
+    guest: Option<Arc<GrantChain>>,
 }
 
 impl Caller {
@@ -42,7 +73,7 @@ impl Caller {
     }
 
     pub fn with(scope: Scope) -> Self {
-        Self { scope: Some(scope), grant: None, is_observed: false }
+        Self { scope: Some(scope), grant: None, is_observed: false, guest: None }
     }
 
     /// A caller whose rights come from a grant.
@@ -50,12 +81,33 @@ impl Caller {
         let acts = grant.allows(&Permission::Run) || grant.allows_some_write();
         let scope =
             if acts { Some(Scope::Command) } else { grant.reads_api().then_some(Scope::Read) };
-        Self { scope, grant: Some((holder, Arc::new(grant))), is_observed: false }
+        Self { scope, grant: Some((holder, Arc::new(grant))), is_observed: false, guest: None }
+    }
+
+    /// Makes the caller a guest if the chain of its grant gives the right `submit`.
+    pub fn with_chain(self, chain: &GrantChain) -> Self {
+        let is_guest = chain.last().payload.allows(&Permission::Submit);
+        Self { guest: is_guest.then(|| Arc::new(chain.clone())), ..self }
+    }
+
+    /// The grants of a guest.
+    pub fn guest(&self) -> Option<&Arc<GrantChain>> {
+        self.guest.as_ref()
+    }
+
+    /// Whether the caller is a guest whose other rights do not reach this scope.
+    pub fn acts_as_guest(&self, scope: Scope) -> bool {
+        self.guest.is_some() && self.scope < Some(scope)
     }
 
     /// Marks a holder that the node's owner observes. It gets a quarter of the usual rate.
     pub fn observed(self, is_observed: bool) -> Self {
         Self { is_observed, ..self }
+    }
+
+    /// The caller's grant, if it has the limits of a licence.
+    pub fn licence(&self) -> Option<&Grant> {
+        self.grant.as_ref().map(|(_, grant)| &**grant).filter(|grant| grant.limits.is_licence())
     }
 
     pub fn is_observed(&self) -> bool {
@@ -114,7 +166,13 @@ impl Caller {
                 "uploads, changes of names or commands to devices",
                 "ask the owner of the node for one with --may write:NAME or --may run",
             ),
-            Scope::Submit => ("jobs or changes to the owner's data, and no grant does", ASK_OWNER),
+            Scope::Submit if self.guest.is_some() => {
+                ("private jobs or changes to the owner's data", ASK_OWNER)
+            }
+            Scope::Submit => (
+                "jobs or changes to the owner's data",
+                "ask the owner of the node to do it; a grant with --may submit allows jobs",
+            ),
             Scope::Manage => ("managing the node, and no grant does", ASK_OWNER),
         };
         refuse(format!("your grant does not allow {what}"), next)
@@ -128,6 +186,13 @@ impl Caller {
         if [GetService::NAME, RevokeGrant::NAME].contains(&R::NAME) {
             return Ok(());
         }
-        self.check(R::SCOPE)
+        self.check_named(R::NAME, R::SCOPE)
+    }
+
+    fn check_named(&self, request: &str, scope: Scope) -> Result<(), ApiError> {
+        if self.guest.is_some() && GUEST_REQUESTS.contains(&request) {
+            return Ok(());
+        }
+        self.check(scope)
     }
 }

@@ -26,8 +26,15 @@ const DEVICE: PublicKey = PublicKey([3; 32]);
 
 pub(crate) fn chain() -> GrantChain {
     let (may, labels) = ([Permission::Run].into(), [("site".into(), "lab1".into())].into());
-    let grant =
-        Grant { holder: DEVICE, may, labels, issued: Time(1), until: Time(2), parent: None };
+    let grant = Grant {
+        holder: DEVICE,
+        may,
+        labels,
+        issued: Time(1),
+        until: Time(2),
+        parent: None,
+        limits: Default::default(),
+    };
     GrantChain::sign(None, grant, NETWORK, &SecretKey::from_seed([1; 32])).unwrap()
 }
 
@@ -85,6 +92,9 @@ pub(crate) fn answer(request: &Any) -> Option<Reply<'static, AnyAnswer>> {
         }),
         Any::CheckGrants(_) => CheckGrants::reply(async {
             Ok(vec![GrantStatus {
+                calls_left: Some(1),
+                bytes_left: Some(2),
+                spent: Some(Default::default()),
                 owner: DEVICE,
                 holder: DEVICE,
                 refusal: Some("revoked".into()),

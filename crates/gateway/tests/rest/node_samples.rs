@@ -58,6 +58,7 @@ pub(crate) fn info() -> NodeInfo {
         relay: None,
         rtt_ms: None,
         load: None,
+        features: Some(protocol::service::Features::current(["about/4".into()].into(), true)),
         about: Some(PeerStatusInfo {
             version: "0.1.0".into(),
             engine: Digest([6; 32]),

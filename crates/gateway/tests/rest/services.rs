@@ -5,8 +5,8 @@ use api::{
     request::{
         AnyAnswer, AnyRequest as Any, Request,
         list::{
-            ChangeService, GetBoxes, GetService, GetServiceLog, ListServices, RemoveService,
-            RunService,
+            BuyLicence, ChangeService, GetBoxes, GetService, GetServiceLog, ListServices,
+            RemoveService, RunService,
         },
     },
 };
@@ -54,6 +54,7 @@ fn service() -> ServiceInfo {
             address: "0.0.0.0:8443".into(),
             slot: "http".into(),
             tls: true,
+            licensed: true,
         }],
         notices: vec!["a notice".into()],
     }
@@ -69,6 +70,12 @@ pub(crate) fn answer(request: &Any) -> Option<Reply<'static, AnyAnswer>> {
         Any::GetServiceLog(_) => {
             GetServiceLog::reply(ready(Ok(LogPage { text: "a\n".into(), next: 2 })))
         }
+        Any::BuyLicence(_) => BuyLicence::reply(ready(Ok(api::LicenceInfo {
+            cost: Default::default(),
+            amount: Default::default(),
+            until: Time(2),
+            grant: Some(Default::default()),
+        }))),
         Any::GetBoxes(_) => GetBoxes::reply(ready(Ok(true))),
         _ => return None,
     })

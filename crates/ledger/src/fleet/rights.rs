@@ -115,6 +115,7 @@ impl Ledger {
     ) -> Result<(), Refusal> {
         let chain = &signed.payload.chain;
         self.check_rules_of(chain)?;
+        chain.check_revocable()?;
         let owner = self.check_grants(chain, time)?;
         let by = self.check_signer(&signed.by, Time(u64::MAX))?;
         if !chain.grants().iter().any(|grant| self.principal(&grant.by) == by) {

@@ -42,7 +42,7 @@ impl Acceptors {
     }
 
     /// The protocols that are accepted now.
-    pub(super) fn protocols(&self) -> Vec<StreamProtocol> {
+    pub(crate) fn protocols(&self) -> Vec<StreamProtocol> {
         let mut queues = lock(&self.queues);
         let Some(queues) = queues.as_mut() else { return Vec::new() };
         queues.retain(|_, sender| !sender.is_closed());

@@ -2,9 +2,10 @@
 //!
 //! Every grant names the key of its holder, so a chain is no secret and can stand on the ledger.
 
-use super::{FLEET_RULES, Labels, has_labels};
+use super::{FLEET_RULES, GrantLimits, Labels, has_labels};
 use crate::{
     Error, Time,
+    accounts::ACCOUNT_RULES,
     catalog::{CATALOG_RULES, Name},
     check_labels, limits, printable,
 };
@@ -12,11 +13,11 @@ use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed, canonical}
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
-/// The label that marks a grant as one for calls only. Every version can read a label, and every grant
-/// that is derived from this one must repeat it.
+/// The label that marks a grant as one that reads nothing. Every version can read a label, and every
+/// grant that is derived from this one must repeat it.
 const CALLS_ONLY: (&str, &str) = ("polity/api", "calls-only");
 
-/// What the holder of a grant may do: `read`, `run`, `write:NAME` or `call:SERVICE`.
+/// What the holder of a grant may do: `read`, `run`, `submit`, `write:NAME` or `call:SERVICE`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Permission {
@@ -29,12 +30,15 @@ pub enum Permission {
     Write(Name),
     /// Connect to the service with this name.
     Call(String),
+    /// Order jobs through the owner's nodes, and read only those.
+    Submit,
 }
 
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Read => f.write_str("read"),
+            Self::Submit => f.write_str("submit"),
             Self::Run => f.write_str("run"),
             Self::Write(name) => write!(f, "write:{name}"),
             Self::Call(service) => write!(f, "call:{service}"),
@@ -50,11 +54,12 @@ impl FromStr for Permission {
         }
         match (text, text.strip_prefix("write:")) {
             ("read", _) => Ok(Self::Read),
+            ("submit", _) => Ok(Self::Submit),
             ("run", _) => Ok(Self::Run),
             (_, Some(name)) if !name.starts_with('.') => name.parse().map(Self::Write),
             _ => {
                 let reason = format!(
-                    "'{}' is none of run, read, write:NAME, call:SERVICE",
+                    "'{}' is none of run, read, submit, write:NAME, call:SERVICE",
                     printable(text, 80)
                 );
                 Err(Error::invalid("right", reason))
@@ -84,7 +89,7 @@ pub struct Grant {
     pub holder: PublicKey,
     #[cfg_attr(
         feature = "schema",
-        schemars(with = "Vec<String>", inner(regex(pattern = "^(read|run|write:[^.].*)$")))
+        schemars(with = "Vec<String>", inner(regex(pattern = "^(read|run|submit|write:[^.].*)$")))
     )]
     pub may: BTreeSet<Permission>,
     /// The grant covers the owner's devices that have all these labels.
@@ -96,6 +101,8 @@ pub struct Grant {
     /// The id of the grant from which this one is derived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<Digest>,
+    #[serde(default, skip_serializing_if = "GrantLimits::is_empty")]
+    pub limits: GrantLimits,
 }
 
 impl Sign for Grant {
@@ -111,8 +118,10 @@ impl Grant {
     pub fn allows(&self, permission: &Permission) -> bool {
         // Lookups, so that comparing two grants does not take quadratic time.
         match permission {
-            Permission::Read => !self.may.is_empty(),
-            Permission::Run | Permission::Call(_) => self.may.contains(permission),
+            Permission::Read => self.may.iter().any(|right| *right != Permission::Submit),
+            Permission::Run | Permission::Call(_) | Permission::Submit => {
+                self.may.contains(permission)
+            }
             Permission::Write(name) => {
                 name.with_parents().any(|parent| self.may.contains(&Permission::Write(parent)))
             }
@@ -120,9 +129,11 @@ impl Grant {
     }
 
     /// Whether the holder may read from the API. [`GrantChain::sign`] marks a grant that has only
-    /// rights to call, and such a grant reads nothing. Earlier versions signed them without the mark.
+    /// rights to call or submit, and such a grant reads nothing. Earlier versions signed rights to call
+    /// without the mark.
     pub fn reads_api(&self) -> bool {
-        self.labels.get(CALLS_ONLY.0).is_none_or(|value| value != CALLS_ONLY.1)
+        self.allows(&Permission::Read)
+            && self.labels.get(CALLS_ONLY.0).is_none_or(|value| value != CALLS_ONLY.1)
     }
 
     pub fn allows_some_write(&self) -> bool {
@@ -143,6 +154,16 @@ impl Grant {
                 "that one is only for {}",
                 labels.collect::<Vec<_>>().join(", ")
             ));
+        }
+        if let Some(budget) = parent.limits.budget
+            && self.may.contains(&Permission::Submit)
+            && self.limits.budget.is_none_or(|own| own > budget)
+        {
+            return wider(format!("that one has a budget of {budget}"));
+        }
+        if self.limits.is_licence() || parent.limits.is_licence() {
+            let reason = "a licence cannot be passed on; ask the service's owner for another one";
+            return Err(Error::invalid("grant", reason));
         }
         if self.until > parent.until {
             return wider(format!("that one ends at {}", parent.until));
@@ -183,10 +204,10 @@ impl GrantChain {
         key: &SecretKey,
     ) -> Result<Self, Error> {
         let mut grant = Grant { parent: parent.map(Self::id), ..grant };
-        if grant.may.iter().all(|right| matches!(right, Permission::Call(_))) {
+        if grant.may.iter().all(|right| matches!(right, Permission::Call(_) | Permission::Submit)) {
             grant.labels.insert(CALLS_ONLY.0.into(), CALLS_ONLY.1.into());
         } else if parent.is_some_and(|chain| !chain.last().payload.reads_api()) {
-            let reason = "it is wider than the one before it: that one allows only calls";
+            let reason = "it is wider than the one before it: that one allows only calls or jobs";
             return Err(Error::invalid("grant", reason));
         }
         let mut grants = parent.map(|chain| chain.0.clone()).unwrap_or_default();
@@ -226,12 +247,27 @@ impl GrantChain {
 
     /// The first rules under which validators can read the chain.
     pub fn rules(&self) -> u32 {
+        let is_new = |it: &Grant| !it.limits.is_empty() || it.may.contains(&Permission::Submit);
+        if self.0.iter().any(|grant| is_new(&grant.payload)) {
+            return ACCOUNT_RULES;
+        }
         let mut rights = self.0.iter().flat_map(|grant| &grant.payload.may);
         if rights.any(|right| matches!(right, Permission::Call(_))) {
             return crate::service::SERVICE_RULES;
         }
         let writes = self.0.iter().any(|grant| grant.payload.allows_some_write());
         if writes { CATALOG_RULES } else { FLEET_RULES }
+    }
+
+    /// # Errors
+    /// If the last grant is an offline licence.
+    pub fn check_revocable(&self) -> Result<(), Error> {
+        let grant = &self.last().payload;
+        if !grant.limits.offline {
+            return Ok(());
+        }
+        let reason = format!("an offline licence cannot be revoked; it ends at {}", grant.until);
+        Err(Error::invalid("revocation", reason))
     }
 
     /// The id of the last grant.
@@ -253,6 +289,7 @@ impl GrantChain {
                 return wrong("it was signed for another network, or changed afterwards");
             }
             check_labels(&grant.labels)?;
+            grant.limits.check(&grant.may)?;
             if grant.may.is_empty() || grant.parent != parent.map(Grant::id) {
                 return wrong("it allows nothing, or belongs to another chain");
             }

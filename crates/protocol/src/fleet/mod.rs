@@ -9,6 +9,7 @@ mod access;
 mod command;
 pub mod edge;
 mod grant;
+mod grant_limits;
 mod journal;
 mod receipt;
 mod statement;
@@ -18,6 +19,7 @@ mod waves;
 pub use access::{Access, check_absolute_path, is_within};
 pub use command::{Command, DeviceCount, Follows, Launch, Undo};
 pub use grant::{Grant, GrantChain, HolderProof, Permission, Revocation};
+pub use grant_limits::GrantLimits;
 pub use journal::{DeviceStep, JournalEntry};
 pub use receipt::{CommandReceipt, CommandReport, ProvenBlock, ProvenDevice};
 pub use statement::{

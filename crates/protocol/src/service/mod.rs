@@ -5,6 +5,8 @@
 //! host, with the messages of [`message`].
 
 pub mod cgi;
+mod cost;
+mod features;
 mod image;
 pub mod message;
 mod network;
@@ -12,6 +14,8 @@ mod record;
 mod settings;
 mod spec;
 
+pub use cost::{Cost, LicenceOrder};
+pub use features::{Expectations, Features};
 pub use image::{IMAGE_ITEMS, Image, ImageItem, ItemContent, PAGE_ITEMS, USER_IDS, check_items};
 pub use network::{AddressRange, NetworkRule};
 pub use record::{

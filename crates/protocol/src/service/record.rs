@@ -1,6 +1,6 @@
 //! What the owner's cluster remembers about a service.
 
-use super::{Resources, Settings};
+use super::{Expectations, Resources, Settings};
 use crate::{Job, Time, pairs};
 use identity::{PublicKey, Signed};
 use objects::Cid;
@@ -70,6 +70,8 @@ pub struct Component {
     pub has_state: bool,
     /// The variables with secrets that it gets.
     pub secrets: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expects: Option<Expectations>,
 }
 
 /// The place of an instance in its service: `0` is the first, and `0/db.0` its first child `db`.
@@ -172,6 +174,9 @@ pub struct Listener {
     pub address: String,
     pub slot: String,
     pub tls: bool,
+    /// Every request needs the token of a licence.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub licensed: bool,
 }
 
 impl ServiceRecord {

@@ -1,6 +1,6 @@
 //! The object that describes a service. Its CID is the same wherever it is packed.
 
-use super::{NetworkRule, USER_IDS, check_name, require};
+use super::{Cost, Expectations, NetworkRule, USER_IDS, check_name, require};
 use crate::{Error, jobs::scheduling::is_default, printable};
 use identity::canonical;
 use objects::Cid;
@@ -50,6 +50,11 @@ pub struct Service {
     pub stop_signal: Option<String>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub imported: Option<Imported>,
+    /// The price of a licence.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub cost: Option<Cost>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub expects: Expectations,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -217,6 +222,8 @@ impl Service {
             timeout_ms: Self::USUAL_TIMEOUT_MS,
             stop_signal: None,
             imported: None,
+            cost: None,
+            expects: Expectations::default(),
         }
     }
 
@@ -225,6 +232,11 @@ impl Service {
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
         let service: Self = canonical::decode(bytes, SPEC_BYTES)?;
         service.check().map(|()| service)
+    }
+
+    /// `None` if the service has the first format, which every host reads.
+    pub fn expectations(&self) -> Option<Expectations> {
+        (self.cost.is_some() || !is_default(&self.expects)).then(|| self.expects.clone())
     }
 
     pub fn as_box(&self) -> Option<&BoxProgram> {
@@ -282,6 +294,11 @@ impl Service {
             format!("its stop_signal is none of {}", STOP_SIGNALS.join(", "))
         })?;
         self.own_share(self.most)?;
+        self.cost.iter().try_for_each(Cost::check)?;
+        self.expects.check(&self.state)?;
+        require(is_default(&self.expects) || !self.slots.is_empty(), || {
+            "only a box with a slot can expect an API or a configuration".into()
+        })?;
         self.variables.iter().try_for_each(|(name, value)| {
             check_variable(name, value.as_deref().unwrap_or_default())
         })?;
@@ -375,7 +392,7 @@ impl Slot {
     }
 }
 
-fn is_plain_path(path: &str) -> bool {
+pub(super) fn is_plain_path(path: &str) -> bool {
     path.strip_prefix('/').is_some_and(super::image::is_plain)
 }
 

@@ -55,6 +55,7 @@ pub(crate) fn chain() -> GrantChain {
         issued: Time(1_500),
         until: Time(900_000),
         parent: None,
+        limits: Default::default(),
     };
     let first = GrantChain::sign(None, grant(30, Labels::new()), network(), &key(11));
     let first = first.expect("a valid grant");

@@ -1,9 +1,9 @@
 //! Specimens of a service in a box, and of what its home and its host tell each other.
 
-use identity::Digest;
+use identity::{Digest, PublicKey};
 use objects::{Cid, Codec};
 use protocol::service::{
-    BoxProgram, ImageItem, ItemContent, Program, Service,
+    BoxProgram, Cost, ImageItem, ItemContent, LicenceOrder, Program, Service,
     message::{Assignments, HostCapacity, HostReply, HostRequest, Poll, Report, ReportAck},
 };
 
@@ -46,4 +46,24 @@ pub(super) fn reply() -> HostReply {
     let digest = Some(Digest([3; 32]));
     let capacity = HostCapacity::default();
     HostReply::Report(Report { stamp: 4, change_count: 5, digest, capacity, instances: Vec::new() })
+}
+
+pub(super) fn licence_order() -> LicenceOrder {
+    let [buyer, seller, node] = [1, 2, 3].map(|n| PublicKey([n; 32]));
+    let limits = protocol::fleet::GrantLimits {
+        calls: Some(9),
+        paths: ["/v1".into()].into(),
+        ..Default::default()
+    };
+    let cost = Cost { call: protocol::accounts::Amount::from_units(2), ..Cost::default() };
+    LicenceOrder {
+        buyer,
+        seller,
+        node,
+        service: "a".into(),
+        limits,
+        time: protocol::Time(1),
+        minutes: 60,
+        cost,
+    }
 }

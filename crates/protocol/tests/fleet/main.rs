@@ -5,6 +5,7 @@
 #[path = "../decoders/command.rs"]
 mod fixture;
 mod journal;
+mod licences;
 mod receipts;
 mod waves;
 

@@ -52,6 +52,7 @@ impl Home {
             issued: Time(0),
             until: Time(2 * LIFETIME_MS),
             parent: None,
+            limits: Default::default(),
         };
         let grant = GrantChain::sign(None, grant, chain.network(), &chain.polity.owners[0]);
         let grant = grant.expect("the grant is valid");

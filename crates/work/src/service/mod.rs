@@ -5,14 +5,17 @@
 
 mod advance;
 mod assignments;
+mod licences;
 mod placement;
 
 pub use advance::advance;
 pub use assignments::assignments;
+pub use licences::CountInput;
 pub use placement::HostView;
 
 use crate::{Effect, Work, step::StepContext};
-use protocol::service::ServiceRecord;
+use identity::Digest;
+use protocol::{Time, pairs, service::ServiceRecord};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -28,6 +31,9 @@ pub(crate) struct ServiceTable {
     revision: u64,
     /// The latest requests that were applied.
     applied: VecDeque<u64>,
+    /// Each with the end of its licence. Removing a service keeps them.
+    #[serde(default, with = "pairs", skip_serializing_if = "BTreeMap::is_empty")]
+    counts: BTreeMap<Digest, (u64, Time)>,
 }
 
 /// Replaces or removes the record of a service.
@@ -44,7 +50,14 @@ pub struct ServiceInput {
 
 impl ServiceTable {
     pub(crate) fn is_unused(&self) -> bool {
-        self.revision == 0
+        self.applied.is_empty()
+    }
+
+    fn remember(&mut self, request: u64) {
+        if self.applied.len() == REMEMBERED {
+            self.applied.pop_front();
+        }
+        self.applied.push_back(request);
     }
 }
 
@@ -73,16 +86,13 @@ impl Work {
         if self.has_applied(request) || self.service(&name).map(|(revision, _)| *revision) != from {
             return;
         }
-        let ServiceTable { by_name, revision, applied } = &mut self.services;
+        let ServiceTable { by_name, revision, .. } = &mut self.services;
         *revision += 1;
         match record {
             Some(record) => by_name.insert(name, (*revision, *record)),
             None => by_name.remove(&name),
         };
-        if applied.len() == REMEMBERED {
-            applied.pop_front();
-        }
-        applied.push_back(request);
+        self.services.remember(request);
         step.effect(Effect::ServiceChanged);
     }
 }

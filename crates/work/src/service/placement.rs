@@ -3,7 +3,9 @@
 use identity::PublicKey;
 use protocol::{
     Job, printable,
-    service::{Component, Deployment, InstanceId, InstancePath, Status, message::HostCapacity},
+    service::{
+        Component, Deployment, Features, InstanceId, InstancePath, Status, message::HostCapacity,
+    },
     trust::{Grade, Judgement, Level},
 };
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -26,6 +28,8 @@ pub struct HostView {
     pub judgement: Judgement,
     /// None before its first report.
     pub capacity: Option<HostCapacity>,
+    /// None until it has described itself. The host checks each service itself, too.
+    pub features: Option<Features>,
     /// Why its last poll has failed.
     pub poll_error: Option<String>,
     pub instances: BTreeMap<InstanceId, Status>,
@@ -130,6 +134,12 @@ pub(super) fn check<'a>(
         needs.labels.iter().find(|(name, value)| capacity.labels.get(*name) != Some(value))
     {
         return Err(format!("lacks the label {name}={value}"));
+    }
+    if let Some(features) = &host.features {
+        // A host reads the descriptions of all components, whichever it runs.
+        for expects in deployment.components.values().filter_map(|it| it.expects.as_ref()) {
+            features.negotiate(expects)?;
+        }
     }
     if let Some(arch) = &component.arch {
         capacity.refuses_boxes.as_ref().map_or(Ok(()), quoted)?;

@@ -107,13 +107,31 @@ fn inputs() -> Vec<Input> {
         from: Some(2),
         record: None,
     })])
+    .chain(crate::guests::specimens(job))
     .chain([Input::StrictClasses, Input::Unconnected(vec![node])])
     .chain([
         Input::Judgements(vec![(node, Default::default())]),
         Input::Boot { job, nodes: [node].into() },
         Input::VerdictFuel(9),
         Input::LargeInputs { job, inputs: Default::default() },
+        Input::Bucket(work::buckets::BucketInput::Commit(Box::new(work::buckets::Commit {
+            by: node,
+            previous: 1,
+            id: 2,
+            bucket: "b".into(),
+            seen: 3,
+            reads: vec!["a".into().."b".into()],
+            action: work::buckets::Action::Write(vec![("a".into(), None)]),
+        }))),
     ])
+    .chain([Input::LicenceCount(work::service::CountInput {
+        request: 1,
+        counter: Default::default(),
+        from: 2,
+        to: 3,
+        until: protocol::Time(5),
+        block_time: protocol::Time(4),
+    })])
     .collect()
 }
 
@@ -155,7 +173,10 @@ fn name(input: &Input) -> &'static str {
         Input::Quota { .. } => "quota",
         Input::Reserve { .. } => "reserve",
         Input::Flow(_) => "flow",
+        Input::LicenceCount(_) => "licence_count",
         Input::Service(_) => "service",
+        Input::Bucket(_) => "bucket",
+        Input::Guest(_) => "guest",
         Input::Lead => "lead",
         Input::Led { .. } => "led",
         Input::Tick => "tick",

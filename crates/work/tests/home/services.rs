@@ -78,6 +78,7 @@ impl Scene {
                     is_excluded: false,
                     judgement: Default::default(),
                     poll_error: None,
+                    features: None,
                     capacity,
                     instances,
                 },

@@ -61,6 +61,7 @@ fn grant(holder: u8) -> Grant {
         issued: Time(1_000),
         until: Time(200_000),
         parent: None,
+        limits: Default::default(),
     }
 }
 

@@ -243,3 +243,17 @@ fn a_grant_to_write_narrows_by_name_and_reaches_the_ledger_only_under_its_rules(
     let chain = older.chain(None, 1, write(31, "results"));
     assert_eq!(older.refuse(older.revocation(1, &chain)), Refusal::OlderRules(6));
 }
+
+#[test]
+fn a_licence_is_revoked_only_under_its_rules_and_never_if_it_is_offline() {
+    let revocation = |polity: &Polity, offline| {
+        let mut licence = Grant { may: [Permission::Call("a".into())].into(), ..grant(31) };
+        (licence.limits.paths, licence.limits.offline) = (["/v1".into()].into(), offline);
+        polity.revocation(1, &polity.chain(None, 1, licence))
+    };
+    let mut polity = Polity::with(|params| params.rules = 8);
+    polity.take(revocation(&polity, false));
+    assert!(polity.refuse(revocation(&polity, true)).to_string().contains("cannot be revoked"));
+    let older = Polity::with(|params| params.rules = 7);
+    assert_eq!(older.refuse(revocation(&older, false)), Refusal::OlderRules(8));
+}
