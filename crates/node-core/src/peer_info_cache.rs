@@ -63,6 +63,8 @@ pub struct InfoRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CachedPeerInfo {
     pub about: PeerStatusInfo,
+    /// `None` if the peer is too old to say.
+    pub features: Option<protocol::service::Features>,
     /// The performance that the peer measured; no other node has checked it.
     pub profile: Option<Profile>,
     /// Round trip time, in milliseconds.

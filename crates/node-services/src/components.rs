@@ -104,7 +104,8 @@ impl Services {
                     .collect();
                 let arch = service.as_box().map(|it| it.arch.clone());
                 let has_state = !service.state.is_empty();
-                Ok((name, Component { arch, limits, count, has_state, secrets }))
+                let expects = service.expectations();
+                Ok((name, Component { arch, limits, count, has_state, secrets, expects }))
             };
         self.resolve(program, settings).await?.into_iter().map(component).collect()
     }

@@ -21,6 +21,9 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 impl Services {
     /// An empty `slot` is `http`, or the first.
     pub async fn connect(&self, name: &str, slot: &str) -> Result<Stream, ApiError> {
+        if let Some(licence) = name.strip_prefix(api::LICENCE_PREFIX) {
+            return self.connect_to_issuer(licence, slot).await;
+        }
         let _following = self.home().cluster.catch_up().await;
         self.connect_caller(name, slot, None).await
     }

@@ -106,6 +106,10 @@ impl Services {
                 job.expires
             ));
         }
+        if listeners.iter().any(|it| it.licensed) {
+            let open = listeners.iter().filter(|it| !it.licensed);
+            notices.extend(open.map(|it| format!("its address {} needs no licence", it.address)));
+        }
         let mut state_costs = BTreeMap::new();
         for (path, state) in &states {
             match self.describe_snapshot(state.root).await {

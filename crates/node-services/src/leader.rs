@@ -16,7 +16,7 @@ use identity::{Digest, PublicKey, canonical};
 use node_core::errors::unavailable;
 use protocol::port::Presence;
 use protocol::service::{
-    InstancePath, ServiceRecord,
+    Features, InstancePath, ServiceRecord,
     message::{Assignments, HostReply, HostRequest, Poll, Report, ReportAck},
 };
 use snapshot::Node;
@@ -346,6 +346,14 @@ impl Leader {
                 || home.cluster.read_local(|work| work.is_cordoned(node)).0,
             judgement: home.cluster.read_local(|work| work.judgement(node)).0,
             capacity: report.as_ref().map(|report| report.capacity.clone()),
+            features: match *node == self.services.me() {
+                true => Some(self.services.features()),
+                false => self
+                    .services
+                    .peer_info
+                    .of(node)
+                    .map(|info| info.features.unwrap_or_else(Features::of_old_host)),
+            },
             poll_error: error.clone(),
             instances: report.iter().flat_map(|report| report.instances.iter().cloned()).collect(),
         })

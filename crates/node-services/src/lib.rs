@@ -13,6 +13,7 @@ mod connections;
 mod host;
 mod info;
 mod leader;
+mod licences;
 mod listeners;
 mod orders;
 mod records;
@@ -36,7 +37,11 @@ use node_core::{
     peer_info_cache::PeerInfoCache,
 };
 use objects::Cid;
-use protocol::{fleet::Labels, port::Blobs, service::Service};
+use protocol::{
+    fleet::Labels,
+    port::Blobs,
+    service::{Features, Service},
+};
 use std::{
     ops::Deref,
     sync::{Arc, atomic::AtomicUsize},
@@ -72,6 +77,7 @@ pub struct Shared {
     /// Counts connections, so that instances get them in turn.
     connections: AtomicUsize,
     outgoing: wire::OutgoingStreams,
+    licences: licences::Licences,
 }
 
 impl Deref for Services {
@@ -98,7 +104,9 @@ impl Capability for Services {
         tasks.spawn("the end of revoked services", services().end_revoked_instances());
         tasks.spawn("the instances of services", services().run_instances(api.clone()));
         tasks.spawn("the placement of services", services().lead_when_elected(api.clone()));
-        tasks.spawn("the addresses of services", services().run_listeners());
+        tasks.spawn("the addresses of services", services().run_listeners(api.clone()));
+        tasks.spawn("the requests about licences", services().serve_holders(api.clone())?);
+        tasks.spawn("the counts of licences", services().return_idle_reserves());
         Ok(())
     }
 
@@ -131,7 +139,13 @@ impl Services {
             host: host::Host::new(labels)?,
             connections: AtomicUsize::new(0),
             outgoing: wire::OutgoingStreams::default(),
+            licences: licences::Licences::default(),
         })))
+    }
+
+    /// What this node speaks.
+    pub fn features(&self) -> Features {
+        Features::current(self.context.network.protocols(), self.config.accept_boxes.includes(true))
     }
 
     fn home(&self) -> &Home {

@@ -2,9 +2,10 @@
 
 use crate::{
     Services,
+    licences::{Admission, Proxy, Tokens},
     wire::{accept_all, as_stream, carry},
 };
-use api::ApiError;
+use api::{ApiError, NodeApi};
 use node_core::{certificates, errors::refused};
 use protocol::service::{Listener, ServiceRecord, cgi::Caller};
 use std::{
@@ -68,7 +69,7 @@ impl Services {
         Ok((TcpListener::bind(addr).await?, tls))
     }
 
-    pub(crate) async fn run_listeners(self) -> anyhow::Result<()> {
+    pub(crate) async fn run_listeners(self, api: Arc<dyn NodeApi>) -> anyhow::Result<()> {
         let mut changes = self.home().watch_services();
         let me = self.me();
         let mut tasks = JoinSet::new();
@@ -85,9 +86,9 @@ impl Services {
                 .extract_if(.., |key, _| !wanted.contains(key))
                 .for_each(|(_, task)| task.abort());
             for key in wanted {
-                running
-                    .entry(key)
-                    .or_insert_with_key(|key| tasks.spawn(self.clone().listen(key.clone())));
+                running.entry(key).or_insert_with_key(|key| {
+                    tasks.spawn(self.clone().listen(key.clone(), api.clone()))
+                });
             }
             tokio::select! {
                 changed = changes.changed() => changed?,
@@ -96,7 +97,7 @@ impl Services {
         }
     }
 
-    async fn listen(self, (name, listener): (String, Listener)) {
+    async fn listen(self, (name, listener): (String, Listener), api: Arc<dyn NodeApi>) {
         let _following = self.home().cluster.follow();
         let mut pause_ms = FIRST_RETRY_MS;
         let (socket, tls) = loop {
@@ -109,9 +110,11 @@ impl Services {
             self.home().clock.pause(pause_ms).await;
             pause_ms = (4 * pause_ms).min(LONGEST_RETRY_MS);
         };
+        let tokens = listener.licensed.then(|| Arc::new(Tokens::new(api)));
         let serve = |stream: TcpStream| {
             let services = self.clone();
             let tls = tls.clone();
+            let tokens = tokens.clone();
             let name = name.clone();
             let slot = listener.slot.clone();
             async move {
@@ -126,6 +129,10 @@ impl Services {
                     ),
                     None => as_stream(stream),
                 };
+                if let Some(tokens) = tokens {
+                    let admission = Admission::Token(tokens, caller);
+                    return Proxy::new(services, name, slot, admission).serve(stream).await;
+                }
                 carry(stream, services.connect_caller(&name, &slot, Some(caller)).await?).await
             }
         };

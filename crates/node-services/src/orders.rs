@@ -10,6 +10,7 @@ use node_core::{
 use objects::Cid;
 use protocol::{
     Job, Kind, Limits, NodeRequirements, Placement, Scheduling, Tx, Verification,
+    accounts::ACCOUNT_RULES,
     service::{Deployment, Listener, SERVICE_RULES, ServiceRecord, Settings, check_name},
 };
 use std::collections::BTreeMap;
@@ -37,7 +38,10 @@ impl Services {
         let ServiceOrder { program, instances, settings, needs } = order;
         check_name(&name).and(settings.check()).map_err(refused)?;
         let components = self.check(program, &settings).await?;
-        self.home().require_rules(SERVICE_RULES).await?;
+        let has_new_format = components.values().any(|it| it.expects.is_some());
+        self.home()
+            .require_rules(if has_new_format { ACCOUNT_RULES } else { SERVICE_RULES })
+            .await?;
         if self.home().cluster.read_local(|work| work.services_revision()).0 == 0 {
             self.home().wait_for_members().await?;
         }
@@ -90,10 +94,17 @@ impl Services {
                 }
                 self.change(&name, |record| set_instances(record, instances)).await?;
             }
-            ServiceChange::Publish { address, slot, tls } => {
-                let slot =
-                    present.slot(slot.as_deref()).ok_or_else(|| no_slot(&present))?.name.clone();
-                let listener = Listener { node: self.me(), address, slot, tls };
+            ServiceChange::Publish { address, slot, tls, licensed } => {
+                let slot = present.slot(slot.as_deref()).ok_or_else(|| no_slot(&present))?;
+                if licensed {
+                    if slot.protocol != "http" {
+                        return Err(refused(format!("the slot {} does not speak HTTP", slot.name))
+                            .next("if it does, set protocol = \"http\" in service.toml"));
+                    }
+                    self.home().require_rules(ACCOUNT_RULES).await?;
+                }
+                let slot = slot.name.clone();
+                let listener = Listener { node: self.me(), address, slot, tls, licensed };
                 if !present.listeners.contains(&listener) {
                     self.publish(&name, listener).await?;
                 }

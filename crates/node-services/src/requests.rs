@@ -2,7 +2,8 @@
 
 use crate::Services;
 use api::request::list::{
-    ChangeService, GetBoxes, GetService, GetServiceLog, ListServices, RemoveService, RunService,
+    BuyLicence, ChangeService, GetBoxes, GetService, GetServiceLog, ListServices, RemoveService,
+    RunService,
 };
 use futures::FutureExt;
 use node_core::RoutesTo;
@@ -11,6 +12,8 @@ pub(crate) fn routes(routes: &mut RoutesTo<'_, Services>) {
     routes.on(|services, RunService { service, order }, _| {
         services.run_service(service, *order).boxed()
     });
+    routes
+        .on(|services, BuyLicence { service, licence }, _| services.buy(service, *licence).boxed());
     routes.on(|services, ListServices {}, _| services.list().boxed());
     routes.on(|services, GetService { service }, call| {
         async move { services.describe_to(&call.caller, &service).await }.boxed()

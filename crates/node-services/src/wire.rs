@@ -34,10 +34,10 @@ pub(crate) const CONNECTION: Protocol = Protocol("/polity/service-connection/1")
 pub(crate) const PUBLISHED: Protocol = Protocol("/polity/service-published/1");
 /// Callers decide how many streams a node opens, so no number of them is an offence. The network has a
 /// limit for each peer.
-const STREAM_LIMITS: StreamLimits =
+pub(crate) const STREAM_LIMITS: StreamLimits =
     StreamLimits { streams: 4_096, strangers: 0, per_peer: usize::MAX };
 /// Connections to services leave half of the streams with a peer to the rest of the node.
-const CONNECTIONS_PER_PEER: usize = 256;
+pub(crate) const CONNECTIONS_PER_PEER: usize = 256;
 /// Requests for logs and copies to one peer. Further ones wait.
 const REQUESTS_PER_PEER: usize = 32;
 /// After this silence the kernel begins to ask whether a caller is still there.
@@ -45,7 +45,7 @@ const KEEPALIVE: Duration = Duration::from_secs(60);
 /// How long one direction of a connection stays open after the server has ended, or a write to it has failed.
 const LINGER: Duration = Duration::from_secs(5);
 const COPY_BYTES: usize = 32 << 10;
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Open connections at one address. Further ones wait.
 pub(crate) const CONNECTIONS: usize = 200;
 
@@ -56,18 +56,22 @@ pub(crate) type Answer = (HostReply, Option<Stream>);
 #[derive(Default)]
 pub(crate) struct OutgoingStreams(Mutex<BTreeMap<(PublicKey, usize), Weak<Semaphore>>>);
 
-/// A connection that holds a permit until it is dropped.
+/// A connection that holds a permit, or the task behind it, until it is dropped.
 struct Counted {
     stream: Stream,
-    _permit: Option<OwnedSemaphorePermit>,
+    _guard: Box<dyn Send>,
 }
 
-pub(crate) fn counted(stream: Stream, permit: Option<OwnedSemaphorePermit>) -> Stream {
-    Box::new(Counted { stream, _permit: permit })
+pub(crate) fn counted(stream: Stream, guard: impl Send + 'static) -> Stream {
+    Box::new(Counted { stream, _guard: Box::new(guard) })
 }
 
 impl OutgoingStreams {
-    async fn permit(&self, peer: PublicKey, most: usize) -> anyhow::Result<OwnedSemaphorePermit> {
+    pub(crate) async fn permit(
+        &self,
+        peer: PublicKey,
+        most: usize,
+    ) -> anyhow::Result<OwnedSemaphorePermit> {
         let permits = {
             let mut all = lock(&self.0);
             all.retain(|_, permits| permits.strong_count() > 0);

@@ -17,17 +17,22 @@ use protocol::{
         Clock, Events, Incoming, Offence, PeerEvent, Presence, Protocol, StreamError, Streams,
         read_frame, write_frame,
     },
+    service::Features,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::mpsc, task::JoinSet};
 
-/// Protocol of requests for a [`PeerReport`]: the request is an empty frame.
+/// Protocol of requests for a [`PeerReport`] and [`Features`]: the request is an empty frame.
+const FEATURES: Protocol = Protocol("/polity/about/4");
+/// The protocol before it, with only the report.
 const REPORT: Protocol = Protocol("/polity/about/3");
 /// The protocol of earlier versions, with a [`PeerInfo`] as the answer.
 const INFO: Protocol = Protocol("/polity/about/2");
 /// The first protocol, with a [`PeerStatus`] as the answer.
 const STATUS: Protocol = Protocol("/polity/about/1");
+/// The features get as much room as the report.
+const ANSWER_BYTES: usize = 2 * limits::ABOUT_BYTES;
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 32, strangers: 16, per_peer: 8 };
 /// Peers that are asked at the same time.
 const MAX_ASKED: usize = 256;
@@ -54,6 +59,8 @@ pub(crate) struct PeerInfoProtocol {
     pub(crate) own: OwnProfiles,
     pub(crate) peer_info: PeerInfoCache,
     pub(crate) upgrade: RulesUpgrade,
+    /// A function, because the parts of a node begin to accept their protocols one by one.
+    pub(crate) features: Arc<dyn Fn() -> Features + Send + Sync>,
 }
 
 impl PeerInfoProtocol {
@@ -71,7 +78,7 @@ impl PeerInfoProtocol {
         let tag = |protocol| move |next: Incoming| (protocol, next);
         let accept = |protocol| Ok(self.streams.accept(protocol)?.map(tag(protocol)).boxed());
         let incoming: Result<Vec<_>, StreamError> =
-            [REPORT, INFO, STATUS].into_iter().map(accept).collect();
+            [FEATURES, REPORT, INFO, STATUS].into_iter().map(accept).collect();
         let incoming = stream::select_all(incoming?).boxed();
         tokio::select! {
             () = self.answer_all(incoming) => {}
@@ -101,7 +108,11 @@ impl PeerInfoProtocol {
             return canonical::encode(&info);
         }
         let in_force = self.chain.ledger().rules();
-        canonical::encode(&PeerReport { info, rules: RULES, in_force, vote: self.upgrade.vote() })
+        let report = PeerReport { info, rules: RULES, in_force, vote: self.upgrade.vote() };
+        if protocol == REPORT {
+            return canonical::encode(&report);
+        }
+        canonical::encode(&(report, (self.features)()))
     }
 
     async fn answer_all(&self, incoming: Events<(Protocol, Incoming)>) {
@@ -238,9 +249,9 @@ impl PeerInfoProtocol {
 
     async fn ask(&self, peer: PublicKey) {
         let exchange = async {
-            let mut protocol = REPORT;
-            let mut opened = self.streams.open(peer, REPORT).await;
-            for earlier in [INFO, STATUS] {
+            let mut protocol = FEATURES;
+            let mut opened = self.streams.open(peer, FEATURES).await;
+            for earlier in [REPORT, INFO, STATUS] {
                 if matches!(opened, Err(StreamError::Unsupported(..))) {
                     (protocol, opened) = (earlier, self.streams.open(peer, earlier).await);
                 }
@@ -248,7 +259,7 @@ impl PeerInfoProtocol {
             let mut stream = opened.map_err(std::io::Error::other)?;
             let sent_at = self.clock.now();
             write_frame(&mut stream, &[]).await?;
-            let answer = read_frame(&mut stream, limits::ABOUT_BYTES).await?;
+            let answer = read_frame(&mut stream, ANSWER_BYTES).await?;
             Ok::<_, std::io::Error>((protocol, answer, sent_at, self.clock.now()))
         };
         let (protocol, answer, sent_at, received_at) =
@@ -269,11 +280,13 @@ impl PeerInfoProtocol {
             };
         match self.read(peer, protocol, &answer) {
             // The peer may have disconnected meanwhile.
-            Some((about, profile, rules)) if self.streams.presence(&peer) != Presence::Offline => {
+            Some((about, profile, rules, features))
+                if self.streams.presence(&peer) != Presence::Offline =>
+            {
                 self.upgrade.record_answer(peer, rules);
                 let rtt_ms = received_at.since_ms(sent_at);
                 let about = about_info(about, sent_at, received_at);
-                self.peer_info.insert(peer, CachedPeerInfo { about, profile, rtt_ms });
+                self.peer_info.insert(peer, CachedPeerInfo { about, features, profile, rtt_ms });
             }
             Some(_) => {}
             None => self.streams.penalise(peer, Offence::Malformed),
@@ -287,16 +300,20 @@ impl PeerInfoProtocol {
         peer: PublicKey,
         protocol: Protocol,
         answer: &[u8],
-    ) -> Option<(PeerStatus, Option<Profile>, RulesAnswer)> {
+    ) -> Option<(PeerStatus, Option<Profile>, RulesAnswer, Option<Features>)> {
         fn decode<T: Serialize + DeserializeOwned>(answer: &[u8]) -> Option<T> {
-            canonical::decode(answer, limits::ABOUT_BYTES).ok()
+            canonical::decode(answer, ANSWER_BYTES).ok()
         }
+        let mut features = None;
         let (info, rules) = if protocol == STATUS {
             (PeerInfo { about: decode(answer)?, profile: None }, RulesAnswer::FIRST)
         } else if protocol == INFO {
             (decode(answer)?, RulesAnswer::FIRST)
         } else {
-            let PeerReport { info, rules, in_force, vote } = decode(answer)?;
+            let report;
+            (report, features) =
+                if protocol == REPORT { (decode(answer)?, None) } else { decode(answer)? };
+            let PeerReport { info, rules, in_force, vote } = report;
             (info, RulesAnswer { rules, in_force, vote })
         };
         let PeerInfo { about, profile } = info;
@@ -308,7 +325,8 @@ impl PeerInfoProtocol {
                 .vote
                 .as_ref()
                 .is_none_or(|vote| vote.by == peer && vote.check(network).is_ok());
-        (about.is_plain() && holds).then(|| (about, profile.map(|signed| signed.payload), rules))
+        (about.is_plain() && holds && features.iter().all(Features::is_plain))
+            .then(|| (about, profile.map(|signed| signed.payload), rules, features))
     }
 }
 
@@ -373,6 +391,7 @@ mod tests {
             engine: Digest([n; 32]),
             peer_info: PeerInfoCache::default(),
             upgrade,
+            features: Arc::new(|| Features::current([FEATURES.0.into()].into(), false)),
         }
     }
 

@@ -21,7 +21,8 @@ use std::{
 
 const LIMIT: Duration = Duration::from_secs(600);
 /// A module with a memory and an empty `_start`.
-const EMPTY_MODULE: &[u8] = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\x05\x03\x01\0\x01\
+pub(super) const EMPTY_MODULE: &[u8] =
+    b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\x05\x03\x01\0\x01\
     \x07\x13\x02\x06memory\x02\0\x06_start\0\0\x0a\x04\x01\x02\0\x0b";
 /// The unit of `/proc/stat`.
 const TICK_MS: f64 = 10.0;

@@ -1,7 +1,10 @@
 //! The file `service.toml`, which `docs/services.md` describes.
 
 use crate::{failure::Failure, text, text_file};
-use protocol::service::{Access, NetworkRule, Resources, Transport};
+use protocol::{
+    accounts::Amount,
+    service::{Access, Cost, Expectations, NetworkRule, Resources, Transport},
+};
 use serde::{Deserialize, Deserializer, de::Error};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,6 +40,21 @@ pub(super) struct ServiceFile {
     pub(super) most: Limits,
     pub(super) slot: Option<BTreeMap<String, SlotSection>>,
     pub(super) child: BTreeMap<String, ChildSection>,
+    pub(super) cost: Option<CostSection>,
+    pub(super) expects: Expectations,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct CostSection {
+    #[serde(deserialize_with = "amount")]
+    call: Amount,
+    #[serde(deserialize_with = "amount")]
+    gib: Amount,
+    #[serde(deserialize_with = "amount")]
+    minute: Amount,
+    offline: bool,
+    terms: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -95,6 +113,25 @@ impl Limits {
             disk_bytes: self.disk.unwrap_or(usual.disk_bytes),
         }
     }
+}
+
+impl CostSection {
+    pub(super) fn cost(&self) -> Cost {
+        let Self { call, gib, minute, offline, .. } = *self;
+        let terms = self.terms.split_whitespace().collect::<Vec<_>>().join(" ");
+        Cost { call, gib, minute, offline, terms }
+    }
+}
+
+/// Takes `0.05` as well as `"0.05"`.
+fn amount<'de, D: Deserializer<'de>>(from: D) -> Result<Amount, D::Error> {
+    let text = match toml::Value::deserialize(from)? {
+        toml::Value::String(text) => text,
+        toml::Value::Integer(number) => number.to_string(),
+        toml::Value::Float(number) => number.to_string(),
+        _ => return Err(D::Error::custom("a price is a number such as 0.05")),
+    };
+    text.parse().map_err(D::Error::custom)
 }
 
 fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {

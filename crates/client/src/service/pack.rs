@@ -1,7 +1,7 @@
 //! Packs a path into a service: the same content gives the same CID on every machine.
 
 use super::{
-    file::{FILE_NAME, ServiceFile, SlotSection},
+    file::{CostSection, FILE_NAME, ServiceFile, SlotSection},
     ignored::{Ignored, Selection},
     image_sources::{self, ImageConfig, RunConfig},
     platform,
@@ -117,6 +117,8 @@ impl<N: NodeApi> Packer<'_, N> {
         service.variables.extend(file.needs.iter().map(|name| (name.clone(), None)));
         (service.description, service.networks, service.children) =
             (file.description.clone(), file.networks.clone(), children);
+        service.cost = file.cost.as_ref().map(CostSection::cost);
+        service.expects = file.expects.clone();
         service.timeout_ms = file.timeout.unwrap_or(service.timeout_ms);
         service.least = file.least.or(Resources::USUAL_LEAST);
         let own_most = file.most.or(Resources::USUAL_MOST.zip(service.least, u64::max));

@@ -37,8 +37,12 @@ pub(super) fn configure_box(
         }
         json!({ "slots": slots })
     });
+    let expects = &prepared.service.expects;
+    let api_version = prepared.services.features().negotiate(expects);
+    let api_version = api_version.map_err(|lack| anyhow::anyhow!("its node {lack}"))?;
     let config = json!({
         "api": api,
+        "api_version": api_version,
         "token": token,
         "service": assignment.name,
         "instance": assignment.path,
@@ -54,7 +58,15 @@ pub(super) fn configure_box(
             client::service::celaut::configuration(&spec.env, prepared.limits),
         ));
     }
-    spec.files.push((CONFIG_PATH.into(), format!("{config:#}\n").into()));
+    for path in expects
+        .config
+        .as_deref()
+        .filter(|path| *path != CONFIG_PATH)
+        .into_iter()
+        .chain([CONFIG_PATH])
+    {
+        spec.files.push((path.into(), format!("{config:#}\n").into()));
+    }
     spec.env
         .extend([("POLITY_API".into(), api.clone()), ("POLITY_TOKEN".into(), token.to_string())]);
     if prepared.allowance.networks.iter().any(|rule| !matches!(rule, NetworkRule::Offered(_))) {

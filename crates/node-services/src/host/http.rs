@@ -20,14 +20,18 @@ pub(super) type Handler<'a> =
 /// The status and the reason of a request that is not served.
 pub(super) type Refusal = (StatusCode, String);
 /// The task that carries a connection. It ends when this is dropped.
-pub(super) type Connection = AbortOnDropHandle<hyper::Result<()>>;
+pub(crate) type Connection = AbortOnDropHandle<hyper::Result<()>>;
+
+pub(crate) fn server() -> hyper::server::conn::http1::Builder {
+    let mut server = hyper::server::conn::http1::Builder::new();
+    server.timer(TokioTimer::new()).header_read_timeout(IDLE).half_close(true);
+    server
+}
 
 pub(super) async fn serve(stream: Stream, handle: &Handler<'_>) -> anyhow::Result<()> {
     let service =
         service_fn(|request| futures::FutureExt::map(handle(request), Ok::<_, Infallible>));
-    let mut server = hyper::server::conn::http1::Builder::new();
-    server.timer(TokioTimer::new()).header_read_timeout(IDLE).half_close(true);
-    Ok(server.serve_connection(TokioIo::new(stream.compat()), service).with_upgrades().await?)
+    Ok(server().serve_connection(TokioIo::new(stream.compat()), service).with_upgrades().await?)
 }
 
 pub(super) async fn send(

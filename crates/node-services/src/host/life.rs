@@ -96,6 +96,9 @@ impl Services {
         let at =
             components.iter().position(|component| component.name == assignment.path.component());
         let component = components.swap_remove(at.context("the service has no such child")?);
+        self.features()
+            .negotiate(&component.service.expects)
+            .map_err(|lack| anyhow::anyhow!("it {lack}"))?;
         let slots_of = |path: &InstancePath| {
             let relative = components.iter().find(|component| component.name == path.component());
             relative.into_iter().flat_map(|it| it.service.slot_names()).map(String::from).collect()

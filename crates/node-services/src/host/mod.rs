@@ -8,7 +8,7 @@ mod calls;
 mod egress;
 mod health;
 mod hosted;
-mod http;
+pub(crate) mod http;
 mod life;
 mod log;
 mod offers;

@@ -104,7 +104,15 @@ impl JunkSigner {
     fn revocation(&self, may: BTreeSet<Permission>, number: usize) -> anyhow::Result<Tx> {
         let (key, issued) = (key("holder", number), now()?);
         let (holder, until) = (key.public(), issued.after_ms(LIFETIME_MS));
-        let grant = Grant { holder, may, labels: [].into(), issued, until, parent: None };
+        let grant = Grant {
+            holder,
+            may,
+            labels: [].into(),
+            issued,
+            until,
+            parent: None,
+            limits: Default::default(),
+        };
         let first = Signed::new(grant.clone(), self.network, &self.owner);
         let second = Grant { parent: Some(Grant::id(&first)), ..grant };
         let chain = GrantChain::try_from(vec![first, Signed::new(second, self.network, &key)])?;

@@ -8,26 +8,45 @@ use api::{
         list::{CheckGrants, GetRights},
     },
 };
-use identity::{PublicKey, Signed};
+use concurrency::lock;
+use identity::{Digest, PublicKey, Signed, canonical};
 use ledger::Refusal;
 use node_core::{RoutesTo, errors::internal};
 use protocol::fleet::{GrantChain, HolderProof};
 
+const MAX_VERIFIED_TOKENS: usize = 1_024;
+
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    routes.on_sync(|_, GetRights {}, call| Ok(api::Rights::of(&call.caller)));
-    routes.on_sync(|api, CheckGrants { chains }, _| Ok(api.check_grants(&chains)));
+    routes.on(|api, GetRights {}, call| Box::pin(api.rights(call.caller)));
+    routes.on(|api, CheckGrants { chains }, _| Box::pin(api.check_grants(chains)));
 }
 
 impl ApiService {
-    fn check_grants(&self, chains: &[GrantChain]) -> Vec<GrantStatus> {
+    async fn check_grants(&self, chains: Vec<GrantChain>) -> Result<Vec<GrantStatus>, ApiError> {
         let ledger = self.home().chain.ledger();
         let status = |chain: &GrantChain| GrantStatus {
             owner: ledger.principal(&chain.root_key()),
             holder: ledger.principal(&chain.last().payload.holder),
             refusal: self.check_chain(chain).err().map(|refusal| refusal.to_string()),
+            calls_left: None,
+            bytes_left: None,
+            spent: self
+                .home()
+                .cluster
+                .read_local(|work| work.guests().spent(&chain.id()))
+                .0
+                .filter(|_| chain.check(ledger.network()).is_ok()),
             revoked: matches!(self.context.check_grants(chain), Err(Refusal::GrantRevoked(_))),
         };
-        chains.iter().map(status).collect()
+        let owner = ledger.roster().node(&self.me()).map(|node| node.owner);
+        let mut all: Vec<_> = chains.iter().map(status).collect();
+        for (status, chain) in all.iter_mut().zip(&chains) {
+            if status.refusal.is_none() && Some(status.owner) == owner {
+                [status.calls_left, status.bytes_left] =
+                    self.services.licence_left(&chain.last().payload).await?;
+            }
+        }
+        Ok(all)
     }
 
     fn check_chain(&self, chain: &GrantChain) -> Result<(), Refusal> {
@@ -39,16 +58,29 @@ impl ApiService {
     /// owner and holds now.
     pub(super) fn caller_of(&self, GrantToken(proof): &GrantToken) -> Result<Caller, ApiError> {
         let (network, chain) = (self.home().chain.network(), &proof.payload.chain);
-        proof.check(network).map_err(|_| refuse("it is not signed for this network"))?;
+        let digest = Digest::plain(&canonical::encode(proof));
+        let is_new = !lock(&self.verified_tokens).contains(&digest);
+        if is_new {
+            proof.check(network).map_err(|_| refuse("it is not signed for this network"))?;
+        }
         let holder = self.holder_of(proof)?;
         // This costs most, so it comes last. It stops at the first forged signature, and so compares
         // only rights that the owner or a holder has signed.
-        chain.check(network).map_err(refuse)?;
+        if is_new {
+            chain.check(network).map_err(refuse)?;
+            let mut verified = lock(&self.verified_tokens);
+            if verified.len() >= MAX_VERIFIED_TOKENS {
+                verified.clear();
+            }
+            verified.insert(digest);
+        }
         // Passing a grant on to a new key must not lift the limit.
         let ledger = self.home().chain.ledger();
         let mut holders = chain.grants().iter().map(|it| ledger.principal(&it.payload.holder));
         let is_observed = holders.any(|it| self.context.restrictions.of(&it).is_limited);
-        Ok(Caller::of_grant(holder, chain.last().payload.clone()).observed(is_observed))
+        Ok(Caller::of_grant(holder, chain.last().payload.clone())
+            .observed(is_observed)
+            .with_chain(chain))
     }
 
     /// The checks of a token whose results can change. None of them verifies a signature.

@@ -45,6 +45,7 @@ impl ApiService {
             issued,
             until,
             parent: None,
+            limits: Default::default(),
         };
         let chain = GrantChain::sign(None, grant, network, &owner_key).map_err(internal)?;
         self.context.data.keep_grant(&chain).map_err(internal)?;

@@ -68,6 +68,9 @@ impl ApiService {
             self.revocation_quota.charge(Grant::id(&chain.grants()[0]), self.home().clock.now())?;
         }
         self.context.revoke_here(revocation.clone(), holder.is_none()).await?;
+        if chain.last().payload.allows(&protocol::fleet::Permission::Submit) {
+            self.stop_guest_jobs(chain.id()).await;
+        }
         let done = self.context.submit_until_final(&tx, |ledger| grant_has_ended(ledger, chain));
         done.await.map_err(|error| {
             let message = format!(
@@ -84,6 +87,7 @@ impl ApiService {
 /// its free space, and neither may keep a grant alive on this node.
 fn check_issuer(ledger: &Ledger, revocation: &Signed<Revocation>) -> Result<(), Refusal> {
     let chain = &revocation.payload.chain;
+    chain.check_revocable()?;
     ledger.check_grants(chain, ledger.tip().time)?;
     let by = ledger.check_signer(&revocation.by, Time(u64::MAX))?;
     if chain.grants().iter().any(|grant| ledger.principal(&grant.by) == by) {

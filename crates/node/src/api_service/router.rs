@@ -1,6 +1,6 @@
 //! The whole API of a node, as the gateway and the capabilities see it.
 
-use super::{ApiService, maintenance};
+use super::{ApiService, guests::GuestView, maintenance};
 use api::{
     ApiError, BackupBytes, Blocks, ChangeEvents, ClusterApi, GrantToken, JobEvents,
     MaintenanceEvents, MaintenanceTask, NodeApi, Received, Reply, StorageApi, Submission,
@@ -16,9 +16,10 @@ use protocol::{
 use std::{future::ready, sync::Arc};
 
 /// Passes requests to their handlers, and streams to the [`ApiService`].
+#[derive(Clone)]
 pub(crate) struct Router {
-    routes: Routes,
-    service: Arc<ApiService>,
+    routes: Arc<Routes>,
+    pub(super) service: Arc<ApiService>,
 }
 
 impl Router {
@@ -31,7 +32,7 @@ impl Router {
             capability.clone().routes(&mut routes);
         }
         routes.check()?;
-        Ok(Self { routes, service })
+        Ok(Self { routes: Arc::new(routes), service })
     }
 
     async fn catch_up(&self) -> Following {
@@ -50,6 +51,19 @@ fn while_following<T: 'static>(events: Events<T>, following: Following) -> Event
 
 impl RequestHandler for Router {
     fn answer(&self, caller: Caller, request: AnyRequest) -> Reply<'_, AnyAnswer> {
+        // The handlers of these requests look at the caller's grant themselves.
+        let is_about_grant = matches!(
+            request,
+            AnyRequest::GetRights(_) | AnyRequest::GetService(_) | AnyRequest::RevokeGrant(_)
+        );
+        if caller.acts_as_guest(request.scope()) && !is_about_grant {
+            return async move {
+                let view = GuestView::of(self, &caller).expect("the caller is a guest");
+                let _following = self.catch_up().await;
+                view.answer(caller, request).await
+            }
+            .boxed();
+        }
         if !self.routes.is_about_cluster(&request) {
             return self.routes.answer(request, Call { caller, node: self });
         }
@@ -65,7 +79,7 @@ impl NodeApi for Router {
     fn submit(&self, submission: Submission) -> Reply<'_, JobEvents> {
         async move {
             let following = self.catch_up().await;
-            let job = self.service.admit_and_log(submission).await?;
+            let job = self.service.admit_and_log(submission, None).await?;
             Ok(while_following(self.service.follow_job(job).await?, following))
         }
         .boxed()
@@ -93,8 +107,21 @@ impl NodeApi for Router {
         async move { services.connect(&service, &slot).await }.boxed()
     }
 
+    fn connect_licensed(
+        &self,
+        licence: protocol::fleet::Grant,
+        service: String,
+        slot: Option<String>,
+    ) -> Reply<'_, Stream> {
+        self.service.services.connect_licensed(licence, service, slot).boxed()
+    }
+
     fn authenticate(&self, token: &GrantToken) -> Result<Caller, ApiError> {
         self.service.caller_of(token)
+    }
+
+    fn for_guest(&self, caller: &Caller) -> Option<Arc<dyn NodeApi>> {
+        Some(Arc::new(GuestView::of(self, caller)?))
     }
 
     fn token_ended(&self, token: GrantToken) -> Answer<'_, ApiError> {

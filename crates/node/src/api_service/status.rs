@@ -112,6 +112,10 @@ impl ApiService {
                 reach,
                 relay,
                 about: self.peer_info.of(node).map(|info| info.about),
+                features: match *node == self.me() {
+                    true => Some(self.services.features()),
+                    false => self.peer_info.of(node).and_then(|info| info.features),
+                },
                 profile: measured(node).map(|(profile, _)| profile),
                 rtt_ms: measured(node).map(|(_, rtt_ms)| rtt_ms),
                 ..info
@@ -145,6 +149,7 @@ pub(crate) fn admitted_nodes(
             reach: None,
             relay: None,
             about: None,
+            features: None,
             profile: None,
             rtt_ms: None,
             load: loads.remove(node),

@@ -18,6 +18,7 @@ use node_core::{
 use protocol::{
     Distinct,
     port::{Clock, Gossip, Streams},
+    service::Features,
 };
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -176,7 +177,10 @@ pub(super) fn exchange_peer_info(
     let upgrade = RulesUpgrade::open(root, key.clone(), parts.chain.clone(), clock.clone())?;
     let adopting = upgrade.clone().run(parts.submit.clone(), peer_info.clone());
     tasks.spawn("the update of the ledger's rules", adopting);
+    let (network, has_boxes) =
+        (parts.network.clone(), startup.config.services.accept_boxes.includes(true));
     let protocol = PeerInfoProtocol {
+        features: Arc::new(move || Features::current(network.protocols(), has_boxes)),
         me: key.public(),
         own: own.clone(),
         chain: parts.chain.clone(),

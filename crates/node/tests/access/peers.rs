@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 32] = [
+const STREAMS: [(&str, Audience); 35] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -42,11 +42,14 @@ const STREAMS: [(&str, Audience); 32] = [
     ("/polity/about/1", Members),
     ("/polity/about/2", Members),
     ("/polity/about/3", Members),
+    ("/polity/about/4", Members),
+    ("/polity/licence/1", Members),
     ("/polity/heads/1", Members),
     ("/polity/blob/1", Members),
     ("/polity/keep/1", Members),
     ("/polity/private/1", Members),
     ("/polity/catalog/1", Members),
+    ("/polity/accounts/1", Members),
     ("/polity/datasets/1", Members),
     ("/polity/boot/1", Members),
     ("/polity/work/1", Members),

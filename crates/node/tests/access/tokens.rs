@@ -39,6 +39,7 @@ impl Holder {
             issued: now(),
             until: parent.map_or(now().after_ms(lifetime_ms), |it| it.until),
             parent: self.chain.as_ref().map(GrantChain::id),
+            limits: Default::default(),
         };
         (key, grant)
     }

@@ -6,7 +6,7 @@ use api::{ServiceChange, request::list::ChangeService};
 use std::fs;
 
 /// Prints a header in Latin-1, and then its environment.
-const PROGRAM: &str = r#"(module
+pub(crate) const PROGRAM: &str = r#"(module
     (import "wasi_snapshot_preview1" "environ_sizes_get" (func $sizes (param i32 i32) (result i32)))
     (import "wasi_snapshot_preview1" "environ_get" (func $get (param i32 i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
@@ -38,6 +38,7 @@ fn a_program_sees_the_connection_of_its_caller_whatever_the_headers_say() {
             address: "127.0.0.1:0".into(),
             slot: None,
             tls: scheme == "https",
+            licensed: false,
         };
         let service = ApiClient::of(&node.data)
             .call(ChangeService { service: "env".into(), change })

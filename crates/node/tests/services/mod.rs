@@ -1,13 +1,14 @@
 //! Services on real nodes, in real boxes. Their images have BusyBox, and PostgreSQL of this machine.
 
 mod calls;
-mod cgi;
+pub(crate) mod cgi;
 mod children;
 mod failover;
 mod faults;
 mod gpus;
 mod image_config;
 mod images;
+mod licences;
 mod packing;
 mod sealed;
 mod state;

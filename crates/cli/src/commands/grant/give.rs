@@ -5,12 +5,15 @@ use super::{
         Context,
         scheduling_options::{distinct_labels, label},
     },
-    find, held, own_key,
+    LicenceOptions, find, held, own_key,
 };
 use api::GrantLine;
 use client::{data::DataDir, exit::Exit, failure::Failure, job::deadline::Deadline, machine, text};
 use identity::PublicKey;
-use protocol::fleet::{Grant, GrantChain, Permission};
+use protocol::{
+    accounts::Amount,
+    fleet::{Grant, GrantChain, GrantLimits, Permission},
+};
 use serde_json::json;
 
 const DEFAULT_LIFETIME_MS: u64 = 30 * 86_400_000;
@@ -22,7 +25,8 @@ pub(super) struct Args {
     #[arg(value_name = "KEY", required = true)]
     key: Option<PublicKey>,
     /// run: give commands to devices; write:NAME: set this name and those below it; call:SERVICE:
-    /// call this service; read: only read from the API of your nodes, which run and write include
+    /// call this service; submit: run jobs at your cost, and see only those; read: only read from the
+    /// API of your nodes, which run and write include
     #[arg(long, value_name = "RIGHT", required = true)]
     may: Vec<Permission>,
     /// Only for devices with this label
@@ -35,6 +39,18 @@ pub(super) struct Args {
     /// Pass on a part of this grant that you hold, instead of a right over your own devices
     #[arg(long, value_name = "GRANT")]
     from: Option<String>,
+    /// What all jobs of the right 'submit' may cost together
+    #[arg(long, value_name = "AMOUNT")]
+    budget: Option<Amount>,
+    /// Also print this address of your node's API, with its certificate, for 'polity network add'
+    #[arg(long, value_name = "HOST:PORT", value_parser = super::address::parse)]
+    api: Option<String>,
+    #[command(flatten)]
+    licence: LicenceOptions,
+    /// The key of a node that counts an equal share of an offline licence's calls and bytes; repeat the
+    /// option for more. Default: this node
+    #[arg(long, value_name = "KEY", requires = "offline")]
+    node: Vec<PublicKey>,
 }
 
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -60,16 +76,37 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     let mut labels = before.map(|grant| grant.labels.clone()).unwrap_or_default();
     labels.extend(distinct_labels(&args.label)?);
-    let grant =
-        Grant { holder, may: args.may.into_iter().collect(), labels, issued, until, parent: None };
+    let inherited = before.filter(|_| args.may.contains(&Permission::Submit));
+    let budget = args.budget.or(inherited.and_then(|grant| grant.limits.budget));
+    let mut limits =
+        GrantLimits { budget, nodes: args.node.into_iter().collect(), ..args.licence.limits() };
+    if limits.offline && limits.is_counted() && limits.nodes.is_empty() {
+        limits.nodes.extend(data.node_key()?.map(|key| key.public()));
+    }
+    let grant = Grant {
+        holder,
+        may: args.may.into_iter().collect(),
+        labels,
+        issued,
+        until,
+        parent: None,
+        limits,
+    };
     let chain = GrantChain::sign(parent.as_ref(), grant, genesis.network(), &key);
     let chain = chain.map_err(|error| Failure::usage(error.to_string()))?;
+    let address = args.api.map(|api| super::address::write(&api, &data)).transpose()?;
+    let next = match (chain.last().payload.allows(&Permission::Submit), &address) {
+        (true, Some(_)) => "network add NAME FILE",
+        (true, None) => "network add NAME FILE --api HOST:PORT",
+        (false, _) => "grant accept FILE",
+    };
     data.keep_grant(&chain)?;
     let (id, line) = (chain.id(), GrantLine { genesis, chain }.to_string());
+    let line = address.unwrap_or_default() + &line;
     let whole = json!({ "grant": id, "holder": holder, "until": until, "line": line });
     context.out.data(&whole, || line.clone())?;
     context.out.print_message(format!(
-        "Grant {} holds until {}. Send its line to the holder, who types: polity grant accept FILE",
+        "Grant {} holds until {}. Send its line to the holder, who types: polity {next}",
         text::short_id(id),
         text::format_time(until)
     ));

@@ -24,13 +24,17 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     let (mut entries, mut rows) = (Vec::new(), Vec::new());
     for (chain, status) in &grants {
         let refusal = status.as_ref().and_then(|status| status.refusal.as_ref());
-        let (by, Grant { holder, may, labels, until, .. }) =
+        let (by, Grant { holder, may, labels, until, limits, .. }) =
             (chain.last().by, &chain.last().payload);
+        let left = status.as_ref().map_or([None; 2], |it| [it.calls_left, it.bytes_left]);
+        let spent = status.as_ref().and_then(|it| it.spent);
         let state = match status {
             _ if *until < machine::now() => "expired",
             None => "unchecked",
             Some(status) if status.revoked => "revoked",
             Some(_) if refusal.is_some() => "invalid",
+            Some(_) if left.contains(&Some(0)) && !limits.offline => "used up",
+            Some(_) if limits.budget.is_some() && spent >= limits.budget => "used up",
             Some(_) => "valid",
         };
         if let Some(reason) = refusal.filter(|_| state == "invalid") {
@@ -39,13 +43,18 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
         entries.push(json!({
             "grant": chain.id(), "by": by, "holder": holder, "may": may, "labels": labels,
             "until": until, "state": state, "refusal": refusal,
+            "limits": limits, "calls_left": left[0], "bytes_left": left[1], "spent": spent,
         }));
-        let may: Vec<_> = may.iter().map(ToString::to_string).chain([label_text(labels)]).collect();
+        let may = may.iter().map(ToString::to_string).chain(super::limits::words(limits, left));
+        // Labels choose devices, which a grant that only calls or submits does not reach.
+        let labels = chain.last().payload.reads_api().then(|| label_text(labels));
+        let may: Vec<_> =
+            may.chain(spent.map(|spent| format!("spent={spent}"))).chain(labels).collect();
         let (id, until) = (text::short_id(chain.id()), text::format_time(*until));
         rows.push(vec![id, name(by), name(*holder), state.into(), until, may.join(" ")]);
     }
     context
         .out
-        .data(&entries, || out::table(&["GRANT", "FROM", "TO", "STATE", "UNTIL", "MAY"], &rows))?;
+        .data(&entries, || out::list(&["GRANT", "FROM", "TO", "STATE", "UNTIL", "MAY"], &rows))?;
     Ok(Exit::Success)
 }

@@ -1,9 +1,13 @@
 //! `polity grant …`: gives rights to other keys, and lists, accepts and revokes them.
 
-mod accept;
+pub(super) mod accept;
+mod address;
 mod give;
+mod limits;
 mod list;
 mod revoke;
+
+pub(super) use limits::LicenceOptions;
 
 use super::Context;
 use crate::{
@@ -24,9 +28,14 @@ names. Its holder can pass it on, never wider or longer than it is. Giving,
 passing on and accepting need no node and no network. A grant is no secret: it
 works only with the holder's key, which 'polity key show' prints as 'owner'.
 
+A right to call with --calls, --bytes, --path, --slot or --offline is a licence.
+Only the service's owner gives one, and nobody can pass it on.
+
 Examples:
   polity grant z6Mk… --may run --label site=lab1 --until 2027-01-31 > ana.grant
   polity grant z6Mk… --may write:results/ana > ana.grant
+  polity grant z6Mk… --may call:predict --calls 1000 --path /v1 > ana.grant
+  polity grant z6Mk… --may submit --budget 100 --api lab.example:8443 > a.grant
   polity grant accept ana.grant
   polity grant z6Mk… --may run --from 4fzxk2ua --label role=pump > ben.grant
   polity grant list
@@ -37,7 +46,7 @@ Examples:
 #[command(after_help = AFTER, subcommand_negates_reqs = true)]
 pub(super) struct Args {
     #[command(flatten)]
-    give: give::Args,
+    give: Box<give::Args>,
     #[command(subcommand)]
     command: Option<Command>,
 }
@@ -45,6 +54,7 @@ pub(super) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Keep a grant that somebody gave you, for your commands
+    #[command(after_help = accept::AFTER)]
     Accept(accept::Args),
     /// List the grants that you gave or hold
     List,
@@ -56,8 +66,8 @@ enum Command {
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     match args.command {
-        None => give::run(args.give, context),
-        Some(_) if args.give != give::Args::default() => {
+        None => give::run(*args.give, context),
+        Some(_) if *args.give != give::Args::default() => {
             Err(Failure::usage("a key and the options of a new grant go with no subcommand"))
         }
         Some(Command::Accept(args)) => accept::run(args, context).await,
@@ -72,13 +82,13 @@ fn own_key(data: &DataDir) -> Result<SecretKey, Failure> {
 }
 
 /// The grants that others have given to the key of a directory.
-fn held(data: &DataDir) -> Result<Vec<GrantChain>, Failure> {
+pub(super) fn held(data: &DataDir) -> Result<Vec<GrantChain>, Failure> {
     let me = own_key(data)?.public();
     Ok(data.grants()?.into_iter().filter(|chain| chain.last().by != me).collect())
 }
 
 /// The chain whose id begins or ends with `text`.
-fn find(text: &str, chains: &[GrantChain]) -> Result<GrantChain, Failure> {
+pub(super) fn find(text: &str, chains: &[GrantChain]) -> Result<GrantChain, Failure> {
     let id = find_id(text, &GRANTS, chains.iter().map(GrantChain::id))?;
     let found = chains.iter().find(|chain| chain.id() == id).cloned();
     found.ok_or_else(|| Failure::internal("the grant is gone"))
@@ -86,8 +96,11 @@ fn find(text: &str, chains: &[GrantChain]) -> Result<GrantChain, Failure> {
 
 /// Reads a grant from a file, or from stdin for `-`.
 fn read(source: &str) -> Result<GrantLine, Failure> {
-    let text = secret_line::read(source, pasted::GRANT)?;
-    let mut lines = pasted::rows(&text, pasted::GRANT).into_iter().flat_map(|row| row.lines);
+    parse(source, &secret_line::read(source, pasted::GRANT)?)
+}
+
+fn parse(source: &str, text: &str) -> Result<GrantLine, Failure> {
+    let mut lines = pasted::rows(text, pasted::GRANT).into_iter().flat_map(|row| row.lines);
     let line = match (lines.next(), lines.next()) {
         (Some(line), None) => line,
         (None, _) => Err(LineError::Prefix { noun: "grant", prefix: pasted::GRANT }),

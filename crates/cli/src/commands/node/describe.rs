@@ -4,8 +4,8 @@ use super::super::Context;
 use crate::{connect, device_names::DeviceNames, out};
 use api::{LostRight, NodeApi, NodeInfo, Reach, Status};
 use client::{exit::Exit, failure::Failure, text};
-use protocol::Distinct;
-use std::time::Duration;
+use protocol::{Distinct, service::Features};
+use std::{collections::BTreeSet, time::Duration};
 
 /// `polity node describe`
 #[derive(Debug, clap::Args)]
@@ -89,8 +89,21 @@ fn connection_text(node: &NodeInfo) -> String {
     format!("yes, {how}")
 }
 
+fn feature_fields(features: &Features) -> [(&'static str, String); 4] {
+    let list = |names: &BTreeSet<String>| {
+        let names: Vec<_> = names.iter().map(|it| it.trim_start_matches("/polity/")).collect();
+        names.chunks(3).map(|line| line.join(", ")).collect::<Vec<_>>().join(",\n")
+    };
+    [
+        ("runtimes", list(&features.runtimes)),
+        ("packages", list(&features.packages)),
+        ("box API", list(&features.box_api.iter().map(u16::to_string).collect())),
+        ("protocols", list(&features.protocols)),
+    ]
+}
+
 fn show_node(node: &NodeInfo) -> String {
-    out::fields(&[
+    let mut fields = vec![
         ("node", node.node.to_string()),
         ("owner", node.owner.to_string()),
         ("name", node.owner_name.clone()),
@@ -99,5 +112,9 @@ fn show_node(node: &NodeInfo) -> String {
         ("connected", connection_text(node)),
         ("standing", sanctions_text(node)),
         ("addresses", node.addresses.join("\n")),
-    ])
+    ];
+    let price = node.profile.as_ref().map(|profile| profile.price).filter(|price| *price > 0);
+    fields.extend(price.map(|price| ("price", format!("{price} for a billion units of fuel"))));
+    fields.extend(node.features.iter().flat_map(feature_fields));
+    out::fields(&fields)
 }

@@ -148,6 +148,7 @@ pub(super) mod tests {
             connected: true,
             addresses: Vec::new(),
             about: None,
+            features: None,
             profile: Some(profile),
             reach: None,
             relay: None,

@@ -1,7 +1,7 @@
 //! `polity service call`
 
-use super::{Node, get};
-use crate::out::Out;
+use super::{Node, buy::licensed_name, get};
+use crate::{commands::Context, out::Out};
 use api::NodeApi;
 use client::{
     exit::Exit,
@@ -54,6 +54,9 @@ pub(in crate::commands) struct Args {
     /// The slot. Default: http, or the first
     #[arg(long, value_name = "SLOT")]
     slot: Option<String>,
+    /// Reach another owner's service, with this licence of 'polity grant list'
+    #[arg(long, alias = "license", value_name = "GRANT", conflicts_with = "verify")]
+    licence: Option<String>,
     /// Speak no HTTP
     #[arg(long, conflicts_with_all = ["method", "body", "header", "verify"])]
     raw: bool,
@@ -83,8 +86,24 @@ fn read_body(typed: &str) -> Result<Vec<u8>, Failure> {
     }
 }
 
-pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failure> {
-    let Args { name, target, method, body, header: mut headers, slot, raw, verify, receipt } = args;
+pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Result<Exit, Failure> {
+    let Args {
+        name,
+        target,
+        method,
+        body,
+        header: mut headers,
+        slot,
+        raw,
+        verify,
+        receipt,
+        licence,
+    } = args;
+    let out = context.out;
+    let name = match licence {
+        Some(licence) => licensed_name(&name, &licence, context)?,
+        None => name,
+    };
     if raw {
         return pipe(node.connect_service(name, slot).await?, out).await;
     }

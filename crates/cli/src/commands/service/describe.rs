@@ -107,6 +107,7 @@ pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failu
             &service,
             info.as_ref().map_or(service.most, |it| it.settings.allowance(&service).limits),
         ));
+        fields.extend(service.cost.iter().flat_map(super::buy::cost_fields));
         fields.extend(info.iter().flat_map(order_fields));
         if let (Some(owners), Some(reputation)) = (&owners, &reputation) {
             fields.push(("trust", trust::service_reputation(owners, reputation)));
@@ -169,6 +170,8 @@ fn spec_fields(cid: Cid, service: &Service, limits: Resources) -> Vec<(&'static 
         ),
         ("children", joined(service.children.keys())),
         ("state in", joined(&service.state)),
+        ("box API", joined(&service.expects.api)),
+        ("config at", joined(&service.expects.config)),
         ("wants", joined(&service.networks)),
     ]
 }
@@ -182,11 +185,10 @@ fn order_fields(info: &ServiceInfo) -> Vec<(&'static str, String)> {
         ),
         (
             "published",
-            joined(
-                info.listeners
-                    .iter()
-                    .map(|it| format!("{} on …{}", url(info, it), it.node.short())),
-            ),
+            joined(info.listeners.iter().map(|it| {
+                let note = if it.licensed { " (licensed)" } else { "" };
+                format!("{} on …{}{note}", url(info, it), it.node.short())
+            })),
         ),
         (
             "order",

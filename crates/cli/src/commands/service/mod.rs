@@ -1,5 +1,6 @@
 //! `polity service …`: packs programs, keeps them running, and calls them.
 
+mod buy;
 mod call;
 mod control;
 mod describe;
@@ -48,6 +49,8 @@ pub(super) enum Command {
     Open(publish::OpenArgs),
     /// Let your node accept connections to a service
     Publish(publish::Args),
+    /// Buy a licence for another owner's service
+    Buy(buy::Args),
     /// Replace the program of a service. State and addresses stay
     Update(run::UpdateArgs),
     /// List your services
@@ -75,9 +78,10 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     match command {
         Command::Pack(args) => pack::run(args, node, context).await,
         Command::Run(args) => run::run(*args, node, context).await,
-        Command::Call(args) => call::run(args, node, context.out).await,
-        Command::Open(args) => publish::open(args, node, context.out).await,
+        Command::Call(args) => call::run(args, node, context).await,
+        Command::Open(args) => publish::open(args, node, context).await,
         Command::Publish(args) => publish::run(args, node, context.out).await,
+        Command::Buy(args) => buy::run(args, node, context).await,
         Command::Update(args) => run::update(args, node, context).await,
         Command::List => describe::list(node, context.out).await,
         Command::Describe(args) => describe::run(args, node, context.out).await,

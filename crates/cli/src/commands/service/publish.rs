@@ -1,7 +1,7 @@
 //! `polity service open` and `polity service publish`
 
-use super::{Node, change, get};
-use crate::{interruption::Interruption, out::Out};
+use super::{Node, buy::licensed_name, change, get};
+use crate::{commands::Context, interruption::Interruption, out::Out};
 use api::{NodeApi, ServiceChange, ServiceInfo};
 use client::{exit::Exit, failure::Failure, text, whole_file};
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -23,12 +23,13 @@ Examples:
   polity service open db --port 5432";
 
 const AFTER_PUBLISH: &str = "\
-Whoever reaches the address reaches the service, without a token. The address
+Whoever reaches the address reaches the service, unless you add --licensed. It
 stays through updates, moves and restarts. Beyond loopback your node speaks TLS,
 with the certificate of its API: that of 'polity key authority', or your own.
 
 Examples:
   polity service publish shop --listen :8443
+  polity service publish predict --listen :8443 --licensed
   polity service publish db --listen 127.0.0.1:5432
   polity service publish shop --remove";
 
@@ -41,6 +42,9 @@ pub(in crate::commands) struct OpenArgs {
     /// The slot. Default: http, or the first
     #[arg(long, value_name = "SLOT")]
     slot: Option<String>,
+    /// Reach another owner's service, with this licence of 'polity grant list'
+    #[arg(long, alias = "license", value_name = "GRANT")]
+    licence: Option<String>,
     /// The port. Default: a free one
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
@@ -61,8 +65,12 @@ pub(in crate::commands) struct Args {
     /// No TLS: for a service that has its own, or behind a proxy
     #[arg(long)]
     plain: bool,
+    /// Pass only HTTP requests with the token of a licence. With a cost in service.toml, owners
+    /// to whom you give credit can then buy licences
+    #[arg(long)]
+    licensed: bool,
     /// Close all addresses of the service
-    #[arg(long, conflicts_with_all = ["listen", "slot", "plain"])]
+    #[arg(long, conflicts_with_all = ["listen", "slot", "plain", "licensed"])]
     remove: bool,
 }
 
@@ -75,12 +83,8 @@ pub(in crate::commands) fn listen_address(text: &str) -> Result<SocketAddr, &'st
 
 /// An address as a browser takes it, if the slot speaks HTTP.
 pub(super) fn url(service: &ServiceInfo, Listener { address, slot, tls, .. }: &Listener) -> String {
-    slot_url(service, slot, address, *tls)
-}
-
-fn slot_url(service: &ServiceInfo, slot: &str, address: &str, tls: bool) -> String {
     match service.slot(Some(slot)).is_some_and(|slot| slot.protocol == "http") {
-        true => format!("{}://{address}/", if tls { "https" } else { "http" }),
+        true => format!("{}://{address}/", if *tls { "https" } else { "http" }),
         false => address.into(),
     }
 }
@@ -90,6 +94,7 @@ pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failu
         address: address.to_string(),
         slot: args.slot,
         tls: !args.plain && !address.ip().is_loopback(),
+        licensed: args.licensed,
     };
     let service =
         change(node, &args.name, args.listen.map_or(ServiceChange::Unpublish {}, publish)).await?;
@@ -99,23 +104,37 @@ pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failu
     Ok(Exit::Success)
 }
 
-pub(super) async fn open(args: OpenArgs, node: &Node, out: Out) -> Result<Exit, Failure> {
-    let service = get(node, &args.name).await?;
+pub(super) async fn open(
+    args: OpenArgs,
+    node: &Node,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let out = context.out;
+    let (name, slot, is_http) = match &args.licence {
+        Some(licence) => {
+            let is_http = args.slot.is_none();
+            (licensed_name(&args.name, licence, context)?, args.slot, is_http)
+        }
+        None => {
+            let service = get(node, &args.name).await?;
+            let slot = service
+                .slot(args.slot.as_deref())
+                .ok_or_else(|| Failure::usage(format!("{} has no such slot", service.name)))?;
+            (args.name, Some(slot.name.clone()), slot.protocol == "http")
+        }
+    };
     let mut interruption = Interruption::listen()?;
-    let slot = service
-        .slot(args.slot.as_deref())
-        .ok_or_else(|| Failure::usage(format!("{} has no such slot", service.name)))?;
     let failed = |error| {
         Failure::usage(format!("cannot listen on this machine: {}", whole_file::plain(&error)))
     };
     let socket =
         TcpListener::bind((Ipv4Addr::LOCALHOST, args.port.unwrap_or(0))).await.map_err(failed)?;
     let address = socket.local_addr().map_err(failed)?.to_string();
-    let url = slot_url(&service, &slot.name, &address, false);
+    let url = if is_http { format!("http://{address}/") } else { address };
     out.data(&json!({ "url": url }), || url.clone())?;
     out.print_message("Press Ctrl-C to close it.");
     let carry = |mut caller: TcpStream| {
-        let connected = node.connect_service(service.name.clone(), Some(slot.name.clone()));
+        let connected = node.connect_service(name.clone(), slot.clone());
         async move {
             let mut other = connected.await?.compat();
             // Either side may break a connection off, and then knows it.

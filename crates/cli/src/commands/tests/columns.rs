@@ -85,6 +85,7 @@ fn nodes() {
         connected: true,
         addresses: Vec::new(),
         about: None,
+        features: None,
         profile: None,
         reach: None,
         relay: None,

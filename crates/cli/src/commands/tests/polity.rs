@@ -507,6 +507,7 @@ impl FakePolity {
             connected: true,
             addresses: Vec::new(),
             about: None,
+            features: None,
             profile: None,
             reach: None,
             relay: None,

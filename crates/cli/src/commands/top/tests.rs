@@ -33,6 +33,7 @@ fn node(n: u8, used: u32, fuel_ms: u64) -> NodeInfo {
         connected: n != 3,
         addresses: Vec::new(),
         about: None,
+        features: None,
         profile: Some(Profile { labels, ..Profile::default() }),
         reach: None,
         relay: None,

@@ -36,6 +36,7 @@ fn nodes() -> Vec<NodeInfo> {
         connected: n < 4,
         addresses: Vec::new(),
         about: None,
+        features: None,
         profile: None,
         reach: None,
         relay: None,

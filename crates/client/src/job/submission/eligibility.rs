@@ -3,7 +3,7 @@
 use crate::{exit::Exit, failure::Failure, text};
 use api::NodeInfo;
 use identity::PublicKey;
-use protocol::{Class, Ineligible, Job, Profile};
+use protocol::{Class, Ineligible, Job, Profile, accounts::Amount};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that nodes of enough parties meet the job's requirements. Nodes that have not described
@@ -53,7 +53,12 @@ pub fn ineligibility(job: &Job, submitter: &PublicKey, node: &NodeInfo) -> Optio
             Some(format!("of other owners, which may not see {} data", needs.class))
         }
         Some(_) => Some("of an owner not named by --owner".into()),
-        None => node.profile.as_ref().and_then(|profile| missing_requirement(job, profile)),
+        None => node.profile.as_ref().and_then(|profile| {
+            let price = job.terms.price.filter(|_| node.owner != *submitter);
+            let is_dearer = price.is_some_and(|price| price < Amount::from_units(profile.price));
+            missing_requirement(job, profile)
+                .or_else(|| is_dearer.then(|| format!("asking for --price {}", profile.price)))
+        }),
     }
 }
 
@@ -113,6 +118,7 @@ mod tests {
             connected: true,
             addresses: Vec::new(),
             about: None,
+            features: None,
             profile,
             reach: None,
             relay: None,

@@ -33,6 +33,10 @@ pub async fn export(
     if let Some(imported) = &service.imported {
         return read_file(node, imported.package, |piece| take(&piece)).await;
     }
+    if service.expectations().is_some() {
+        return Err(Failure::usage("a package of CEL-AUT cannot have [cost] or [expects]")
+            .next("remove them from service.toml, or export it as .json"));
+    }
     let has_more = !service.children.is_empty() || !service.state.is_empty();
     let program = service.as_box().filter(|it| {
         !has_more
