@@ -25,7 +25,7 @@ from ._errors import UsageError
 from ._files import FilePath
 from ._job import Job
 from ._node import Node
-from ._order import PYTHON, execution_fields
+from ._order import PYTHON, Amount, execution_fields
 from ._packages import Requirements
 from ._progress import Progress
 from ._quantities import Count, Seconds, Size
@@ -70,9 +70,11 @@ class Executor(futures.Executor):
         needs: Mapping[str, Any] | None = None,
         min_trust: int | None = None,
         measured_boot: bool = False,
+        price: Amount | None = None,
         after: Job | str | Iterable[Job | str] | None = None,
         output: FilePath | None = None,
         progress: bool = False,
+        network: str | None = None,
     ) -> None:
         """Opens a standing order. The options are those of `ProcessPoolExecutor` and `polity.run`.
 
@@ -113,6 +115,7 @@ class Executor(futures.Executor):
             needs=needs,
             min_trust=min_trust,
             measured_boot=measured_boot,
+            price=price,
         )
         if timeout is not None:
             # An order gets calls in the first half of its life.
@@ -125,7 +128,7 @@ class Executor(futures.Executor):
             call = [initializer, list(initargs)]
             start = _functions.write(call, "the initializer", self._environment, is_shared=True)
             files = start.files | files
-        self._node = Node(retry_seconds=_RETRY_SECONDS)
+        self._node = Node(retry_seconds=_RETRY_SECONDS, network=network)
         given = {name: value for name, value in variables.items() if value is not None}
         self._dispatcher = Dispatcher(
             self._node, settings, files, given, None if start is None else start.content

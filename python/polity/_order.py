@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import warnings
 from collections.abc import Iterable, Mapping
+from decimal import Decimal
 from typing import Any
 
 from ._errors import UsageError
@@ -13,6 +14,8 @@ from ._quantities import Count, Seconds, Size, count, milliseconds, size_bytes
 
 # Programs with these names are installed with the node.
 PYTHON = "python"
+
+Amount = int | float | str | Decimal
 
 
 def execution_fields(
@@ -30,6 +33,8 @@ def execution_fields(
     needs: Mapping[str, Any] | None,
     min_trust: int | None,
     measured_boot: bool,
+    price: Amount | None,
+    budget: Amount | None = None,
 ) -> dict[str, Any]:
     """The fields of an order that say how it runs, without those that have their default."""
     if verify is not None and not isinstance(verify, str):
@@ -53,8 +58,23 @@ def execution_fields(
         "placement": placement,
         "priority": priority,
         "needs": needs,
+        "price": _amount("price", price),
+        "budget": _amount("budget", budget),
     }
     return present(fields)
+
+
+def _amount(name: str, value: Amount | None) -> str | None:
+    if value is None:
+        return None
+    if isinstance(value, float):
+        # Fifteen digits drop the binary error of sums such as 0.1 + 0.2.
+        value = Decimal(f"{value:.15g}")
+    text = f"{value:f}" if isinstance(value, Decimal) else str(value)
+    if not re.fullmatch(r"[0-9]{1,12}(\.[0-9]{1,6})?", text):
+        advice = "use a number such as 20 or 0.05, with at most 6 decimal places"
+        raise UsageError(f"{name}={text} is not an amount", advice)
+    return text
 
 
 def with_owners(

@@ -31,6 +31,7 @@ _REASONS = {
     "cancelled": "it was cancelled",
     "refused_by_ledger": "the ledger refused the result, or the job ran out of time before",
     "poison": "every node that tried it failed, so no further node was asked",
+    "over_budget": "the job reached its budget",
     "after": "a job that it waited for did not succeed",
 }
 

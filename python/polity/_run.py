@@ -16,6 +16,7 @@ from ._job import Job
 from ._node import Node
 from ._order import (
     PYTHON,
+    Amount,
     execution_fields,
     present,
     task_names,
@@ -54,9 +55,12 @@ def run(
     private: bool = False,
     min_trust: int | None = None,
     measured_boot: bool = False,
+    price: Amount | None = None,
+    budget: Amount | None = None,
     after: Job | str | Iterable[Job | str] | None = None,
     output: FilePath | None = None,
     progress: bool = True,
+    network: str | None = None,
 ) -> Job:
     """Runs a Python script, a notebook or a WebAssembly program on the machines of your network.
 
@@ -66,7 +70,7 @@ def run(
 
     program: a file that ends with .py, .ipynb or .wasm. Modules beside a script or notebook that
         it imports travel with it. Of a notebook the code cells run.
-    each: files, or patterns such as 'data/*.csv'.
+    each: files, or patterns such as 'data/*.csv' or 's3://BUCKET/raw/*.csv'.
     inputs: files that every task has. Directories keep their tree.
     args: arguments of the program; '{}' stands for the name of the task's file, and '{x}' for its
         parameter x. Default: the name of the file.
@@ -82,17 +86,22 @@ def run(
     wall, timeout: how long one task, and the whole job, may take: seconds, or a text such as '10m'.
     min_trust: use only nodes that you trust this much, from 0 to 3; see `polity trust list`.
     measured_boot: use only nodes whose TPM proves boot values that you pinned.
+    price: what you pay other owners for a billion units of fuel.
+    budget: the cost at which the job stops; the remaining tasks fail. It needs a price.
     owners: names or keys of the owners whose nodes run the tasks.
     private: keeps program, data, names and results among your nodes and those of `owners`. These
         compare their results, and nobody else audits them.
     after: jobs, or their ids, that must succeed first.
     output: a directory for all results and the receipt, once the job is finished.
+    network: a name of `polity network list`, to run there as a guest. Default: $POLITY_NETWORK.
     """
     path = Path(program).expanduser()
     _check_kinds(args, params=params, env=env)
     if output is not None:
         _files.check_free(Path(output))
-    node = Node()
+    node = Node(network=network)
+    if private and node.network:
+        raise UsageError("a guest cannot run private jobs", "use a node of your own")
     if owners:
         needs = with_owners(node, needs, owners)
     upload = str(uuid.uuid4()) if private else None
@@ -113,7 +122,8 @@ def run(
         else:
             modules = _script.files(path)
         modules = _script.without_secrets(modules, shared)
-        others = [n for n in modules if n not in shared or not shared[n].samefile(modules[n])]
+        local = {name: file for name, file in shared.items() if file.exists()}
+        others = [n for n in modules if n not in local or not local[n].samefile(modules[n])]
         _refuse_same(others, shared)
         _refuse_same(modules, files)
         shared = {**shared, **modules}
@@ -177,6 +187,8 @@ def run(
         needs=needs,
         min_trust=min_trust,
         measured_boot=measured_boot,
+        price=price,
+        budget=budget,
     ) | present(
         {
             "kind": "private" if private else None,
@@ -208,9 +220,9 @@ def run(
     )
 
 
-def job(id: str | None = None, *, progress: bool = True) -> Job:  # noqa: A002
+def job(id: str | None = None, *, progress: bool = True, network: str | None = None) -> Job:  # noqa: A002
     """A job that was ordered before, by its id or the end of its id; without one, the latest."""
-    node = Node()
+    node = Node(network=network)
     jobs = [summary["job"] for summary in node.request("GET", "/v1/jobs")]
     found = jobs[:1] if id is None else [job for job in jobs if job == id or job.endswith(id)]
     if len(found) != 1:

@@ -12,8 +12,8 @@ use crate::{
 use anyhow::{Context as _, bail};
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
-/// Debian packages of `unshare`, `nsenter`, `mount`, `ip`, `nft`, `miniupnpd`, `xz` and `git`.
-const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils git";
+/// Debian packages of `unshare`, `nsenter`, `mount`, `ip`, `nft`, `miniupnpd`, `xz`, `git`, `hledger`.
+const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils git hledger";
 /// Debian packages with a server that tests start by themselves. Each has a service of its name.
 const SERVERS: [&str; 3] = ["mosquitto", "nginx", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl logrotate";
@@ -47,6 +47,7 @@ pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
             ("miniupnpd", "--version"),
             ("xz", "--version"),
             ("git", "--version"),
+            ("hledger", "--version"),
         ];
         tools.into_iter().find(|(tool, arg)| !succeeds(Command::new(tool).arg(arg)))
     };

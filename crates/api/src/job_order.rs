@@ -5,7 +5,7 @@ use crate::{ApiError, Code, ProgramName, path::JOBS_PATH, request::list::AddTask
 use objects::Cid;
 use protocol::{
     Common, Input, JobId, Kind, Limits, NodeRequirements, Placement, Priority, TaskIndex, TaskSpec,
-    TaskTable, Time, Verification, case_name,
+    TaskTable, Time, Verification, accounts::Amount, case_name,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -85,6 +85,12 @@ pub struct JobOrder {
     #[serde(default, skip_serializing_if = "is_default")]
     #[serde(deserialize_with = "crate::json_object::one")]
     pub needs: NodeRequirements,
+    /// What the owner pays to other owners for a billion units of fuel.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub price: Option<Amount>,
+    /// The cost at which the job stops. It needs a price.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Amount>,
     /// Any text that is new for each job. If the node has a job that was ordered with the same key,
     /// it answers with that one and starts none. So a client that got no answer can repeat its
     /// request.
@@ -228,6 +234,8 @@ impl JobOrder {
             priority: Priority::default(),
             deadline: None,
             needs: NodeRequirements::default(),
+            price: None,
+            budget: None,
             idempotency_key: None,
             upload: None,
         }

@@ -176,7 +176,7 @@ impl<N: NodeApi> Session<N> {
         }
         let bytes = self.node.receipt(job).await?;
         let receipt = results.write_receipt(&bytes)?;
-        let report = receipt::check(&bytes, &self.home.genesis, job, &ended.job_progress)
+        let (_, report) = receipt::check(&bytes, &self.home.genesis, job, &ended.job_progress)
             .map_err(|reason| Failure::new(Exit::Unverified, format!("the receipt: {reason}")))?;
         ended.check_complete()?;
         let outcome = |task| ended.job_progress.outcome(task).cloned();

@@ -7,6 +7,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod accounting;
 mod capability;
 pub mod certificates;
 pub mod chain;

@@ -57,7 +57,7 @@ pub(crate) struct Metrics {
 }
 
 /// Labels for the reasons why a task ends without agreement.
-const UNSETTLED_LABELS: [&str; 9] = [
+const UNSETTLED_LABELS: [&str; 10] = [
     "dissent",
     "undecided",
     "refuted",
@@ -67,6 +67,7 @@ const UNSETTLED_LABELS: [&str; 9] = [
     "refused_by_ledger",
     "after",
     "poison",
+    "over_budget",
 ];
 
 fn unsettled_index(why: &NotAgreed) -> usize {
@@ -80,6 +81,7 @@ fn unsettled_index(why: &NotAgreed) -> usize {
         NotAgreed::RefusedByLedger => 6,
         NotAgreed::After(_) => 7,
         NotAgreed::Poison => 8,
+        NotAgreed::OverBudget => 9,
     }
 }
 

@@ -273,7 +273,7 @@ mod tests {
             (Verification::SINGLE, Default::default(), Default::default());
         let order = FlowOrder {
             job: JobId(program),
-            terms: OrderTerms { program, verification, limits, needs },
+            terms: OrderTerms { program, verification, limits, needs, price: None },
             issued: Time(0),
             expires: Time(168 * HOUR),
             finished: None,

@@ -74,6 +74,7 @@ impl FlowHandle {
             },
             timeout_ms: Some(lifetime_ms),
             needs: terms.needs.clone(),
+            price: terms.price,
             idempotency_key: Some(key),
             ..JobOrder::of(terms.program)
         };

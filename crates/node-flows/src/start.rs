@@ -62,6 +62,9 @@ impl Flows {
         if spec.stages.values().any(|stage| stage.needs.asks_for_trust()) {
             self.home().require_rules(protocol::trust::TRUST_RULES).await?;
         }
+        if spec.stages.values().any(|stage| stage.price.is_some()) {
+            self.home().require_rules(protocol::accounts::ACCOUNT_RULES).await?;
+        }
         if self.spec_of(name).await?.is_some() {
             let flow = self.find(name).await?;
             flow.tune(spec).await?;

@@ -72,6 +72,10 @@ pub struct Config {
     pub(crate) tpm: node_trust::boot::Config,
     /// The judgement of other owners.
     pub(crate) trust: node_trust::Config,
+    /// The terms for the jobs of guests.
+    pub(crate) guests: crate::api_service::GuestConfig,
+    /// Accounts with other owners.
+    pub(crate) accounts: node_accounts::Config,
     /// The local API.
     pub gateway: gateway::Config,
 }
@@ -102,6 +106,8 @@ impl Default for Config {
             catalog: catalog::Config::default(),
             trust: node_trust::Config::default(),
             tpm: node_trust::boot::Config::default(),
+            guests: Default::default(),
+            accounts: node_accounts::Config::default(),
             gateway: gateway::Config::default(),
         }
     }

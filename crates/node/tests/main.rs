@@ -4,7 +4,9 @@
 #![allow(clippy::unwrap_used)]
 
 mod access;
+mod accounts;
 mod background_node;
+mod buckets;
 mod catalog;
 mod cluster;
 mod edge;

@@ -306,6 +306,7 @@ pub fn reason_text(why: &NotAgreed) -> &'static str {
         NotAgreed::Poison => {
             "not agreed: every node that tried the task failed, so no further node was asked"
         }
+        NotAgreed::OverBudget => "stopped: the job has reached its budget",
         NotAgreed::After(_) => "not run: a job that it waited for did not succeed",
     }
 }

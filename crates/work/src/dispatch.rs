@@ -42,6 +42,7 @@ impl Work {
     /// Assigns tasks until there are no free slots or no tasks for them.
     pub(crate) fn dispatch(&mut self, step: &mut StepContext<'_>) {
         while !(step.free_nodes.is_empty() && step.jobs_to_schedule.is_empty()) {
+            self.enforce_budgets(step);
             let free_nodes = std::mem::take(&mut step.free_nodes);
             let jobs_to_schedule = std::mem::take(&mut step.jobs_to_schedule);
             let mut queue = self.queue_snapshot();
@@ -133,7 +134,8 @@ impl Work {
         let room = queue.open < u64::from(self.config.open_tasks)
             || entry.running < self.config.open_least;
         let quota = self.quota(&entry.submitter);
-        room && queue.share(&entry.submitter) + entry.replicas <= u64::from(quota.replicas)
+        room && self.jobs.get(&entry.job).is_some_and(JobRecord::affords_task)
+            && queue.share(&entry.submitter) + entry.replicas <= u64::from(quota.replicas)
     }
 
     /// Starts tasks of these jobs, in the order of the queue.

@@ -11,7 +11,7 @@ use crate::{
     step::StepContext,
 };
 use identity::PublicKey;
-use protocol::{Attempt, JobEvent, JobId, TaskIndex, draw::SkipReason};
+use protocol::{Attempt, Ineligible, JobEvent, JobId, NoResult, TaskIndex, draw::SkipReason};
 use std::collections::BTreeSet;
 
 /// Which skipped candidates the home may ask again if no other candidate is left.
@@ -341,8 +341,19 @@ impl Work {
         // A program that fails on the usable nodes must not wait for those that trust keeps away.
         let has_failed = attempts.rounds >= rounds
             && attempts.skips.values().any(|reason| *reason == SkipReason::NoResult);
+        // Nor must a job that the suitable nodes decline wait for the unsuitable ones.
+        let is_declined = attempts.rounds >= rounds
+            && attempts
+                .replicas
+                .iter()
+                .any(|it| matches!(it.no_result, Some(NoResult::LowPrice | NoResult::NoCredit)));
+        let is_unsuitable = |node| {
+            let unmet = self.unmet_requirement(record, &node);
+            !matches!(unmet, None | Some(Ineligible::Cordoned { .. } | Ineligible::Window))
+        };
         let spent = |candidate: &CandidateIndex| {
-            (has_failed && self.is_kept_away(record, &record.node(*candidate)))
+            (is_declined && is_unsuitable(record.node(*candidate)))
+                || (has_failed && self.is_kept_away(record, &record.node(*candidate)))
                 || attempts
                     .skips
                     .get(candidate)

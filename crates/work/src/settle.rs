@@ -67,6 +67,9 @@ impl JobRecord {
 impl Work {
     /// Ends a task whose replicas all revealed the same outcome.
     pub(crate) fn agree(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
+        if self.jobs.get(&job).is_some_and(JobRecord::has_spent_budget) {
+            return self.unsettle(job, task, NotAgreed::OverBudget, step);
+        }
         self.skip_barred(job, task, step);
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let Some(settlement) = settlement_of(record, task) else { return };
@@ -92,10 +95,12 @@ impl Work {
         }
         let ran =
             attempts.live().into_iter().filter_map(|attempt| attempts.replica(attempt).took_ms);
+        self.charge(&job, outcome.fuel, &nodes);
         self.record_work(&job, task, &attempts);
         self.record_holders(&job, &outcome, &nodes);
         self.record_speeds(&nodes, outcome.fuel, ran.collect());
         step.event(job, JobEvent::Agreed { outcome: outcome.clone(), executors: nodes.clone() });
+        self.charge_guest(job, outcome.fuel, nodes.len(), step);
         // A flow fetches what it needs, and keeps it for its own time.
         if !self.jobs.get(&job).is_some_and(JobRecord::is_of_flow) {
             step.effect(Effect::Keep { job, outcome, from: nodes });

@@ -11,7 +11,7 @@ use crate::{
     connect,
     content::spread::put_and_spread,
     device_names::DeviceNames,
-    job::{collect, origin::Origin, select},
+    job::{collect, cost::Estimate, origin::Origin, select},
     out::Out,
 };
 use api::NodeApi;
@@ -76,6 +76,16 @@ pub(super) async fn order_with_dir(
     } = request;
     if let Some(dir) = &result_options.output {
         collect::check_task_names(&result_options.collect, dir, &plan.table)?;
+    }
+    if (plan.table.private().is_some()
+        || plan.box_arch.is_some()
+        || result_options.durability.is_some())
+        && data.guest_grant()?.is_some()
+    {
+        return Err(Failure::usage(
+            "a guest cannot use --private, --durability or boxes; nothing was sent",
+        )
+        .next("run this job through a node of your own"));
     }
     let (session, missing) = Session::open_for(connect::node(data)?, data, &plan).await?;
     let request = run_request(&session, plan, missing, &execution, old_verification, out).await?;
@@ -245,6 +255,7 @@ fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit
         serde_json::json!({ "name": task.name, "args": args, "params": task.params })
     };
     let missing = missing.len();
+    let estimate = Estimate::of(request, known);
     let whole = serde_json::json!({
         "program": plan.program,
         "table": plan.table_block.cid,
@@ -257,10 +268,14 @@ fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit
         "tasks": plan.table.tasks().map(task).collect::<Vec<_>>(),
         "known": known.count(),
         "blocks_to_send": missing,
+        "cost": estimate,
     });
     out.data(&whole, || plan.table.tasks().map(|task| format!("{}\n", task.name)).collect())?;
     let most = text::format_size((missing * CHUNK_BYTES) as u64);
     out.print_message(format!("{} to send, {most} at most", text::plural(missing, "block")));
+    if let Some(estimate) = estimate {
+        out.print_message(estimate.text());
+    }
     out.print_message("No job was submitted: this was a dry run.");
     Ok(Exit::Success)
 }

@@ -108,6 +108,7 @@ Examples:
   polity run fit.wasm --each 'data/*.csv' --save fit.toml --dry-run
   polity run fit.toml --fuel 5G --after last
   polity run sim.wasm --array 5000 --priority low --deadline 12h
+  polity run fit.py --each 'data/*.csv' --price 20 --budget 500
   polity run train.wasm --gpus 1 --label zone=north --class internal
   polity run fit.py --each 'patients/*.csv' --private --owner 'Lab B'
   polity run check.py --all-nodes --label site=lab1 --read /var/log/app

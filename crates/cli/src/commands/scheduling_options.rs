@@ -8,7 +8,7 @@ use crate::{
 use api::NodeInfo;
 use client::{failure::Failure, job::deadline::Deadline, local_time, text};
 use identity::PublicKey;
-use protocol::{Class, Priority, Scheduling, fleet::Labels, trust::Grade};
+use protocol::{Class, Priority, Scheduling, accounts::Amount, fleet::Labels, trust::Grade};
 use std::collections::BTreeSet;
 
 /// When and where a job runs.
@@ -62,6 +62,12 @@ pub(super) struct SchedulingOptions {
     /// Use only nodes whose TPM proves boot values that you pinned
     #[arg(long)]
     pub(super) measured_boot: bool,
+    /// What you pay other owners for a billion units of fuel. Nodes with a higher price decline
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
+    pub(super) price: Option<Amount>,
+    /// Stop the job at this cost, and keep its results so far. Needs --price
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
+    pub(super) budget: Option<Amount>,
     /// The values for options that are not given.
     #[arg(skip)]
     pub(super) defaults: Scheduling,
@@ -145,7 +151,14 @@ impl SchedulingOptions {
             class: self.class.unwrap_or(defaults.class),
         };
         let priority = self.priority.unwrap_or(self.defaults.priority);
-        Ok(Scheduling { priority, deadline: None, needs })
+        let (price, budget) =
+            (self.price.or(self.defaults.price), self.budget.or(self.defaults.budget));
+        if budget.is_some() && price.is_none() {
+            return Err(Failure::usage(
+                "--budget needs --price, because a job without a price costs nothing",
+            ));
+        }
+        Ok(Scheduling { priority, deadline: None, needs, price, budget })
     }
 }
 

@@ -2,6 +2,7 @@
 //! explanations of `polity job explain`.
 
 pub(crate) mod collect;
+pub(crate) mod cost;
 pub(crate) mod explain;
 pub(crate) mod job_file;
 pub(crate) mod limit_options;

@@ -175,6 +175,11 @@ impl Observer for ProgressDisplay<'_> {
                     node.short()
                 ));
             }
+            JobEvent::Skipped { node, reason: SkipReason::Refused, .. }
+                if self.refusing.insert(*node) =>
+            {
+                self.remark(format!("node …{} declines tasks of this job", node.short()));
+            }
             JobEvent::Unsettled { task, why } => {
                 let line = format!("{}: {}", name(task), reason_text(why));
                 self.remark(self.out.paint(Tone::Bad, &line));

@@ -31,7 +31,7 @@ const SOURCE_KEYS: &[&str] = &[
 const STAGE_KEYS: &[&str] = &[
     "run", "in", "key", "shards", "verify", "early", "memory", "fuel", "output", "wall", "state",
     "every", "keep", "buffer", "args", "with", "env", "files", "requirements", "rules", "labels",
-    "owners", "class",
+    "owners", "class", "price",
 ];
 #[rustfmt::skip]
 const SINK_KEYS: &[&str] = &[
@@ -213,6 +213,7 @@ fn stage(mut section: Section<'_>, dir: &Path) -> Result<StageDraft, Failure> {
     spec.limits = limits(&mut section, spec.state_bytes)?;
     spec.every_ms = section.get("every", Field::duration_ms)?;
     spec.retention = retention(&mut section)?;
+    spec.price = section.get("price", |field| field.parse(str::parse))?;
     spec.needs.labels = section.get("labels", labels)?.into_iter().flatten().collect();
     spec.needs.class = section.get("class", |field| field.parse(str::parse))?.unwrap_or_default();
     section.finish().map(|()| stage)

@@ -103,9 +103,17 @@ impl Home {
         let (network, key) = (self.chain.network(), self.key.clone());
         let written =
             blocking(move || BuiltReceipt::of(Receipt::seal(body, network, &key), network));
-        let BuiltReceipt { file, blocks, mut cache_entries, settled, unsettled } = written.await?;
+        let acknowledged = self.accounting.wait().await.clone().acknowledge(record.clone());
+        let (written, acknowledged) = tokio::join!(written, acknowledged);
+        if let Err(error) = acknowledged {
+            self.record_error(job, Step::Receipt, error.message);
+            return Ok(());
+        }
+        let BuiltReceipt { file, blocks, mut cache_entries, settled, unsettled } = written?;
         // The cache would keep the state after every step.
-        cache_entries.retain(|_| !record.is_of_flow());
+        // A guest can choose its executors, so the owner must not get its results.
+        let is_cached = !record.is_of_flow() && self.guest_grant(&job).is_none();
+        cache_entries.retain(|_| is_cached);
         let blobs = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
         // The receipt and the cache entries are durable before the job counts as finished.
         let (kept, written) = match private {

@@ -1,6 +1,7 @@
 //! The worker runs replicas of the tasks that homes assign to this node: it executes them, commits
 //! to the outcomes, and reveals them when the home has shown it the complete set of commitments.
 
+mod billing;
 mod box_outcomes;
 mod commitment_log;
 mod compilations;
@@ -34,6 +35,7 @@ pub(crate) use statement_sender::tests::sample_order;
 pub use unrevealed_outputs::UnrevealedOutputs;
 
 use crate::{
+    accounting::Accounting,
     chain::Chain,
     messenger::{InboundMessage, Messenger, NodeMessage},
     restrictions::Restrictions,
@@ -116,6 +118,8 @@ pub struct Parts {
     pub commitment_log: Arc<CommitmentLog>,
     pub box_outcomes: BoxOutcomes,
     pub restrictions: Restrictions,
+    /// `None` for the further executors of a process, which work only for their own owner.
+    pub accounting: Option<Accounting>,
     pub unrevealed: Arc<UnrevealedOutputs>,
 }
 
@@ -196,6 +200,9 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
         });
     }
     worker.parts.restrictions.known().await;
+    if let Some(accounting) = &worker.parts.accounting {
+        accounting.wait().await;
+    }
     while let Some(inbound) = inbound.recv().await {
         worker.handle(inbound.from, inbound.message);
         // The sender may have gone away.
@@ -214,8 +221,7 @@ impl Worker {
             ToWorker::Close { job, tasks } => {
                 let roster = self.roster();
                 let acts_for = |home: &PublicKey| acts_for(&roster, &from, home);
-                let blocks = self.lock().close(acts_for, &job, &tasks);
-                self.parts.unrevealed.withdraw(&blocks);
+                self.close(&acts_for, job, tasks);
             }
         }
     }
@@ -284,20 +290,20 @@ impl Worker {
             return;
         };
         if let Err(rejected) = self.loading.push(submitter, new_replicas) {
-            self.decline_busy(from, job, rejected);
+            self.decline_all(from, job, rejected, NoResult::Busy);
         }
     }
 
-    /// Forgets these replicas and answers that the worker is busy.
-    fn decline_busy(&self, home: PublicKey, job: JobId, replicas: Vec<Replica>) {
+    /// Forgets these replicas and tells the home why.
+    fn decline_all(&self, home: PublicKey, job: JobId, replicas: Vec<Replica>, reason: NoResult) {
         if replicas.is_empty() {
             return;
         }
-        let busy = replicas.iter().map(|replica| {
+        let declined = replicas.iter().map(|replica| {
             self.lock().forget(&replica.id());
-            (replica.task, replica.attempt, NoResult::Busy)
+            (replica.task, replica.attempt, reason)
         });
-        self.decline(home, job, busy.collect());
+        self.decline(home, job, declined.collect());
     }
 
     /// Tells the home that these replicas have no result, in messages of at most the size that a
@@ -314,6 +320,9 @@ impl Worker {
         let Some(first) = replicas.first() else { return };
         let (job, order) = (first.job, first.order.clone());
         let home = self.lock().home(&first.id()).unwrap_or(first.home);
+        if let Err(reason) = self.check_account(&order) {
+            return self.decline_all(home, job, replicas, reason);
+        }
         let from = self.sources(home, &order.payload);
         // All replicas of an assignment are in one table.
         if let Some(source) = first.source() {
@@ -331,7 +340,7 @@ impl Worker {
                 busy.push(rejected);
             }
         }
-        self.decline_busy(home, job, busy);
+        self.decline_all(home, job, busy, NoResult::Busy);
     }
 
     /// Checks an order independently of the home that sent it.
@@ -404,20 +413,7 @@ impl Worker {
             _closed = closed => return,
         };
         match executed {
-            Ok(Execution { outcome, hidden_blocks }) => {
-                let salt = statement_sender::salt(&self.parts.key, &replica);
-                let committed = self.lock().finish(
-                    &replica.id(),
-                    &replica.order.payload,
-                    outcome,
-                    salt,
-                    hidden_blocks,
-                );
-                match committed {
-                    Ok((home, commitment)) => self.commit(home, replica, commitment),
-                    Err(blocks) => self.parts.unrevealed.withdraw(&blocks),
-                }
-            }
+            Ok(execution) => self.finish(replica, execution),
             Err(reason) => {
                 let home = self.lock().forget(&replica.id()).unwrap_or(replica.home);
                 let declined = vec![(replica.task, replica.attempt, reason)];
@@ -430,15 +426,15 @@ impl Worker {
     /// replica that finds the queue full is declined.
     fn commit(&self, home: PublicKey, replica: Replica, commitment: Commitment) {
         if !self.statement_sender.try_commit(home, replica.job, commitment) {
-            let blocks = self.lock().close(|_| true, &replica.job, &[replica.task]);
-            self.parts.unrevealed.withdraw(&blocks);
-            self.decline_busy(home, replica.job, vec![replica]);
+            self.close(&|_| true, replica.job, vec![replica.task]);
+            self.decline_all(home, replica.job, vec![replica], NoResult::Busy);
         }
     }
 
     /// Gives the same outcome whenever it is called for one replica, also after a restart.
     async fn outcome_of(&self, replica: &Replica) -> Result<Execution, NoResult> {
         let Parts { fault_injection, executor, box_outcomes, unrevealed, clock, .. } = &self.parts;
+        self.check_account(&replica.order)?;
         // All other kinds run in the deterministic engine.
         if replica.order.payload.kind != Kind::Box {
             return fault_injection.execute(replica, executor).await;
@@ -519,6 +515,9 @@ impl Worker {
                     Some(Opening::Repeated(_)) | None => {}
                 }
             }
+        }
+        if !self.record_reveals(from, job, &new_reveals) {
+            return;
         }
         self.parts.unrevealed.release(&public);
         for revealed in self.statement_sender.sign_reveals(job, new_reveals) {

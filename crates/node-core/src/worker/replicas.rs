@@ -164,6 +164,10 @@ impl Replicas {
         self.states.get(replica_id).map(ReplicaState::home)
     }
 
+    pub(super) fn has_task(&self, job: JobId, task: TaskIndex) -> bool {
+        self.states.range((job, task, Attempt(0))..=(job, task, Attempt(u16::MAX))).next().is_some()
+    }
+
     pub(super) fn expect_result(&mut self, replica_id: ReplicaId, home: PublicKey) {
         self.states
             .entry(replica_id)

@@ -70,6 +70,7 @@ async fn world_with(runtime: Arc<dyn Runtime>) -> World {
         fault_injection: Arc::new(Honest),
         commitment_log: Arc::default(),
         restrictions: Default::default(),
+        accounting: None,
         box_outcomes: BoxOutcomes::new(dir.path().join("outcomes")),
         unrevealed,
     };

@@ -8,10 +8,16 @@ use std::collections::BTreeMap;
 
 const MAX_LINES: usize = 20;
 
-/// Lists the skips that were the home's own choice, because they steer the draw.
+/// Lists the skips that were the home's own choice, and refusals, which a low price can provoke. Both
+/// steer the draw.
 pub(super) fn lines(receipt: &ValidReceipt) -> Vec<String> {
     let mut chosen = counts(receipt);
-    chosen.retain(|skip, _| skip.reason == SkipReason::Unfit);
+    let price = receipt.receipt.body.order.payload.terms.price;
+    chosen.retain(|skip, _| matches!(skip.reason, SkipReason::Unfit | SkipReason::Refused));
+    let declined = match price {
+        Some(price) => format!("declined the job at its price of {price}"),
+        None => "declined the job, which has no price".into(),
+    };
     // A receipt need not say who owns a skipped node.
     let why = match receipt.receipt.body.order.payload.kind.is_private() {
         true => "not of an owner that this private job names, or left out by its submitter",
@@ -19,6 +25,7 @@ pub(super) fn lines(receipt: &ValidReceipt) -> Vec<String> {
     };
     let line = |(skip, tasks): (&Skip, &usize)| {
         let (node, tasks) = (skip.node.short(), text::plural(*tasks, "task"));
+        let why = if skip.reason == SkipReason::Refused { &declined } else { why };
         row("skipped", &format!("…{node} in {tasks}: {why}"))
     };
     let mut lines: Vec<_> = chosen.iter().take(MAX_LINES).map(line).collect();

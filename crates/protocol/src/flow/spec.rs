@@ -1,7 +1,7 @@
 //! A flow as its owner describes it.
 
 use super::{Format, SinkAddress, SourceAddress};
-use crate::{Limits, NodeRequirements, Verification};
+use crate::{Limits, NodeRequirements, Verification, accounts::Amount};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +69,9 @@ pub struct StageSpec {
     pub limits: Limits,
     #[serde(default)]
     pub needs: NodeRequirements,
+    /// What the owner pays to other owners for a billion units of fuel.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub price: Option<Amount>,
     /// The largest state of a shard.
     #[serde(default = "usual_state_bytes")]
     pub state_bytes: u64,
@@ -168,6 +171,8 @@ pub struct OrderTerms {
     pub verification: Verification,
     pub limits: Limits,
     pub needs: NodeRequirements,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub price: Option<Amount>,
 }
 
 impl FlowSpec {
@@ -210,6 +215,7 @@ impl StageSpec {
             early: false,
             limits: Limits::default(),
             needs: NodeRequirements::default(),
+            price: None,
             state_bytes: usual_state_bytes(),
             every_ms: None,
             retention: Retention::default(),

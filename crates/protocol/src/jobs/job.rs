@@ -183,7 +183,8 @@ impl Job {
     pub fn rules(&self) -> u32 {
         let of_needs =
             if self.terms.needs.asks_for_trust() { crate::trust::TRUST_RULES } else { 1 };
-        self.kind.rules().max(of_needs)
+        let of_price = self.terms.price.map_or(1, |_| crate::accounts::ACCOUNT_RULES);
+        self.kind.rules().max(of_needs).max(of_price)
     }
 
     /// Whether the job can have this task. Tasks can be added to a standing order.

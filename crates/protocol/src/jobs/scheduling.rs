@@ -1,6 +1,6 @@
 //! The scheduling of a job: its priority, its deadline, and its requirements for nodes.
 
-use crate::{Error, Ineligible, Time, limits, trust::Grade};
+use crate::{Error, Ineligible, Time, accounts::Amount, limits, trust::Grade};
 use identity::PublicKey;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -182,6 +182,12 @@ pub struct Scheduling {
     pub deadline: Option<Time>,
     #[serde(skip_serializing_if = "is_default")]
     pub needs: NodeRequirements,
+    /// What the owner pays to each executor for a billion units of fuel.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub price: Option<Amount>,
+    /// The cost at which the home stops the job. At most one task exceeds it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Amount>,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -208,6 +214,12 @@ impl Scheduling {
             if deadline > expires {
                 return wrong(format!("it expires at {expires}, before its deadline {deadline}"));
             }
+        }
+        if self.budget.is_some() && self.price.is_none() {
+            return wrong("it has a budget, but no price; add a price".into());
+        }
+        if self.budget == Some(Amount::ZERO) {
+            return wrong("its budget is 0, so no task could run; raise the budget".into());
         }
         let needs = &self.needs;
         check_labels(&needs.labels)?;
@@ -267,7 +279,12 @@ mod tests {
             class: Class::Internal,
             ..NodeRequirements::default()
         };
-        let terms = Scheduling { priority: Priority::High, deadline: Some(Time(9)), needs };
+        let terms = Scheduling {
+            priority: Priority::High,
+            deadline: Some(Time(9)),
+            needs,
+            ..Scheduling::default()
+        };
         let bytes = canonical::encode(&terms);
         assert_eq!(canonical::decode::<Scheduling>(&bytes, bytes.len()), Ok(terms));
     }

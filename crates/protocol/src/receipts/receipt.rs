@@ -64,6 +64,8 @@ pub enum NotAgreed {
     /// So many nodes had no result, or were lost while they ran the task, that the home asks no
     /// further ones.
     Poison,
+    /// The job's budget did not cover it.
+    OverBudget,
 }
 
 /// The claims about a task on which there is a verdict.

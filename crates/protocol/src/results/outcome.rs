@@ -96,6 +96,11 @@ pub enum NoResult {
     Refused,
     /// The node has another engine than the one that the order names.
     OtherEngine,
+    /// The order pays less than the node's price. Like the next reason, it occurs only from
+    /// [`crate::accounts::ACCOUNT_RULES`] on.
+    LowPrice,
+    /// The submitter has used up its credit with the node's owner.
+    NoCredit,
 }
 
 impl fmt::Display for NoResult {
@@ -110,6 +115,8 @@ impl fmt::Display for NoResult {
             Self::HostFailure => "the machine has no room, or its store failed",
             Self::Busy => "there is too much to do",
             Self::Refused => "the order is not accepted",
+            Self::LowPrice => "the order pays less than the node's price",
+            Self::NoCredit => "the submitter's credit is used up",
             Self::OtherEngine => "the engine is another one than the order names",
         })
     }

@@ -116,7 +116,7 @@ impl World {
                 NotAgreed::Poison => !honest || self.setting.loses(),
                 NotAgreed::Refuted | NotAgreed::RefusedByLedger => !honest,
                 NotAgreed::Expired => !self.has_enough_honest_owners(job),
-                NotAgreed::Undecided | NotAgreed::After(_) => false,
+                NotAgreed::Undecided | NotAgreed::After(_) | NotAgreed::OverBudget => false,
             };
             assert!(
                 excused

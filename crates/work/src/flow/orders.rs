@@ -34,7 +34,13 @@ impl Flow {
     pub fn terms(&self, stage: &str, program: Cid, is_early: bool) -> OrderTerms {
         let spec = self.stage_spec(stage);
         let verification = spec.verify.filter(|_| !is_early).unwrap_or(Verification::SINGLE);
-        OrderTerms { program, verification, limits: spec.limits, needs: spec.needs.clone() }
+        OrderTerms {
+            program,
+            verification,
+            limits: spec.limits,
+            needs: spec.needs.clone(),
+            price: spec.price,
+        }
     }
 
     /// The terms of the orders that the flow needs now, each once.

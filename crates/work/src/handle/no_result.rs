@@ -55,7 +55,9 @@ impl Work {
 fn skip_reason(reason: NoResult) -> SkipReason {
     match reason {
         NoResult::Busy => SkipReason::Busy,
-        NoResult::Refused | NoResult::OtherEngine => SkipReason::Refused,
+        NoResult::Refused | NoResult::OtherEngine | NoResult::LowPrice | NoResult::NoCredit => {
+            SkipReason::Refused
+        }
         NoResult::StackOverflow
         | NoResult::HostOutOfMemory
         | NoResult::WallTime

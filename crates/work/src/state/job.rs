@@ -74,6 +74,8 @@ pub struct JobRecord {
     /// Details of the first tasks that ended without agreement.
     #[serde(rename = "left", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unfinished: Vec<UnfinishedTask>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) spending: Option<crate::budget::Spending>,
 
     // The queue.
     /// A paused job starts no replicas.
@@ -159,6 +161,7 @@ impl JobRecord {
             progress: Progress { waiting: count, ..Progress::default() },
             times: JobTimes::default(),
             unfinished: Vec::new(),
+            spending: None,
             paused: false,
             abandoned: false,
             last_turn,

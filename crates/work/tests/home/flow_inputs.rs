@@ -68,7 +68,8 @@ pub(crate) fn updates(job: JobId, node: PublicKey) -> Vec<FlowUpdate> {
         ended: true,
     };
     let (limits, needs) = (Limits::default(), NodeRequirements::default());
-    let terms = OrderTerms { program: cid, verification: Verification::SINGLE, limits, needs };
+    let terms =
+        OrderTerms { program: cid, verification: Verification::SINGLE, limits, needs, price: None };
     let (issued, expires) = (Time(1), Time(2));
     let order = FlowOrder { job, terms, issued, expires, finished: None, receipt: None };
     let problem = Problem { is_permanent: true, message: "m".into(), next: Some("n".into()) };

@@ -2,12 +2,14 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod budget;
 mod clock;
 mod disputes;
 mod eligibility;
 mod first_replica;
 mod flow_inputs;
 mod flows;
+mod guests;
 mod heartbeats;
 mod held_orders;
 mod inputs;

@@ -123,6 +123,7 @@ async fn explain_first(
     let first = stages.find_map(|(task, stage)| match stage {
         Stage::Unsettled(
             NotAgreed::Poison
+            | NotAgreed::OverBudget
             | NotAgreed::NoCandidates
             | NotAgreed::Expired
             | NotAgreed::RefusedByLedger,

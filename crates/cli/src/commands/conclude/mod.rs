@@ -13,7 +13,7 @@ pub(super) use run_context::RunContext;
 use super::model::rerun_files;
 use crate::{
     advice::{command_line, path_arg},
-    job::progress_display::ProgressDisplay,
+    job::{cost, progress_display::ProgressDisplay},
     out::{self, Out, Tone},
 };
 use api::NodeApi;
@@ -51,6 +51,7 @@ struct Conclusion {
     /// Refuted nodes, and the tasks that they lied about.
     refuted: BTreeMap<PublicKey, Vec<TaskIndex>>,
     shows: Option<String>,
+    usage: Vec<cost::OwnerUsage>,
 }
 
 impl Conclusion {
@@ -97,7 +98,8 @@ pub(super) async fn conclude<N: NodeApi>(
             out.print_message(format!("The prompts are not saved for reruns: {}", failure.message));
         }
     }
-    if !conclusion.refuted.is_empty() && conclusion.followed_result.names.is_empty() {
+    let names_owners = !conclusion.refuted.is_empty() || !conclusion.usage.is_empty();
+    if names_owners && conclusion.followed_result.names.is_empty() {
         conclusion.followed_result.names = OwnerNames::fetch(node).await?;
     }
     let kept = run.results.kept_files();
@@ -118,9 +120,15 @@ pub(super) async fn conclude<N: NodeApi>(
     if conclusion.followed_result.why == EndReason::Done {
         failed_tasks::print(node, &conclusion.followed_result, &run, out).await;
     }
+    if !conclusion.usage.is_empty() {
+        out.print_message(cost::usage_line(&conclusion.usage, &conclusion.followed_result.names));
+    }
     print_ending(&conclusion, &run, out);
     if let Some(shows) = &conclusion.shows {
         out.print_message(shows);
+    }
+    if run.data.guest_grant()?.is_some() {
+        super::network::print_usage(node, out).await;
     }
     let (collected, all_there) = joined_outputs::join(&conclusion.followed_result, &run, out)?;
     if !all_there && conclusion.exit == Exit::Success {
@@ -152,8 +160,14 @@ async fn store_receipt<N: NodeApi>(
 ) -> Result<Conclusion, Failure> {
     let results = &*run.results;
     let (exit, refuted) = (followed_result.exit(), followed_result.job_progress.refuted());
-    let mut conclusion =
-        Conclusion { followed_result, exit, receipt: None, refuted, shows: run.shows.clone() };
+    let mut conclusion = Conclusion {
+        followed_result,
+        exit,
+        receipt: None,
+        refuted,
+        shows: run.shows.clone(),
+        usage: Vec::new(),
+    };
     match conclusion.followed_result.job {
         Some(job)
             if conclusion.followed_result.job_progress.is_finished()
@@ -163,7 +177,8 @@ async fn store_receipt<N: NodeApi>(
             conclusion.receipt = Some(results.write_receipt(&bytes)?);
             match receipt::check(&bytes, genesis, job, &conclusion.followed_result.job_progress) {
                 // The verified receipt counts more than the events.
-                Ok(report) => {
+                Ok((receipt, report)) => {
+                    conclusion.usage = cost::usage(&receipt, &report);
                     conclusion.refuted = refuted_nodes(&report);
                     conclusion.shows = single_owner::label_receipt(genesis, &report);
                 }
@@ -369,6 +384,7 @@ fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
         "counts": job_progress.counts(),
         "refuted": refuted_json(&conclusion.refuted, &followed_result.names),
         "shows": conclusion.shows,
+        "usage": conclusion.usage,
     })
 }
 

@@ -101,6 +101,8 @@ pub(super) fn check_supported(
         ("--disk", needs.disk.is_some()),
         ("--group", !needs.group.is_empty()),
         ("--min-trust", needs.min_trust.is_some()),
+        ("--price", needs.price.is_some()),
+        ("--budget", needs.budget.is_some()),
         ("--measured-boot", needs.measured_boot),
         ("--near", needs.near.is_some()),
         ("--class", needs.class.is_some()),

@@ -84,6 +84,10 @@ impl JobFacts<'_> {
                 explanation.or_next("submit it again with more time: polity run … --timeout 1d")
             }
             NotAgreed::Cancelled => explanation,
+            NotAgreed::OverBudget => explanation.or_next(format!(
+                "to run the rest, type: polity rerun {} --failed --budget AMOUNT",
+                self.id()
+            )),
             NotAgreed::Poison => {
                 let explanation = explanation.and(self.replicas_at_end(task));
                 explanation.or_next(format!(

@@ -179,6 +179,8 @@ impl JobFacts<'_> {
             NoResult::BadProgram => "it cannot run this kind of program".into(),
             NoResult::HostFailure => "its disk is full, or its store failed".into(),
             NoResult::Busy => "it was too busy".into(),
+            NoResult::LowPrice => "its price is higher than the job's".into(),
+            NoResult::NoCredit => "your credit with its owner is used up".into(),
             NoResult::Refused => "it refused the job".into(),
             NoResult::OtherEngine => {
                 "it has another version of the engine than the job needs".into()
@@ -213,6 +215,12 @@ impl JobFacts<'_> {
             NoResult::Refused if self.is_private() => self.after_refusal(),
             NoResult::Refused => "compare the clocks with: polity doctor".into(),
             NoResult::OtherEngine => "compare the versions with: polity doctor".into(),
+            NoResult::LowPrice => {
+                "raise --price; see a node's price with: polity node describe NODE".into()
+            }
+            NoResult::NoCredit => {
+                "pay, or ask for more credit; see what you owe with: polity account list".into()
+            }
             NoResult::MissingObject | NoResult::Cancelled | NoResult::Busy => return None,
         })
     }

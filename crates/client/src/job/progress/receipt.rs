@@ -2,7 +2,7 @@
 
 use super::job_progress::{JobProgress, Stage};
 use crate::verify::{self, NetworkPins};
-use protocol::{Genesis, JobId, Report};
+use protocol::{Genesis, JobId, Receipt, Report};
 
 /// Checks that the receipt is valid, belongs to this job, and agrees with the events.
 pub fn check(
@@ -10,11 +10,12 @@ pub fn check(
     genesis: &Genesis,
     job: JobId,
     job_progress: &JobProgress,
-) -> Result<Report, String> {
+) -> Result<(Receipt, Report), String> {
     let pins = NetworkPins::one(genesis.network(), "data directory");
-    let (_, report, _) = verify::verify_receipt(bytes, &pins).map_err(|error| error.to_string())?;
+    let (receipt, report, _) =
+        verify::verify_receipt(bytes, &pins).map_err(|error| error.to_string())?;
     check_against_events(&report, job, job_progress)?;
-    Ok(report)
+    Ok((receipt, report))
 }
 
 fn check_against_events(

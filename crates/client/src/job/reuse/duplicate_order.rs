@@ -65,7 +65,11 @@ pub(crate) fn order_digest(job: &Job, after: &[JobId]) -> Digest {
     let content = (job.network, job.home, job.program, job.table, job.seed, job.engine);
     let terms = (job.limits, job.placement, job.verification, after);
     let queue = (job.terms.priority, &job.terms.needs);
-    let parts = [canonical::encode(&content), canonical::encode(&terms), canonical::encode(&queue)];
+    let mut parts =
+        [canonical::encode(&content), canonical::encode(&terms), canonical::encode(&queue)];
+    if let Some(price) = job.terms.price {
+        parts[2].extend(canonical::encode(&(price, job.terms.budget)));
+    }
     let domain = if job.kind.is_private() {
         "polity private order asked for"
     } else {

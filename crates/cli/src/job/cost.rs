@@ -1,0 +1,115 @@
+//! What a job has used on whose machines, and what it will cost.
+
+use client::{
+    job::{known::KnownResults, names::OwnerNames},
+    run::RunRequest,
+    text,
+};
+use identity::PublicKey;
+use protocol::{
+    Receipt, Report,
+    accounts::{Amount, Sum},
+};
+use serde::Serialize;
+use std::{cmp::Reverse, collections::BTreeMap};
+
+/// The maximum number of owners in the closing line.
+const NAMED: usize = 5;
+
+/// The agreed replicas of a job on the machines of one owner.
+#[derive(Serialize)]
+pub(crate) struct OwnerUsage {
+    owner: PublicKey,
+    tasks: u64,
+    fuel: u64,
+    cost: Sum,
+}
+
+/// The owner with the most fuel comes first.
+pub(crate) fn usage(receipt: &Receipt, report: &Report) -> Vec<OwnerUsage> {
+    let price = receipt.body.order.payload.terms.price.unwrap_or_default();
+    let mut by_owner = BTreeMap::new();
+    for outcome in &receipt.body.outcomes {
+        for &(_, owner) in report.settled.get(&outcome.task).iter().flat_map(|it| &it.executors) {
+            let usage = by_owner.entry(owner).or_insert(OwnerUsage {
+                owner,
+                tasks: 0,
+                fuel: 0,
+                cost: Sum::ZERO,
+            });
+            usage.tasks += 1;
+            usage.fuel = usage.fuel.saturating_add(outcome.fuel);
+            if owner != report.submitter {
+                usage.cost += price.for_fuel(outcome.fuel);
+            }
+        }
+    }
+    let mut all: Vec<_> = by_owner.into_values().collect();
+    all.sort_by_cached_key(|usage| Reverse(usage.fuel));
+    all
+}
+
+pub(crate) fn usage_line(usage: &[OwnerUsage], names: &OwnerNames) -> String {
+    let part = |it: &OwnerUsage| {
+        let name = names
+            .owner_name(&it.owner)
+            .map_or_else(|| text::short_id(it.owner), |name| text::escape(name).into());
+        format!("{} at {name}", text::format_number(it.fuel))
+    };
+    let mut parts: Vec<_> = usage.iter().take(NAMED).map(part).collect();
+    if usage.len() > NAMED {
+        parts.push(format!("and more at {}", text::plural(usage.len() - NAMED, "other owner")));
+    }
+    match usage.iter().map(|it| it.cost).sum() {
+        Sum::ZERO => format!("Fuel used: {}", parts.join(", ")),
+        cost => format!("Fuel used: {}; cost {cost}", parts.join(", ")),
+    }
+}
+
+/// The cost of the tasks without known results, if other owners run all their replicas.
+#[derive(Serialize)]
+pub(crate) struct Estimate {
+    /// If they need as much fuel as the known ones.
+    expected: Option<Sum>,
+    /// If all possible replicas reach the fuel limit.
+    maximum: Sum,
+    budget: Option<Amount>,
+}
+
+impl Estimate {
+    /// `None` without a price.
+    pub(crate) fn of(
+        RunRequest { plan, options, .. }: &RunRequest,
+        known: &KnownResults,
+    ) -> Option<Self> {
+        let price = options.scheduling.price?;
+        let tasks = plan.table.len().saturating_sub(known.count()) as i128;
+        let all = |each: i128, replicas: u16| Sum(each * tasks * i128::from(replicas));
+        let outcomes = known.parts.iter().flat_map(|part| &part.tasks);
+        let of_known: Sum = outcomes.map(|(.., outcome)| price.for_fuel(outcome.fuel)).sum();
+        let mean = of_known.0.checked_div(known.count() as i128);
+        Some(Self {
+            expected: mean.map(|mean| all(mean, options.verification.k)),
+            maximum: all(
+                price.for_fuel(plan.limits.fuel).millionths().into(),
+                options.verification.n,
+            ),
+            budget: options.scheduling.budget,
+        })
+    }
+
+    pub(crate) fn text(&self) -> String {
+        let maximum = format!("at most {} by the fuel limit", self.maximum);
+        let stop = self.budget.map(|it| format!(" The job stops at {it}.")).unwrap_or_default();
+        match self.expected {
+            Some(expected) => format!(
+                "Cost: about {expected}, judging by the known results, and {maximum}.{stop} Replicas on \
+                 your own machines lower it."
+            ),
+            None => format!(
+                "Cost: {maximum}.{stop} For an estimate, run a few tasks with a small --budget \
+                 first."
+            ),
+        }
+    }
+}
