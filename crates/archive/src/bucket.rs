@@ -96,9 +96,12 @@ impl Archive for Bucket {
     ) -> Answer<'a, Result<Option<String>, ArchiveError>> {
         Box::pin(async move {
             let (key, with_md5) = (self.key(name)?, self.demands_md5.load(Ordering::Relaxed));
+            let began = Instant::now();
             let reply = self.upload(&key, bytes.clone(), with_md5).await;
             // A server that refuses early may close the connection before its reason arrives.
-            let is_refused = reply.as_ref().map_or(true, |reply| reply.status.is_client_error());
+            let is_refused = reply
+                .as_ref()
+                .map_or(began.elapsed() < RETRY_WINDOW, |reply| reply.status.is_client_error());
             if with_md5 || !is_refused {
                 return reply?.success().map(|_| None);
             }

@@ -69,7 +69,7 @@ impl Retrieval {
         if let Some(bytes) = self.striped().await {
             match self.check(bytes).await {
                 Ok(bytes) => return Ok(bytes),
-                Err(_) => tracing::warn!(%self.piece, "a provider has sent a wrong stripe"),
+                Err(_) => tracing::warn!(piece = %self.piece, "a provider has sent a wrong stripe"),
             }
         }
         let (mut report, mut errors) = (format!("No provider delivers {}.", self.name), Vec::new());
