@@ -1,12 +1,19 @@
 //! `polity storage`: shows what a node stores, and runs maintenance of its store.
 
+mod location;
 mod pins;
+mod policy;
 mod shard_locations;
 mod status;
+mod tier;
+mod tier_add;
 
 use super::Context;
 use crate::{connect, content::maintenance};
-use api::MaintenanceTask;
+use api::{
+    MaintenanceTask,
+    tiers::{Tier, TierChange},
+};
 use client::{
     content::prefetch::Prefetcher, exit::Exit, failure::Failure, names::ContentName, text,
 };
@@ -20,7 +27,25 @@ Examples:
   polity storage gc --dry-run --grace 0s
   polity storage verify
   polity storage protect bafy… 4+2     survives the loss of any 2 of 6 nodes
-  polity storage where bafy…";
+  polity storage where bafy…
+  polity storage tier add warm /mnt/big/polity
+  polity storage policy weather --warm-after 7d
+  polity storage recall weather";
+
+const AFTER_MOVE: &str = "\
+Some blocks stay hot: directories and the indexes of files, protected content,
+what the node keeps for others, and what a job or a hotter policy needs.
+
+Examples:
+  polity storage move weather --to cold";
+
+const AFTER_RECALL: &str = "\
+Jobs and 'polity get' recall what they need by themselves; this command saves
+them the wait. 'polity storage where' says how much it would download.
+
+Examples:
+  polity storage recall weather
+  polity storage recall weather/2013";
 
 /// `polity storage …`
 #[derive(Debug, clap::Subcommand)]
@@ -39,7 +64,7 @@ pub(super) enum Command {
         #[arg(long)]
         dry_run: bool,
         /// Keep content that was stored within this time: 0s, 2h, 7d. Default: 1d
-        #[arg(long, value_name = "TIME", value_parser = grace)]
+        #[arg(long, value_name = "TIME", value_parser = time_ms)]
         grace: Option<u64>,
     },
     /// Fetch damaged content again from other nodes
@@ -53,8 +78,30 @@ pub(super) enum Command {
         #[arg(value_name = "DURABILITY", default_value = "4+2")]
         durability: Durability,
     },
-    /// Show which nodes hold the pieces of protected content
+    /// Show which tiers hold content, or which nodes if it is protected
     Where(shard_locations::Args),
+    /// Keep more than the disk holds: in a directory, a bucket or an archive
+    #[command(subcommand)]
+    Tier(tier::Command),
+    /// Set when content moves to colder tiers
+    Policy(policy::Args),
+    /// Move content to a colder tier now
+    #[command(after_help = AFTER_MOVE)]
+    Move {
+        /// The name or CID of the content
+        #[arg(value_name = "NAME")]
+        content: ContentName,
+        /// The tier: warm, cold or archive
+        #[arg(long, value_name = "TIER", value_parser = tier::parse)]
+        to: Tier,
+    },
+    /// Bring content back from colder tiers
+    #[command(after_help = AFTER_RECALL)]
+    Recall {
+        /// The name or CID of the content
+        #[arg(value_name = "NAME")]
+        content: ContentName,
+    },
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -73,6 +120,16 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
             MaintenanceTask::Protect { root, durability }
         }
         Command::Where(args) => return shard_locations::run(args, context).await,
+        Command::Tier(command) => return tier::run(command, context).await,
+        Command::Policy(args) => return policy::run(args, context).await,
+        Command::Move { content, to } => {
+            let content = location::resolve(&content, context).await?;
+            return tier::apply(TierChange::Move { content, tier: to }, context).await;
+        }
+        Command::Recall { content } => {
+            let content = location::resolve(&content, context).await?;
+            return tier::apply(TierChange::Recall { content }, context).await;
+        }
     };
     let node = connect::node(&context.data()?)?;
     let report = maintenance::run_and_print(&node, chore, context.out).await?;
@@ -84,7 +141,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
 }
 
 /// Parses a duration in milliseconds, which may be 0.
-fn grace(text: &str) -> Result<u64, String> {
+fn time_ms(text: &str) -> Result<u64, String> {
     match text {
         "0" | "0s" => Ok(0),
         text => text::parse_duration(text).map(text::as_ms),

@@ -1,6 +1,6 @@
-//! `polity storage where`: shows which nodes hold the shards of an object.
+//! `polity storage where`: shows which nodes hold the shards of an object, or else its tiers.
 
-use super::super::Context;
+use super::{super::Context, location};
 use crate::{connect, out};
 use api::{HolderInfo, ProtectedObjectInfo, StorageApi};
 use client::{exit::Exit, failure::Failure, names::ContentName, text};
@@ -8,12 +8,24 @@ use client::{exit::Exit, failure::Failure, names::ContentName, text};
 /// `polity storage where`
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct Args {
-    /// The CID or name of content that 'polity storage protect' spread
+    /// The CID or name of the content
     #[arg(value_name = "CID")]
     object: ContentName,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let found = match find(&args, context).await {
+        Err(failure) if failure.exit == Exit::Usage => {
+            return location::show(&args.object, failure, context).await;
+        }
+        found => found?,
+    };
+    context.out.data(&found, || found.iter().map(object_text).collect::<Vec<_>>().join("\n"))?;
+    let is_lost = found.iter().all(|one| one.tolerance.is_none());
+    Ok(if is_lost { Exit::Unverified } else { Exit::Success })
+}
+
+async fn find(args: &Args, context: &Context<'_>) -> Result<Vec<ProtectedObjectInfo>, Failure> {
     let node = connect::node(&context.data()?)?;
     let object = args.object.locate(&node).await?.place;
     if !object.path.is_empty() {
@@ -22,11 +34,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         )
         .next(format!("polity storage where {}", object.root)));
     }
-    let found =
-        node.locate(object.root.cid().map_err(|error| Failure::usage(error.to_string()))?).await?;
-    context.out.data(&found, || found.iter().map(object_text).collect::<Vec<_>>().join("\n"))?;
-    let is_lost = found.iter().all(|one| one.tolerance.is_none());
-    Ok(if is_lost { Exit::Unverified } else { Exit::Success })
+    Ok(node.locate(object.root.cid().map_err(|error| Failure::usage(error.to_string()))?).await?)
 }
 
 fn object_text(one: &ProtectedObjectInfo) -> String {
