@@ -5,6 +5,7 @@
 //! (nodes as processes), `process` (runs and times a program), `figure` and `table` (the results as
 //! rows of a table).
 
+mod accounts;
 mod baselines;
 pub(crate) mod bench_env;
 mod catalog;
@@ -17,6 +18,7 @@ mod fleet;
 mod idle;
 mod junk;
 mod ledger;
+mod licensed_call;
 pub(crate) mod local_network;
 mod machine;
 mod models;
@@ -26,8 +28,10 @@ pub(crate) mod process;
 mod programs;
 mod queue;
 mod receipt;
+mod s3;
 mod sample;
 mod scale;
+mod seaweed;
 mod service_state;
 mod services;
 mod size;
@@ -37,6 +41,7 @@ mod streams;
 mod summary;
 mod sweep;
 mod table;
+mod tiers;
 pub(crate) mod trivial;
 mod trust;
 mod verdict;
@@ -52,7 +57,7 @@ use std::{path::PathBuf, time::Instant};
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 27] = [
+const BENCHES: [(&str, Bench); 30] = [
     ("scale", scale::run),
     ("crowd", crowd::run),
     ("warm", warm::run),
@@ -73,16 +78,19 @@ const BENCHES: [(&str, Bench); 27] = [
     ("storage", storage::run),
     ("catalog", catalog::run),
     ("snapshots", snapshots::run),
+    ("tiers", tiers::run),
+    ("s3", s3::run),
     ("services", services::run),
     ("privacy", privacy::run),
     ("queue", queue::run),
     ("trust", trust::run),
+    ("accounts", accounts::run),
     ("cluster", cluster::run),
     ("size", size::run),
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 14] = [
+const ONLY_IF_NAMED: [&str; 17] = [
     "web",
     "build",
     "programs",
@@ -91,12 +99,15 @@ const ONLY_IF_NAMED: [&str; 14] = [
     "streams",
     "fleet",
     "snapshots",
+    "tiers",
+    "s3",
     "services",
     "privacy",
     "junk",
     "scale",
     "crowd",
     "trust",
+    "accounts",
 ];
 
 #[derive(Debug, PartialEq, Eq)]
@@ -179,6 +190,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             ("queue", queue::EXAMPLE),
             ("fleet", fleet::EXAMPLE),
             ("trust", trust::EXAMPLE),
+            ("accounts", accounts::EXAMPLE),
             ("catalog", catalog::EXAMPLE),
         ];
         let examples = examples.iter().filter(|(name, _)| options.includes(name));

@@ -92,7 +92,11 @@ fn measure_writes(env: &BenchEnv) -> anyhow::Result<Figure> {
         .compared_with(&figure("durable on its own node".into(), &written)?))
 }
 
-fn send((addr, token): &(String, String), line: &str, body: &str) -> anyhow::Result<String> {
+pub(super) fn send(
+    (addr, token): &(String, String),
+    line: &str,
+    body: &str,
+) -> anyhow::Result<String> {
     let mut stream = TcpStream::connect(addr)?;
     stream.set_read_timeout(Some(LIMIT))?;
     let head = format!("host: {addr}\r\nauthorization: Bearer {token}\r\nconnection: close");

@@ -237,7 +237,7 @@ fn listen_args(env: &BenchEnv) -> anyhow::Result<Vec<String>> {
 /// Different free ports. None is in the range that the system uses for outgoing connections: else
 /// another program could take the port while its node is down. `used` has the ports of earlier calls,
 /// whose nodes may not listen yet.
-fn free_ports(used: &RefCell<BTreeSet<u16>>, count: usize) -> anyhow::Result<Vec<u16>> {
+pub(super) fn free_ports(used: &RefCell<BTreeSet<u16>>, count: usize) -> anyhow::Result<Vec<u16>> {
     let is_free = |port: u16| {
         let address = (Ipv4Addr::LOCALHOST, port);
         UdpSocket::bind(address).is_ok() && TcpListener::bind(address).is_ok()

@@ -1,0 +1,234 @@
+//! The bench `tiers`: moves to and from SeaweedFS beside rclone, sweeps over cold inputs, a node that
+//! holds five times its quota and is lost, and the traffic of a repeated sweep.
+//!
+//! `BENCH_TIERS_MIB` sets the amount of data, and the disk needs three times that. The data is
+//! random, so compression gains nothing.
+
+use super::{
+    bench_env::BenchEnv,
+    catalog::send,
+    cluster::api_address,
+    figure::{Figure, Goal, Unit},
+    local_network::LocalNetwork,
+    process, receipt,
+    seaweed::{ACCESS_KEY, BUCKET, SECRET_KEY, Seaweed},
+    trivial::write_wasm,
+};
+use crate::{durable::peak_kib, steps::Steps};
+use anyhow::{Context as _, ensure};
+use std::{
+    fs::{self, File},
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+const LIMIT: Duration = Duration::from_secs(3_600);
+const MAX_FILE_MIB: u64 = 16;
+const MIN_FILES: u64 = 64;
+
+pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+    let mib = match std::env::var("BENCH_TIERS_MIB") {
+        Ok(text) => text
+            .parse()
+            .ok()
+            .filter(|mib| *mib >= 5)
+            .context("BENCH_TIERS_MIB must be 5 or more")?,
+        Err(_) => env.full_or_quick(5_120, 320),
+    };
+    let mut figures: Vec<_> = transfers(env, steps, mib / 5)?.map(Figure::printed).into();
+    figures.push(beyond_the_quota(env, steps, mib)?.printed());
+    figures.push(repeated_sweep(env, mib)?);
+    Ok(figures)
+}
+
+fn transfers(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<[Figure; 3]> {
+    let (weed, lab) = (Seaweed::start(env, steps)?, Lab::start(env, 1, 0)?);
+    // This also makes the server create its volumes before anything is timed.
+    lab.add_tier(&weed, &env.unused_path("key"))?;
+    lab.write_files(mib)?;
+    lab.polity("name set data ./files")?;
+    let remote = format!("weed:{BUCKET}/rclone");
+    let their_up = lab.time(&mut weed.rclone(&["copy", "files", &remote]))?;
+    let their_down = lab.time(&mut weed.rclone(&["copy", &remote, "copy"]))?;
+    let up = lab.make_cold()?;
+    let down = lab.polity("storage recall data")?;
+    ensure!(lab.hot_share()? == 1.0, "the recall has left data cold");
+    let hot = lab.sweep("hot")?;
+    lab.make_cold()?;
+    let cold = lab.sweep("cold")?;
+    lab.time(Command::new("diff").args(["-r", "hot/.polity/stdout", "cold/.polity/stdout"]))?;
+    lab.destroy()?;
+
+    let beside_rclone = |title, ours, theirs| {
+        let rclone = Figure::new("rclone copy").with("", rate(mib, theirs), Unit::BytesPerS);
+        Figure::new(format!("{mib} MiB {title}"))
+            .with("", rate(mib, ours), Unit::BytesPerS)
+            .relative_goal("", &rclone, Goal::AtLeast(0.8))
+            .compared_with(&rclone)
+    };
+    Ok([
+        beside_rclone("to the cold tier, encrypted and read back", up, their_up),
+        beside_rclone("from the cold tier", down, their_down),
+        Figure::new(format!("a sweep over {mib} MiB"))
+            .with("cold", cold * 1e3, Unit::Ms)
+            .with("fetching alone", down * 1e3, Unit::Ms)
+            .with("computing alone", hot * 1e3, Unit::Ms)
+            .with("over the longer", cold / down.max(hot), Unit::Ratio)
+            .goal("over the longer", Goal::AtMost(1.2))
+            .note("SeaweedFS shares the processors"),
+    ])
+}
+
+fn beyond_the_quota(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<Figure> {
+    let (weed, key, quota_mib) = (Seaweed::start(env, steps)?, env.unused_path("key"), mib / 5);
+    let lab = Lab::start(env, 1, quota_mib)?;
+    lab.add_tier(&weed, &key)?;
+    lab.write_files(mib)?;
+    let cid = lab.cid_of_files()?;
+    let put = lab.polity("name set data ./files")?;
+    fs::remove_dir_all(lab.dir.join("files"))?;
+    let sweep = lab.sweep("out")?;
+    ensure!(lab.hot_share()? <= 0.2, "the node has exceeded its quota");
+    lab.polity("storage tier sync cold")?;
+    let memory = peak_kib(&lab.network.home().proc_file("status")?)? << 10;
+    lab.destroy()?;
+
+    let lab = Lab::start(env, 1, quota_mib)?;
+    lab.add_tier(&weed, &key)?;
+    let restore = lab.polity("storage tier restore cold --take-over")?;
+    let get = lab.polity("get data -o files")?;
+    ensure!(lab.cid_of_files()? == cid, "the restored files differ");
+    lab.destroy()?;
+    Ok(Figure::new(format!("{mib} MiB on a node with a quota of {quota_mib} MiB"))
+        .with("put", rate(mib, put), Unit::BytesPerS)
+        .with("sweep", rate(mib, sweep), Unit::BytesPerS)
+        .with("peak memory", memory as f64, Unit::Memory)
+        .with("restore on a new node", restore * 1e3, Unit::Ms)
+        .with("get there", rate(mib, get), Unit::BytesPerS))
+}
+
+fn repeated_sweep(env: &BenchEnv, mib: u64) -> anyhow::Result<Figure> {
+    let lab = Lab::start(env, 3, 0)?;
+    lab.write_files(mib)?;
+    lab.polity("name set data ./files")?;
+    fs::remove_dir_all(lab.dir.join("files"))?;
+    let traffic = |out| {
+        let before = lab.received_bytes()?;
+        lab.sweep(out)?;
+        anyhow::Ok(lab.received_bytes()? - before)
+    };
+    let (first, second) = (traffic("first")?, traffic("second")?);
+    lab.destroy()?;
+    Ok(Figure::new(format!("traffic of two sweeps over {mib} MiB on three nodes, `single`"))
+        .with("first", first, Unit::Bytes)
+        .with("second", second, Unit::Bytes)
+        .with("ratio", second / first, Unit::Ratio)
+        .goal("ratio", Goal::AtMost(0.1)))
+}
+
+fn rate(mib: u64, seconds: f64) -> f64 {
+    (mib << 20) as f64 / seconds
+}
+
+/// A network, and the working directory of its user. Timed steps return seconds.
+struct Lab<'a> {
+    env: &'a BenchEnv,
+    network: LocalNetwork,
+    dir: PathBuf,
+}
+
+impl<'a> Lab<'a> {
+    /// A quota of 0 is none.
+    fn start(env: &'a BenchEnv, nodes: usize, quota_mib: u64) -> anyhow::Result<Self> {
+        let (homes, genesis) = LocalNetwork::found(env, nodes, 1)?;
+        let config = format!("[storage]\nquota_bytes = {}\n", quota_mib << 20);
+        fs::write(homes[0].join("config.toml"), config)?;
+        let dir = env.new_dir("lab")?;
+        write_wasm(&dir, "checksum", include_str!("checksum.wat"))?;
+        Ok(Self { env, network: LocalNetwork::start_founded(env, &homes, genesis)?, dir })
+    }
+
+    fn command(&self, line: &str) -> Command {
+        self.network.home().polity(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    fn polity(&self, line: &str) -> anyhow::Result<f64> {
+        self.time(&mut self.command(line))
+    }
+
+    /// A step ends when its data is on the disk.
+    fn time(&self, command: &mut Command) -> anyhow::Result<f64> {
+        let run =
+            |it: &mut Command| process::run(&self.env.scratch, it.current_dir(&self.dir), LIMIT);
+        let sync = || run(Command::new("sync").args(["-f", "."]));
+        sync()?;
+        Ok((run(command)?.took + sync()?.took).as_secs_f64())
+    }
+
+    fn add_tier(&self, weed: &Seaweed, key: &Path) -> anyhow::Result<()> {
+        let secret = self.dir.join("secret");
+        fs::write(&secret, SECRET_KEY)?;
+        let set = self.command("secret set s3").stdin(File::open(secret)?).output()?;
+        ensure!(set.status.success(), "polity secret set: {set:?}");
+        let mut add =
+            self.command(&format!("storage tier add cold s3://{BUCKET}/tier --secret s3"));
+        add.args(["--access-key", ACCESS_KEY, "--endpoint", &weed.endpoint, "--key-file"]).arg(key);
+        self.time(&mut add).map(drop)
+    }
+
+    fn write_files(&self, mib: u64) -> anyhow::Result<()> {
+        let count = mib.div_ceil(MAX_FILE_MIB).max(MIN_FILES);
+        fs::create_dir(self.dir.join("files"))?;
+        for number in 0..count {
+            let mut file = File::create(self.dir.join(format!("files/{number}.bin")))?;
+            io::copy(&mut File::open("/dev/urandom")?.take((mib << 20) / count), &mut file)?;
+        }
+        Ok(())
+    }
+
+    fn cid_of_files(&self) -> anyhow::Result<String> {
+        let mut put = self.command("put --only-hash files");
+        Ok(process::run(&self.env.scratch, put.current_dir(&self.dir), LIMIT)?.stdout)
+    }
+
+    fn make_cold(&self) -> anyhow::Result<f64> {
+        let seconds = self.polity("storage move data --to cold")?;
+        ensure!(self.hot_share()? < 0.01, "the move has left data hot");
+        Ok(seconds)
+    }
+
+    fn hot_share(&self) -> anyhow::Result<f64> {
+        let found = self.network.home().query(self.env, &["storage", "where", "data"])?;
+        let number = |field| found[field].as_f64().with_context(|| found.to_string());
+        Ok(number("hot_bytes")? / number("bytes")?)
+    }
+
+    /// Also verifies the results, outside of the measured time.
+    fn sweep(&self, out: &str) -> anyhow::Result<f64> {
+        let line = "run checksum.wasm --each data/*.bin --arg {} --verify single";
+        let seconds = self.polity(&format!("{line} --seed {out} -o {out}"))?;
+        receipt::verify(self.env, &self.dir.join(out), &self.network.genesis, 1)?;
+        Ok(seconds)
+    }
+
+    fn received_bytes(&self) -> anyhow::Result<f64> {
+        let counters = self.network.nodes.iter().map(|node| {
+            let metrics = send(&api_address(&node.data)?, "GET /metrics", "")?;
+            let value =
+                metrics.lines().find_map(|it| it.strip_prefix("polity_received_bytes_total "));
+            Ok(value.context("the node does not count received bytes")?.parse::<f64>()?)
+        });
+        counters.sum()
+    }
+
+    /// Kills the nodes, and deletes everything but their logs.
+    fn destroy(mut self) -> anyhow::Result<()> {
+        for node in &mut self.network.nodes {
+            node.kill()?;
+            fs::remove_dir_all(&node.data)?;
+        }
+        Ok(fs::remove_dir_all(self.dir)?)
+    }
+}
