@@ -8,6 +8,7 @@ use std::path::Path;
 
 /// Verbs that talk to the node of a data directory. The other verbs start a node or need none.
 const ABOUT_NODE: &[&str] = &[
+    "account",
     "anonymize",
     "cluster",
     "dataset",
@@ -29,6 +30,7 @@ const ABOUT_NODE: &[&str] = &[
     "put",
     "rerun",
     "run",
+    "s3",
     "secret",
     "service",
     "snapshot",
@@ -56,17 +58,23 @@ pub(crate) fn for_data_dir(data: &DataDir, advice: &str) -> String {
 /// Adds `--data DIR` to every `polity …` command in `advice` that talks to the node. Without
 /// `data`, or if `advice` names a directory already, the text stays as it is.
 pub(crate) fn with_data_dir(data: Option<&Path>, advice: &str) -> String {
-    let Some(data) = data.filter(|_| !advice.contains("--data")) else { return advice.into() };
+    let Some(data) = data.filter(|_| !advice.contains("--data") && !advice.contains("--network"))
+    else {
+        return advice.into();
+    };
     let (mut output, mut rest) = (String::new(), advice);
     while let Some(start) = rest.find(COMMAND) {
         let (before, command) = rest.split_at(start + COMMAND.len());
         output.push_str(before);
-        let verb = command.split(|c: char| !c.is_ascii_lowercase()).next().unwrap_or_default();
+        let verb = command.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();
         let is_word =
             !before[..start].ends_with(|c: char| c.is_alphanumeric() || "-/_".contains(c));
         let is_for_others = FOR_OTHERS.iter().any(|words| before[..start].ends_with(words));
         if is_word && !is_for_others && ABOUT_NODE.contains(&verb) {
-            output.push_str(&format!("--data {} ", text::shell_quote(&data.to_string_lossy())));
+            output.push_str(&match DataDir::at(data).network_name() {
+                Some(name) => format!("--network {} ", text::shell_quote(name)),
+                None => format!("--data {} ", text::shell_quote(&data.to_string_lossy())),
+            });
         }
         rest = command;
     }

@@ -162,6 +162,12 @@ pub trait Launch: Sync {
         addr: SocketAddr,
     ) -> LocalBoxFuture<'static, anyhow::Result<Box<dyn RunningView>>>;
 
+    /// The TLS settings for a server at this address, with the certificate of the node's API.
+    ///
+    /// # Errors
+    /// Why there can be no certificate.
+    fn tls(&self, data: &DataDir, addr: SocketAddr) -> anyhow::Result<s3_endpoint::ServerConfig>;
+
     /// Runs programs whose outcome is the same on every sound machine, and returns the digest of
     /// the engine's version and configuration.
     ///

@@ -308,6 +308,10 @@ async fn serve_connection(
     router: Router,
     connection_limits: ConnectionLimits,
 ) {
+    // On a connection that stays open, the end of an answer would wait for an acknowledgement.
+    if let Err(error) = stream.set_nodelay(true) {
+        tracing::debug!(%error, "answers may be delayed");
+    }
     let stream = WriteTimeout::new(stream, connection_limits.write_timeout);
     let stream: Box<dyn Transport> = match tls {
         None => Box::new(stream),

@@ -47,4 +47,4 @@ pub use node_core::engine_settings::{engine_fingerprint, inspect};
 pub use simulation::simulate;
 pub use start::Node;
 pub use startup::{check, is_permanent, plan, prepare_process};
-pub use web::serve_view;
+pub use web::{serve_view, tls_of};

@@ -80,8 +80,11 @@ pub async fn serve_view(
     Ok(Box::new(ViewServer { server, sessions }))
 }
 
-/// The view has the certificate that the API has or would have.
-fn tls_of(data: &DataDir, addr: SocketAddr) -> anyhow::Result<ServerConfig> {
+/// The view and the S3 endpoint have the certificate that the API has or would have.
+///
+/// # Errors
+/// If there can be no certificate.
+pub fn tls_of(data: &DataDir, addr: SocketAddr) -> anyhow::Result<ServerConfig> {
     let of_authority = TlsConfig { addr, names: Vec::new(), certificate: None, key: None };
     let configured = Config::load(data.root())?.gateway.tls;
     let config = TlsConfig { addr, ..configured.unwrap_or(of_authority) };

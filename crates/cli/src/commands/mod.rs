@@ -1,5 +1,6 @@
 //! Defines the command line and runs the chosen command. Every command has its own file.
 
+mod account;
 mod anonymize;
 mod cluster;
 mod completions;
@@ -27,6 +28,7 @@ mod man;
 mod model;
 mod name;
 mod named_files;
+mod network;
 mod node;
 mod notebook;
 mod order_job;
@@ -37,6 +39,7 @@ mod put;
 mod rerun;
 mod run;
 mod run_options;
+mod s3;
 mod saved_job;
 mod scheduling_options;
 mod secret;
@@ -97,6 +100,9 @@ struct Cli {
     /// ($XDG_DATA_HOME/polity), else that of the node in the background
     #[arg(long, value_name = "DIR", global = true)]
     data: Option<PathBuf>,
+    /// Work as a guest in this network of 'polity network list'. Default: $POLITY_NETWORK
+    #[arg(long, value_name = "NAME", global = true)]
+    network: Option<String>,
     /// Print data as JSON
     #[arg(long, global = true)]
     json: bool,
@@ -125,6 +131,9 @@ enum Command {
     /// See how far you trust other owners and why, and block them
     #[command(subcommand)]
     Trust(trust::Command),
+    /// See who used whose machines, set credits, and write statements
+    #[command(subcommand)]
+    Account(account::Command),
     /// Run a program once, for each file or parameter, or on each device
     Run(Box<run::Args>),
     /// Install the runtime for Python, JavaScript or models
@@ -135,6 +144,9 @@ enum Command {
     Rerun(Box<rerun::Args>),
     /// Let another key command your devices, or write your names
     Grant(grant::Args),
+    /// Add other networks, in which you run jobs as a guest
+    #[command(subcommand)]
+    Network(network::Command),
     /// Manage small devices that get commands by MQTT
     #[command(subcommand)]
     Edge(edge::Command),
@@ -182,6 +194,8 @@ enum Command {
     /// Manage what your node stores
     #[command(subcommand)]
     Storage(storage::Command),
+    /// Serve buckets to aws, rclone, pandas and other clients of S3
+    S3(s3::Args),
     /// Show and manage jobs
     #[command(subcommand)]
     Job(job::Command),
@@ -210,15 +224,43 @@ enum Command {
     Man(man::Args),
 }
 
+impl Cli {
+    /// The directory of `--data` or `--network`.
+    fn named_directory(&self) -> Result<Option<PathBuf>, Failure> {
+        let Some(name) = &self.network else { return Ok(self.data.clone()) };
+        let is_local = matches!(
+            self.command,
+            Command::Up(_)
+                | Command::Down(_)
+                | Command::Found(_)
+                | Command::Key(_)
+                | Command::Grant(_)
+                | Command::Network(_)
+        );
+        if is_local || self.data.is_some() {
+            let other =
+                if is_local { "this command, which uses your own keys or node" } else { "--data" };
+            return Err(
+                Failure::usage(format!("--network does not go with {other}")).next("leave it out")
+            );
+        }
+        Ok(Some(DataDir::of_network(name)?.root().into()))
+    }
+}
+
 impl Command {
     /// Whether the user should hear of a stalled ledger. That is the default for a new command.
     fn may_wait_for_ledger(&self) -> bool {
+        if let Self::S3(args) = self {
+            return !args.serves();
+        }
         let uses_no_node = matches!(
             self,
             Self::Demo(_)
                 | Self::Found(_)
                 | Self::Install(_)
                 | Self::Notebook(_)
+                | Self::Network(_)
                 | Self::Anonymize(_)
                 | Self::Secret(_)
                 | Self::Verify(_)
@@ -242,6 +284,7 @@ impl Command {
                 | Self::Pin(_)
                 | Self::Export(_)
                 | Self::Import(_)
+                | Self::Account(_)
                 | Self::Dataset(_)
                 | Self::Storage(_)
         );
@@ -398,7 +441,14 @@ pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
             return print_parse_error(&with_escaped_args(&args, error), advice, json);
         }
     };
-    let context = Context { data: cli.data, out: Out::new(cli.json), launch };
+    let out = Out::new(cli.json);
+    let context = match cli.named_directory() {
+        Ok(data) => Context { data, out, launch },
+        Err(failure) => {
+            out.fail(&failure);
+            return failure.exit;
+        }
+    };
     let result = match cli.command.may_wait_for_ledger().then(|| context.data()) {
         Some(Ok(data)) => {
             ledger_watch::during(&data, context.out, || dispatch(cli.command, &context))
@@ -426,6 +476,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Doctor(args) => block_on(doctor::run(args, context)),
         Command::Invite(args) => block_on(invite::run(args, context)),
         Command::Grant(args) => block_on(grant::run(args, context)),
+        Command::Network(command) => block_on(network::run(command, context)),
         Command::Edge(command) => block_on(edge::run(command, context)),
         Command::Vouch(args) => block_on(vouch::run(args, context)),
         Command::Run(args) => run::run(*args, context),
@@ -450,8 +501,10 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Snapshot(command) => block_on_and_leave(snapshot::run(command, context)),
         Command::Dataset(command) => block_on(dataset::run(command, context)),
         Command::Storage(command) => block_on(storage::run(command, context)),
+        Command::S3(args) => block_on_several(s3::run(args, context)),
         Command::Job(command) => block_on(job::run(command, context)),
         Command::Node(command) => block_on(node::run(command, context)),
+        Command::Account(command) => block_on(account::run(command, context)),
         Command::Trust(command) => block_on(trust::run(command, context)),
         Command::Validator(command) => block_on(validator::run(command, context)),
         Command::Cluster(command) => cluster::run(command, context),

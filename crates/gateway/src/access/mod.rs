@@ -11,7 +11,10 @@ use crate::{
     auth::{Authenticated, TokenAuth},
     error_response::ErrorResponse,
 };
-use api::{ApiError, path};
+use api::{
+    ApiError, path,
+    request::{Caller, Scope},
+};
 use audit::{AuditLog, AuditedRequest};
 use axum::{
     extract::{Request, State},
@@ -45,15 +48,26 @@ impl Access {
         mut request: Request,
         next: Next,
     ) -> Result<Response, ApiError> {
-        let is_observed = caller.is_observed();
+        let rate = allowed_rate(&caller, &request);
         request.extensions_mut().insert(caller);
         let Some(token) = token else { return Ok(next.run(request).await) };
-        let permit =
-            self.limits.admit(Grant::id(&token.0.payload.chain.grants()[0]), is_observed)?;
+        let permit = self.limits.admit(Grant::id(&token.0.payload.chain.grants()[0]), rate)?;
         let lease = Lease::new(self.auth.api.clone(), token, permit);
         request.extensions_mut().insert(lease.clone());
         let response = lease.run(next.run(request)).await?;
         Ok(lease.bind(response))
+    }
+}
+
+/// In requests a second.
+fn allowed_rate(caller: &Caller, request: &Request) -> u32 {
+    let path = request.uri().path();
+    let is_object = path.starts_with("/v1/buckets/")
+        && (path.ends_with("/object") || path.ends_with("/changes"));
+    match caller.is_observed() {
+        true => limits::USUAL_RATE / 4,
+        false if is_object && caller.check(Scope::Read).is_ok() => limits::OBJECT_RATE,
+        false => limits::USUAL_RATE,
     }
 }
 

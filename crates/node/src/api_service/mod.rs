@@ -9,6 +9,7 @@ mod evidence;
 mod expulsions;
 pub(crate) mod finished_job;
 mod grants;
+mod guests;
 mod history;
 mod interpreters;
 mod invitations;
@@ -31,6 +32,7 @@ mod router;
 mod status;
 mod validators;
 
+pub(crate) use guests::{GuestConfig, Guests};
 pub(crate) use interpreters::StoredInterpreters;
 pub(crate) use keyed_orders::KeyedOrders;
 pub(crate) use revocations::RevocationQuota;
@@ -61,6 +63,9 @@ pub(crate) struct ApiService {
     /// Orders whose clients may ask again.
     pub(crate) keyed_orders: KeyedOrders,
     pub(crate) revocation_quota: RevocationQuota,
+    pub(crate) guests: Guests,
+    /// Digests of tokens whose signatures hold. Checking those costs more than a small request.
+    pub(crate) verified_tokens: std::sync::Mutex<BTreeSet<identity::Digest>>,
     pub(crate) interpreters: StoredInterpreters,
     pub(crate) maintenance: Maintenance,
     pub(crate) capabilities: Arc<[Arc<dyn Capability>]>,

@@ -121,6 +121,10 @@ impl Launch for NodeLauncher {
         node::simulate(options)
     }
 
+    fn tls(&self, data: &DataDir, addr: SocketAddr) -> anyhow::Result<rustls::ServerConfig> {
+        node::tls_of(data, addr)
+    }
+
     fn serve_view(
         &self,
         viewed: ViewedNode,

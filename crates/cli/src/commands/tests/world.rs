@@ -80,6 +80,14 @@ impl Launch for FakeLaunch {
         anyhow::bail!("this launcher simulates nothing")
     }
 
+    fn tls(
+        &self,
+        _: &DataDir,
+        _: std::net::SocketAddr,
+    ) -> anyhow::Result<s3_endpoint::ServerConfig> {
+        anyhow::bail!("this launcher serves nothing")
+    }
+
     fn serve_view(
         &self,
         _: client::node::ViewedNode,
