@@ -10,6 +10,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod buckets;
 pub mod connect;
 pub mod content;
 pub mod data;
@@ -26,6 +27,7 @@ pub mod node;
 pub mod nodes;
 pub mod owner_key;
 pub mod page;
+pub mod period;
 pub mod pins;
 pub mod private_dir;
 pub mod run;
