@@ -212,7 +212,8 @@ class Dispatcher:
             self._own_files.clear()
         stored = {}
         for name, path in files.items():
-            if name in self._files and not path.samefile(self._files[name]):
+            given = self._files.get(name)
+            if given and not (given.exists() and path.samefile(given)):
                 message = f"{path} and {self._files[name]} have the same name in a call"
                 raise UsageError(message, "rename one of them")
             status = path.stat()

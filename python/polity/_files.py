@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import _script
+from . import _buckets, _script
 from ._errors import UsageError
 from ._node import Node
 
@@ -27,6 +27,9 @@ def matching(patterns: FilePath | Iterable[FilePath]) -> list[Path]:
     files: dict[Path, Path] = {}
     for pattern in patterns:
         text = os.fspath(pattern)
+        if _buckets.is_address(text):
+            files |= {file: file for _, file in _buckets.find(text)}
+            continue
         path = Path(text).expanduser()
         if path.is_dir():
             raise UsageError(f"{text} is a directory", f"for each file in it, write '{text}/*'")
@@ -65,6 +68,9 @@ def shared(patterns: FilePath | Iterable[FilePath]) -> dict[str, Path]:
     """Files that every task has, by path. A directory keeps its tree."""
     if isinstance(patterns, str | os.PathLike):
         patterns = [patterns]
+    patterns = list(patterns)
+    addresses = [str(pattern) for pattern in patterns if _buckets.is_address(pattern)]
+    patterns = [pattern for pattern in patterns if not _buckets.is_address(pattern)]
     directories = [path for path in map(Path, patterns) if path.is_dir()]
     found = named(matching([path for path in patterns if not Path(path).is_dir()]))
     for directory in directories:
@@ -72,6 +78,9 @@ def shared(patterns: FilePath | Iterable[FilePath]) -> dict[str, Path]:
         if not files:
             raise UsageError(f"the directory {directory} has no files")
         found |= files
+    for name, file in (entry for address in addresses for entry in _buckets.find(address)):
+        if found.setdefault(name, file) != file:
+            raise UsageError(f"two inputs have the name {name!r}", "rename one")
     return found
 
 
@@ -96,6 +105,8 @@ def store(node: Node, files: Iterable[Path]) -> dict[Path, str]:
     distinct = list(dict.fromkeys(files))
 
     def upload(file: Path) -> str:
+        if isinstance(file, _buckets.StoredFile):
+            return file.cid
         try:
             content = file.open("rb")
         except OSError as error:
@@ -105,7 +116,7 @@ def store(node: Node, files: Iterable[Path]) -> dict[Path, str]:
 
     # Files that cannot be read are reported before anything is sent.
     for file in distinct:
-        if not os.access(file, os.R_OK):
+        if not isinstance(file, _buckets.StoredFile) and not os.access(file, os.R_OK):
             raise UsageError(f"{file} cannot be read", f"see who may read it: ls -l '{file}'")
     with ThreadPoolExecutor(min(_UPLOADS, len(distinct) or 1)) as pool:
         return dict(zip(distinct, pool.map(upload, distinct), strict=True))

@@ -1,6 +1,7 @@
 //! Finds content by its name in the catalog.
 
 use crate::{
+    buckets::{BucketPath, SCHEME},
     content::{self, content_path::ContentPath, prefetch::Prefetcher},
     failure::Failure,
     machine, text,
@@ -71,6 +72,15 @@ impl ContentName {
             }
             Self::Name(name) => name.clone(),
         };
+        if let Some(object) = BucketPath::parse(&name)? {
+            let place = ContentPath { root: object.cid(node).await?.into(), path: Vec::new() };
+            let last = object.path.rsplit('/').find(|it| file_name(it.as_bytes()).is_ok());
+            return Ok(Located {
+                file_name: last.unwrap_or(object.bucket).into(),
+                place,
+                entry: None,
+            });
+        }
         let NameInfo { entry, path, .. } = call(node, GetName { name, with_path: true }).await?;
         let cid = entry.cid.ok_or_else(|| {
             Failure::usage(format!("{} has no content", entry.reference)).next(format!(
@@ -95,8 +105,17 @@ impl ContentName {
 
 impl Located {
     /// # Errors
-    /// If this is a snapshot, whose files only `polity snapshot` reads.
+    /// If this is the index of a bucket, or a snapshot, whose files only `polity snapshot` reads.
     pub fn files(self) -> Result<Self, Failure> {
+        let is_bucket =
+            |entry: &&EntryInfo| entry.metadata.contains_key(api::buckets::BUCKET_FIELD);
+        if let Some(EntryInfo { reference, name, .. }) = self.entry.as_ref().filter(is_bucket) {
+            let address =
+                text::shell_quote(&format!("{SCHEME}{name}/{}", self.place.path.join("/")))
+                    .to_string();
+            return Err(Failure::usage(format!("{reference} is a bucket"))
+                .next(format!("its owner reads it as: {address}")));
+        }
         let is_snapshot = |entry: &&EntryInfo| {
             entry.entry_type == EntryType::Snapshot
                 && entry.cid.is_some_and(|cid| cid.codec() == Codec::DagCbor)

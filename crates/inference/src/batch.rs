@@ -133,6 +133,7 @@ impl Item {
     fn checked_size(&self) -> Result<u64, Failure> {
         let size_bytes = match &self.content {
             Content::Bytes(bytes) => bytes.len() as u64,
+            Content::Stored(root) => root.size_bytes,
             Content::File(path) => {
                 path.metadata().map_err(|error| Failure::file(path, &error))?.len()
             }

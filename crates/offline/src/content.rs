@@ -27,6 +27,8 @@ const SETTLED_AFTER: Duration = Duration::from_secs(3);
 pub enum Content {
     File(PathBuf),
     Bytes(Bytes),
+    /// A file in a node's store, which cannot be read here.
+    Stored(FileRoot),
 }
 
 /// The root of content as a UnixFS file, and the CIDs of all its blocks.
@@ -41,12 +43,15 @@ impl Content {
     pub fn path(&self) -> Option<&Path> {
         match self {
             Self::File(path) => Some(path),
-            Self::Bytes(_) => None,
+            Self::Bytes(_) | Self::Stored(_) => None,
         }
     }
 
     /// Computes the CIDs. Holds at most one chunk in memory.
     pub fn compute_cids(&self) -> io::Result<ContentCids> {
+        if let Self::Stored(root) = self {
+            return Ok(ContentCids { root: *root, blocks: Vec::new() });
+        }
         self.read_unchanged(
             |error| error,
             |mut reader| {
@@ -87,6 +92,7 @@ impl Content {
         let source = match self {
             Self::File(path) => Source::File(Arc::new(open_file(path)?)),
             Self::Bytes(bytes) => Source::Bytes(io::Cursor::new(bytes.clone())),
+            Self::Stored(_) => return Err(io::ErrorKind::Unsupported.into()),
         };
         // One byte more than the size, so that the first read of a small file also finds its end.
         let buffer = match usize::try_from(source.size_bytes()?) {
@@ -102,6 +108,7 @@ impl Content {
         match self {
             Self::File(path) => path.metadata().map_or(0, |metadata| metadata.len()),
             Self::Bytes(bytes) => bytes.len() as u64,
+            Self::Stored(root) => root.size_bytes,
         }
     }
 }

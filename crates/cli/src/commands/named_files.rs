@@ -1,9 +1,18 @@
 //! Lets the program and the inputs of `polity run` be names or CIDs: it replaces each by a local copy.
+//! The files of `--each`, and objects of buckets, stay on the node.
 
-use super::{Context, run_options::RunOptions};
+use super::{
+    Context,
+    run_options::{RunOptions, TaskOptions},
+};
 use crate::connect;
 use client::{
-    data::DataDir, failure::Failure, job::interpreter::Interpreter, names::ContentName, service,
+    buckets::SCHEME,
+    data::DataDir,
+    failure::Failure,
+    job::{interpreter::Interpreter, stored},
+    names::ContentName,
+    service,
 };
 use identity::canonical;
 use objects::{Block, Codec};
@@ -18,7 +27,8 @@ pub(super) fn replace_by_copies(
     dir: Option<&Path>,
     context: &Context<'_>,
 ) -> Result<Vec<PathBuf>, Failure> {
-    let mut names = Vec::new();
+    find_stored(&mut options.tasks, context)?;
+    let mut names = options.tasks.names.clone();
     let typed =
         dir.and_then(|dir| options.program.strip_prefix(dir).ok()).unwrap_or(&options.program);
     if let Some(name) = typed.to_str().and_then(|it| it.strip_prefix("box:")) {
@@ -44,10 +54,43 @@ pub(super) fn replace_by_copies(
     Ok(names)
 }
 
+fn find_stored(tasks: &mut TaskOptions, context: &Context<'_>) -> Result<(), Failure> {
+    let find = |text: &str| {
+        block_on(async { stored::find(&Arc::new(connect::node(&context.data()?)?), text).await })
+    };
+    for pattern in &tasks.each {
+        if pattern.starts_with(SCHEME) || begins_with_name(pattern, tasks.dir.as_deref(), context)?
+        {
+            tasks.stored.each.extend(find(pattern)?);
+            tasks.names.push(pattern.into());
+        }
+    }
+    for path in tasks.input.extract_if(.., |path| path.to_string_lossy().starts_with(SCHEME)) {
+        tasks.stored.common.extend(find(&path.to_string_lossy())?);
+        tasks.names.push(path);
+    }
+    Ok(())
+}
+
+/// Local files go first. A text that is neither is a mistyped file, which the caller reports.
+fn begins_with_name(
+    pattern: &str,
+    dir: Option<&Path>,
+    context: &Context<'_>,
+) -> Result<bool, Failure> {
+    let (base, _) = stored::split(pattern);
+    let is_local =
+        base == "-" || dir.unwrap_or(Path::new(".")).join(base).symlink_metadata().is_ok();
+    let (Ok(name), false) = (base.parse::<ContentName>(), is_local) else { return Ok(false) };
+    let data = context.data()?;
+    Ok(data.has_node() && block_on(async { name.locate(&connect::node(&data)?).await }).is_ok())
+}
+
 /// `None` if the text is no name. It is a mistyped file then, which the caller reports.
 fn copy_of(name: &ContentName, context: &Context<'_>) -> Result<Option<PathBuf>, Failure> {
     let data = context.data()?;
-    let may_be_file = matches!(name, ContentName::Name(text) if !text.contains('@'));
+    let may_be_file =
+        matches!(name, ContentName::Name(text) if !text.contains('@') && !text.starts_with(SCHEME));
     if may_be_file && !data.has_node() {
         return Ok(None);
     }

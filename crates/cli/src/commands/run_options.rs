@@ -16,6 +16,7 @@ use client::{
         job_progress::Wait,
         path_list::ListBase,
         pattern,
+        stored::StoredInputs,
     },
     text,
 };
@@ -46,13 +47,13 @@ pub(super) struct RunFlags {
 pub(super) struct TaskOptions {
     /// Run one task for each file. Give paths, quoted patterns such as 'data/*.csv', - for a list
     /// of paths on stdin, or @LIST for a file with such a list. {} in --arg stands for the file's
-    /// name
+    /// name. A pattern can also begin with s3://BUCKET/, a name or a CID
     #[arg(long, value_name = "GLOB|-|@LIST", num_args = 1..)]
     pub(super) each: Vec<String>,
     /// The lists of --each end every path with a zero byte, as 'find -print0' does
     #[arg(short = '0', long)]
     pub(super) null: bool,
-    /// Files, directories or names that every task finds; - is the program's stdin
+    /// Files, directories, names or s3://BUCKET/PATH that every task finds; - is the program's stdin
     #[arg(long, value_name = "PATH", num_args = 1..)]
     pub(super) input: Vec<PathBuf>,
     /// Run one task for each combination of values. Ranges include both ends, and a step can
@@ -87,6 +88,9 @@ pub(super) struct TaskOptions {
     /// The paths of the program and the inputs that stand for names of the catalog.
     #[arg(skip)]
     pub(super) names: Vec<PathBuf>,
+    /// The files of `--each` and `--input` that the node has already.
+    #[arg(skip)]
+    pub(super) stored: StoredInputs,
     /// Where relative paths in lists of `--each` start.
     #[arg(skip)]
     pub(super) lists: ListBase,
@@ -175,9 +179,13 @@ impl TaskOptions {
                 return Err(Failure::usage("--each - and --input - both read stdin")
                     .next("write the list of files to a file, and name that: --each @LIST"));
             }
-            let own = inputs::sweep(&self.each, &self.pattern_options(self.lists.clone()))?;
+            let mut local = self.each.clone();
+            local.retain(|pattern| !self.names.contains(&pattern.into()));
+            let mut own = inputs::sweep(&local, &self.pattern_options(self.lists.clone()))?;
+            self.stored.add_tasks_to(&mut own)?;
             own.with_common(&self.input)?
         };
+        self.stored.add_common_to(&mut inputs);
         inputs.env = argument::variables(&self.env, |name| env::var(name).ok())?;
         inputs.for_each_case(&grid, &mut self.args.0)
     }
@@ -223,6 +231,9 @@ impl TaskOptions {
             Some(from) => from.join(rest),
             None => rest.into(),
         };
+        if self.names.contains(&pattern.into()) {
+            return Ok(pattern.into());
+        }
         if pattern == "-" {
             return file_path_text(Path::new(pattern), dir);
         }

@@ -157,7 +157,9 @@ impl RunOptions {
         words.extend(["--".into(), program.into_os_string()]);
         let mut options = parse(words).map_err(wrong)?;
         // Paths in the file are relative to the file.
-        let below = |path: PathBuf| if path == Path::new("-") { path } else { dir.join(path) };
+        let stays =
+            |path: &Path| path == Path::new("-") || path.starts_with(client::buckets::SCHEME);
+        let below = |path: PathBuf| if stays(&path) { path } else { dir.join(path) };
         let tasks = &mut options.tasks;
         if !line.has("input") {
             tasks.input = std::mem::take(&mut tasks.input).into_iter().map(below).collect();

@@ -19,4 +19,4 @@ pub(crate) use reuse::duplicate_order;
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
 pub use submission::{deadline, eligibility, engine, order, private, program, standing, upload};
-pub use tasks::{argument, files, inputs, path_list, pattern};
+pub use tasks::{argument, files, inputs, path_list, pattern, stored};

@@ -398,7 +398,7 @@ fn why_it_ends(exit: Exit) -> &'static str {
 fn rerun_inputs(plan: &Plan, order: &run_command::Args) -> RerunInputs {
     let files = plan.contents.iter().filter_map(|item| match &item.content {
         Content::File(path) => Some(path.clone()),
-        Content::Bytes(_) => None,
+        Content::Bytes(_) | Content::Stored(_) => None,
     });
     let program = Some(order.program().to_path_buf());
     RerunInputs { program, inputs: files.collect(), ..RerunInputs::default() }

@@ -47,6 +47,7 @@ impl EngineNeed {
         let mut head = Vec::new();
         match content {
             Content::Bytes(bytes) => return Ok(Self::of(program, bytes)),
+            Content::Stored(_) => return Err(io::ErrorKind::Unsupported.into()),
             Content::File(path) => {
                 open_file(path)?.take(HEAD_BYTES as u64).read_to_end(&mut head)?
             }

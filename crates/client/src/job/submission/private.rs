@@ -1,7 +1,7 @@
 //! Orders private jobs, whose content reaches only the submitter's nodes and those of named owners.
 
 use super::{order::Plan, upload};
-use crate::{exit::Exit, failure::Failure, machine, text};
+use crate::{exit::Exit, failure::Failure, job::content::Content, machine, text};
 use api::NodeApi;
 use identity::PublicKey;
 use objects::Cid;
@@ -20,7 +20,7 @@ impl Plan {
                 .next("use a script or a WebAssembly program"));
         }
         let mut public = self.table.roots();
-        for item in &self.contents {
+        for item in self.contents.iter().filter(|it| !matches!(it.content, Content::Stored(_))) {
             public.remove(&item.cids.root.cid);
         }
         public.extend(has_public_program.then_some(self.program));

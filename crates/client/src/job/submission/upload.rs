@@ -164,6 +164,7 @@ fn upload_failure(item: &NamedContent, reason: &str) -> ApiError {
     let name = match &item.content {
         Content::File(path) => text::path(path),
         Content::Bytes(_) => "the program".into(),
+        Content::Stored(root) => root.cid.to_string(),
     };
     ApiError::new(Code::Refused, format!("{name}: {reason}; nothing was submitted"))
 }

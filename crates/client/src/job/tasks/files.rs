@@ -114,6 +114,19 @@ pub fn with_distinct_names(paths: Vec<PathBuf>) -> Result<Vec<(String, PathBuf)>
     refuse_same_names(named)
 }
 
+/// As [`with_distinct_names`], for distinct addresses of stored files.
+pub(super) fn name_addresses(addresses: Vec<PathBuf>) -> Result<Vec<(String, PathBuf)>, Failure> {
+    let own =
+        |path: PathBuf| (path.file_name().unwrap_or_default().to_string_lossy().into_owned(), path);
+    let mut named: Vec<_> = addresses.into_iter().map(own).collect();
+    for group in groups_with_same_name(&named) {
+        let paths: Vec<_> = group.iter().map(|at| named[*at].1.clone()).collect();
+        group.iter().zip(distinct_names(&paths)).for_each(|(at, name)| named[*at].0 = name);
+    }
+    named.iter().try_for_each(|(name, path)| check_name(name, path))?;
+    refuse_same_names(named)
+}
+
 /// Names each file, and leaves out repeated ones. Different files with the same name are refused.
 pub fn with_own_names(paths: Vec<PathBuf>) -> Result<Vec<(String, PathBuf)>, Failure> {
     refuse_same_names(deduplicate(paths)?)

@@ -193,7 +193,7 @@ impl Inputs {
     }
 }
 
-fn check_count(count: usize) -> Result<(), Failure> {
+pub(super) fn check_count(count: usize) -> Result<(), Failure> {
     if count <= limits::TASKS as usize {
         return Ok(());
     }

@@ -6,3 +6,4 @@ pub mod files;
 pub mod inputs;
 pub mod path_list;
 pub mod pattern;
+pub mod stored;

@@ -80,6 +80,38 @@ pub fn matches(pattern: &str, dir: Option<&Path>) -> Result<Vec<PathBuf>, Failur
     Ok(found)
 }
 
+/// A pattern for relative paths that are not on a disk.
+pub(super) struct PathPattern(Vec<Component>);
+
+impl PathPattern {
+    pub(super) fn new(pattern: &str) -> Self {
+        Self(pattern.split('/').map(Component::of).collect())
+    }
+
+    /// Whether it matches nothing in a subdirectory.
+    pub(super) fn is_flat(&self) -> bool {
+        matches!(self.0[..], [Component::Name(_) | Component::Glob(_)])
+    }
+
+    pub(super) fn matches(&self, path: &str) -> bool {
+        matches_names(&self.0, &path.split('/').collect::<Vec<_>>())
+    }
+}
+
+fn matches_names(parts: &[Component], names: &[&str]) -> bool {
+    let ([part, rest @ ..], [name, below @ ..]) = (parts, names) else {
+        return parts.is_empty() && names.is_empty();
+    };
+    match part {
+        Component::Name(own) => own == name && matches_names(rest, below),
+        Component::Glob(tokens) => is_match(tokens, name) && matches_names(rest, below),
+        Component::Recursive if rest.is_empty() => !names.iter().any(|name| is_hidden(name)),
+        Component::Recursive => {
+            matches_names(rest, names) || (!is_hidden(name) && matches_names(parts, below))
+        }
+    }
+}
+
 fn expand(at: PathBuf, parts: &[Component], found: &mut Vec<PathBuf>) -> Result<(), Failure> {
     let Some((part, rest)) = parts.split_first() else {
         found.push(at);
