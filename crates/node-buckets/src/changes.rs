@@ -1,6 +1,6 @@
 //! Checks a request that changes a bucket, stores its content, and makes a write of it.
 
-use crate::{Buckets, bucket_name, keys, tree::Trees, write::Write};
+use crate::{ALL_BUCKETS, Buckets, check_write, keys, tree::Trees, write::Write};
 use api::{
     ApiError,
     buckets::{
@@ -25,9 +25,10 @@ impl Buckets {
         caller: Caller,
         ChangeBucket { bucket, change, data }: ChangeBucket,
     ) -> Result<Option<ObjectInfo>, ApiError> {
-        caller.check_write(&bucket_name(&bucket)?)?;
-        if bucket == JOBS_BUCKET {
-            return Err(BucketError::AccessDenied.because("the results of jobs are read-only"));
+        check_write(&caller, &bucket)?;
+        if bucket == JOBS_BUCKET || bucket == ALL_BUCKETS {
+            let reason = format!("the name {bucket} is reserved, and nobody can write there");
+            return Err(BucketError::AccessDenied.because(reason));
         }
         if change != BucketChange::Create {
             self.find(&bucket).await?;

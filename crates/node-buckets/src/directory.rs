@@ -1,6 +1,6 @@
 //! Makes a directory of the objects below a prefix, so that jobs and `polity get` can read them.
 
-use crate::{Buckets, bucket_name, keys, view::View};
+use crate::{Buckets, check_write, keys, view::View};
 use api::{ApiError, buckets::BucketError, request::list::StoreBucketDirectory};
 use node_core::Call;
 use objects::{Block, Cid, DirectoryBuilder, Entry};
@@ -17,7 +17,7 @@ impl Buckets {
         call: Call<'_>,
         StoreBucketDirectory { bucket, path }: StoreBucketDirectory,
     ) -> Result<Cid, ApiError> {
-        call.caller.check_write(&bucket_name(&bucket)?)?;
+        check_write(&call.caller, &bucket)?;
         let prefix = if path.is_empty() { path } else { path + "/" };
         let _alone = self.building.lock().await;
         let range = keys::with_prefix(keys::object(&prefix));

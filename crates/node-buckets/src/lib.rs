@@ -22,7 +22,10 @@ mod write;
 use api::{
     ApiError, NodeApi, Reply,
     buckets::{BucketError, BucketInfo, DATA_BYTES, JOBS_BUCKET, Listed, ObjectData, ObjectPage},
-    request::list::{ChangeBucket, GetObject, ListBuckets, ListObjects, StoreBucketDirectory},
+    request::{
+        Caller,
+        list::{ChangeBucket, GetObject, ListBuckets, ListObjects, StoreBucketDirectory},
+    },
 };
 use futures::FutureExt;
 use node_catalog::CatalogReplica;
@@ -37,6 +40,8 @@ use work::buckets::BucketTable;
 
 /// Members of a cluster with earlier rules cannot read the inputs about buckets.
 const BUCKET_RULES: u32 = 8;
+/// A grant that may write this name may write every bucket.
+const ALL_BUCKETS: &str = "polity-buckets";
 const LOG_PAUSE_MS: u64 = 250;
 
 /// The capability.
@@ -234,6 +239,11 @@ impl Buckets {
 
 fn roots_of(table: &BucketTable) -> BTreeMap<String, Cid> {
     table.buckets.iter().map(|(name, bucket)| (name.clone(), bucket.index.root)).collect()
+}
+
+fn check_write(caller: &Caller, bucket: &str) -> Result<(), ApiError> {
+    let name = bucket_name(bucket)?;
+    caller.check_write(&bucket_name(ALL_BUCKETS)?).or_else(|_| caller.check_write(&name))
 }
 
 /// Checks S3's rules for the name of a bucket.

@@ -164,7 +164,16 @@ impl CatalogReplica {
                 || owner == Some(record.key.owner)
                 || (owner.is_some() && owner == record.holder && is_grantor(&record.key.owner))
         };
-        catalog.records(None).filter(is_own).filter_map(|record| record.cid).collect()
+        // The record of a former leader would keep the deleted objects of a bucket.
+        let is_old_index = |record: &Arc<CheckedRecord>| {
+            catalog.entry(&record.key).is_none_or(|winner| !Arc::ptr_eq(winner, record))
+                && record
+                    .decode()
+                    .entry
+                    .is_some_and(|it| it.metadata.contains(api::buckets::BUCKET_FIELD))
+        };
+        let kept = catalog.records(None).filter(is_own).filter(|record| !is_old_index(record));
+        kept.filter_map(|record| record.cid).collect()
     }
 
     /// Checks records from elsewhere, and merges those that are `wanted`, valid and new.

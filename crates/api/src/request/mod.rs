@@ -4,6 +4,7 @@
 //! of content or events are no rows: they are methods of [`crate::NodeApi`], [`crate::StorageApi`]
 //! and [`crate::ClusterApi`].
 
+mod attachment;
 mod caller;
 mod checks;
 mod format;
@@ -13,6 +14,7 @@ mod rows;
 #[cfg(feature = "schema")]
 mod schema;
 
+pub use attachment::{Attached, split_attachment};
 pub use caller::{Caller, Scope};
 pub use format::{DagCbor, Format, Json, Raw, Text};
 pub(crate) use http::escaped;
@@ -56,6 +58,15 @@ pub trait Request: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 
     fn check_answer(&self, _answer: &Self::Answer) -> Result<(), ApiError> {
         Ok(())
     }
+
+    /// Whether content may follow the JSON of the body: see [`split_attachment`].
+    const HAS_ATTACHMENT: bool = false;
+
+    fn attachment(&self) -> &[u8] {
+        &[]
+    }
+
+    fn attach(&mut self, _content: Bytes) {}
 
     fn into_any(self) -> AnyRequest;
 

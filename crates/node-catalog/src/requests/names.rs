@@ -113,6 +113,7 @@ impl CatalogReplica {
         let SetName { name, entry_type, cid, tags, metadata, only_if_absent, fetch } = request;
         let key = self.writable_key(&caller, &name)?;
         self.check_hides_no_snapshots(&key)?;
+        self.check_is_no_bucket(&key)?;
         if let Some(root) = cid.filter(|_| fetch) {
             let fetched = self.context.objects.fetch(root, FetchOptions::WHOLE, |_, _| {}).await;
             fetched.map_err(|gone| incomplete("the name is not set, content is missing", gone))?;
@@ -120,6 +121,17 @@ impl CatalogReplica {
         let entry = Some(Entry { entry_type, cid, tags, metadata: metadata_text(metadata) });
         self.write_name(node, PendingWrite { key, entry, holder: caller.holder(), only_if_absent })
             .await
+    }
+
+    /// The next write to a bucket would replace whatever else got its name.
+    fn check_is_no_bucket(&self, key: &EntryKey) -> Result<(), ApiError> {
+        let current =
+            self.with_resolver(|it| Ok(it.catalog.entry(key).map(|record| it.describe(record))))?;
+        if current.is_some_and(|entry| entry.metadata.contains_key(api::buckets::BUCKET_FIELD)) {
+            let message = format!("{} is the name of a bucket", key.name);
+            return Err(ApiError::new(Code::Duplicate, message).next("choose another name"));
+        }
+        Ok(())
     }
 
     /// An entry without a version goes before all versions of its name.
