@@ -146,6 +146,12 @@ def test_every_key_is_listed_once_and_can_be_deleted(s3, bucket):
     s3.delete_bucket(Bucket=bucket)
 
 
+def test_an_empty_file_ends_its_connection(s3, at):
+    """Otherwise older versions of aws hang at the next upload, having seen no `100 Continue`."""
+    answer = s3.put_object(**at, Body=io.BytesIO())
+    assert answer["ResponseMetadata"]["HTTPHeaders"]["connection"] == "close"
+
+
 def test_one_of_many_writers_creates_an_object(s3, at):
     def create(number):
         return code(s3.put_object, **at, Body=bytes([number]), IfNoneMatch="*")

@@ -98,6 +98,9 @@ async fn serve_connection(
 
 async fn answer(service: S3Service, request: Request<Incoming>) -> io::Result<HttpResponse> {
     let (has_body, meter) = (!request.body().is_end_stream(), BodyMeter::default());
+    // hyper sends no `100 Continue` for an empty body. botocore then misreads the next answer on
+    // that connection.
+    let misses_continue = !has_body && request.headers().contains_key(header::EXPECT);
     let answered =
         match request_checks::check_signed(request.method(), request.uri(), request.headers()) {
             Ok(()) => {
@@ -109,7 +112,7 @@ async fn answer(service: S3Service, request: Request<Incoming>) -> io::Result<Ht
         };
     let mut response =
         answered.or_else(|error| error.to_http_response()).map_err(io::Error::other)?;
-    if has_body && !response.status().is_success() {
+    if misses_continue || (has_body && !response.status().is_success()) {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     // `s3s` sets this status only for GET.
