@@ -49,7 +49,8 @@ impl ValueFile {
     }
 
     pub(super) async fn remove(&self) -> Result<(), ApiError> {
-        self.with_path(|path| RealDisk.remove(path).and(RealDisk.sync_name(path))).await
+        self.with_path(|path| RealDisk.remove(path).and(RealDisk.sync_dir(disk::parent_dir(path))))
+            .await
     }
 
     async fn with_path<T: Send + 'static>(
