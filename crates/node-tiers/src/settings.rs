@@ -143,10 +143,9 @@ pub(crate) fn tier_error(tier: Tier, error: &ArchiveError) -> ApiError {
         ArchiveError::Refused(_) | ArchiveError::WrongKey => Code::Refused,
         ArchiveError::Missing(_) | ArchiveError::Damaged(_) => Code::ObjectUnavailable,
     };
-    ApiError::new(
-        code,
-        format!("the {tier} tier failed: {}", error.to_string().trim_end_matches('.')),
-    )
+    let cause = error.to_string();
+    ApiError::new(code, format!("the {tier} tier failed: {}", cause.trim_end_matches('.')))
+        .next("see the tiers with: polity storage tier list")
 }
 
 /// Whether a tier has lost or changed a bundle, so that waiting does not help.

@@ -1,13 +1,22 @@
 //! Lets jobs use inputs that are in colder tiers. Admission downloads nothing, and a worker that
 //! waits for this node's tier is not at fault.
 
-use super::{Home, workers::ProbeReply};
+use super::{
+    Home,
+    workers::{ProbeReply, Replica},
+};
 use crate::errors::{blob_error, refused};
 use api::ApiError;
+use concurrency::lock;
 use identity::PublicKey;
 use objects::{Cid, Codec, FileWalker};
 use protocol::{NoResult, port::Blobs};
+use std::{collections::BTreeMap, sync::Mutex};
 use work::Input;
+
+/// The replicas that executors of this process have given up because of a tier. Probes do not find
+/// these, because no message to such an executor is ever lost.
+pub(super) type ExcusedReplicas = Mutex<BTreeMap<PublicKey, Vec<Replica>>>;
 
 impl Home {
     /// Whether a file is complete, but has cold leaves. Workers check their sizes.
@@ -33,11 +42,16 @@ impl Home {
     /// Drops a worker's reports of missing inputs while a tier delays them. The next probe finds
     /// those replicas unknown to the worker, and assigns them again.
     pub(super) async fn excuse_missing_inputs(&self, input: &mut Input) {
-        if let Input::NoResult { node, replicas, .. } = input
+        if let Input::NoResult { node, job, replicas } = input
             && self.is_delayed(*node).await
         {
             tracing::info!(node = %node.short(), "a worker waits for a tier of this node");
-            replicas.retain(|(.., reason)| *reason != NoResult::MissingObject);
+            let missing =
+                replicas.extract_if(.., |(.., reason)| *reason == NoResult::MissingObject);
+            let excused: Vec<_> = missing.map(|(task, attempt, _)| (*job, task, attempt)).collect();
+            if self.is_local(node) {
+                lock(&self.excused).entry(*node).or_default().extend(excused);
+            }
         }
     }
 

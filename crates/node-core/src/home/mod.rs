@@ -107,6 +107,7 @@ pub struct Home {
     job_errors: Arc<JobErrors>,
     incoming_outputs: Arc<incoming_outputs::IncomingOutputs>,
     large_files: Arc<LargeFiles>,
+    excused: Arc<cold_inputs::ExcusedReplicas>,
     read_counts: Arc<cached_copies::ReadCounts>,
     /// Shared while content is stored that no root names yet. A collection whose grace time is too
     /// short to spare such content takes it exclusively.
@@ -221,6 +222,7 @@ impl Home {
             job_errors: Arc::default(),
             incoming_outputs: Arc::default(),
             large_files: Arc::default(),
+            excused: Arc::default(),
             read_counts: Arc::default(),
             collection_lock: Arc::default(),
         }

@@ -80,7 +80,9 @@ impl Home {
     ) -> Result<(PublicKey, Lease), HomeError> {
         let reply = self.workers.request_progress(node, &replicas).await;
         lease.waits_for_tier = self.waits_for_tier(node, &reply).await;
-        let Actions { resend, heartbeat, renew } = lease.update(replicas, &reply, Instant::now());
+        let Actions { mut resend, heartbeat, renew } =
+            lease.update(replicas, &reply, Instant::now());
+        resend.extend(concurrency::lock(&self.excused).remove(&node).unwrap_or_default());
         if !resend.is_empty() {
             self.resend_messages(node, &resend).await;
         }

@@ -1,7 +1,9 @@
 //! Content moves to colder tiers and back on real nodes, also when tiers and nodes fail.
 
 use super::{TestNetwork, listing, random_bytes};
-use crate::test_network::{CommandOutput, api_client::ApiClient, fast_blocks, program, until};
+use crate::test_network::{
+    CommandOutput, api_client::ApiClient, fast_blocks, polity, program, until,
+};
 use api::{
     request::list::{GetTiers, LocateContent},
     tiers::{ContentLocation, TiersInfo},
@@ -41,10 +43,10 @@ impl TestNetwork {
     fn add_program(&mut self) {
         fs::create_dir(self.path("cold")).unwrap();
         fs::write(self.path("tier.sh"), include_str!("tier.sh")).unwrap();
-        self.ok(&format!(
-            "storage tier add cold --key-file cold.key -- /bin/sh {}",
-            self.path("tier.sh").display()
-        ));
+        let (data, script) = (self.homes[0].to_str().unwrap(), self.path("tier.sh"));
+        let add = ["storage", "tier", "add", "cold", "--key-file", "cold.key", "--data", data];
+        let command = ["--", "/bin/sh", script.to_str().unwrap()];
+        polity(self.dir.path(), &[&add[..], &command].concat()).ok();
     }
 
     fn write_files(&self, name: &str, files: u64, bytes: usize) {
@@ -214,7 +216,7 @@ fn only_executors_and_auditors_cause_downloads_and_their_wait_is_no_fault() {
     network.fails("storage tier sync cold", "the cold tier failed");
     let line = format!("{SWEEP} --verify 2of2 -o out");
     let mut sweep = network.node(0).command(&Vec::from_iter(line.split(' ')));
-    let sweep = sweep.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut sweep = sweep.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let job = until("the job", || network.api().jobs().pop()).job;
     until("the tasks to be assigned", || {
         (network.api().job(job).tasks[0].replicas.len() == 2).then_some(())
@@ -226,6 +228,7 @@ fn only_executors_and_auditors_cause_downloads_and_their_wait_is_no_fault() {
     assert!(explanation.contains("from colder tiers, and wait"), "{explanation}");
     assert_eq!(network.locate("weather").waiting_jobs, [job]);
     fs::rename(network.path("away"), network.path("cold")).unwrap();
+    until("the sweep to end", || sweep.try_wait().unwrap());
     CommandOutput::from(sweep.wait_with_output().unwrap()).ok();
     assert!(network.api().job(job).tasks.iter().all(|task| task.skipped.is_empty()));
 
