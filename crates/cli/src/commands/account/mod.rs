@@ -3,7 +3,7 @@
 mod owners;
 mod statement;
 
-use super::Context;
+use super::{Context, confirm::confirmed};
 use crate::{connect, out};
 use api::{
     accounts::{AccountChange, AccountInfo},
@@ -14,6 +14,7 @@ use api::{
 };
 use client::{exit::Exit, failure::Failure, text, verify::statement::usage_text};
 use protocol::accounts::{Amount, Sum, Turnover};
+use std::io::{IsTerminal, stdin};
 
 const AFTER: &str = "\
 You have an account with every owner whose machines you used, or who used yours.
@@ -40,7 +41,8 @@ Examples:
 
 const SETTLE_AFTER: &str = "\
 Your node signs that you were paid, and you cannot take that back. Repeating the
-command with the same amount and reference changes nothing.
+command with the same amount and reference changes nothing. On a terminal, it
+asks before it signs for more than the owner owes.
 
 Examples:
   polity account settle 'Lab B' 1200 --reference INV-7";
@@ -115,6 +117,18 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     };
     let node = connect::node(&context.data()?)?;
     let owner = owners::find(&node, &owner).await?;
+    // Scripts are not asked, so that they can repeat a settlement that has cleared the debt.
+    if let AccountChange::Settle { amount, .. } = change
+        && stdin().is_terminal()
+    {
+        let accounts = call(&node, ListAccounts {}).await?;
+        let found = accounts.iter().find(|it| it.account.owner == owner);
+        let debt = found.map_or(Sum::ZERO, |it| it.account.balance.max(Sum::ZERO));
+        let question = format!("This owner owes you {debt}. Sign that you received {amount}?");
+        if !confirmed(debt >= amount.into(), &question, context)? {
+            return Err(Failure::usage("nothing was settled"));
+        }
+    }
     let info = call(&node, ChangeAccount { owner, change }).await?;
     context.out.data(&info, || describe(&info))?;
     Ok(Exit::Success)
