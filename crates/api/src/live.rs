@@ -3,7 +3,7 @@
 
 use crate::ApiError;
 use identity::{Digest, PublicKey};
-use protocol::{Height, Time, port::Events};
+use protocol::{Height, Time, accounts::Amount, port::Events};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -66,13 +66,32 @@ pub struct Rights {
     pub may_submit: bool,
     /// Change nodes, flows and services, and speak for the owner.
     pub may_manage: bool,
+    /// Only for the holder of a grant with the right `submit`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guest: Option<GuestInfo>,
+}
+
+/// What a guest has used, and what it may still use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct GuestInfo {
+    /// Under its grant, and under those derived from it.
+    pub spent: Amount,
+    /// Absent without a budget.
+    pub budget_left: Option<Amount>,
+    /// The minimum that each replica takes from the budget for a billion units of fuel.
+    pub price: Amount,
+    pub storage_left_bytes: u64,
+    /// Whether its grant also has the right `read`.
+    pub may_read: bool,
 }
 
 impl Rights {
     pub fn of(caller: &crate::request::Caller) -> Self {
         use crate::request::Scope;
         let may = |scope| caller.check(scope).is_ok();
-        Self { may_submit: may(Scope::Submit), may_manage: may(Scope::Manage) }
+        let may_submit = may(Scope::Submit) || caller.guest().is_some();
+        Self { may_submit, may_manage: may(Scope::Manage), guest: None }
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) async fn file(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> HandlerResult {
-    caller.check(Scope::Read)?;
+    let state = state.open_to_guests(&caller, Scope::Read)?;
     let permit = state.files.clone().try_acquire_owned().map_err(|_| {
         ApiError::new(Code::Busy, "too many files are sent now").next("ask again when one is done")
     })?;

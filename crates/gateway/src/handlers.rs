@@ -38,6 +38,16 @@ pub(crate) struct ApiState {
     pub(crate) chunks: Arc<Semaphore>,
 }
 
+impl ApiState {
+    /// Checks the right for a route that is open to guests. A guest gets its own view of the node.
+    pub(crate) fn open_to_guests(self, caller: &Caller, scope: Scope) -> Result<Self, ApiError> {
+        match caller.check(scope) {
+            Ok(()) => Ok(self),
+            Err(refusal) => Ok(Self { api: self.api.for_guest(caller).ok_or(refusal)?, ..self }),
+        }
+    }
+}
+
 pub(crate) type HandlerResult = Result<Response, ErrorResponse>;
 
 /// Answers a request of the list.
@@ -66,7 +76,11 @@ async fn answer_with<R: Request>(
         "POST" => read_whole(request, R::BODY_BYTES, state.idle_timeout).await?,
         _ => Bytes::new(),
     };
-    respond::<R>(state, caller, HttpRequest::decode(values, &query, &body)?).await
+    let (body, content) =
+        if R::HAS_ATTACHMENT { api::request::split_attachment(body) } else { (body, Bytes::new()) };
+    let mut request: R = HttpRequest::decode(values, &query, &body)?;
+    request.attach(content);
+    respond(state, caller, request).await
 }
 
 /// Gives a request to the node, and encodes its answer.
@@ -86,7 +100,7 @@ pub(crate) async fn submit_job(
     Extension(caller): Extension<Caller>,
     request: extract::Request,
 ) -> HandlerResult {
-    caller.check(Scope::Submit)?;
+    let state = state.open_to_guests(&caller, Scope::Submit)?;
     let body = match submit::form(request, state.idle_timeout).await? {
         SubmissionForm::Json(request) => {
             return answer_with::<OrderJob>(&state, caller, Vec::new(), request).await;
@@ -103,7 +117,7 @@ pub(crate) async fn job_events(
     Extension(caller): Extension<Caller>,
     Path(job): Path<String>,
 ) -> HandlerResult {
-    caller.check(Scope::Read)?;
+    let state = state.open_to_guests(&caller, Scope::Read)?;
     let job: JobId = job.parse().map_err(malformed)?;
     Ok(events_response(state.api.events_for(caller, job).await?))
 }
@@ -112,7 +126,7 @@ pub(crate) async fn changes(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
 ) -> HandlerResult {
-    caller.check(Scope::Read)?;
+    let state = state.open_to_guests(&caller, Scope::Read)?;
     Ok(events_response(state.api.changes().await?))
 }
 

@@ -17,7 +17,7 @@ pub(crate) async fn put(
     Extension(caller): Extension<Caller>,
     body: Body,
 ) -> HandlerResult {
-    caller.check(Scope::Command)?;
+    let state = state.open_to_guests(&caller, Scope::Command)?;
     let car_body = CarBody {
         body: BodyChunks::new(body, state.idle_timeout),
         // The store checks every block against its CID.

@@ -25,7 +25,7 @@ pub(crate) async fn file(
     Extension(caller): Extension<Caller>,
     body: Body,
 ) -> HandlerResult {
-    caller.check(Scope::Command)?;
+    let state = state.open_to_guests(&caller, Scope::Command)?;
     let answer = Json::encode(&store(&state, body, |_| {}).await?)?;
     Ok(([(header::CONTENT_TYPE, path::JSON)], answer).into_response())
 }

@@ -59,6 +59,11 @@ macro_rules! requests {
                 match self { $( Self::$name(_) => $name::NAME, )+ }
             }
 
+            /// Its [`Request::SCOPE`].
+            pub fn scope(&self) -> Scope {
+                match self { $( Self::$name(_) => $name::SCOPE, )+ }
+            }
+
             pub fn encode(&self) -> Result<HttpRequest, ApiError> {
                 match self { $( Self::$name(request) => HttpRequest::encode(request), )+ }
             }

@@ -88,6 +88,7 @@ impl Home {
                 None => self.job_errors.clear(&job, Step::Keep, Some(task)),
             }
         }
+        self.count_guest_outputs(&outcomes).await?;
         copy_to_all_voters(&roots, private, &self.cluster, self.streams.as_ref()).await;
         Ok(())
     }

@@ -70,7 +70,10 @@ fn a_right_that_was_narrowed_offline_works_until_it_is_revoked() {
     let shell = ben.polity(&["run", "--all-nodes", "--native", "/bin/sh", "--json"]);
     assert_eq!(fleet.states_in(&shell.json())[3], "refused");
     assert_refused(&ben.polity(&["invite"]), "does not allow managing");
-    assert_refused(&ben.polity(&["unpin", verified["program"].as_str().unwrap()]), "no grant does");
+    assert_refused(
+        &ben.polity(&["unpin", verified["program"].as_str().unwrap()]),
+        "your grant does not allow",
+    );
 
     fleet.kill(3);
     fleet.wait_for_online(3);

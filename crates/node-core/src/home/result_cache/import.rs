@@ -24,7 +24,10 @@ impl Home {
             work.finished().any(|done| done.job == job && (done.of_flow || done.private.is_some()))
         };
         // The task that writes the receipt also writes the cache entries.
-        if self.known.is_being_written(&job) || self.cluster.read_local(is_left_out).0 {
+        if self.known.is_being_written(&job)
+            || self.guest_grant(&job).is_some()
+            || self.cluster.read_local(is_left_out).0
+        {
             return Ok(());
         }
         match self.known.receipt(&job).await {

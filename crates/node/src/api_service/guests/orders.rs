@@ -1,0 +1,110 @@
+//! Checks the orders of a guest, which this node's owner signs and pays for.
+
+use super::{GuestView, at_limit};
+use api::{
+    AddedTasks, ApiError, JobOrder, OrderedJob, ProgramName, Submission, TaskOrder, blobs_of,
+    request::{call, list::AddTasks},
+};
+use identity::Signed;
+use node_core::errors::refused;
+use objects::Cid;
+use protocol::{Class, Job, JobId, Kind, Priority, TaskTable, accounts::ACCOUNT_RULES};
+
+impl GuestView {
+    /// The checks of files come first, because later errors would show which files the node has.
+    pub(super) async fn order(&self, mut order: JobOrder) -> Result<OrderedJob, ApiError> {
+        check_kind(if order.upload.is_some() { Kind::Private } else { order.kind })?;
+        let mut files = files_of(&order.inputs, order.tasks.as_deref().unwrap_or_default());
+        if let ProgramName::Cid(program) = order.program {
+            files.push(program);
+        }
+        self.check_files(files).await?;
+        // An equal key must not lead to the job of somebody else.
+        order.idempotency_key =
+            order.idempotency_key.map(|key| format!("{}/{key}", self.guest.holder));
+        self.service().order_job(order, Some(self)).await
+    }
+
+    /// Replaces the signature of an order. The id of the job stays, so the guest can verify that the
+    /// receipt is for what it asked.
+    pub(super) async fn sign_and_admit(&self, submission: Submission) -> Result<JobId, ApiError> {
+        let (service, job) = (self.service(), submission.order.payload.clone());
+        let (_, key) = service.context.owner_key()?;
+        if work::is_keyed_nonce(&job.nonce) {
+            return Err(refused("the nonce of this order is not random"));
+        }
+        self.check_order(&job, &submission.after).await?;
+        self.store_blocks(submission.blobs).await?;
+        self.check_files(vec![job.program, job.table]).await?;
+        let table = TaskTable::decode(&service.fetch_block(job.table).await?).map_err(refused)?;
+        if table.common().cover.is_some() {
+            return Err(refused("a guest cannot order the steps of a flow"));
+        }
+        self.check_files(table.roots().into_iter().collect()).await?;
+        let order = Signed::new(job, service.home().chain.network(), &key);
+        let submission = Submission { order, blobs: blobs_of(Vec::new()), ..submission };
+        service.admit_and_log(submission, Some(self)).await
+    }
+
+    /// Admits an order whose files belong to the guest.
+    pub(in crate::api_service) async fn admit(
+        &self,
+        submission: Submission,
+    ) -> Result<JobId, ApiError> {
+        let home = self.service().home();
+        home.require_rules(ACCOUNT_RULES).await?;
+        let _charging = self.state.charging.lock().await;
+        self.check_order(&submission.order.payload, &submission.after).await?;
+        let job = home.admit_for(submission, Some(self.guest.clone())).await?;
+        tracing::info!(%job, guest = %self.guest.holder, "a guest has ordered a job");
+        Ok(job)
+    }
+
+    async fn check_order(&self, job: &Job, after: &[JobId]) -> Result<(), ApiError> {
+        check_kind(job.kind)?;
+        if job.terms.priority < Priority::Normal || job.terms.deadline.is_some() {
+            return Err(refused("the job of a guest cannot go ahead of others")
+                .next("leave out --priority and --deadline"));
+        }
+        if job.terms.needs.class == Class::Restricted {
+            return Err(
+                refused("a guest cannot use the class restricted").next("leave out --class")
+            );
+        }
+        // The home refuses a longer list before it looks at any job.
+        for other in after.iter().take(protocol::limits::AFTER) {
+            self.check_job(*other).await?;
+        }
+        let now = self.service().home().clock.now();
+        let checked = self.read(|work| {
+            work.guests().check_task(&self.guest, job, now)?;
+            work.check_guest_room(&self.guest, 1, job.tasks.into())
+        });
+        checked.await?.map_err(at_limit)
+    }
+
+    pub(super) async fn add_tasks(&self, request: AddTasks) -> Result<AddedTasks, ApiError> {
+        self.check_job(request.job).await?;
+        self.check_files(files_of(&request.inputs, &request.tasks)).await?;
+        let _charging = self.state.charging.lock().await;
+        let checked = self.read(|work| {
+            let payer = work.guests().of_job(&request.job).unwrap_or(&self.guest);
+            work.check_guest_room(payer, 0, request.tasks.len() as u64)
+        });
+        checked.await?.map_err(at_limit)?;
+        call(&self.router, request).await
+    }
+}
+
+fn check_kind(kind: Kind) -> Result<(), ApiError> {
+    if matches!(kind, Kind::Sweep | Kind::Standing) {
+        return Ok(());
+    }
+    Err(refused("a guest cannot order private jobs, boxes, services or commands")
+        .next("run a script or a WebAssembly program, without --private"))
+}
+
+fn files_of(shared: &[(String, Cid)], tasks: &[TaskOrder]) -> Vec<Cid> {
+    let inputs = shared.iter().chain(tasks.iter().flat_map(|task| &task.inputs));
+    inputs.map(|(_, cid)| *cid).chain(tasks.iter().filter_map(|task| task.stdin)).collect()
+}
