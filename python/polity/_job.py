@@ -111,7 +111,7 @@ class Job:
 
     def explain(self) -> str:
         """Why the job waits, runs or failed, and what helps: the text of `polity job explain`."""
-        done = command("job", "explain", self.id)
+        done = self._node.command("job", "explain", self.id)
         if done.returncode != 0:
             raise PolityError(failure(done))
         return done.stdout.strip()
@@ -130,7 +130,7 @@ class Job:
     def save(self, directory: str | os.PathLike[str]) -> Path:
         """Writes all results and the receipt into a directory, as `polity run -o` does."""
         self.wait()
-        done = command("job", "get", self.id, "--output", os.fspath(directory))
+        done = self._node.command("job", "get", self.id, "--output", os.fspath(directory))
         # The exit code also says how the tasks ended, and the directory can have older results.
         about, receipt = (Path(directory) / name for name in (".polity/job", "receipt.polity"))
         if not receipt.is_file() or not about.is_file() or about.read_text().strip() != self.id:
@@ -257,7 +257,8 @@ class Job:
             events.close()
 
     def _advice(self) -> str:
-        return f"Come back to it with: polity.job('{self.id}')"
+        network = f", network={self._node.network!r}" if self._node.network else ""
+        return f"Come back to it with: polity.job('{self.id}'{network})"
 
     def _conclude(self, progress: Progress, failed: int) -> None:
         if self._output is not None:

@@ -10,6 +10,7 @@ import os
 import re
 import shutil
 import socket
+import ssl
 import stat
 import subprocess
 import sys
@@ -63,24 +64,31 @@ def failure(done: subprocess.CompletedProcess[str]) -> str:
     return done.stderr.strip().removeprefix("error: ") or f"polity ended with {done.returncode}"
 
 
-def data_directory() -> Path:
+def data_directory(network: str | None = None) -> Path:
     """The directory of the node: see `DataDir::select` in crates/client/src/data."""
     named = os.environ.get("POLITY_DATA")
-    if named:
+    if named and network is None:
         return Path(named)
     home = os.environ.get("XDG_DATA_HOME", "")
     if not home.startswith("/"):
         home = str(Path.home() / ".local/share")
+    if network is not None:
+        added = Path(home) / "polity-networks" / network
+        if not (added / "genesis.polity").exists():
+            raise UsageError(f"you have added no network {network!r}", "see: polity network list")
+        return added
     own = Path(home) / "polity"
     return own if (own / "genesis.polity").exists() else Path(home) / "polity-embedded"
 
 
 class Node:
-    """A client for the API of the node on this machine. Threads may share it."""
+    """A client for the API of a node. Threads may share it."""
 
-    def __init__(self, *, retry_seconds: float = 0) -> None:
+    def __init__(self, *, retry_seconds: float = 0, network: str | None = None) -> None:
         """`retry_seconds`: how long requests wait for a node that has stopped meanwhile."""
         self._retry_seconds = retry_seconds
+        self.network = (os.environ.get("POLITY_NETWORK") or None) if network is None else network
+        self._tls: ssl.SSLContext | None = None
         # A private job has paths of its own, so it needs a client of its own.
         self.upload_path = self.files_path = "/v1/files"
         self._lost_at: float | None = None
@@ -107,6 +115,10 @@ class Node:
         if response.getheader("content-type", "").startswith("application/json"):
             return json.loads(content) if content else None
         return content
+
+    def command(self, *args: str) -> subprocess.CompletedProcess[str]:
+        """Runs a command about this node."""
+        return command(*args, *([f"--network={self.network}"] if self.network else []))
 
     def store(self, content: bytes | IO[bytes]) -> str:
         """Stores a file, and returns its CID."""
@@ -171,7 +183,9 @@ class Node:
         connection = self._connection()
         try:
             headers = {"authorization": f"Bearer {self._token}", "content-type": kind}
-            connection.request(method, path, body, headers)
+            # A node that refuses an upload answers before it has read the rest.
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
+                connection.request(method, path, body, headers)
             response = connection.getresponse()
         except BaseException:
             connection.close()
@@ -193,8 +207,18 @@ class Node:
         connection = http.client.HTTPConnection(
             host.strip("[]"), int(port), timeout=_TIMEOUT_SECONDS
         )
+        # A connection that opened itself again would lack TLS.
+        connection.auto_open = 0
         connection.connect()
         connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self._tls is not None:
+            try:
+                connection.sock = self._tls.wrap_socket(
+                    connection.sock, server_hostname=connection.host
+                )
+            except ssl.SSLCertVerificationError as error:
+                message = f"the node's certificate is refused: {error.verify_message}"
+                raise NodeError("unreachable", message, "ask its owner for a new grant") from error
         return connection
 
     def _forget(self) -> None:
@@ -212,13 +236,15 @@ class Node:
 
     def _find(self) -> None:
         """Reads the address of the node. If none runs, a command starts it or says why not."""
-        directory = data_directory()
+        directory = data_directory(self.network)
+        authority = directory / "api-authority.pem"
+        is_foreign = authority.exists() and not (directory / "store").exists()
         if self._token and not (directory / "api.json").exists():
             # A node that was killed leaves the file. Somebody has stopped this one on purpose.
             raise NodeError("unreachable", "the node was stopped", "start it with: polity job list")
-        if not _is_running(directory):
+        if not is_foreign and not _is_running(directory):
             # It changes nothing, but needs a node.
-            done = command("job", "list", "--json")
+            done = self.command("job", "list", "--json")
             if done.returncode != 0:
                 raise NodeError("unreachable", failure(done))
             # It says that it has started one.
@@ -229,6 +255,12 @@ class Node:
             if token.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO):
                 message = f"{token} holds a secret, and other users can read it"
                 raise UsageError(message, f"protect it with: chmod 600 {token}")
+            self._tls = None
+            if is_foreign and authority.stat().st_size:
+                self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+                self._tls.load_verify_locations(authority)
+            if "host" in api:
+                api["addr"] = f"{api['host']}:{api['addr'].rpartition(':')[2]}"
             self._token, self._address = token.read_text(), api["addr"]
         except (OSError, ValueError, KeyError) as error:
             if isinstance(error, UsageError):
@@ -267,7 +299,8 @@ class LineStream:
         """Ends the stream. Another thread that waits for a line goes on at once."""
         # The node may have closed it already, and so may the iteration.
         with contextlib.suppress(OSError):
-            self._socket.shutdown(socket.SHUT_RDWR)
+            # The method of a TLS socket would give the waiting thread encrypted bytes.
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
 
 
 def refusal(content: bytes, status: int) -> NodeError:

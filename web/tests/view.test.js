@@ -257,6 +257,31 @@ test("a link for reading shows its job and changes nothing, until it is revoked"
   assert.ok(!audit.join().includes(token));
 });
 
+test("a guest runs and verifies a job, and sees no other", async () => {
+  const { owner } = JSON.parse(ok("key", "show", "--json"));
+  const apiFile = join(world.dir, ".local/share/polity-embedded/api.json");
+  const { addr } = JSON.parse(readFileSync(apiFile, "utf8"));
+  const grant = ok("grant", owner, "--may", "submit", "--budget", "100", "--api", addr);
+  ok("network", "add", "north", write("north.grant", grant));
+  const view = await world.serve("--network", "north");
+  const { page: guest, complaints } = await world.open(await view.link());
+  await sees("guest: 0 spent, 100 left", guest);
+  const menu = guest.getByRole("navigation").getByRole("link");
+  assert.deepEqual(await menu.allInnerTexts(), ["Jobs", "Run", "Verify files"]);
+  await menu.nth(1).click();
+  await sees("Drop a script and its data files here", guest);
+  await dropFiles(guest, write("guest.py", "print('from a guest')"));
+  await click("Run", guest);
+  await sees("from a guest", guest);
+  await click("Verify in this page", guest);
+  await sees("Verified", guest);
+  await sees(/^guest: [\d.]+ spent, 9[\d.]+ left/, guest);
+  await guest.goto(view.origin + new URL(jobUrl).pathname);
+  await sees(/takes care of no job/, guest);
+  await guest.close();
+  assert.deepEqual(complaints, []);
+});
+
 test("a page of another site can do nothing", async (context) => {
   const site = createServer((_, response) =>
     response

@@ -4,7 +4,7 @@ import { enter, hasCode, token } from "./api.js";
 import { heading, message } from "./components.js";
 import { h, patch } from "./dom.js";
 import { capital } from "./format.js";
-import { header, sharedLink, signIn } from "./frame.js";
+import { header, isOffered, sharedLink, signIn } from "./frame.js";
 import { contentScreen } from "./screens/content.js";
 import { disputesScreen } from "./screens/disputes.js";
 import { jobScreen } from "./screens/job.js";
@@ -17,7 +17,16 @@ import { runScreen } from "./screens/run.js";
 import { serviceScreen, servicesScreen } from "./screens/services.js";
 import { flowScreen, flowsScreen } from "./screens/streams.js";
 import { ownerScreen, trustScreen } from "./screens/trust.js";
-import { errorText, go, ledgerTrouble, loadNetwork, redraw, state, viewEvents } from "./state.js";
+import {
+  errorText,
+  go,
+  ledgerTrouble,
+  loadNetwork,
+  redraw,
+  seesOnlyOwnJobs,
+  state,
+  viewEvents,
+} from "./state.js";
 import { keepFollowing } from "./streaming.js";
 
 /** @typedef {import("./types").Screen} Screen */
@@ -92,6 +101,11 @@ async function load(changed) {
     due.clear();
     try {
       await loadNetwork();
+      if (seesOnlyOwnJobs() && !isOffered(location.pathname.split("/")[1])) {
+        history.replaceState(null, "", "/jobs");
+        arrive();
+        continue;
+      }
       if (hasChanged || own.error || !own.isLoaded) await own.screen.load?.();
       Object.assign(own, { isLoaded: true, error: "" });
     } catch (error) {

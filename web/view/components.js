@@ -2,7 +2,7 @@
 
 import { bytes, call } from "./api.js";
 import { h } from "./dom.js";
-import { act, ownerOf, state } from "./state.js";
+import { act, ownerOf, seesOnlyOwnJobs, state } from "./state.js";
 import { date, jobState, number, short } from "./format.js";
 
 /** @typedef {import("./types").Child} Child */
@@ -80,7 +80,7 @@ export const facts = (pairs) =>
 export const nodeLink = (/** @type {string} */ node) =>
   h(
     "a.node",
-    { href: `/nodes/${node}` },
+    { href: !seesOnlyOwnJobs() && `/nodes/${node}` },
     h("bdi", null, ownerOf(node)),
     " ",
     h("small", null, short(node)),

@@ -4,7 +4,7 @@ import { call, useToken } from "./api.js";
 import { button, heading, message } from "./components.js";
 import { h } from "./dom.js";
 import { date, short } from "./format.js";
-import { state } from "./state.js";
+import { seesOnlyOwnJobs, state } from "./state.js";
 
 /** The paths of the menu, and their labels. */
 const MENU = {
@@ -29,9 +29,16 @@ async function share() {
 }
 
 /** @param {string} path */
-function isOffered(path) {
+export function isOffered(path) {
+  if (seesOnlyOwnJobs()) return path === "jobs" || path === "run";
   if (state.simulation && NOT_SIMULATED.includes(path)) return false;
   return path !== "run" || state.rights.may_submit;
+}
+
+function rightsText() {
+  const { guest } = state.rights;
+  if (!guest) return "read only";
+  return `guest: ${guest.spent} spent${guest.budget_left ? `, ${guest.budget_left} left` : ""}`;
 }
 
 export function header() {
@@ -51,7 +58,7 @@ export function header() {
       brand,
       h("bdi.quiet", null, state.status.network_name),
       h(`span.tag.${isLive ? "good" : "warning"}`, null, isLive ? "live" : "not live"),
-      !state.rights.may_manage && h("span.tag.plain", null, "read only"),
+      !state.rights.may_manage && h("span.tag.plain", null, rightsText()),
       state.rights.may_manage && !state.simulation && button("Link for reading", share),
     ),
     h(

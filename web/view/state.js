@@ -16,12 +16,16 @@ export const state = {
   /** @type {Map<string, import("./types").NodeInfo>} */
   nodes: new Map(),
   trust: NO_TRUST,
+  /** @type {import("./types").Rights} */
   rights: { may_submit: false, may_manage: false },
   /** @type {import("./types").Simulation | null} */
   simulation: null,
   /** @type {import("./types").Status[]} */
   history: [],
 };
+
+/** Whether the user is a guest who may read nothing else. */
+export const seesOnlyOwnJobs = () => state.rights.guest?.may_read === false;
 
 /** A node of an earlier version, or one that is not admitted, judges nobody. */
 const loadTrust = () =>
@@ -31,7 +35,7 @@ const loadTrust = () =>
   });
 
 export async function loadNetwork() {
-  if (!state.status.node)
+  if (!state.status.node || state.rights.guest)
     [state.rights, state.simulation] = await Promise.all([
       get("/v1/rights"),
       get("/v1/simulation"),
@@ -41,7 +45,7 @@ export async function loadNetwork() {
     get("/v1/status"),
     get("/v1/nodes"),
     state.simulation && get("/v1/simulation"),
-    loadTrust(),
+    seesOnlyOwnJobs() ? NO_TRUST : loadTrust(),
   ]);
   const byOwner = new Intl.Collator("en", { numeric: true }).compare;
   nodes.sort(

@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { ending, number, size, variant } from "./format.js";
 import { TONES } from "./progress.js";
 import { preview } from "./result.js";
-import { act, errorText, redraw, state } from "./state.js";
+import { act, errorText, redraw, state, seesOnlyOwnJobs } from "./state.js";
 
 /** @typedef {import("./types").Child} Child */
 /** @typedef {import("./progress.js").Task} Task */
@@ -29,7 +29,13 @@ const proof = ({ stage, nodes, signers, refuted, outcome, height, why }) =>
     ["Caught lying", refuted?.length ? nodeLinks(refuted) : null],
     [
       "In the ledger",
-      height ? h("a", { href: `/ledger?below=${height + 1}` }, `block ${number(height)}`) : null,
+      height
+        ? h(
+            "a",
+            { href: !seesOnlyOwnJobs() && `/ledger?below=${height + 1}` },
+            `block ${number(height)}`,
+          )
+        : null,
     ],
   ]);
 

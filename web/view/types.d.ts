@@ -282,3 +282,9 @@ export interface Route {
   /** Fires when the user leaves the screen. */
   signal: AbortSignal;
 }
+
+export interface Rights {
+  may_submit: boolean;
+  may_manage: boolean;
+  guest?: { spent: string; budget_left: string | null; may_read: boolean };
+}

@@ -7,6 +7,10 @@ use std::{io, path::PathBuf};
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    #[error("'{0}' cannot be the name of a network; use up to 64 letters, digits, '-' and '_'")]
+    NetworkName(String),
+    #[error("you have added no network '{0}'; see the names with: polity network list")]
+    NoNetwork(String),
     /// The user named no directory, and the environment has no home directory.
     #[error("no data directory: neither --data, POLITY_DATA, XDG_DATA_HOME nor HOME is set")]
     NoHome,
@@ -57,7 +61,9 @@ impl Error {
             Self::Io { error, .. } if error.kind() == io::ErrorKind::NotADirectory => {
                 Some("this is a file; name a directory with --data DIR".into())
             }
-            Self::Io { .. } | Self::SecretName(_) => None,
+            Self::Io { .. } | Self::SecretName(_) | Self::NetworkName(_) | Self::NoNetwork(_) => {
+                None
+            }
         }
     }
 }

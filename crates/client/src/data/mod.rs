@@ -28,6 +28,7 @@ mod grants;
 mod invitations;
 mod key_file;
 mod key_succession;
+mod networks;
 mod process;
 mod revocations;
 mod secrets;
@@ -151,10 +152,14 @@ impl DataDir {
 
     /// The directory for commands without `--data`: the user's own directory, or, if that is the
     /// default one and belongs to no network, the directory of the node in the background.
+    /// `$POLITY_NETWORK` goes before both.
     ///
     /// # Errors
     /// [`Error::NoHome`], or an error of the file system.
     pub fn select() -> Result<Self, Error> {
+        if let Some(name) = std::env::var_os("POLITY_NETWORK").filter(|name| !name.is_empty()) {
+            return Self::of_network(&name.to_string_lossy());
+        }
         let own = Self::own()?;
         if own.origin == DirOrigin::Own && !exists(&own.root.join(GENESIS))? {
             return Self::embedded();

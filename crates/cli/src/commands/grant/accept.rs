@@ -1,13 +1,14 @@
 //! `polity grant accept` and `polity grant token`: what the holder of a grant does with it.
 
-use super::{super::Context, find, held, own_key, read};
+use super::{super::Context, address, find, held, own_key, parse};
+use crate::{pasted, secret_line};
 use api::{GrantLine, GrantToken};
 use client::{
     data::DataDir, exit::Exit, failure::Failure, fleet::Signer, machine, text, text_file, tls,
     whole_file,
 };
 use identity::{NetworkId, SecretKey, Signed};
-use protocol::fleet::{GrantChain, HolderProof};
+use protocol::fleet::{GrantChain, HolderProof, Permission};
 use serde_json::json;
 use std::{
     net::{SocketAddr, ToSocketAddrs},
@@ -18,7 +19,7 @@ use zeroize::Zeroizing;
 /// Enough for a few certificates.
 const AUTHORITY_BYTES: u64 = 16 << 10;
 
-const AFTER: &str = "\
+pub(super) const AFTER: &str = "\
 If you run no node, your commands go through one of the grant's owner. Beyond
 loopback its API speaks TLS, and you need the output of 'polity key authority'.
 
@@ -29,8 +30,7 @@ Examples:
 
 /// `polity grant accept`
 #[derive(Debug, clap::Args)]
-#[command(after_help = AFTER)]
-pub(super) struct Args {
+pub(in crate::commands) struct Args {
     /// The file with the line that 'polity grant' printed; - reads it from stdin
     #[arg(value_name = "FILE|-")]
     source: String,
@@ -51,13 +51,24 @@ pub(super) struct TokenArgs {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (GrantLine { genesis, chain }, data) = (read(&args.source)?, context.own_data()?);
-    let key = data.owner_key()?.ok_or_else(|| {
-        Failure::usage(format!("{} has no key", text::path(data.root())))
+    keep_in(&context.own_data()?, args, context).await
+}
+
+/// Keeps a grant to the user's key in `data`: the user's own directory, or that of another network.
+pub(in crate::commands) async fn keep_in(
+    data: &DataDir,
+    args: Args,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let file = secret_line::read(&args.source, pasted::GRANT)?;
+    let (GrantLine { genesis, chain }, own) = (parse(&args.source, &file)?, context.own_data()?);
+    let (api, authority) = if data.has_node() { (None, None) } else { address::read(&file) };
+    let key = own.owner_key()?.ok_or_else(|| {
+        Failure::usage(format!("{} has no key", text::path(own.root())))
             .next("make one, and ask for a grant to it: polity key show")
     })?;
     let grant = &chain.last().payload;
-    if grant.holder != key.public() && !is_own_id(&data, &chain).await? {
+    if grant.holder != key.public() && !is_own_id(data, &chain).await? {
         return Err(Failure::usage(format!("the grant is for {}, not for you", grant.holder))
             .next(format!("ask for a grant to {}", key.public())));
     }
@@ -72,13 +83,29 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Err(Failure::usage("--api is for a directory without a node")
             .next("with a node of your own, leave it out"));
     }
-    let api = args.api.as_deref().map(resolve).transpose()?;
-    if api.as_ref().is_some_and(|(addr, _)| !addr.ip().is_loopback()) && args.authority.is_none() {
+    let api = args.api.or(api).as_deref().map(resolve).transpose()?;
+    let authority = args.authority.as_deref().map(read_authority).transpose()?.or(authority);
+    if let Some(name) = data.network_name() {
+        if !grant.allows(&Permission::Submit) {
+            return Err(Failure::usage("this grant does not allow jobs")
+                .next("ask for one with: --may submit"));
+        }
+        if api.is_none() {
+            return Err(Failure::usage("the grant's file has no address of a node")
+                .next("ask its owner for the address, and add: --api HOST:PORT"));
+        }
+        if data.genesis()?.is_some_and(|kept| kept.network() != genesis.network()) {
+            return Err(Failure::usage(format!("{name} is your name for another network")).next(
+                format!("choose another name, or type first: polity network remove {name}"),
+            ));
+        }
+    }
+    if api.as_ref().is_some_and(|(addr, _)| !addr.ip().is_loopback()) && authority.is_none() {
         return Err(Failure::usage("beyond loopback the API needs TLS").next(
             "ask its owner for the certificate that 'key authority' prints, and add: --authority FILE",
         ));
     }
-    let authority = args.authority.as_deref().map(read_authority).transpose()?;
+    authority.as_deref().map(tls::connector).transpose()?;
     data.keep_genesis(&genesis)?;
     data.keep_grant(&chain)?;
     if let Some((addr, host)) = api {
@@ -113,7 +140,7 @@ fn read_authority(path: &Path) -> Result<Vec<u8>, Failure> {
         .map_err(|error| Failure::file(path, &error))?;
     let pem = text_file::decode(bytes)
         .map_err(|why| Failure::usage(format!("{}: {why}", text::path(path))))?;
-    tls::connector(pem.as_bytes()).map(|_| pem.into_bytes())
+    Ok(pem.into_bytes())
 }
 
 /// Whether a grant names the user by an earlier key, which only a running node knows.

@@ -46,7 +46,7 @@ impl NamedContent {
 fn unreadable(content: &Content, error: std::io::Error) -> Failure {
     match content {
         Content::File(path) => Failure::file(path, &error),
-        Content::Bytes(_) => Failure::internal(error),
+        Content::Bytes(_) | Content::Stored(_) => Failure::internal(error),
     }
 }
 
@@ -260,7 +260,7 @@ impl Plan {
             nonce: machine::nonce()?,
             terms: scheduling,
             kind,
-            owner: (home.owner() != home.key.public()).then(|| home.owner()),
+            owner: (home.owner() != home.present_key).then(|| home.owner()),
             command: None,
         };
         Ok(job.concealed_by(&self.table))
@@ -287,8 +287,9 @@ pub fn read_program(path: &Path) -> Result<Bytes, Failure> {
 pub struct Home {
     pub status: Status,
     pub genesis: Genesis,
-    /// The present key of the owner.
+    /// The present key of the owner. A guest has a random one, because the node signs its orders again.
     key: SecretKey,
+    present_key: PublicKey,
 }
 
 impl Home {
@@ -298,10 +299,14 @@ impl Home {
         let dir = text::path(data.root());
         let genesis = network_genesis(data, &status)?;
         let present = status.owner_keys.as_ref().map_or(status.owner, |keys| keys.present_key);
+        if data.guest_grant()?.is_some() {
+            let key = SecretKey::from_seed(machine::entropy()?);
+            return Ok(Self { status, genesis, key, present_key: present });
+        }
         let key = data.owner_key()?.ok_or_else(|| crate::owner_key::missing(data))?;
         if key.public() != present && !data.has_node() && !data.grants()?.is_empty() {
-            return Err(Failure::usage("your grant does not allow jobs, and no grant does").next(
-                "ask the node's owner to run the job, or for an invitation. A grant with --may run \
+            return Err(Failure::usage("your grant does not allow jobs").next(
+                "ask the node's owner for a grant with --may submit. A grant with --may run \
                  allows commands to devices: polity run --all-nodes",
             ));
         }
@@ -324,7 +329,7 @@ impl Home {
             )
             .next("ask a member for a line of 'polity invite', then type: polity up --join -"));
         }
-        Ok(Self { status, genesis, key })
+        Ok(Self { status, genesis, key, present_key: present })
     }
 
     /// The owner who signs orders.
