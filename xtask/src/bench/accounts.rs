@@ -27,8 +27,8 @@ fn priced_sweep(env: &BenchEnv) -> anyhow::Result<Figure> {
     let (tasks, rounds) = (env.full_or_quick(10_000, 200), env.full_or_quick(6, 1));
     let network = LocalNetwork::start(env, 5, 4)?;
     let home = network.home();
-    let status = home.query(env, &["status"])?;
-    let owner = status["owner"].as_str().context("the status names no owner")?;
+    let keys = home.query(env, &["key", "show"])?;
+    let owner = keys["owner"].as_str().context("polity key show: no owner")?;
     for worker in network.nodes.iter().filter(|node| node.data != home.data) {
         worker.query(env, &["account", "credit", owner, "1000000"])?;
     }
