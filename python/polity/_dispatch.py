@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from . import _call
+from ._buckets import StoredFile
 from ._call_task import CallTask
 from ._compilation import reporting_compilation
 from ._errors import NodeError, PolityError, UsageError
@@ -227,6 +228,9 @@ class Dispatcher:
         stored = {}
         # One after the other, because Python starts no threads while it ends.
         for name, path in files.items():
+            if isinstance(path, StoredFile):
+                stored[name] = path.cid
+                continue
             with path.open("rb") as content:
                 stored[name] = self._node.store(content)
         return stored
