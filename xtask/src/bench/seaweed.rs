@@ -63,7 +63,12 @@ impl Seaweed {
              access_key_id = {ACCESS_KEY}\nsecret_access_key = {SECRET_KEY}\n"
         );
         fs::write(dir.path().join("rclone.conf"), config)?;
-        Ok(Self { endpoint, _server: server, dir })
+        // The first large write waits about 15 s for volumes, which no figure may include.
+        fs::write(dir.path().join("warm-up"), vec![1; 4 << 20])?;
+        let weed = Self { endpoint, _server: server, dir };
+        let mut copy = weed.rclone(&["copy", "warm-up", &format!("weed:{BUCKET}")]);
+        process::run(&env.scratch, copy.current_dir(&weed.dir), LIMIT).context(INSTALL)?;
+        Ok(weed)
     }
 
     /// An rclone that knows this server as `weed:`.

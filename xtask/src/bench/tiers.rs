@@ -45,7 +45,6 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
 
 fn transfers(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<[Figure; 3]> {
     let (weed, lab) = (Seaweed::start(env, steps)?, Lab::start(env, 1, 0)?);
-    // This also makes the server create its volumes before anything is timed.
     lab.add_tier(&weed, &env.unused_path("key"))?;
     lab.write_files(mib)?;
     lab.polity("name set data ./files")?;
