@@ -84,6 +84,13 @@ impl JobFacts<'_> {
                 explanation.or_next("submit it again with more time: polity run … --timeout 1d")
             }
             NotAgreed::Cancelled => explanation,
+            // Only the grant of a guest stops a job that has no budget of its own.
+            NotAgreed::OverBudget if self.detail.order.payload.terms.budget.is_none() => {
+                explanation.or_next(format!(
+                    "to run the rest, add a new grant and type: polity rerun {} --failed",
+                    self.id()
+                ))
+            }
             NotAgreed::OverBudget => explanation.or_next(format!(
                 "to run the rest, type: polity rerun {} --failed --budget AMOUNT",
                 self.id()
