@@ -80,7 +80,7 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     inputs(&dir, 6);
     let [ana, ben] = ["ana", "ben"].map(|name| User { home: dir.join(name) });
     let node = &*network.node(0);
-    node.polity(&["run", "copy.wasm", "--each", "in/5.txt"]).ok();
+    node.polity(&["run", "copy.wasm", "--arg", "{}", "--each", "in/5.txt"]).ok();
     let grant = ben.add_network(node, "100");
     // The first task uses this up.
     ana.add_network(node, "0.000001");
@@ -89,7 +89,7 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     assert_fails(&ana.north("run copy.wasm --priority high"), "cannot go ahead");
     assert_fails(&ana.north("run copy.wasm --price 1"), "one task can cost");
     assert_fails(
-        &ana.north("run copy.wasm --each in/*.txt -o first"),
+        &ana.north("run copy.wasm --arg {} --each in/*.txt -o first"),
         "budget of your grant is used up",
     );
     assert!(ana.polity("verify first").ok().out.contains("north"));
@@ -98,7 +98,7 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
         [(1, 5)]
     );
 
-    ben.north("run copy.wasm --each in/0.txt").ok();
+    ben.north("run copy.wasm --arg {} --each in/0.txt").ok();
     for command in
         ["status", "job list", "job describe last", "job explain last", "rerun last -o again"]
     {
@@ -107,7 +107,10 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     the_jobs_of_others_do_not_exist(node, &ben);
     the_files_of_others_do_not_exist(node, &ben);
     fs::write(dir.join("large"), vec![1; 1_000_000]).unwrap();
-    assert_fails(&ben.north("run copy.wasm --each large"), "would exceed the 1000000 bytes");
+    assert_fails(
+        &ben.north("run copy.wasm --arg {} --each large"),
+        "would exceed the 1000000 bytes",
+    );
     let open = ben.api().jobs().iter().find(|job| job.open).unwrap().job;
     node.polity(&["grant", "revoke", &grant]).ok();
     ApiClient::of(&node.data)
@@ -119,7 +122,10 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     let node = network.node(0);
     node.ready(2);
     ana.polity(&format!("network add north north.grant --api {}", address(node))).ok();
-    assert_fails(&ana.north("run copy.wasm --each in/0.txt"), "budget of your grant is used up");
+    assert_fails(
+        &ana.north("run copy.wasm --arg {} --each in/0.txt"),
+        "budget of your grant is used up",
+    );
     assert_eq!(ana.polity("network list --json").ok().json()[0]["usage"]["budget_left"], "0");
     assert!(node.polity(&["grant", "list"]).ok().out.contains("used up"));
     ana.add_network(node, "100");
