@@ -52,7 +52,8 @@ impl Home {
         let ledger = self.chain.ledger();
         let (fuel, is_readable) =
             (ledger.params().verdict_fuel, ledger.rules() >= protocol::trust::TRUST_RULES);
-        if is_readable && self.cluster.read_local(Work::verdict_fuel).0 != fuel {
+        let is_known = |work: &Work| work.are_members_updated() && work.verdict_fuel() == fuel;
+        if is_readable && !self.cluster.read_local(is_known).0 {
             self.submit_input(Input::VerdictFuel(fuel)).await?;
         }
         Ok(())
