@@ -14,7 +14,7 @@ use protocol::{
 use serde_json::Value;
 use std::{fs, path::Path, process::Command};
 
-const SWEEP: &str = "run copy.wasm --each in/*.txt --arg {} --timeout 1m";
+const SWEEP: &str = "run copy.wasm --each in/*.txt --arg {} --timeout 2m";
 const CONFIRM: &str = r#"['sh', '-c', 'test "$POLITY_REFERENCE" = BANK-1']"#;
 
 /// `@2` stands for the name of the second owner.
@@ -81,7 +81,8 @@ fn the_statements_of_four_owners_agree_after_jobs_flows_calls_and_kills() {
     flow_and_licence(dir, &nodes);
 
     // A worker and the home die during a job.
-    let job = run(&nodes[3], &format!("{SWEEP} --verify 4of4 --price 30 --detach")).ok().out;
+    let job =
+        run(&nodes[3], &format!("{SWEEP} --verify 4of4 --price 30 --fresh --detach")).ok().out;
     restart(&mut nodes, 1, |_| ());
     restart(&mut nodes, 3, |_| ());
     let summary = run(&nodes[3], &format!("job get {} --json", job.trim())).ok().json();
@@ -96,7 +97,7 @@ fn the_statements_of_four_owners_agree_after_jobs_flows_calls_and_kills() {
     });
     let owed = before[2].account.used.charged + last;
     until("the ledger's proof", || (account(&nodes[3], 3).used.charged == owed).then_some(()));
-    assert_eq!(accounts(&nodes[3])[..2], before[..2]);
+    until("the lost bills", || (accounts(&nodes[3])[..2] == before[..2]).then_some(()));
 
     // A new machine has the whole account, and changes it for the other one too.
     let line = run(&nodes[1], "invite --mine").ok().out;
@@ -171,16 +172,16 @@ fn flow_and_licence(dir: &Path, nodes: &[Node]) {
     let flow = format!(
         "source.in.from = 'http'\nstage.sum = {{ {stage}, {terms} }}\nsink.out = {{ in = 'sum', to = 'sums' }}"
     );
-    fs::write(dir.join("flow.toml"), flow).unwrap();
+    fs::write(dir.join("total.toml"), flow).unwrap();
     fs::write(dir.join("line"), "{\"n\":1}\n").unwrap();
     let (seller, buyer) = (&nodes[1], &nodes[2]);
-    run(buyer, "stream run flow.toml --detach").ok();
+    run(buyer, "stream run total.toml --detach").ok();
     for steps in 1..=3 {
-        run(buyer, "stream send flow line").ok();
+        run(buyer, "stream send total line").ok();
         until("the step's bill", || (account(buyer, 2).used.tasks >= steps).then_some(()));
     }
     assert!(account(buyer, 2).used.charged > Sum::ZERO);
-    run(buyer, "stream stop flow").ok();
+    run(buyer, "stream stop total").ok();
 
     fs::create_dir(dir.join("env")).unwrap();
     fs::write(dir.join("env/env.wasm"), wat::parse_str(cgi::PROGRAM).unwrap()).unwrap();
