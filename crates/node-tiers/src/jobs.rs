@@ -4,7 +4,7 @@
 use crate::{
     Result, Tiers,
     content::{BlockSet, MAX_LISTED},
-    forecast::{Forecast, MAX_FILES},
+    forecast::Forecast,
     mover::{batches, cids_of},
     or_log,
     recall::{DOWNLOAD_BYTES, PARALLEL_DOWNLOADS},
@@ -18,7 +18,7 @@ use node_core::errors::{blob_error, internal};
 use objects::Cid;
 use protocol::{Addition, Job, JobId, TaskIndex, TaskTable, Time, Tx, port::Blobs};
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::HashMap,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -77,7 +77,6 @@ fn next_tasks(work: &Work) -> Vec<Task> {
 #[derive(Default)]
 struct Prefetch {
     forecast: Forecast,
-    jobs: BTreeMap<JobId, Time>,
     /// Each block is fetched once for a set of jobs, even if the store cannot keep it.
     fetched: BlockSet,
 }
@@ -132,26 +131,17 @@ impl Tiers {
     }
 
     async fn blocks_to_prefetch(&self, state: &mut Prefetch) -> Result<Vec<BlockState>> {
-        let jobs: BTreeMap<_, _> = self.context.home.cluster.read_if_attached(|work| {
-            work.jobs()
-                .filter(|(_, it)| !it.is_of_flow())
-                .map(|(job, it)| (*job, it.admitted()))
-                .collect()
-        });
-        if jobs != state.jobs {
-            let (known, mut has_changed) = (std::mem::replace(&mut state.jobs, jobs), false);
+        let ordered = std::mem::take(&mut *lock(&self.ordered));
+        if !ordered.is_empty() {
             state.fetched = BlockSet::default();
-            for (job, admitted) in &state.jobs {
-                if !known.contains_key(job) {
-                    has_changed |=
-                        state.forecast.note(&self.files_of_job(*job, MAX_FILES).await?, admitted.0);
-                }
-            }
-            if has_changed {
-                write_json(self.context.data.root(), FORECAST_FILE, &state.forecast)?;
-            }
+        }
+        if state.forecast.note(&ordered, self.now_ms()) {
+            write_json(self.context.data.root(), FORECAST_FILE, &state.forecast)?;
         }
         let mut blocks = self.next_blocks(state.forecast.due(self.now_ms())).await?;
+        if blocks.is_empty() {
+            state.fetched = BlockSet::default();
+        }
         blocks.retain(|it| it.is_cold() && it.is_present() && !state.fetched.contains(&it.cid));
         Ok(blocks)
     }
@@ -188,13 +178,9 @@ impl Tiers {
         Ok(needed)
     }
 
-    async fn files_of_job(&self, job: JobId, max_tasks: usize) -> Result<Vec<Cid>> {
+    async fn files_of_job(&self, job: JobId) -> Result<Vec<Cid>> {
         let tasks = self.context.home.cluster.read_if_attached(|work| {
-            work.job(&job)
-                .into_iter()
-                .flat_map(|record| open_tasks(job, record))
-                .take(max_tasks)
-                .collect()
+            work.job(&job).into_iter().flat_map(|record| open_tasks(job, record)).collect()
         });
         self.files_of(tasks).await
     }
@@ -335,7 +321,7 @@ impl Tiers {
 
     pub(crate) async fn pending_recall(&self, job: JobId) -> Result<(u64, Option<String>)> {
         let (mut bytes, mut problem) = (0, None);
-        self.visit(self.files_of_job(job, usize::MAX).await?, &mut |block| {
+        self.visit(self.files_of_job(job).await?, &mut |block| {
             if let Some(copy) = block.copies.first().filter(|_| block.is_cold()) {
                 bytes += u64::from(copy.stored_bytes);
                 if problem.is_none() {
@@ -355,7 +341,7 @@ impl Tiers {
             .read_if_attached(|work| work.jobs().map(|(job, _)| *job).collect());
         let mut found = Vec::new();
         for job in jobs {
-            let (files, mut needs) = (self.files_of_job(job, usize::MAX).await?, false);
+            let (files, mut needs) = (self.files_of_job(job).await?, false);
             self.visit(files, &mut |block| needs |= blocks.contains(&block.cid)).await?;
             found.extend(needs.then_some(job));
             if found.len() == MAX_LISTED {

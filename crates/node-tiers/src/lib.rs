@@ -55,6 +55,8 @@ pub struct Tiers {
     recalls: recall::Recalls,
     pressure: eviction::Pressure,
     tables: jobs::TableCache,
+    /// The files of new orders, until the forecast has them.
+    ordered: Mutex<Vec<Cid>>,
     /// Signals that the policies may have work.
     changed: Notify,
     /// Why the last pass over the policies failed.
@@ -86,6 +88,7 @@ impl Tiers {
             recalls: recall::Recalls::new(),
             pressure: eviction::Pressure::default(),
             tables: Mutex::default(),
+            ordered: Mutex::default(),
             changed: Notify::new(),
             problem: Mutex::default(),
         }))
@@ -174,6 +177,12 @@ impl Tiering for Tiers {
     fn note_change(&self) {
         self.pressure.written.notify_one();
         self.changed.notify_one();
+    }
+
+    fn note_inputs(&self, files: Vec<Cid>) {
+        let mut ordered = lock(&self.ordered);
+        ordered.extend(files);
+        ordered.truncate(forecast::MAX_FILES);
     }
 
     fn take_shortage(&self) -> bool {

@@ -388,6 +388,9 @@ impl Home {
                 private => self.check_file_in(self.blobs_of(private), *root).await?,
             }
         }
+        if let Some(tiering) = self.store.tiering() {
+            tiering.note_inputs(roots.iter().copied().filter(is_public).collect());
+        }
         roots.insert(job.table);
         Ok(roots.into_iter().partition(is_public))
     }

@@ -28,9 +28,11 @@ pub(super) fn create_executor(
     let SharedParts { store, unrevealed, fetcher, .. } = parts;
     let (chain, me) = (parts.chain.clone(), startup.key.public());
     let is_foreign = Arc::new(move |home: &_| !chain.has_same_owner(home, &me));
-    let store = store.with_access(storage::Access::HotOnly);
-    let executor = Executor::new(engine, store.clone(), fetcher.clone(), unrevealed.clone())
-        .with_foreign_fetcher(fetcher.with_blobs(Arc::new(store)), is_foreign)
+    let hot = store.with_access(storage::Access::HotOnly);
+    // An output that equals a cold input is not new, and must not be withheld from other executors.
+    let store = store.with_access(storage::Access::Cache);
+    let executor = Executor::new(engine, store, fetcher.clone(), unrevealed.clone())
+        .with_foreign_fetcher(fetcher.with_blobs(Arc::new(hot)), is_foreign)
         .with_private(parts.private.clone(), &startup.key)
         .with_spill_dir(startup.options.data.root().into(), startup.config.storage.reserve_bytes);
     let (chain, me, accept) =

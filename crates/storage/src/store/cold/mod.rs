@@ -52,6 +52,9 @@ pub trait Tiering: Send + Sync {
     /// Blocks or pins have changed.
     fn note_change(&self);
 
+    /// An order names these files.
+    fn note_inputs(&self, files: Vec<Cid>);
+
     /// Whether blocks had to leave for lack of space since the last call.
     fn take_shortage(&self) -> bool;
 
