@@ -4,39 +4,38 @@
 
 #[path = "forms/datasets.rs"]
 mod datasets;
+#[path = "forms/flows.rs"]
+mod flows;
 
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
-        AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, AppendLines, Attest, BuyLicence,
-        CancelJob, ChangeAccount, ChangeBucket, ChangeCluster, ChangeCommand, ChangeFlow,
-        ChangeKey, ChangeService, ChangeTiers, ChangeTrust, CheckBoot, CheckGrants, CheckName,
-        CloseJob, CompareTrial, ElectValidators, EndKeySchedule, EndorseOwner, EnrolTpm,
-        ExpelOwner, FindResults, ForgetJob, GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster,
-        GetCommand, GetEvidence, GetFinalBlock, GetFlow, GetHead, GetJob, GetKeySchedule,
-        GetLoadHistory, GetMetrics, GetName, GetObject, GetOwnerKeys, GetOwnerTrust,
-        GetPrivateBlocks, GetPrivateFile, GetReceipt, GetRights, GetService, GetServiceLog,
-        GetServiceTrust, GetSimulation, GetStatement, GetStatus, GetStoreStats, GetTiers, GetTpm,
-        GetTrust, GetTx, GetValidators, GrantReading, HasBlocks, Invite, ListAccounts, ListBlocks,
-        ListBuckets, ListCommands, ListCompilations, ListDevices, ListDisputes, ListEvidence,
-        ListFlowOrders, ListFlows, ListInvitations, ListJobs, ListNodes, ListObjects, ListPins,
+        AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, Attest, BuyLicence, CancelJob,
+        ChangeAccount, ChangeBucket, ChangeCluster, ChangeCommand, ChangeKey, ChangeService,
+        ChangeTiers, ChangeTrust, CheckBoot, CheckGrants, CheckName, CloseJob, ElectValidators,
+        EndKeySchedule, EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob, GetBlock,
+        GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock,
+        GetHead, GetJob, GetKeySchedule, GetLoadHistory, GetMetrics, GetName, GetObject,
+        GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks, GetPrivateFile, GetReceipt, GetRights,
+        GetService, GetServiceLog, GetServiceTrust, GetSimulation, GetStatement, GetStatus,
+        GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading, HasBlocks,
+        Invite, ListAccounts, ListBlocks, ListBuckets, ListCommands, ListCompilations, ListDevices,
+        ListDisputes, ListEvidence, ListInvitations, ListJobs, ListNodes, ListObjects, ListPins,
         ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
         LocateContent, LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob, PinBoot,
-        ProposeRecovery, ReadStream, RemoveEdgeDevice, RemoveFlow, RemoveName, RemoveNode,
-        RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant,
-        RunService, SearchNames, SetFaults, SetKeySchedule, SetName, StartFlow,
-        StoreBucketDirectory, SyncCatalog, TraceLine, WithdrawInvitation,
+        ProposeRecovery, RemoveEdgeDevice, RemoveName, RemoveNode, RemovePin, RemoveService,
+        RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant, RunService, SearchNames,
+        SetFaults, SetKeySchedule, SetName, StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
     },
     visit_requests,
 };
-use api::{ClusterChange, Code, CommandChange, FlowChange, JobOrder, TaskOrder};
+use api::{ClusterChange, Code, CommandChange, JobOrder, TaskOrder};
 use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
     Height, InvitationKind, JobId, KeyChange, KeyPurpose, NewKey, TaskIndex, TaskKey, Time,
     catalog::AttestationType,
     fleet::{Grant, GrantChain, Permission, Revocation},
-    flow::{FlowSpec, SourceAddress, SourceSpec},
 };
 
 fn cid() -> Cid {
@@ -182,7 +181,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             r#"{"let_in":{"node":"KEY"}}"#,
         ),
     ];
-    forms.extend(flow_forms());
+    forms.extend(flows::forms());
     forms.extend(fleet_forms());
     forms.extend(catalog_forms());
     forms.extend(live_forms());
@@ -368,72 +367,6 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/simulation/nodes/KEY",
             r#"{"faults":{"is_killed":false,"is_cut_off":false,"lies":true}}"#,
         ),
-    ]
-}
-
-fn flow_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
-    let (flow, stream) = (|| "f".to_string(), || "b.dead".to_string());
-    let sources = [("a".into(), SourceSpec::of(SourceAddress::Api {}))].into();
-    let spec = Box::new(FlowSpec { sources, ..FlowSpec::default() });
-    let lines = AppendLines {
-        flow: flow(),
-        source: "a".into(),
-        text: "x\n".into(),
-        base64: None,
-        sequence: Some(("me".into(), 7)),
-        end: true,
-    };
-    let read = ReadStream {
-        flow: flow(),
-        stream: stream(),
-        after: Some(1),
-        since: Some(Time(2)),
-        corrections: Some(3),
-        agreed: true,
-        depth: Some(4),
-        wait_ms: Some(5),
-    };
-    let change = FlowChange::Rules { stage: "b".into(), rules: cid() };
-    vec![
-        (
-            StartFlow { flow: flow(), spec }.into_any(),
-            "POST /v1/flows",
-            concat!(
-                r#"{"flow":"f","spec":{"sources":{"a":{"from":{"api":{}},"format":"lines","#,
-                r#""undo":null,"retention":{"keep_ms":86400000,"buffer_bytes":268435456}}},"#,
-                r#""stages":{},"sinks":{},"period_ms":10000,"order_ms":null,"temporary":false}}"#
-            ),
-        ),
-        (ListFlows {}.into_any(), "GET /v1/flows", ""),
-        (GetFlow { flow: flow() }.into_any(), "GET /v1/flows/f", ""),
-        (
-            ChangeFlow { flow: flow(), change }.into_any(),
-            "POST /v1/flows/f/changes",
-            r#"{"change":{"rules":{"stage":"b","rules":"CID"}}}"#,
-        ),
-        (RemoveFlow { flow: flow() }.into_any(), "DELETE /v1/flows/f", ""),
-        (
-            lines.into_any(),
-            "POST /v1/flows/f/sources/a",
-            r#"{"text":"x\n","sequence":["me",7],"end":true}"#,
-        ),
-        (
-            read.into_any(),
-            "GET /v1/flows/f/streams/b.dead?after=1&since=2&corrections=3&agreed=true&depth=4&wait_ms=5",
-            "",
-        ),
-        (
-            TraceLine { flow: flow(), stream: stream(), line: None, text: Some("a b&".into()) }
-                .into_any(),
-            "GET /v1/flows/f/streams/b.dead/trace?text=a%20b%26",
-            "",
-        ),
-        (
-            CompareTrial { flow: flow(), stage: "b".into() }.into_any(),
-            "GET /v1/flows/f/stages/b/comparison",
-            "",
-        ),
-        (ListFlowOrders { flow: flow() }.into_any(), "GET /v1/flows/f/orders", ""),
     ]
 }
 
