@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use tokio::sync::{OwnedRwLockReadGuard, mpsc, oneshot};
 use work::{
     Input,
-    buckets::{Action, BucketInput, Commit, Index, entry_bytes},
+    buckets::{Action, BucketInput, BucketTable, Commit, Index, entry_bytes},
 };
 
 pub(crate) const QUEUE_WRITES: usize = 256;
@@ -76,7 +76,16 @@ impl Buckets {
         group: &[QueuedWrite],
     ) -> Result<Vec<Decision>, ApiError> {
         match self.local_table(|table| table.pending_bytes()) {
-            MAX_PENDING_BYTES.. => self.flush_all().await?,
+            MAX_PENDING_BYTES.. => {
+                let flushed = self.flush_all().await;
+                // One damaged bucket must not stop the others. The leader's flushes report it.
+                let has_failed = |it: &BucketTable| {
+                    it.buckets.get(bucket).is_some_and(|it| !it.pending.is_empty())
+                };
+                if self.local_table(has_failed) {
+                    flushed?;
+                }
+            }
             FLUSH_BYTES.. => self.wants_flush.notify_one(),
             _ => {}
         }

@@ -1,9 +1,11 @@
 //! Keeps the name of each bucket pointing to its index, and restores buckets from such names.
 
-use crate::{Buckets, bucket_name};
+use crate::{Buckets, bucket_name, tree::Trees};
 use api::{ApiError, buckets::BUCKET_FIELD};
 use catalog::EntryKey;
+use identity::PublicKey;
 use node_catalog::PendingWrite;
+use node_core::errors::unavailable;
 use protocol::{Time, catalog::Entry};
 use serde_json::{Value, json};
 use work::buckets::Index;
@@ -24,6 +26,10 @@ impl Buckets {
 
     /// The index to which a name points, unless the holder of a grant wrote it.
     pub(crate) fn named_index(&self, bucket: &str) -> Result<Option<Index>, ApiError> {
+        Ok(self.index_and_writer(bucket)?.map(|(index, _)| index))
+    }
+
+    fn index_and_writer(&self, bucket: &str) -> Result<Option<(Index, PublicKey)>, ApiError> {
         let key = self.entry_key(bucket)?;
         let record = self.catalog.lock().entry(&key).filter(|it| it.holder.is_none()).cloned();
         Ok(record.and_then(|record| {
@@ -31,7 +37,8 @@ impl Buckets {
             let metadata: Value = serde_json::from_str(&entry.metadata).ok()?;
             let field = |name: &str| metadata[BUCKET_FIELD][name].as_u64();
             let version = field("version").filter(|version| *version <= MAX_VERSION)?;
-            Some(Index { created: Time(field("created")?), root: entry.cid?, version })
+            let index = Index { created: Time(field("created")?), root: entry.cid?, version };
+            Some((index, record.writer))
         }))
     }
 
@@ -57,11 +64,23 @@ impl Buckets {
     /// Takes a bucket over from its name, if the name is ahead of the cluster and the store has its
     /// index. That is so after a restore from a tier, or from an older backup of the cluster.
     pub(crate) async fn restore(&self, bucket: &str) -> Result<(), ApiError> {
-        let Some(index) = self.named_index(bucket)? else { return Ok(()) };
-        if self.local_table(|table| table.can_open(bucket, &index))
-            && !self.context.objects.only_stored([index.root]).await?.is_empty()
-            && self.commit_open(bucket, index).await?
+        let Some((mut index, writer)) = self.index_and_writer(bucket)? else { return Ok(()) };
+        if !self.local_table(|table| table.can_open(bucket, &index))
+ || self.context.objects.only_stored([index.root]).await?.is_empty()
+ // Every store with a bucket has the empty index, so that is no sign of a restore.
+ || (index.root == Trees::empty().cid && writer != self.context.me())
+            || self.home().cluster.has_removed(&writer).await.map_err(unavailable)?
         {
+            return Ok(());
+        }
+        let is_new =
+            self.table(|it| it.can_open(bucket, &index) && !it.buckets.contains_key(bucket));
+        if is_new.await? {
+            // Another cluster of this owner may still have the bucket. It must never take this one for a
+            // later state of its own.
+            index.created = self.home().clock.now().max(index.created.after_ms(1));
+        }
+        if self.commit_open(bucket, index).await? {
             tracing::info!(bucket, "a bucket was restored from its name");
         }
         Ok(())

@@ -61,7 +61,7 @@ impl View {
         let mut range = listed_keys(request)?;
         let (mut page, mut last) = (ObjectPage::default(), None);
         while let Some((stored, mut record)) = self.next(&mut range).await? {
-            if *of == Listed::Objects {
+            if !matches!(of, Listed::Parts { .. }) {
                 record.attributes.clear();
             }
             let info = keys::describe(&stored, record);

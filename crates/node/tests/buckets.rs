@@ -9,7 +9,7 @@ use crate::{
 use api::{
     ApiError, Code,
     buckets::{Attributes, BucketChange, BucketError, NewObject, ObjectInfo, WriteCondition},
-    request::list::{ChangeBucket, GetName, GetObject, HasBlocks, SetName},
+    request::list::{ChangeBucket, GetName, GetObject, HasBlocks, ListBuckets, SetName},
 };
 use bytes::Bytes;
 use objects::{Cid, Codec};
@@ -185,6 +185,9 @@ fn a_job_reads_a_prefix_and_its_results_are_objects() {
         .unwrap();
     polity("get s3://restored/lib/x");
     assert_eq!(read("x"), "lib/x");
+    // With the same time of creation, the name of a copy in another cluster could replace the original.
+    let all = bucket.0.call(ListBuckets {}).unwrap();
+    assert!(all[0].created < all[1].created);
 }
 
 #[test]

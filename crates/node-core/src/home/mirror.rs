@@ -15,7 +15,10 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use storage::exchange::{FetchError, Fetcher};
+use storage::{
+    Store,
+    exchange::{FetchError, Fetcher},
+};
 use tokio::{sync::Semaphore, task::JoinSet};
 use work::Work;
 
@@ -190,6 +193,7 @@ async fn send_request(
 
 /// Serves the requests of other members until the network closes.
 pub(super) async fn serve(
+    store: Store,
     chain: Chain,
     streams: Arc<dyn Streams>,
     fetcher: Fetcher,
@@ -212,13 +216,13 @@ pub(super) async fn serve(
                     None => continue,
                 }
                 let (streams, fetcher) = (streams.clone(), fetcher.clone());
-                let stores = stores.clone();
+                let (store, stores) = (store.clone(), stores.clone());
                 permits_of.retain(|_, permits| Arc::strong_count(permits) > 1);
                 let new_permits = || Arc::new(Semaphore::new(REQUESTS_AT_ONCE));
                 let permits = permits_of.entry(next.peer).or_insert_with(new_permits).clone();
                 serving.spawn(async move {
                     let Ok(_permit) = permits.acquire().await else { return };
-                    let answer = answer(next, streams.as_ref(), &fetcher, &stores);
+                    let answer = answer(next, streams.as_ref(), &fetcher, &store, &stores);
                     // If the requesting member has disconnected, the result does not matter.
                     drop(tokio::time::timeout(REQUEST_TIMEOUT, answer).await);
                 });
@@ -232,6 +236,7 @@ async fn answer(
     Incoming { peer, mut stream }: Incoming,
     streams: &dyn Streams,
     fetcher: &Fetcher,
+    store: &Store,
     stores: &PrivateStores,
 ) -> std::io::Result<()> {
     let Some(request) = read_frame(&mut stream, REQUEST_BYTES).await? else { return Ok(()) };
@@ -240,6 +245,11 @@ async fn answer(
         streams.penalise(peer, Offence::Malformed);
         return Ok(());
     };
+    // A block may be here as old garbage, which a running collection would free.
+    if alone && let Err(error) = store.touch(roots.clone()).await {
+        let reply = MirrorReply::Lacking { reason: error.to_string() };
+        return write_frame(&mut stream, &canonical::encode(&reply)).await;
+    }
     let copied = async {
         if alone {
             return fetcher.fetch_all(&roots, &[peer]).await;

@@ -151,6 +151,7 @@ pub async fn run(
     let mut tasks: JoinSet<Result<(), HomeError>> = JoinSet::new();
     tasks.spawn(home.clone().handle_worker_messages(messages));
     let mirroring = mirror::serve(
+        home.store.clone(),
         home.chain.clone(),
         home.streams.clone(),
         home.fetcher.clone(),

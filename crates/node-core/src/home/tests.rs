@@ -321,7 +321,7 @@ async fn a_missing_output_is_an_error_of_a_live_job_until_it_comes() {
         world
             .home
             .clone()
-            .fetch_outputs(outcomes, Vec::new(), Arc::new(tokio::sync::Semaphore::new(1)))
+            .fetch_outputs(outcomes, true, Vec::new(), Arc::new(tokio::sync::Semaphore::new(1)))
             .await
             .unwrap();
     };
@@ -339,6 +339,7 @@ async fn a_missing_output_is_an_error_of_a_live_job_until_it_comes() {
 async fn a_request_for_copies_is_an_offence_only_if_the_ledger_names_another_owner() {
     let World { home, mesh, .. } = &world(cluster::Config::default().input_bytes).await;
     let serving = mirror::serve(
+        home.store.clone(),
         home.chain.clone(),
         home.streams.clone(),
         home.fetcher.clone(),
