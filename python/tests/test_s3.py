@@ -146,6 +146,12 @@ def test_every_key_is_listed_once_and_can_be_deleted(s3, bucket):
     s3.delete_bucket(Bucket=bucket)
 
 
+def test_long_lists_of_keys_give_their_memory_back(s3, bucket):
+    keys = {"Objects": [{"Key": "k"}] * 99 + [{"Key": "k" * 3 * MIB}], "Quiet": True}
+    for _ in range(6):
+        assert len(s3.delete_objects(Bucket=bucket, Delete=keys)["Errors"]) == 1
+
+
 def test_an_empty_file_ends_its_connection(s3, at):
     """Otherwise older versions of aws hang at the next upload, having seen no `100 Continue`."""
     answer = s3.put_object(**at, Body=io.BytesIO())
@@ -258,6 +264,9 @@ def test_a_refused_write_changes_nothing(s3, settings, bucket, at):
     assert put({"x-amz-acl": "public-read"}) == "NotImplemented"
     assert put({}, query="?renameObject=") == "NotImplemented"
     assert code(s3.get_bucket_policy, Bucket=bucket) == "NotImplemented"
+    many = f"{settings['url']}/{bucket}?delete="
+    other = "<Delete><Object><Key>object<![CDATA[&co]]></Key></Object></Delete>"
+    assert send("POST", many, other, signed(settings, "POST", many, {})) == "NotImplemented"
     assert read(s3, **at) == b"kept"
     assert put_chunk(3, b"new", crc32(b"new")) == ""
 

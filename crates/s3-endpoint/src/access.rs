@@ -2,6 +2,7 @@
 
 use crate::{
     AccessKey,
+    body::{self, BodyMeter},
     node::{ConnectionPool, Node},
     request_checks,
 };
@@ -23,7 +24,7 @@ use std::{
 pub(crate) struct Access {
     data: DataDir,
     pool: Arc<ConnectionPool>,
-    /// By the id of their key. Removed keys stay: every operation asks the node, which refuses them.
+    /// By the id of their key. Removed keys stay, and are refused.
     nodes: Arc<Mutex<HashMap<String, Arc<Node>>>>,
 }
 
@@ -58,6 +59,9 @@ impl S3Access for Access {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
         let unsigned = || s3_error!(AccessDenied, "sign the request with an access key");
         let node = self.node(&request.credentials().ok_or_else(unsigned)?.access_key)?;
+        if node.key.is_deleted(&self.data) {
+            return Err(s3_error!(AccessDenied, "this access key was removed; ask for another"));
+        }
         if let Some(bucket) = request.s3_path().get_bucket_name() {
             check_bucket(&node, bucket)?;
         }
@@ -65,6 +69,12 @@ impl S3Access for Access {
             return Err(s3_error!(AccessDenied, "this access key is read-only"));
         }
         request_checks::check_offered(request.s3_op().name(), request.uri(), request.headers())?;
+        if !matches!(request.s3_op().name(), "PutObject" | "UploadPart")
+            && let Some(bytes) = body::memory_for_xml(request.headers())
+            && let Some(meter) = request.extensions_mut().get::<BodyMeter>().cloned()
+        {
+            meter.hold(node.reserve(bytes).await?);
+        }
         request.extensions_mut().insert(node);
         Ok(())
     }

@@ -154,7 +154,11 @@ impl AccessKey {
         Ok(token.map_err(damaged)?.0.payload.chain)
     }
 
-    /// Deletes the file. A running endpoint accepts the key until its grant is revoked.
+    pub(crate) fn is_deleted(&self, data: &DataDir) -> bool {
+        matches!(directory(data).join(&self.id).try_exists(), Ok(false))
+    }
+
+    /// Deletes the file. The node accepts the key's grant until that is revoked.
     ///
     /// # Errors
     /// An error of the file system.

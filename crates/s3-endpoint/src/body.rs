@@ -1,10 +1,11 @@
 //! Bounds how long a request's body may pause, and how much of it `s3s` may hold in memory.
 
+use crate::attributes::header;
 use concurrency::lock;
 use futures::stream;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::{
-    Method, Request, StatusCode,
+    HeaderMap, Method, Request, StatusCode,
     body::{Body as _, Incoming},
 };
 use s3s::{Body, S3Error, StdError, s3_error};
@@ -13,10 +14,14 @@ use std::{
     sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::time::timeout;
+use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 
 /// Enough for 10,000 parts with their checksums, or 1,000 keys of full length.
 const XML_BYTES: u64 = 4 << 20;
+/// Shorter XML does not count towards the buffers of its key, so it never waits for transfers.
+const SMALL_XML_BYTES: u64 = 16 << 10;
+/// How much larger XML can become when it is parsed: `<Part/>` makes a whole record.
+const XML_GROWTH: u64 = 32;
 /// What it costs to hold a piece, however short it is.
 const MIN_PIECE_BYTES: u64 = 64;
 const MAX_PAUSE: Duration = Duration::from_secs(60);
@@ -31,6 +36,7 @@ struct State {
     /// The XML of a POST. `s3s` passes on only its meaning, and checksums are about its bytes.
     document: Option<Vec<u8>>,
     failure: Option<S3Error>,
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 impl BodyMeter {
@@ -67,6 +73,11 @@ impl BodyMeter {
         lock(&self.0).allowed_bytes = bytes;
     }
 
+    /// Keeps a permit for memory until the request is answered.
+    pub(crate) fn hold(&self, permit: OwnedSemaphorePermit) {
+        lock(&self.0).permit = Some(permit);
+    }
+
     fn count(&self, piece: &[u8]) -> bool {
         let mut state = lock(&self.0);
         if let Some(document) = &mut state.document {
@@ -85,6 +96,16 @@ impl BodyMeter {
     pub(crate) fn take_failure(&self) -> Option<S3Error> {
         lock(&self.0).failure.take()
     }
+}
+
+/// The memory to reserve before `s3s` reads a body as XML.
+pub(crate) fn memory_for_xml(headers: &HeaderMap) -> Option<u64> {
+    let is_chunked = ["transfer-encoding", "x-amz-decoded-content-length"]
+        .iter()
+        .any(|name| headers.contains_key(*name));
+    let bytes =
+        if is_chunked { XML_BYTES } else { header(headers, "content-length")?.parse().ok()? };
+    (bytes > SMALL_XML_BYTES).then(|| bytes.min(XML_BYTES) * XML_GROWTH)
 }
 
 /// The error for a body that `s3s` has refused. Its types of errors are private.

@@ -90,8 +90,13 @@ pub(crate) async fn delete_objects(
     mut request: S3Request<dto::DeleteObjectsInput>,
 ) -> Reply<dto::DeleteObjectsOutput> {
     let mut digests = Digests::of_request(&request.headers, None, None)?;
-    digests.update(&request.extensions.remove::<BodyMeter>().unwrap_or_default().take_document());
+    let document = request.extensions.remove::<BodyMeter>().unwrap_or_default().take_document();
+    digests.update(&document);
     digests.verify()?;
+    // `s3s` drops such a section, and the rest of the key could name another object.
+    if String::from_utf8_lossy(&document).contains("<![CDATA[") {
+        return Err(not_offered("CDATA in a list of keys; escape them instead"));
+    }
     let (bucket, dto::Delete { objects, quiet }) = (request.input.bucket, request.input.delete);
     if objects.len() > MAX_KEYS {
         return Err(s3_error!(MalformedXML, "one request deletes at most {MAX_KEYS} objects"));
