@@ -10,6 +10,7 @@ from typing import Any
 
 from . import _files, _notebook, _packages, _script
 from ._advice import Origin
+from ._buckets import StoredFile
 from ._errors import NodeError, UsageError
 from ._files import FilePath
 from ._job import Job
@@ -100,7 +101,7 @@ def run(
     if output is not None:
         _files.check_free(Path(output))
     node = Node(network=network)
-    if private and node.network:
+    if private and (node.network or node.is_foreign()):
         raise UsageError("a guest cannot run private jobs", "use a node of your own")
     if owners:
         needs = with_owners(node, needs, owners)
@@ -111,6 +112,8 @@ def run(
     files = _files.named(_files.matching(each)) if each is not None else {}
     if each is not None and not files:
         raise UsageError("each names no files", "leave it out to run the program once")
+    if private and any(isinstance(it, StoredFile) for it in [*shared.values(), *files.values()]):
+        raise UsageError("objects of buckets stay public", "give a private job local files")
     is_script = path.suffix in (".py", ".ipynb")
     of_notebook = None
     if is_script:

@@ -31,3 +31,8 @@ def test_a_sweep_reads_the_objects_that_match(bucket, tmp_path):
 def test_a_call_reads_an_object(bucket):
     with polity.Executor(inputs=f"{bucket}/raw/b.txt", verify="single") as executor:
         assert executor.submit(Path("b.txt").read_text).result() == "raw/b.txt"
+
+
+def test_a_private_job_refuses_objects(bucket, guests):
+    with pytest.raises(polity.UsageError, match="stay public"):
+        polity.run(guests / "cycles.wasm", each=f"{bucket}/raw", private=True)

@@ -160,6 +160,13 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
     let mut typed = args.options.clone();
     let dir = job_file::is_job_file(&named).then(|| job_file::dir_of(&named));
     typed.tasks.names = named_files::replace_by_copies(&mut args.options, dir, context)?;
+    for name in typed.tasks.names.iter().filter(|_| args.options.private) {
+        context.out.print_message(format!(
+            "{} is stored on the node and stays public, also with --private. Only local \
+             files are private.",
+            text::path(name)
+        ));
+    }
     if args.fleet.all_nodes {
         return fleet::run::run(args.options, &args.fleet, &args.flags, context);
     }
