@@ -43,7 +43,7 @@ const REQUESTS_PER_PEER: usize = 32;
 /// After this silence the kernel begins to ask whether a caller is still there.
 const KEEPALIVE: Duration = Duration::from_secs(60);
 /// How long one direction of a connection stays open after the server has ended, or a write to it has failed.
-const LINGER: Duration = Duration::from_secs(5);
+pub(crate) const LINGER: Duration = Duration::from_secs(5);
 const COPY_BYTES: usize = 32 << 10;
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Open connections at one address. Further ones wait.

@@ -3,6 +3,7 @@
 
 mod counts;
 mod files;
+mod heads;
 mod peers;
 mod proxy;
 mod purchase;

@@ -1,16 +1,17 @@
 //! Passes the HTTP requests of one connection to a service, as far as their licences allow.
 
-use super::{Licence, Tokens, hide_reason};
+use super::{Licence, Tokens, heads, hide_reason};
 use crate::{
     Services,
     host::http::{self, Connection},
+    wire::LINGER,
 };
 use api::{ApiError, Code};
 use bytes::Bytes;
 use futures::{FutureExt, stream};
 use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{
-    Method, Request, Response, StatusCode,
+    Request, Response, StatusCode,
     body::{Body as _, Incoming},
     client::conn::http1::{SendRequest, handshake},
     header::{self, HeaderValue},
@@ -19,7 +20,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use protocol::{port::Stream, service::cgi::Caller};
 use std::{convert::Infallible, sync::Arc};
-use tokio::sync::Mutex;
+use tokio::{io, sync::Mutex, time::timeout};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 const CALLS_LEFT: &str = "polity-calls-left";
@@ -39,8 +40,15 @@ pub(crate) struct Proxy {
     service: String,
     slot: String,
     admission: Admission,
-    /// The connection to the instance, which the next request uses again.
-    upstream: Mutex<Option<(SendRequest<Body>, Connection)>>,
+    upstream: Mutex<Option<Upstream>>,
+}
+
+/// A connection to an instance.
+struct Upstream {
+    sender: SendRequest<Body>,
+    _task: Connection,
+    /// The licence whose next request may use it, so that no holder gets an answer meant for another.
+    reusable_by: Option<Arc<Licence>>,
 }
 
 impl Proxy {
@@ -60,7 +68,11 @@ impl Proxy {
             async move { Ok::<_, Infallible>(proxy.answer(request).await.unwrap_or_else(refusal)) }
                 .boxed()
         });
-        Ok(http::server().serve_connection(TokioIo::new(stream.compat()), service).await?)
+        let mut stream = stream.compat();
+        http::server().serve_connection(TokioIo::new(&mut stream), service).await?;
+        // Closing with an unread body would reset the connection, and the caller would miss the answer.
+        timeout(LINGER, io::copy(&mut stream, &mut io::sink())).await??;
+        Ok(())
     }
 
     async fn answer(&self, mut request: Request<Incoming>) -> Result<Response<Body>, ApiError> {
@@ -72,22 +84,8 @@ impl Proxy {
                 tokens.check(&self.services, token, &self.service, &self.slot)?
             }
         };
-        let limits = &licence.grant.limits;
-        if request.method() == Method::CONNECT {
-            return Err(ApiError::new(Code::NotAdmitted, "a licence does not allow CONNECT"));
-        }
-        if !limits.allows_path(request.uri().path()) {
-            let paths = Vec::from_iter(limits.paths.iter().cloned()).join(", ");
-            let message = format!("the licence allows only plain paths below {paths}");
-            return Err(ApiError::new(Code::NotAdmitted, message));
-        }
-        *request.uri_mut() =
-            request.uri().path_and_query().cloned().map(Into::into).unwrap_or_default();
-        // An upgraded connection would have no requests to check.
-        request.headers_mut().remove(header::UPGRADE);
-        if request.headers().contains_key(header::TRANSFER_ENCODING) {
-            request.headers_mut().remove(header::CONTENT_LENGTH);
-        }
+        let has_body = !request.body().is_end_stream();
+        heads::prepare_request(&mut request, has_body, &licence.grant.limits)?;
         licence.run(self.forward(request, &licence)).await?
     }
 
@@ -98,13 +96,14 @@ impl Proxy {
     ) -> Result<Response<Body>, ApiError> {
         self.services.check_not_used_up(licence).await?;
         let mut upstream = self.upstream.lock().await;
-        let mut open = upstream.take();
-        if let Some((sender, _)) = &mut open
+        let is_own = |it: &Arc<Licence>| Arc::ptr_eq(it, licence);
+        let mut open = upstream.take().filter(|it| it.reusable_by.as_ref().is_some_and(is_own));
+        if let Some(Upstream { sender, .. }) = &mut open
             && sender.ready().await.is_err()
         {
             open = None;
         }
-        let (sender, _) = upstream.insert(match open {
+        let open = upstream.insert(match open {
             Some(open) => open,
             None => self.connect().await?,
         });
@@ -113,22 +112,35 @@ impl Proxy {
             Some(calls) => Some(self.services.spend(calls, 1).await?),
             None => None,
         };
+        let is_last = request.headers().contains_key(header::CONNECTION);
         let request = request.map(|body| self.metered(body, licence));
-        let mut response = sender.send_request(request).await.map_err(broken)?;
-        if let Some(left) = left {
-            response.headers_mut().insert(CALLS_LEFT, left.into());
-        }
+        let mut response = match open.sender.try_send_request(request).await {
+            Ok(response) => response,
+            Err(mut error) => {
+                // The request comes back if the instance closed the connection before any of it was sent.
+                let request = error.take_message().ok_or_else(|| broken(error.into_error()))?;
+                let cut = |_| ApiError::new(Code::Cut, "the service stopped during the call");
+                *open = self.connect().await.map_err(cut)?;
+                open.sender.send_request(request).await.map_err(broken)?
+            }
+        };
+        open.reusable_by = (!is_last).then(|| licence.clone());
+        heads::prepare_response(&mut response);
+        match left {
+            Some(left) => response.headers_mut().insert(CALLS_LEFT, left.into()),
+            None => response.headers_mut().remove(CALLS_LEFT),
+        };
         Ok(response.map(|body| self.metered(body, licence)))
     }
 
-    async fn connect(&self) -> Result<(SendRequest<Body>, Connection), ApiError> {
+    async fn connect(&self) -> Result<Upstream, ApiError> {
         let caller =
             if let Admission::Token(_, caller) = self.admission { Some(caller) } else { None };
         let connected = self.services.connect_caller(&self.service, &self.slot, caller).await;
         let stream = connected.map_err(hide_reason)?;
         let (sender, connection) =
             handshake(TokioIo::new(stream.compat())).await.map_err(broken)?;
-        Ok((sender, Connection::new(tokio::spawn(connection))))
+        Ok(Upstream { sender, _task: Connection::new(tokio::spawn(connection)), reusable_by: None })
     }
 
     /// Counts the bytes of a body, and cuts it off when the licence ends or is used up.
@@ -170,6 +182,7 @@ fn refusal(error: ApiError) -> Response<Body> {
     let json = Full::from(format!("{}\n", serde_json::json!(error)));
     let mut response = Response::new(Body::new(json.map_err(|never| match never {})));
     *response.status_mut() = match error.code {
+        Code::Malformed => StatusCode::BAD_REQUEST,
         Code::Unauthorized => StatusCode::UNAUTHORIZED,
         Code::Refused => StatusCode::PAYMENT_REQUIRED,
         Code::NotAdmitted => StatusCode::FORBIDDEN,

@@ -2,7 +2,7 @@
 
 use super::{
     peers::{Reply, Request},
-    sale::{Sale, bill_of},
+    sale::{Sale, bill_of, check_credit},
 };
 use crate::Services;
 use api::{ApiError, Code, LicenceInfo, LicenceRequest};
@@ -52,7 +52,11 @@ impl Services {
             }
             answered => {
                 file.remove().await?;
-                Ok(LicenceInfo { grant: Some(answered?), ..info })
+                // A seller can refuse an order and still bill it.
+                let advice = "the seller has your signed order; before you order again, see \
+                              whether it has billed you: polity account list";
+                let id = answered.map_err(|error| error.next(advice))?;
+                Ok(LicenceInfo { grant: Some(id), ..info })
             }
         }
     }
@@ -72,7 +76,14 @@ impl Services {
         let (node, reply, _) = self.ask_issuer(seller, &BTreeSet::new(), &question).await?;
         let Reply::Offer(offer) = reply else { return Err(wrong_answer(node)) };
         let (limits, time) = (offer.complete(limits), self.home().clock.now());
-        Ok(LicenceOrder { buyer, seller, node, service, limits, time, minutes, cost: offer.cost })
+        let order =
+            LicenceOrder { buyer, seller, node, service, limits, time, minutes, cost: offer.cost };
+        let amount = order.amount().map_err(refused)?;
+        // A quote, or an order above the budget, is not signed and so needs no credit.
+        if request.budget.is_some_and(|budget| amount <= budget) {
+            check_credit(offer.credit, amount)?;
+        }
+        Ok(order)
     }
 
     /// Returns the id of the licence.

@@ -6,7 +6,7 @@ use identity::{PublicKey, canonical};
 use node_core::errors::refused;
 use protocol::{
     HomeSignature, Time,
-    accounts::{Bill, Entry, Item, Sum},
+    accounts::{Amount, Bill, Entry, Item, Sum},
     fleet::{GrantChain, GrantLimits},
     printable,
     service::{Cost, LicenceOrder},
@@ -27,6 +27,8 @@ pub(super) type DailySales = BTreeMap<PublicKey, (Time, u32)>;
 #[serde(deny_unknown_fields)]
 pub(super) struct Offer {
     pub(super) cost: Cost,
+    /// What is left of the buyer's credit, so that it signs no order in vain.
+    pub(super) credit: Option<Sum>,
     slot: String,
     /// The nodes with a licensed address of that slot.
     nodes: BTreeSet<PublicKey>,
@@ -47,6 +49,15 @@ impl Offer {
         let nodes = if has_shares { self.nodes.clone() } else { BTreeSet::new() };
         GrantLimits { slot: limits.slot.or(Some(self.slot.clone())), nodes, ..limits }
     }
+}
+
+pub(super) fn check_credit(left: Option<Sum>, amount: Amount) -> Result<(), ApiError> {
+    let message = match left.map(|left| left.max(Sum::ZERO)) {
+        Some(left) if Sum::from(amount) <= left => return Ok(()),
+        Some(left) => format!("the licence costs {amount}, and {left} of your credit is left"),
+        None => "the seller has given you no credit".into(),
+    };
+    Err(refused(message).next("ask the service's owner for credit"))
 }
 
 /// The debt of an order. Its signatures cover the whole order.
@@ -94,7 +105,8 @@ impl Services {
         self.context
             .owner_key()
             .map_err(|_| ApiError::new(Code::Unavailable, "it lacks its owner's current key"))?;
-        Ok(Offer { cost, slot, nodes })
+        let credit = self.home().accounting.wait().await.unused_credit(buyer);
+        Ok(Offer { cost, credit, slot, nodes })
     }
 
     /// A repeated order gets the same licence and adds no debt.
@@ -148,12 +160,7 @@ impl Services {
     ) -> Result<(), ApiError> {
         let (amount, now) = (order.amount().map_err(refused)?, self.home().clock.now());
         let left = self.home().accounting.wait().await.unused_credit(order.buyer);
-        let left = left.ok_or_else(|| refused("its owner has given you no credit"))?.max(Sum::ZERO);
-        if Sum::from(amount) > left {
-            return Err(refused(format!(
-                "the licence costs {amount}, and {left} of your credit is left"
-            )));
-        }
+        check_credit(left, amount)?;
         if now.0.abs_diff(order.time.0) > MAX_SKEW_MS {
             return Err(refused(format!(
                 "the order is dated {}, and its clock says {now}; order again",

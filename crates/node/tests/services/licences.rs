@@ -4,7 +4,12 @@ use super::{SHELL_SERVER, SLOT, cgi::PROGRAM, inside, nodes, shell, until_explai
 use crate::test_network::{CommandOutput, Node, free_port, polity, until};
 use client::data::DataDir;
 use serde_json::Value;
-use std::{fs, net::TcpStream, path::Path};
+use std::{
+    fs,
+    io::{Read, Write},
+    net::TcpStream,
+    path::Path,
+};
 
 struct Licence {
     id: String,
@@ -83,6 +88,12 @@ fn each_of_the_four_licences_is_used_exhausted_and_ended() {
     run(first, &format!("service run env --node {b}")).ok();
     let [here, there] = &[first, &second].map(publish);
     assert!(shell(dir, &format!("curl -s {here}")).contains("needs the token of a licence"));
+    // Many clients send the whole body before they read the answer.
+    let (mut upload, mut refusal) = (TcpStream::connect(here).unwrap(), String::new());
+    let body = "x".repeat(8 << 20);
+    write!(upload, "POST / HTTP/1.1\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
+    upload.read_to_string(&mut refusal).unwrap();
+    assert!(refusal.starts_with("HTTP/1.1 401"), "{refusal}");
     assert_eq!(give(dir, first, "call:other").statuses(dir, here), [401]);
     assert_eq!(give(dir, first, "call:env --slot admin").statuses(dir, here), [401]);
 
@@ -173,7 +184,7 @@ fn a_licence_is_bought_once_at_the_published_price_and_within_the_credit() {
         "{quote}"
     );
     let order = buy("--calls 2 --budget 6 --json");
-    fails(run(network.node(1), &order), "no credit");
+    fails(run(network.node(1), &order), "ask the service's owner for credit");
     run(network.node(0), &format!("account credit {buyer} 10")).ok();
 
     // The buyer cannot store the licence, so its order stays open while the price rises.
