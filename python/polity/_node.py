@@ -116,6 +116,11 @@ class Node:
             return json.loads(content) if content else None
         return content
 
+    def is_foreign(self) -> bool:
+        """Whether requests go to somebody else's node, with a grant."""
+        directory = data_directory(self.network)
+        return (directory / "api-authority.pem").exists() and not (directory / "store").exists()
+
     def command(self, *args: str) -> subprocess.CompletedProcess[str]:
         """Runs a command about this node."""
         return command(*args, *([f"--network={self.network}"] if self.network else []))
@@ -238,7 +243,7 @@ class Node:
         """Reads the address of the node. If none runs, a command starts it or says why not."""
         directory = data_directory(self.network)
         authority = directory / "api-authority.pem"
-        is_foreign = authority.exists() and not (directory / "store").exists()
+        is_foreign = self.is_foreign()
         if self._token and not (directory / "api.json").exists():
             # A node that was killed leaves the file. Somebody has stopped this one on purpose.
             raise NodeError("unreachable", "the node was stopped", "start it with: polity job list")

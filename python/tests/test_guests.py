@@ -63,6 +63,12 @@ def test_a_guest_runs_and_verifies_until_its_budget_is_used_up(grant, monkeypatc
     with pytest.raises(polity.NodeError, match="would exceed"):
         polity.run("square.py", inputs="large")
 
+    with monkeypatch.context() as patch:
+        patch.delenv("POLITY_NETWORK")
+        patch.setenv("POLITY_DATA", "guest/polity-networks/north")
+        with pytest.raises(polity.UsageError, match="cannot run private jobs"):
+            polity.run("square.py", private=True)
+
     grant("0.000001")
     results = polity.run("square.py", params={"x": range(4)}).results()
     assert ["budget" in str(result.error()) for result in results if not result.ok] == [True] * 3

@@ -53,7 +53,7 @@ pub enum GuestInput {
         job: JobId,
         guest: Guest,
     },
-    /// Counts uploads or outputs.
+    /// Counts uploads, task tables or outputs.
     Stored {
         root: Allowance,
         bytes: u64,

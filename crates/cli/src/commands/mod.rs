@@ -228,15 +228,7 @@ impl Cli {
     /// The directory of `--data` or `--network`.
     fn named_directory(&self) -> Result<Option<PathBuf>, Failure> {
         let Some(name) = &self.network else { return Ok(self.data.clone()) };
-        let is_local = matches!(
-            self.command,
-            Command::Up(_)
-                | Command::Down(_)
-                | Command::Found(_)
-                | Command::Key(_)
-                | Command::Grant(_)
-                | Command::Network(_)
-        );
+        let is_local = !self.command.is_for_guests();
         if is_local || self.data.is_some() {
             let other =
                 if is_local { "this command, which uses your own keys or node" } else { "--data" };
@@ -249,6 +241,29 @@ impl Cli {
 }
 
 impl Command {
+    /// No other command goes to another network, because its request may contain secrets.
+    fn is_for_guests(&self) -> bool {
+        matches!(
+            self,
+            Self::Run(_)
+                | Self::Rerun(_)
+                | Self::Job(_)
+                | Self::Verify(_)
+                | Self::Web(_)
+                | Self::Top(_)
+                | Self::Status(_)
+                | Self::Doctor(_)
+                | Self::Node(_)
+                | Self::Ledger(_)
+                | Self::Model(_)
+                | Self::Put(_)
+                | Self::Get(_)
+                | Self::Ls(_)
+                | Self::Stat(_)
+                | Self::Export(_)
+        )
+    }
+
     /// Whether the user should hear of a stalled ledger. That is the default for a new command.
     fn may_wait_for_ledger(&self) -> bool {
         if let Self::S3(args) = self {
@@ -295,6 +310,7 @@ impl Command {
 /// What every command gets: the global options, the output, and the functions of the `node` crate.
 struct Context<'a> {
     data: Option<PathBuf>,
+    is_for_guests: bool,
     out: Out,
     launch: &'a dyn Launch,
 }
@@ -305,7 +321,8 @@ impl Context<'_> {
     fn data(&self) -> Result<DataDir, Failure> {
         match &self.data {
             Some(data) => Ok(DataDir::at(data)),
-            None => Ok(DataDir::select()?),
+            None if self.is_for_guests => Ok(DataDir::select()?),
+            None => Ok(DataDir::select_local()?),
         }
     }
 
@@ -443,7 +460,7 @@ pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
     };
     let out = Out::new(cli.json);
     let context = match cli.named_directory() {
-        Ok(data) => Context { data, out, launch },
+        Ok(data) => Context { data, is_for_guests: cli.command.is_for_guests(), out, launch },
         Err(failure) => {
             out.fail(&failure);
             return failure.exit;

@@ -160,6 +160,14 @@ impl DataDir {
         if let Some(name) = std::env::var_os("POLITY_NETWORK").filter(|name| !name.is_empty()) {
             return Self::of_network(&name.to_string_lossy());
         }
+        Self::select_local()
+    }
+
+    /// As [`Self::select`], but ignores `$POLITY_NETWORK`.
+    ///
+    /// # Errors
+    /// [`Error::NoHome`], or an error of the file system.
+    pub fn select_local() -> Result<Self, Error> {
         let own = Self::own()?;
         if own.origin == DirOrigin::Own && !exists(&own.root.join(GENESIS))? {
             return Self::embedded();

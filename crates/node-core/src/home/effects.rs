@@ -41,11 +41,18 @@ impl EffectRunner {
             self.home.changes.on_snapshot();
         }
         // The outputs of a private job are fetched apart from all others.
-        let mut results: BTreeMap<Option<JobId>, Vec<_>> = BTreeMap::new();
+        let mut results: BTreeMap<(Option<JobId>, bool), Vec<_>> = BTreeMap::new();
+        // A new leader fetches earlier outputs again, but does not repeat their events.
+        let mut last_agreed = None;
         for effect in effects {
             match effect {
                 Effect::Send { to, message } => self.home.workers.send(to, message).await,
-                Effect::Event { job, event } => self.publish(index, job, event),
+                Effect::Event { job, event } => {
+                    if let JobEvent::Agreed { outcome, .. } = &event {
+                        last_agreed = Some((job, outcome.task));
+                    }
+                    self.publish(index, job, event);
+                }
                 Effect::Publish(agreements) => {
                     self.spawn(|home| home.submit_agreements(agreements))
                 }
@@ -54,7 +61,8 @@ impl EffectRunner {
                         work.job(&job).is_some_and(|it| !it.order().payload.kind.is_private())
                     };
                     let apart = (!self.home.cluster.read_local(is_ordinary).0).then_some(job);
-                    results.entry(apart).or_default().push(((job, outcome), from));
+                    let is_new = last_agreed.take() == Some((job, outcome.task));
+                    results.entry((apart, is_new)).or_default().push(((job, outcome), from));
                 }
                 Effect::Order(order) => self.spawn(|home| home.submit_sealed_order(order)),
                 Effect::Draw { job } => self.spawn(|home| home.draw(job)),
@@ -72,9 +80,11 @@ impl EffectRunner {
                 }
             }
         }
-        for (from, outcomes) in results.into_values().flat_map(group_by_source) {
-            let permits = self.output_fetches.clone();
-            self.spawn(|home| home.fetch_outputs(outcomes, from, permits));
+        for ((_, is_new), results) in results {
+            for (from, outcomes) in group_by_source(results) {
+                let permits = self.output_fetches.clone();
+                self.spawn(|home| home.fetch_outputs(outcomes, is_new, from, permits));
+            }
         }
     }
 

@@ -55,6 +55,7 @@ impl Home {
     pub(super) async fn fetch_outputs(
         self,
         outcomes: Vec<JobOutcome>,
+        is_new: bool,
         from: Vec<PublicKey>,
         permits: Arc<Semaphore>,
     ) -> Result<(), HomeError> {
@@ -88,7 +89,9 @@ impl Home {
                 None => self.job_errors.clear(&job, Step::Keep, Some(task)),
             }
         }
-        self.count_guest_outputs(&outcomes).await?;
+        if is_new {
+            self.count_guest_outputs(&outcomes).await?;
+        }
         copy_to_all_voters(&roots, private, &self.cluster, self.streams.as_ref()).await;
         Ok(())
     }

@@ -9,7 +9,7 @@ use ledger::{Ledger, Refusal};
 use node_core::{RoutesTo, errors::refused, grant_has_ended};
 use protocol::{
     Time, Tx,
-    fleet::{FleetTx, Grant, Revocation},
+    fleet::{FleetTx, Grant, Permission, Revocation},
 };
 use std::{collections::BTreeMap, sync::Mutex};
 
@@ -60,7 +60,12 @@ impl ApiService {
         let tx = Tx::from(FleetTx::Revoke(revocation.clone()));
         let checked = self.home().chain.check(&tx);
         checked.map_err(|error| ApiError::new(Code::BadSignature, error.to_string()))?;
+        let allows_jobs = chain.last().payload.allows(&Permission::Submit);
         if grant_has_ended(&ledger, chain) {
+            // Its jobs go on if it has ended elsewhere, or while this cluster had no leader.
+            if allows_jobs && holder.is_none() {
+                self.stop_guest_jobs(chain.id()).await;
+            }
             return Ok(());
         }
         check_issuer(&ledger, &revocation).map_err(refused)?;
@@ -68,7 +73,7 @@ impl ApiService {
             self.revocation_quota.charge(Grant::id(&chain.grants()[0]), self.home().clock.now())?;
         }
         self.context.revoke_here(revocation.clone(), holder.is_none()).await?;
-        if chain.last().payload.allows(&protocol::fleet::Permission::Submit) {
+        if allows_jobs {
             self.stop_guest_jobs(chain.id()).await;
         }
         let done = self.context.submit_until_final(&tx, |ledger| grant_has_ended(ledger, chain));

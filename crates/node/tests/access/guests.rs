@@ -7,12 +7,12 @@ use crate::{
 use api::{
     Code, JobOrder,
     request::list::{
-        AddTasks, CancelJob, FindResults, GetBlock, GetJob, GetReceipt, HasBlocks, OrderJob,
-        RepeatJob,
+        AddTasks, CancelJob, FindResults, GetBlock, GetJob, GetReceipt, GetRights, HasBlocks,
+        OrderJob, RepeatJob,
     },
 };
 use client::data::DataDir;
-use protocol::{JobEvent, Kind, TaskIndex};
+use protocol::{JobEvent, JobId, Kind, TaskIndex};
 use std::{fs, path::PathBuf, process::Command};
 
 /// A user without a node.
@@ -50,11 +50,16 @@ impl User {
             "--api",
             &address(node),
         ]);
-        fs::write(self.home.with_file_name("north.grant"), given.ok().out).unwrap();
-        self.polity("network add north north.grant --json").ok().json()["grant"]
+        fs::write(self.home.with_extension("grant"), given.ok().out).unwrap();
+        let name = self.home.file_name().unwrap().display();
+        self.polity(&format!("network add north {name}.grant --json")).ok().json()["grant"]
             .as_str()
             .unwrap()
             .into()
+    }
+
+    fn storage_left(&self) -> u64 {
+        self.api().call(GetRights {}).unwrap().guest.unwrap().storage_left_bytes
     }
 
     fn api(&self) -> ApiClient {
@@ -85,6 +90,8 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     // The first task uses this up.
     ana.add_network(node, "0.000001");
 
+    assert_fails(&ana.polity("grant accept ana.grant"), "would send all your commands");
+    assert_fails(&ana.north("storage tier list"), "does not go with");
     assert_fails(&ana.north("run copy.wasm --private"), "nothing was sent");
     assert_fails(&ana.north("run copy.wasm --priority high"), "cannot go ahead");
     assert_fails(&ana.north("run copy.wasm --price 1"), "one task can cost");
@@ -117,11 +124,15 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
         .events_until(open, |event| matches!(event, JobEvent::Finished { .. }));
     assert_fails(&ben.north("job list"), "revoked");
 
+    ben.add_network(node, "100");
+    let standing = tables_and_outputs_use_storage(&ben);
+    let left = ben.storage_left();
+
     network.kill(0);
     network.restart(0);
     let node = network.node(0);
     node.ready(2);
-    ana.polity(&format!("network add north north.grant --api {}", address(node))).ok();
+    ana.polity(&format!("network add north ana.grant --api {}", address(node))).ok();
     assert_fails(
         &ana.north("run copy.wasm --arg {} --each in/0.txt"),
         "budget of your grant is used up",
@@ -132,9 +143,28 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     ana.north("rerun last --failed -o rest").ok();
     assert_eq!(ana.api().jobs()[0].settled, 5);
     ana.polity("verify rest").ok();
+    ben.polity(&format!("network add north ben.grant --api {}", address(node))).ok();
+    assert!(ben.api().job(standing).summary.open);
+    assert_eq!(ben.storage_left(), left, "a restart counts no output again");
     ana.polity("network remove north").ok();
     assert_eq!(ana.polity("verify rest").code, Some(1));
     assert_fails(&ana.north("job list"), "no network 'north'");
+}
+
+/// Returns an open job with one result.
+fn tables_and_outputs_use_storage(user: &User) -> JobId {
+    let (guest, before) = (user.api(), user.storage_left());
+    let order = JobOrder::of(guest.job(guest.jobs()[0].job).order.payload.program);
+    let arguments = vec!["x".repeat(1_000)];
+    let order = JobOrder { kind: Kind::Standing, ..order };
+    let job = guest.call(OrderJob { order }).unwrap().job;
+    let (inputs, environment, first, task) = Default::default();
+    guest.call(AddTasks { job, inputs, arguments, environment, first, tasks: vec![task] }).unwrap();
+    // The order has the table of an earlier one, which is free.
+    crate::test_network::until("the added table and the output count", || {
+        (before - user.storage_left() > 1_000 + 4_096).then_some(())
+    });
+    job
 }
 
 fn the_jobs_of_others_do_not_exist(node: &Node, user: &User) {

@@ -83,6 +83,15 @@ pub(in crate::commands) async fn keep_in(
         return Err(Failure::usage("--api is for a directory without a node")
             .next("with a node of your own, leave it out"));
     }
+    // A file alone must not send all later jobs and files of the user to somebody else.
+    if let (Some(api), None, None) = (&api, &args.api, data.network_name()) {
+        let only_jobs = match grant.allows(&Permission::Submit) {
+            true => "; to run only some jobs there: polity network add NAME FILE",
+            false => "",
+        };
+        return Err(Failure::usage(format!("this file would send all your commands to {api}"))
+            .next(format!("to agree, add --api {api}{only_jobs}")));
+    }
     let api = args.api.or(api).as_deref().map(resolve).transpose()?;
     let authority = args.authority.as_deref().map(read_authority).transpose()?.or(authority);
     if let Some(name) = data.network_name() {

@@ -37,7 +37,7 @@ pub(super) fn write(api: &str, data: &DataDir) -> Result<String, Failure> {
 pub(super) fn read(text: &str) -> (Option<String>, Option<Vec<u8>>) {
     let text = pasted::visible(text);
     let lines = || text.lines().map(|line| line.trim_matches([' ', '>']));
-    let api = lines().find_map(|line| Some(line.strip_prefix(API)?.trim().to_string()));
+    let api = lines().find_map(|line| parse(line.strip_prefix(API)?.trim()).ok());
     let pem: Vec<_> =
         lines().skip_while(|line| *line != BEGIN).take_while(|line| *line != END).collect();
     (api, (!pem.is_empty()).then(|| format!("{}\n{END}\n", pem.join("\n")).into_bytes()))

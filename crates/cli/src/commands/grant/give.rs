@@ -98,7 +98,8 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let next = match (chain.last().payload.allows(&Permission::Submit), &address) {
         (true, Some(_)) => "network add NAME FILE",
         (true, None) => "network add NAME FILE --api HOST:PORT",
-        (false, _) => "grant accept FILE",
+        (false, Some(_)) => "grant accept FILE --api HOST:PORT",
+        (false, None) => "grant accept FILE",
     };
     data.keep_grant(&chain)?;
     let (id, line) = (chain.id(), GrantLine { genesis, chain }.to_string());

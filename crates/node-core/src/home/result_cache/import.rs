@@ -20,14 +20,14 @@ impl Home {
         receipt: Cid,
     ) -> Result<(), HomeError> {
         let Ok(_permit) = self.known.import_permit.acquire().await else { return Ok(()) };
+        // A job that the queue has forgotten meanwhile may have been a guest's.
         let is_left_out = |work: &work::Work| {
-            work.finished().any(|done| done.job == job && (done.of_flow || done.private.is_some()))
+            let done = work.finished().find(|done| done.job == job);
+            done.is_none_or(|done| done.of_flow || done.private.is_some())
+                || work.guests().of_job(&job).is_some()
         };
         // The task that writes the receipt also writes the cache entries.
-        if self.known.is_being_written(&job)
-            || self.guest_grant(&job).is_some()
-            || self.cluster.read_local(is_left_out).0
-        {
+        if self.known.is_being_written(&job) || self.cluster.read_local(is_left_out).0 {
             return Ok(());
         }
         match self.known.receipt(&job).await {

@@ -255,7 +255,7 @@ impl ApiService {
             self.home().submit_input_with_timeout(Input::Guest(GuestInput::Revoked { grant })).await
         };
         if let Err(error) = stopping.await {
-            tracing::warn!(%grant, %error, "the jobs of this revoked grant go on; cancel them");
+            tracing::warn!(%grant, %error, "the jobs of this revoked grant go on; revoke it again");
         }
     }
 }

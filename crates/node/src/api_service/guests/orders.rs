@@ -8,7 +8,7 @@ use api::{
 use identity::Signed;
 use node_core::errors::refused;
 use objects::Cid;
-use protocol::{Class, Job, JobId, Kind, Priority, TaskTable, accounts::ACCOUNT_RULES};
+use protocol::{Class, Job, JobId, Kind, Priority, TaskTable};
 
 impl GuestView {
     /// The checks of files come first, because later errors would show which files the node has.
@@ -52,7 +52,9 @@ impl GuestView {
         submission: Submission,
     ) -> Result<JobId, ApiError> {
         let home = self.service().home();
-        home.require_rules(ACCOUNT_RULES).await?;
+        // The table that the node has built counts as an upload.
+        self.store_blocks(submission.blobs).await?;
+        let submission = Submission { blobs: blobs_of(Vec::new()), ..submission };
         let _charging = self.state.charging.lock().await;
         self.check_order(&submission.order.payload, &submission.after).await?;
         let job = home.admit_for(submission, Some(self.guest.clone())).await?;
