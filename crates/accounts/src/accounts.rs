@@ -43,6 +43,13 @@ impl Accounts {
         is_new && entry.other_party(self.owner).is_some()
     }
 
+    /// Whether an earlier entry has any of this one's tasks, licences or payments.
+    pub fn repeats_line(&self, entry: &Entry) -> bool {
+        entry
+            .posting()
+            .is_some_and(|it| it.lines.iter().any(|line| self.counted.contains(line.key)))
+    }
+
     /// Applies an entry that has passed [`Entry::check`]. Entries of other accounts change nothing.
     pub fn post(&mut self, entry: &Entry) {
         let Some(other) = entry.other_party(self.owner) else { return };

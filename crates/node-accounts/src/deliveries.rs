@@ -49,9 +49,10 @@ impl Unbilled {
         }
     }
 
-    /// An estimate, with a share of the order.
+    /// An estimate. A home can send a large order with every task.
     fn size_bytes(&self) -> usize {
-        1_024 + self.outcome.outputs.iter().map(|it| 128 + it.path.len()).sum::<usize>()
+        512 + canonical::encode(&*self.order).len()
+            + self.outcome.outputs.iter().map(|it| 128 + it.path.len()).sum::<usize>()
     }
 }
 

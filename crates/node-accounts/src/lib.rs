@@ -8,6 +8,7 @@
 mod deliveries;
 mod driver;
 mod entry_log;
+mod incoming;
 mod outbox;
 mod payments;
 mod proofs;
@@ -24,7 +25,10 @@ use api::{ApiError, Code, NodeApi, Reply};
 use concurrency::{StreamLimits, StreamPermits, blocking, lock};
 use futures::FutureExt;
 use identity::PublicKey;
-use node_core::{Capability, NodeContext, Routes, TaskSet, home::Home};
+use node_core::{
+    Capability, NodeContext, Routes, TaskSet, errors::refused, home::Home,
+    restrictions::Restrictions,
+};
 use objects::Cid;
 use protocol::{accounts::Amount, port::Incoming};
 use serde::{Deserialize, Serialize};
@@ -57,6 +61,7 @@ impl Default for Config {
 
 pub struct AccountService {
     home: Home,
+    restrictions: Restrictions,
     config: Config,
     store: SetOnce<Arc<AccountStore>>,
     cursors: Mutex<BTreeMap<PublicKey, wire::Cursor>>,
@@ -74,6 +79,7 @@ impl AccountService {
     ) -> Arc<Self> {
         let service = Arc::new(Self {
             home: context.home.clone(),
+            restrictions: context.restrictions.clone(),
             config,
             store: SetOnce::new(),
             cursors: Mutex::default(),
@@ -104,8 +110,11 @@ impl AccountService {
         tokio::try_join!(exchanging, billing, self.prove_debts()).map(drop)
     }
 
-    /// Counts against the daily allowance of an owner's party.
+    /// Counts against the daily allowance of an owner's party. A blocked owner has none.
     fn charge(&self, owner: PublicKey, bytes: usize) -> Result<(), ApiError> {
+        if self.restrictions.of(&owner).is_blocked {
+            return Err(refused("it has blocked you"));
+        }
         let party = self.home.chain.ledger().roster().party(&owner);
         let (today, mut received) = (self.home.clock.now().0 / 86_400_000, lock(&self.received));
         let used = received.get(&party).filter(|(day, _)| *day == today).map_or(0, |it| it.1);

@@ -70,7 +70,7 @@ impl RecordFile {
     /// Appends a record that survives the process, but not a loss of power.
     pub(crate) fn append_unsynced(&mut self, record: Vec<u8>) -> io::Result<()> {
         let bytes = frames(&[record]);
-        self.file.write_at(&bytes, self.end)?;
+        self.write_at_end(&bytes)?;
         self.end += bytes.len() as u64;
         Ok(())
     }
@@ -78,7 +78,7 @@ impl RecordFile {
     /// Appends durably, and returns the offsets. After a failure the next call writes to the same place.
     pub(crate) fn append(&mut self, records: &[Vec<u8>]) -> io::Result<Vec<u64>> {
         if !records.is_empty() {
-            self.file.write_at(&frames(records), self.end)?;
+            self.write_at_end(&frames(records))?;
             self.file.sync()?;
         }
         let offset = |record: &Vec<u8>| {
@@ -87,6 +87,14 @@ impl RecordFile {
             at
         };
         Ok(records.iter().map(offset).collect())
+    }
+
+    /// Removes a partial write, because a start on a full disk could not set it aside.
+    fn write_at_end(&self, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_at(bytes, self.end).or_else(|error| {
+            self.file.set_length(self.end)?;
+            Err(error)
+        })
     }
 
     pub(crate) fn is_wasteful(&self) -> bool {

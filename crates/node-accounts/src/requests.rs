@@ -86,6 +86,10 @@ impl AccountService {
         if from >= until {
             return Err(refused("the period must end after it begins"));
         }
+        if from > store.clock.now() {
+            return Err(refused(format!("the period begins in the future, at {from}"))
+                .next("check the year and the month"));
+        }
         self.home.require_rules(PROOF_RULES).await?;
         self.collect_usage(true).await?;
         self.refresh(self.contacts(store, other)).await;

@@ -3,6 +3,7 @@
 use crate::{
     AccountService,
     deliveries::price_of,
+    incoming::{is_acceptable, stored_bytes},
     record_file::decode,
     store::{AccountStore, State, owner_of},
     wire::{ACCOUNTS, BATCH_BYTES, Connection, Cursor, Message, Offer, PAGE_IDS},
@@ -109,6 +110,7 @@ impl Session<'_> {
             else {
                 bail!(UNEXPECTED)
             };
+            ensure!(ids.len() <= PAGE_IDS, UNEXPECTED);
             let is_last = ids.len() < PAGE_IDS;
             let unknown = |store: &AccountStore| {
                 let log = lock(&store.entries);
@@ -117,6 +119,7 @@ impl Session<'_> {
             };
             let mut missing = self.store.run(unknown).await?;
             while !missing.is_empty() {
+                self.charge(0)?;
                 let Message::Entries(entries) =
                     self.connection.ask(Message::Get(missing.clone())).await?
                 else {
@@ -124,7 +127,7 @@ impl Session<'_> {
                 };
                 ensure!((1..=missing.len()).contains(&entries.len()), UNEXPECTED);
                 missing.drain(..entries.len());
-                self.charge(canonical::encode(&entries).len())?;
+                self.charge(stored_bytes(&entries))?;
                 let validators = self.store.validators().await?;
                 are_valid &=
                     self.store.run(move |store| store.merge(other, entries, &validators)).await?;
@@ -152,8 +155,8 @@ impl Session<'_> {
                     let validators = store.validators().await?;
                     let signed =
                         store.run(move |store| store.countersign(other, offers, &validators));
-                    let stored_bytes = signed.await?;
-                    self.charge(stored_bytes)?;
+                    let bytes = signed.await?;
+                    self.charge(bytes)?;
                     Message::Answer { refusal: None }
                 }
                 Message::Paid { amount, reference } => {
@@ -220,26 +223,19 @@ impl AccountStore {
         let sent = entries.len();
         entries.retain(|entry| self.check(entry, validators).is_ok());
         let are_valid = entries.len() == sent;
-        let valid = entries.len();
+        let (valid, mut log) = (entries.len(), lock(&self.entries));
         entries.retain(|entry| sender == self.owner || self.accepts_from(sender, entry));
         if entries.len() < valid {
             tracing::warn!(owner = %sender.short(), "refused account entries that no current machine of yours confirms; compare your statements");
         }
-        self.add(&mut lock(&self.entries), entries, false)?;
+        self.add(&mut log, entries, false)?;
         Ok(are_valid)
     }
 
-    /// A removed machine may be stolen, so the other side cannot use its signature against this owner.
     fn accepts_from(&self, sender: PublicKey, entry: &Entry) -> bool {
-        let is_debtor = entry.parties().0 == self.owner;
+        let is_member = |node: &PublicKey| self.chain.admits(node);
         entry.other_party(self.owner) == Some(sender)
-            && match entry {
-                Entry::Bill { debtor, .. } => !is_debtor || self.chain.admits(&debtor.by),
-                Entry::Settlement(signed) => is_debtor || self.chain.admits(&signed.by),
-                Entry::Credit(signed) => is_debtor || self.chain.admits(&signed.by),
-                // Free steps of flows are billed under another id, and would count twice.
-                Entry::Recorded(work) => !price_of(&work.part.agreements.order).is_zero(),
-            }
+            && is_acceptable(entry, self.owner, &lock(&self.state).accounts, &is_member)
     }
 
     /// Whether `signer` answers for the work of `node`: any machine of the owner does for a removed one.
@@ -310,7 +306,7 @@ impl AccountStore {
                 }
             }
         }
-        let bytes = canonical::encode(&entries).len();
+        let bytes = stored_bytes(&entries);
         self.add(&mut log, entries, false).map(|()| bytes)
     }
 }

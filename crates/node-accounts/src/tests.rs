@@ -1,6 +1,11 @@
 //! A worker's records against a cheating home, restarts and damage.
 
-use crate::{deliveries::Deliveries, outbox::Usage, record_file::RecordFile};
+use crate::{
+    deliveries::Deliveries,
+    incoming::{is_acceptable, stored_bytes},
+    outbox::Usage,
+    record_file::RecordFile,
+};
 use accounts::Accounts;
 use identity::{Digest, NetworkId, SecretKey, Signed};
 use objects::{Cid, Codec};
@@ -91,6 +96,12 @@ impl Worker {
         }
     }
 
+    fn bill(&self, usage: &Usage, signer: &SecretKey) -> Entry {
+        let bill = usage.bill(self.key.public(), NOW);
+        let signature = bill.sign(NETWORK, signer);
+        Entry::Bill { bill, debtor: signature, creditor: signature }
+    }
+
     fn confirms(&self, task: u32, fuel: u64, now: Time) -> bool {
         self.deliveries.confirms(&self.accounts, &self.usage(task, fuel), now)
     }
@@ -118,13 +129,35 @@ fn a_home_cannot_bill_too_little_in_advance_or_twice() {
     assert!(!worker.confirms(1, 0, NOW) && worker.confirms(1, 0, EXPIRES));
     assert_eq!(worker.reserve(1, EXPIRES), Err(NoResult::Refused));
 
-    let bill = worker.usage(0, FUEL).bill(worker.key.public(), NOW);
-    let signature = bill.sign(NETWORK, &worker.key);
-    let entry = Entry::Bill { bill, debtor: signature, creditor: signature };
+    let entry = worker.bill(&worker.usage(0, FUEL), &worker.key);
     worker.accounts.post(&entry);
     worker.deliveries.remove_billed(&entry);
     assert!(!worker.confirms(0, 0, EXPIRES));
     assert_eq!(worker.deliveries.oldest_open(NOW), None);
+}
+
+#[test]
+fn the_key_of_a_removed_machine_cannot_erase_a_debt() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut worker, removed) = (Worker::start(dir.path()), SecretKey::from_seed([3; 32]));
+    let (me, gone) = (worker.key.public(), removed.public());
+    let bill = |node, fuel| worker.bill(&Usage { node, ..worker.usage(0, fuel) }, &removed);
+    let (in_advance, genuine, cheaper) = (bill(me, 0), bill(gone, FUEL), bill(gone, 0));
+    for (entry, expected) in [(in_advance, false), (genuine, true), (cheaper, false)] {
+        assert_eq!(is_acceptable(&entry, me, &worker.accounts, &|node| *node == me), expected);
+        worker.accounts.post(&entry);
+    }
+}
+
+#[test]
+fn scattered_tasks_count_with_their_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let worker = Worker::start(dir.path());
+    let [dense, scattered] = [1, 64].map(|step| {
+        let tasks = vec![(None, (0..1_000).map(|n| (TaskIndex(n * step), 0)).collect())];
+        stored_bytes(&[worker.bill(&Usage { tasks, ..worker.usage(0, 0) }, &worker.key)])
+    });
+    assert!(dense < 10_000 && scattered > 64_000, "{dense} and {scattered}");
 }
 
 #[test]

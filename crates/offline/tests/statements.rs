@@ -79,6 +79,7 @@ fn both_sides_agree_and_each_month_continues_the_one_before() {
     for other in [february, statement(1, 0..31, &entries()), statement(1, 4..32, &entries())] {
         assert_eq!(compare(&january, &other)["agree"], true);
     }
+    assert!(compare(&january, &january)["caveats"].to_string().contains("one owner wrote both"));
 }
 
 #[test]

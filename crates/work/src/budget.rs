@@ -46,6 +46,8 @@ impl Work {
         let roster = record.roster().and_then(|root| self.rosters.get(&root));
         let owner = |node: &PublicKey| Some(roster?.node(node)?.owner);
         let paid = executors.iter().filter(|node| owner(node) != Some(record.submitter()));
+        // A worker can claim more, but no bill does.
+        let fuel = fuel.min(record.order.payload.limits.fuel);
         let cost = price.for_fuel(fuel).times(paid.count() as u64, 1);
         let spending = record.spending.get_or_insert_default();
         spending.total = spending.total.saturating_add(cost);

@@ -30,6 +30,8 @@ pub(crate) fn usage(receipt: &Receipt, report: &Report) -> Vec<OwnerUsage> {
     let price = receipt.body.order.payload.terms.price.unwrap_or_default();
     let mut by_owner = BTreeMap::new();
     for outcome in &receipt.body.outcomes {
+        // A worker can claim more, but no bill does.
+        let fuel = outcome.fuel.min(receipt.body.order.payload.limits.fuel);
         for &(_, owner) in report.settled.get(&outcome.task).iter().flat_map(|it| &it.executors) {
             let usage = by_owner.entry(owner).or_insert(OwnerUsage {
                 owner,
@@ -38,9 +40,9 @@ pub(crate) fn usage(receipt: &Receipt, report: &Report) -> Vec<OwnerUsage> {
                 cost: Sum::ZERO,
             });
             usage.tasks += 1;
-            usage.fuel = usage.fuel.saturating_add(outcome.fuel);
+            usage.fuel = usage.fuel.saturating_add(fuel);
             if owner != report.submitter {
-                usage.cost += price.for_fuel(outcome.fuel);
+                usage.cost += price.for_fuel(fuel);
             }
         }
     }

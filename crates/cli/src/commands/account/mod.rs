@@ -32,11 +32,12 @@ const CREDIT_AFTER: &str = "\
 Your machines work for this owner until its debt reaches the credit. Work that
 it has received and not acknowledged counts too; setting the credit again writes
 that work off. With a credit, a node that has a price declines this owner's
-orders without one.
+orders without one. A node without a price in its config.toml still runs them,
+and they use no credit.
 
 Examples:
   polity account credit 'Lab B' 5000
-  polity account credit 'Lab B' 0       no further work
+  polity account credit 'Lab B' 0       no further tasks
   polity account credit 'Lab B' none    no limit, as at the start";
 
 const SETTLE_AFTER: &str = "\

@@ -87,6 +87,10 @@ impl<'a> Comparison<'a> {
         };
         let mut caveats: Vec<_> = self.statements.iter().flat_map(|it| it.caveats()).collect();
         caveats.extend(of_periods.map(String::from));
+        let [first, second] = self.statements.map(|it| it.statement.head.owner);
+        if first == second {
+            caveats.push("one owner wrote both statements, so the other may disagree".into());
+        }
         caveats.sort();
         caveats.dedup();
         caveats

@@ -1,0 +1,51 @@
+//! Which valid entries this node takes from another owner, and what they count against its allowance.
+
+use crate::deliveries::price_of;
+use accounts::Accounts;
+use identity::{PublicKey, canonical};
+use protocol::accounts::{Entry, Item};
+
+/// The memory that marks up to 64 neighbouring tasks as counted.
+const RUN_BYTES: usize = 64;
+
+/// A removed machine may be stolen, so the other side cannot use its signature against `owner`.
+pub(crate) fn is_acceptable(
+    entry: &Entry,
+    owner: PublicKey,
+    accounts: &Accounts,
+    is_member: &dyn Fn(&PublicKey) -> bool,
+) -> bool {
+    let is_debtor = entry.parties().0 == owner;
+    match entry {
+        Entry::Bill { debtor, .. } if is_debtor => is_member(&debtor.by),
+        Entry::Bill { creditor, .. } if is_member(&creditor.by) => true,
+        // A task counts once. A bill without fuel would make it free in advance, and with an earlier
+        // date it would replace the true bill in statements.
+        Entry::Bill { bill, .. } => {
+            !matches!(&bill.item, Item::Tasks { node, .. } if is_member(node))
+                && !accounts.repeats_line(entry)
+        }
+        Entry::Settlement(signed) => is_debtor || is_member(&signed.by),
+        Entry::Credit(signed) => is_debtor || is_member(&signed.by),
+        // Free steps of flows are billed under another id, and would count twice.
+        Entry::Recorded(work) => !price_of(&work.part.agreements.order).is_zero(),
+    }
+}
+
+/// The disk and memory that entries take. Scattered tasks need far more memory than disk.
+pub(crate) fn stored_bytes(entries: &[Entry]) -> usize {
+    let mut bytes = 0;
+    for entry in entries {
+        bytes += canonical::encode(entry).len();
+        if let Entry::Bill { bill, .. } = entry
+            && let Item::Tasks { tasks, .. } = &bill.item
+        {
+            for (_, tasks) in tasks {
+                let runs =
+                    tasks.chunk_by(|(one, _), (next, _)| one.0 / u64::BITS == next.0 / u64::BITS);
+                bytes += RUN_BYTES * runs.count();
+            }
+        }
+    }
+    bytes
+}
