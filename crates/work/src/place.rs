@@ -118,7 +118,11 @@ impl Work {
                 self.timers.remove(due, Timer::Lease(job, task, attempt));
             }
         }
-        if reason == SkipReason::Lost {
+        // A commitment that crossed the stop of its replica cannot be revealed in time.
+        let is_excused = attempt
+            .map(|attempt| attempts.replica(attempt))
+            .is_some_and(|replica| replica.preempted && replica.commit.is_some());
+        if reason == SkipReason::Lost && !is_excused {
             let weight = self.immediate_weight(fault_weight::LOST_REPLICA);
             self.record_fault(&node, |history| history.lost += 1, weight);
         }

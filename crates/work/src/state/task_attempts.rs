@@ -45,7 +45,7 @@ pub(crate) struct Replica {
 impl Replica {
     /// Whether the node was told to drop the replica, and has not got it again.
     pub(crate) fn is_stopped(&self) -> bool {
-        self.preempted && !self.live
+        self.preempted && !self.live && !self.failed
     }
 
     /// The revealed outcome.
