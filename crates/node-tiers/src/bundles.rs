@@ -116,6 +116,11 @@ impl Tiers {
         // A write may have ended between those two steps.
         let still_dead = self.keys_in(tier, is_dead).await?;
         dead.retain(|key| still_dead.binary_search(key).is_ok());
+        // Two tiers may be one location under different addresses.
+        for other in self.tiers().into_iter().filter(|other| *other != tier) {
+            let live = self.keys_in(other, |it| it.live_blocks > 0).await?;
+            dead.retain(|key| live.binary_search(&(other as u8, key.1)).is_err());
+        }
         Ok(dead)
     }
 

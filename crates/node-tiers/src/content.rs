@@ -136,9 +136,14 @@ impl Tiers {
         Ok(roots)
     }
 
-    /// The objects that never leave: shards, protected objects, what flows, services and commands
-    /// use, the receipts that every collection reads, and content whose policy says so.
+    /// All objects that stay hot.
     pub(crate) async fn hot_roots(&self, names: &[EntryInfo]) -> Result<Vec<Cid>> {
+        Ok([self.roots_in_use().await?, self.fixed_roots(names).await?].concat())
+    }
+
+    /// The objects that never leave: shards, protected objects, the receipts that every collection
+    /// reads, and content whose policy says so.
+    pub(crate) async fn fixed_roots(&self, names: &[EntryInfo]) -> Result<Vec<Cid>> {
         let mut roots: Vec<_> = self
             .context
             .home
@@ -159,9 +164,6 @@ impl Tiers {
                 .filter(|(_, it)| it.by == self.context.me())
                 .map(|(_, it)| it.payload.root),
         );
-        for capability in &self.hot_capabilities {
-            roots.extend(capability.gc_roots().await?);
-        }
         let policies = self.settings.borrow().policies.clone();
         for policy in policies {
             if crate::policies::steps(&policy).is_empty() {

@@ -131,8 +131,10 @@ impl Tiers {
     /// The owner's leaves that go first, in the order of their use. Inputs of the next tasks go last.
     async fn victims(&self, excess_bytes: u64) -> Result<Vec<Cid>> {
         let names = self.names().await?;
-        let kept = self.blocks_below(self.hot_roots(&names).await?, BlockState::is_hot).await?;
-        let needed = self.needed_blocks().await?;
+        let kept = [self.known_roots_in_use().await, self.fixed_roots(&names).await?].concat();
+        let kept = self.blocks_below(kept, BlockState::is_hot).await?;
+        // A table of tasks may be in a tier that is away. It only affects the order.
+        let needed = crate::or_log(self.needed_blocks().await);
         let mut roots: Vec<_> = self.context.home.cluster.read_if_attached(|work| {
             let objects = work.jobs().flat_map(|(_, job)| {
                 let tables = job

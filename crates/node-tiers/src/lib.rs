@@ -9,6 +9,7 @@ mod bundles;
 mod content;
 mod eviction;
 mod forecast;
+mod in_use;
 mod jobs;
 mod mover;
 mod policies;
@@ -44,6 +45,9 @@ pub struct Tiers {
     api: OnceLock<Weak<dyn NodeApi>>,
     /// Capabilities whose content other owners' nodes need at any time, so it stays hot.
     hot_capabilities: Vec<Arc<dyn Capability>>,
+    /// The last list of their objects.
+    in_use: Mutex<Vec<Cid>>,
+    buckets: Arc<dyn Capability>,
     settings: watch::Sender<Settings>,
     /// Held while the settings are saved.
     saving: Mutex<()>,
@@ -69,18 +73,21 @@ impl Tiers {
     pub async fn open(
         context: NodeContext,
         hot_capabilities: Vec<Arc<dyn Capability>>,
+        buckets: Arc<dyn Capability>,
     ) -> anyhow::Result<Arc<Self>> {
         let settings: Settings = settings::read_json(context.data.root(), settings::FILE)?;
         let store = context.home.store.clone();
         if !settings.tiers.is_empty() {
             store.enable_tiers().await?;
         }
-        Ok(Arc::new(Self {
+        let tiers = Arc::new(Self {
             context,
             store,
             api: OnceLock::new(),
             hot_capabilities,
             settings: watch::Sender::new(settings),
+            in_use: Mutex::default(),
+            buckets,
             saving: Mutex::default(),
             connections: Default::default(),
             turn: Default::default(),
@@ -91,7 +98,9 @@ impl Tiers {
             ordered: Mutex::default(),
             changed: Notify::new(),
             problem: Mutex::default(),
-        }))
+        });
+        tiers.preserve_inventories().await?;
+        Ok(tiers)
     }
 
     fn api(&self) -> Result<Arc<dyn NodeApi>> {

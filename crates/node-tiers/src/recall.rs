@@ -143,6 +143,29 @@ impl Tiers {
 
     /// Reads each of these distinct blocks from the warmest copy that works.
     pub(crate) async fn download(&self, blocks: &[BlockState]) -> Vec<Result<Checked>> {
+        let mut results = self.try_copies(blocks).boxed().await;
+        // A move or a rewrite may have deleted a bundle while this read waited.
+        let (mut positions, mut moved) = (Vec::new(), Vec::new());
+        for (at, block) in blocks.iter().enumerate() {
+            if !results[at].as_ref().is_err_and(is_damage) {
+                continue;
+            }
+            match self.store.states(vec![block.cid]).await {
+                Ok(now) if now.iter().any(|now| has_moved(block, now)) => {
+                    positions.push(at);
+                    moved.extend(now);
+                }
+                Ok(_) => {}
+                Err(error) => results[at] = Err(blob_error(error)),
+            }
+        }
+        for (at, result) in positions.into_iter().zip(self.try_copies(&moved).boxed().await) {
+            results[at] = result;
+        }
+        results
+    }
+
+    async fn try_copies(&self, blocks: &[BlockState]) -> Vec<Result<Checked>> {
         let mut results = Downloaded::new();
         for choice in 0..self.connections.len() {
             let open = blocks.iter().filter(|it| !matches!(results.get(&it.cid), Some(Ok(_))));
@@ -206,6 +229,10 @@ impl Tiers {
         }
         entries.iter().map(|entry| entry.cid).zip(results).collect()
     }
+}
+
+fn has_moved(before: &BlockState, now: &BlockState) -> bool {
+    before.copies.iter().any(|old| now.copies.iter().all(|new| new.bundle != old.bundle))
 }
 
 async fn wait_for(download: Option<Download>) -> Result<Bytes, BlobError> {

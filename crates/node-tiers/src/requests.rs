@@ -6,7 +6,7 @@ use crate::{
     content::MAX_LISTED,
     mover::cids_of,
     policies::steps,
-    restore::INVENTORY_PREFIX,
+    restore::{INVENTORY_PREFIX, new_inventory_name},
     settings::{TierSettings, tier_error},
 };
 use api::{
@@ -14,7 +14,7 @@ use api::{
     request::list::{ChangeTiers, GetTiers, LocateContent},
     tiers::{Tier, TierChange, TierInfo, TierPolicy, TierReport, TiersInfo},
 };
-use archive::{BundleId, TierKey};
+use archive::TierKey;
 use client::text::format_size;
 use concurrency::lock;
 use futures::FutureExt;
@@ -80,11 +80,15 @@ impl Tiers {
             | TierChange::Recall { .. } => None,
             _ => Some(self.turn.lock().await),
         };
+        if matches!(change, TierChange::Move { .. } | TierChange::Sync { .. }) {
+            // The name of a bucket lags behind its writes. Listing the roots updates it.
+            self.buckets.gc_roots().await?;
+        }
         let mut report = TierReport::default();
         match change {
             TierChange::Add { tier, address, key, shared } => {
                 let is_shared = shared || matches!(address, ArchiveAddress::Directory(_));
-                let inventory = format!("{INVENTORY_PREFIX}{}", BundleId::random());
+                let inventory = new_inventory_name();
                 let settings =
                     TierSettings { address, key, is_shared, inventory, is_restoring: false };
                 report.was_in_use = self.add(tier, settings).await?;
@@ -120,7 +124,7 @@ impl Tiers {
             TierChange::Move { content, tier } => {
                 self.settings_of(tier)?;
                 // Reading back must not use a download that the connection has kept.
-                self.connection(tier).bundles = None;
+                self.disconnect(tier);
                 report = self.move_now(self.resolve(&content).await?, tier).boxed().await?;
                 self.changed.notify_one();
             }
@@ -153,6 +157,8 @@ impl Tiers {
             (new.inventory, new.is_restoring) = (old.inventory.clone(), old.is_restoring);
         }
         let was_in_use = bundles.claim().await.map_err(|error| tier_error(tier, &error))?;
+        // A bundle that went to the old location after this check would be lost.
+        let _no_eviction = self.pressure.round.lock().await;
         if all.get(&tier).is_none_or(|old| old.address != new.address) {
             let needed = self.keys_in(tier, |it| it.live_blocks > 0 && !it.is_damaged).await?;
             let listed = bundles.list().await.map_err(|error| tier_error(tier, &error))?;

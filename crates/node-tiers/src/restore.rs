@@ -50,7 +50,24 @@ struct SavedName {
     metadata: Metadata,
 }
 
+pub(crate) fn new_inventory_name() -> String {
+    format!("{INVENTORY_PREFIX}{}", BundleId::random())
+}
+
 impl Tiers {
+    /// A node that knows no bundle of a tier may have lost its store. Its next inventory must not
+    /// replace the one that a restore needs.
+    pub(crate) async fn preserve_inventories(&self) -> Result<()> {
+        for tier in self.tiers() {
+            if self.bundles_in(tier).await?.is_empty() {
+                self.change_settings(&|settings| {
+                    settings.tiers.entry(tier).and_modify(|it| it.inventory = new_inventory_name());
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     /// Completes objects, copies all of them to the tier `everything`, and writes the inventories.
     /// Returns the size of the new copies.
     pub(crate) async fn update_inventories(&self, everything: Option<Tier>) -> Result<u64> {
@@ -170,7 +187,9 @@ impl Tiers {
         self.restore_inventory(all, &mut report).await?;
         self.set_restoring(tier, false)?;
         // After a problem, a bundle that looks unneeded may be the last trace of some content.
-        if take_over && report.problems.is_empty() {
+        if take_over && !report.problems.is_empty() {
+            report.problems.push("the tier was not taken over, so its old bundles all stay".into());
+        } else if take_over {
             let keys = self.keys_in(tier, |it| it.is_borrowed && it.stored_bytes > 0).await?;
             let owned = self.store.edit_bundles(keys, |record| {
                 record.iter_mut().for_each(|it| it.is_borrowed = false)
@@ -226,11 +245,17 @@ impl Tiers {
     }
 
     async fn restore_inventory(&self, mut all: Inventory, report: &mut TierReport) -> Result<()> {
+        // A direct pin must not replace a recursive one, which keeps more.
+        let own = self.user_pins().await?.into_iter().filter(|pin| pin.mode == PinMode::Recursive);
+        let own: BTreeSet<_> = own.map(|pin| pin.root).collect();
+        all.pins.retain(|pin| pin.mode == PinMode::Recursive || !own.contains(&pin.root));
+        all.pins.sort_by_key(|pin| pin.mode == PinMode::Recursive);
         let mut pins: BTreeMap<_, _> = all.pins.into_iter().map(|pin| (pin.root, pin)).collect();
-        all.names.sort_by_key(|name| name.time);
-        let names: BTreeMap<_, _> = all.names.into_iter().map(|it| (it.name.clone(), it)).collect();
+        // Where inventories differ, the latest content gets the name, and the others get pins.
+        all.names.sort_by(|a, b| a.name.cmp(&b.name).then(b.time.cmp(&a.time)));
+        all.names.dedup_by(|a, b| a.name == b.name && a.cid == b.cid);
         let (api, mut roots) = (self.api()?, BTreeSet::new());
-        for SavedName { name, entry_type, cid, tags, metadata, .. } in names.into_values() {
+        for SavedName { name, entry_type, cid, tags, metadata, .. } in all.names {
             roots.extend(cid);
             let request = SetName {
                 name: name.clone(),

@@ -99,11 +99,24 @@ impl Tiers {
         if let Some(bundles) = self.connection(tier).bundles.clone() {
             return Ok(bundles);
         }
-        let opened = self.connect(tier, &self.settings_of(tier)?).await;
+        let settings = self.settings_of(tier)?;
+        let opened = self.connect(tier, &settings).await;
         let bundles = opened
             .inspect_err(|error| self.connection(tier).problem = Some(error.message.clone()))?;
-        self.connection(tier).bundles = Some(bundles.clone());
-        Ok(bundles)
+        // The tier may have moved in the meantime, and later writes must go to its new location.
+        let mut connection = self.connection(tier);
+        if self.settings_of(tier)?.address != settings.address {
+            return Ok(bundles);
+        }
+        Ok(connection.bundles.get_or_insert(bundles).clone())
+    }
+
+    /// A directory stays open, because it limits the threads that a hanging share can block.
+    pub(crate) fn disconnect(&self, tier: Tier) {
+        let address = self.settings_of(tier).map(|settings| settings.address);
+        if !matches!(address, Ok(ArchiveAddress::Directory(_))) {
+            self.connection(tier).bundles = None;
+        }
     }
 
     pub(crate) async fn connect(&self, tier: Tier, settings: &TierSettings) -> Result<BundleStore> {
@@ -130,17 +143,20 @@ impl Tiers {
     }
 
     pub(crate) fn track_failure(&self, tier: Tier, error: &ArchiveError) -> ApiError {
-        let (error, mut connection) = (tier_error(tier, error), self.connection(tier));
-        (connection.bundles, connection.problem) = (None, Some(error.message.clone()));
+        let error = tier_error(tier, error);
+        self.disconnect(tier);
+        self.connection(tier).problem = Some(error.message.clone());
         error
     }
 }
 
 pub(crate) fn tier_error(tier: Tier, error: &ArchiveError) -> ApiError {
     let code = match error {
-        ArchiveError::Unavailable(_) => Code::Unavailable,
         ArchiveError::Full(_) => Code::DiskFull,
-        ArchiveError::Refused(_) | ArchiveError::WrongKey => Code::Refused,
+        // `Code::Unavailable` would tell clients that the node itself does not answer.
+        ArchiveError::Unavailable(_) | ArchiveError::Refused(_) | ArchiveError::WrongKey => {
+            Code::Refused
+        }
         ArchiveError::Missing(_) | ArchiveError::Damaged(_) => Code::ObjectUnavailable,
     };
     let cause = error.to_string();

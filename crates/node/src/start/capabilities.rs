@@ -49,11 +49,12 @@ impl Capabilities {
         let datasets = Datasets::start(context.clone(), fault, tasks)?;
         let hot: Vec<Arc<dyn Capability>> =
             vec![Arc::new(fleet.clone()), Arc::new(services.clone()), flows.clone()];
-        let tiers = Tiers::open(context.clone(), hot).await?;
+        let buckets = Buckets::start(context.clone(), catalog.clone(), tasks);
+        let tiers = Tiers::open(context.clone(), hot, buckets.clone()).await?;
         let all: Vec<Arc<dyn Capability>> = vec![
             Arc::new(fleet.clone()),
             // Before the catalog: listing the roots of buckets updates their names.
-            Buckets::start(context.clone(), catalog.clone(), tasks),
+            buckets,
             Arc::new(catalog),
             Arc::new(services.clone()),
             flows,

@@ -124,6 +124,7 @@ fn a_node_holds_five_times_its_quota_and_all_comes_back_from_tier_and_key() {
     }
     drop(network);
     new.fails("storage tier add cold ./cold --key-file other.key", "another key");
+    assert!(!new.path("other.key").exists());
     new.add_directory("cold");
     new.ok("storage tier restore cold --take-over");
     new.ok("storage gc --grace 0s");
@@ -137,6 +138,30 @@ fn a_node_holds_five_times_its_quota_and_all_comes_back_from_tier_and_key() {
     new.ok("storage tier sync cold");
     assert_eq!(new.bundles("cold"), [] as [PathBuf; 0]);
     new.ok("storage tier remove cold");
+}
+
+#[test]
+fn a_node_that_lost_its_store_and_went_on_working_still_restores_everything() {
+    let mut network = TestNetwork::up(1, small_store);
+    network.add_directory("cold");
+    network.store("weather", 2, 20_000);
+    let old = network.locate("weather").roots[0].to_string();
+    network.ok("storage move weather --to cold");
+    network.kill(0);
+
+    let mut new = TestNetwork::up(1, small_store);
+    new.kill(0);
+    fs::copy(network.homes[0].join("tiers.json"), new.homes[0].join("tiers.json")).unwrap();
+    fs::rename(network.path("in-weather"), new.path("in-weather")).unwrap();
+    new.restart(0);
+    new.write_files("later", 2, 20_000);
+    new.ok("name set weather in-later");
+    new.ok("storage move weather --to cold");
+    new.ok("storage tier restore cold --take-over");
+    new.ok("storage gc --grace 0s");
+    new.ok("storage tier sync cold");
+    new.assert_reads(0, "weather", "later");
+    new.assert_reads(0, &old, "weather");
 }
 
 #[test]

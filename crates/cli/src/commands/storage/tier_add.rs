@@ -70,19 +70,31 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         refuse_within(&path, directory.as_ref(), "lie beside the content that it protects")?;
     }
     let (out, shown) = (context.out, text::path(&path));
-    if path.exists() {
-        out.print_message(format!("Using the key in {shown}."));
+    let had_key = path.exists();
+    if had_key {
+        out.print_message(format!("Using the key in {shown}. Keep a copy on another machine."));
     } else {
         let key = HEXLOWER.encode(&machine::entropy()?);
         let content = format!("# The key of a storage tier of Polity. Keep it secret.\n{key}\n");
         whole_file::create_new(&path, content.as_bytes(), 0o600)
             .map_err(|error| Failure::file(&path, &error))?;
-        out.print_message(format!(
-            "Wrote a new key to {shown}. Copy it to another machine: nobody can read the tier without it."
-        ));
     }
     let key = read_key(&path)?;
-    tier::apply(TierChange::Add { tier, address, key, shared: args.shared }, context).await
+    let added =
+        tier::apply(TierChange::Add { tier, address, key, shared: args.shared }, context).await;
+    match &added {
+        Ok(_) if !had_key => {
+            out.print_message(format!(
+            "Wrote a new key to {shown}. Copy it to another machine: nobody can read the tier without it."
+        ));
+        }
+        // It could be taken for the right key. After any other failure, the tier may be tied to it.
+        Err(failure) if !had_key && failure.message.contains("with another key") => {
+            std::fs::remove_file(&path).map_err(|error| Failure::file(&path, &error))?;
+        }
+        _ => {}
+    }
+    added
 }
 
 impl Args {

@@ -215,13 +215,17 @@ impl ColdIndex {
             let Some(mut record) = tables.bundle(bundle)? else { return Ok(()) };
             (exists, record.stored_bytes, record.piece) = (true, stored_bytes, piece.clone());
             record.written_bytes = copies.iter().map(|(_, copy)| u64::from(copy.size_bytes)).sum();
+            // An interrupted removal of the tier leaves copies that no record counts.
+            (record.live_blocks, record.live_bytes) = (0, 0);
             for (cid, copy) in copies {
                 let stays = |row: &CopyRow| row.1 == id || (record.is_borrowed && row.1 > id);
                 let mut rows = tables.remove_copies(cid, &|row| row.0 == tier && !stays(row))?;
                 if rows.iter().all(|row| row.0 != tier) {
                     rows.push((tier, id, copy.offset, copy.stored_bytes, copy.size_bytes));
                     rows.sort_unstable();
-                    tables.copies.insert(&key(cid), rows)?;
+                    tables.copies.insert(&key(cid), &rows)?;
+                }
+                if rows.iter().any(|row| (row.0, row.1) == bundle) {
                     record.live_blocks += 1;
                     record.live_bytes += u64::from(copy.size_bytes);
                 }

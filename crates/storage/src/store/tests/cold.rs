@@ -89,3 +89,13 @@ async fn a_collection_between_the_steps_of_a_move_spares_what_is_pinned() {
         assert_eq!(live_blocks(&store).await, [1]);
     }
 }
+
+#[tokio::test]
+async fn a_bundle_that_is_restored_after_an_interrupted_removal_is_not_empty() {
+    let dir = filled(4).await;
+    let store = open(dir.path(), small()).unwrap();
+    record_copies(&store, BUNDLE, 0..4).await;
+    store.edit_bundles(vec![BUNDLE], |record| *record = None).await.unwrap();
+    record_copies(&store, BUNDLE, 0..4).await;
+    assert_eq!(live_blocks(&store).await, [4]);
+}
