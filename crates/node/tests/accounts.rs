@@ -3,19 +3,29 @@
 use crate::{
     services::cgi,
     test_network::{
-        CommandOutput, Node, fast_blocks, found, free_port, inputs, program, until, up_all,
+        CommandOutput, Node, fast_blocks, found, free_port, inputs, now, program, until, up_all,
     },
 };
 use api::accounts::AccountInfo;
 use protocol::{
-    Params, RULES,
+    Params, RULES, Time,
     accounts::{Account, Sum},
 };
 use serde_json::Value;
-use std::{fs, path::Path, process::Command};
+use std::{fs, path::Path, process::Command, thread};
 
 const SWEEP: &str = "run copy.wasm --each in/*.txt --arg {} --timeout 2m";
 const CONFIRM: &str = r#"['sh', '-c', 'test "$POLITY_REFERENCE" = BANK-1']"#;
+/// Copies its lines. A debug build takes many seconds to compile a ready-made stage.
+const STAGE: &str = r#"(module
+    (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+    (memory (export "memory") 1)
+    (func (export "_start")
+      (i32.store (i32.const 0) (i32.const 16))
+      (i32.store (i32.const 4) (i32.const 1000))
+      (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 4)))
+      (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
 
 /// `@2` stands for the name of the second owner.
 fn run(node: &Node, line: &str) -> CommandOutput {
@@ -52,10 +62,12 @@ fn account(node: &Node, other: usize) -> Account {
     until("the account", || accounts(node).into_iter().find(is_other)).account
 }
 
-fn restart(nodes: &mut Vec<Node>, at: usize, meanwhile: impl FnOnce(&Path)) {
-    let data = nodes.remove(at).kill();
-    meanwhile(&data.join("accounts"));
-    nodes.insert(at, Node::up(&data, &[], None));
+fn restart(nodes: &mut Vec<Node>, places: &[usize], meanwhile: impl Fn(&Path)) {
+    let killed: Vec<_> = places.iter().rev().map(|&at| (at, nodes.remove(at).kill())).collect();
+    for (at, data) in killed.into_iter().rev() {
+        meanwhile(&data.join("accounts"));
+        nodes.insert(at, Node::up(&data, &[], None));
+    }
     nodes.iter_mut().for_each(|node| node.ready(4));
 }
 
@@ -65,7 +77,9 @@ fn the_statements_of_four_owners_agree_after_jobs_flows_calls_and_kills() {
     let dir = dir.path();
     program(dir);
     inputs(dir, 12);
-    let homes = found(dir, 4, 1, Params { rules: RULES, ..fast_blocks() });
+    // The only validator stays up, so a short timeout would only drop blocks on a busy machine.
+    let homes =
+        found(dir, 4, 1, Params { rules: RULES, leader_timeout_ms: 2_000, ..fast_blocks() });
     let seller = format!("price = 20\naccounts.confirm_payment = {CONFIRM}");
     for (home, config) in
         homes.iter().zip(["work.rounds = 1", &seller, "accounts.bill_wait_ms = 0"])
@@ -78,21 +92,21 @@ fn the_statements_of_four_owners_agree_after_jobs_flows_calls_and_kills() {
     let task = prices_and_budgets(&nodes);
     credit_and_payments(&mut nodes, task);
     let backup = fs::read(homes[3].join("accounts/entries.1")).unwrap();
+    let border = now();
     flow_and_licence(dir, &nodes);
 
     // A worker and the home die during a job.
     let job =
         run(&nodes[3], &format!("{SWEEP} --verify 4of4 --price 30 --fresh --detach")).ok().out;
-    restart(&mut nodes, 1, |_| ());
-    restart(&mut nodes, 3, |_| ());
+    restart(&mut nodes, &[1, 3], |_| ());
     let summary = run(&nodes[3], &format!("job get {} --json", job.trim())).ok().json();
     let before = accounts(&nodes[3]);
     assert_eq!(before.iter().map(|it| it.account.used.charged).sum::<Sum>(), cost(&summary));
 
     // The home goes back to a backup, which lacks both its bills and its last job.
     let last = cost(&sweep(&nodes[3], "--verify single --owner @3 --price 40").ok().json());
-    restart(&mut nodes, 3, |accounts| {
-        fs::write(accounts.join("entries.1"), backup).unwrap();
+    restart(&mut nodes, &[3], |accounts| {
+        fs::write(accounts.join("entries.1"), &backup).unwrap();
         fs::remove_file(accounts.join("outbox.1")).unwrap();
     });
     let owed = before[2].account.used.charged + last;
@@ -107,7 +121,7 @@ fn the_statements_of_four_owners_agree_after_jobs_flows_calls_and_kills() {
     second.ready(4);
     run(&second, "account settle @4 0.5 --reference INV-9").ok();
     until("equal accounts", || (accounts(&second) == accounts(&nodes[1])).then_some(()));
-    compare_statements(dir, &nodes);
+    compare_statements(dir, &nodes, border);
 }
 
 /// Returns the cost of a task at the price 1,000,000.
@@ -145,7 +159,7 @@ fn credit_and_payments(nodes: &mut Vec<Node>, task: Sum) {
     let limited = sweep(&nodes[0], priced);
     assert_eq!(limited.json()["counts"]["settled"], 3);
     fails(limited, "credit with its owner is used up");
-    restart(nodes, 1, |_| ());
+    restart(nodes, &[1], |_| ());
     let (debtor, creditor) = (&nodes[0], &nodes[1]);
     let debt = -account(debtor, 2).balance;
     assert_eq!(
@@ -167,21 +181,22 @@ fn credit_and_payments(nodes: &mut Vec<Node>, task: Sum) {
 }
 
 fn flow_and_licence(dir: &Path, nodes: &[Node]) {
-    let stage = "run = 'aggregate', in = 'in', with = { compute = ['sum(n)'] }";
+    fs::write(dir.join("stage.wasm"), wat::parse_str(STAGE).unwrap()).unwrap();
+    let stage = "run = 'stage.wasm', in = 'in'";
     let terms = "verify = 'single', owners = ['owner 2'], price = 20.5";
     let flow = format!(
-        "source.in.from = 'http'\nstage.sum = {{ {stage}, {terms} }}\nsink.out = {{ in = 'sum', to = 'sums' }}"
+        "source.in.from = 'http'\nstage.echo = {{ {stage}, {terms} }}\nsink.out = {{ in = 'echo', to = 'lines' }}"
     );
-    fs::write(dir.join("total.toml"), flow).unwrap();
+    fs::write(dir.join("echo.toml"), flow).unwrap();
     fs::write(dir.join("line"), "{\"n\":1}\n").unwrap();
     let (seller, buyer) = (&nodes[1], &nodes[2]);
-    run(buyer, "stream run total.toml --detach").ok();
+    run(buyer, "stream run echo.toml --detach").ok();
     for steps in 1..=3 {
-        run(buyer, "stream send total line").ok();
+        run(buyer, "stream send echo line").ok();
         until("the step's bill", || (account(buyer, 2).used.tasks >= steps).then_some(()));
     }
     assert!(account(buyer, 2).used.charged > Sum::ZERO);
-    run(buyer, "stream stop total").ok();
+    run(buyer, "stream stop echo").ok();
 
     fs::create_dir(dir.join("env")).unwrap();
     fs::write(dir.join("env/env.wasm"), wat::parse_str(cgi::PROGRAM).unwrap()).unwrap();
@@ -194,17 +209,45 @@ fn flow_and_licence(dir: &Path, nodes: &[Node]) {
     assert_eq!(account(seller, 3).provided.calls, 3);
 }
 
-fn compare_statements(dir: &Path, nodes: &[Node]) {
-    for (one, other) in [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)] {
+/// Real nodes read the system's clock, so two periods that meet at `border` stand for two months.
+fn compare_statements(dir: &Path, nodes: &[Node], border: Time) {
+    let periods = [
+        ("early", format!("--from 2020-01-01 --until {border}")),
+        ("late", format!("--from {border} --until 2200-01-01")),
+    ];
+    let compare = &|one: usize, other: usize| {
         for (own, other) in [(one, other), (other, one)] {
-            let period = "--from 2020-01-01 --until 2200-01-01";
-            run(&nodes[own - 1], &format!("account statement @{other} {period} -o {own}{other}"))
-                .ok();
-            let journal = dir.join(format!("{own}{other}/statement.journal"));
-            // The journal asserts its closing balance.
-            let checked = Command::new("hledger").args(["check", "-f"]).arg(journal).output();
-            assert!(checked.as_ref().is_ok_and(|it| it.status.success()), "{checked:?}");
+            let (node, mut journal) = (&nodes[own - 1], String::new());
+            let [_, late] = periods.each_ref().map(|(name, period)| {
+                let name = format!("{name}{own}{other}");
+                run(node, &format!("account statement @{other} {period} -o {name}")).ok();
+                journal += &fs::read_to_string(dir.join(&name).join("statement.journal")).unwrap();
+                run(node, &format!("verify {name} --json")).ok().json()
+            });
+            run(node, &format!("account compare early{own}{other} late{own}{other}")).ok();
+            let balance = account(node, other).balance;
+            assert_eq!(late["closing"], balance.to_string());
+            assert_eq!(hledger_balance(&dir.join(format!("late{own}{other}")), &journal), balance);
+            // This account has debts from both periods.
+            if (own, other) == (1, 4) {
+                assert!(late["opening"] != "0" && late["opening"] != late["closing"], "{late}");
+            }
         }
-        run(&nodes[0], &format!("account compare {one}{other} {other}{one}")).ok();
-    }
+        for (name, _) in &periods {
+            run(&nodes[0], &format!("account compare {name}{one}{other} {name}{other}{one}")).ok();
+        }
+    };
+    thread::scope(|scope| {
+        for (one, other) in [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)] {
+            scope.spawn(move || compare(one, other));
+        }
+    });
+}
+
+/// hledger also checks the closing balance that each period asserts.
+fn hledger_balance(dir: &Path, journal: &str) -> Sum {
+    fs::write(dir.join("both.journal"), journal).unwrap();
+    let args = "-f both.journal balance assets:polity --empty --no-total --format %(total)";
+    let output = Command::new("hledger").args(args.split(' ')).current_dir(dir).output().unwrap();
+    CommandOutput::from(output).ok().out.trim().parse().unwrap()
 }
