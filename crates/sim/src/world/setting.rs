@@ -351,6 +351,7 @@ fn queued_plan(random: &mut Random, nodes: u64) -> Plan {
             priority,
             deadline: random.chance(40).then(|| deadline(random)),
             needs,
+            ..Scheduling::default()
         },
     }
 }
