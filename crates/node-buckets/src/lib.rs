@@ -85,6 +85,15 @@ impl Capability for Buckets {
         self.roots_to_keep().boxed()
     }
 
+    fn update_names(&self) -> Reply<'_, ()> {
+        Box::pin(async move {
+            if !self.table(|table| table.is_unused()).await? {
+                self.flush_and_publish().await?;
+            }
+            Ok(())
+        })
+    }
+
     fn is_busy(&self) -> Reply<'_, bool> {
         // Pending changes are durable, and the next start flushes them.
         async { Ok(false) }.boxed()

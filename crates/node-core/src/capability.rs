@@ -21,6 +21,11 @@ pub trait Capability: Send + Sync {
     /// only other nodes may have: see [`crate::fetch::ObjectFetcher::only_stored`].
     fn gc_roots(&self) -> Reply<'_, Vec<Cid>>;
 
+    /// Makes the capability's names in the catalog cover all writes that it has acknowledged.
+    fn update_names(&self) -> Reply<'_, ()> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     /// Whether a node in the background must keep running. After an error it does.
     fn is_busy(&self) -> Reply<'_, bool>;
 

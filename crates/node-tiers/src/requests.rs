@@ -81,8 +81,8 @@ impl Tiers {
             _ => Some(self.turn.lock().await),
         };
         if matches!(change, TierChange::Move { .. } | TierChange::Sync { .. }) {
-            // The name of a bucket lags behind its writes. Listing the roots updates it.
-            self.buckets.gc_roots().await?;
+            // The name of a bucket lags behind its writes.
+            self.buckets.update_names().await?;
         }
         let mut report = TierReport::default();
         match change {
