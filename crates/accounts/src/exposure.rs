@@ -35,7 +35,7 @@ impl Delivery {
 pub(crate) struct Exposure {
     deliveries: BTreeMap<LineKey, Delivery>,
     total: Sum,
-    /// The cost of the last replica that did not fit. Without it, a small rest of the credit would
+    /// The cost of the last replica that did not fit. Without it, a little remaining credit would
     /// start task after task that can never be delivered. A payment or a new credit clears it.
     pub(crate) declined: Amount,
 }

@@ -100,6 +100,6 @@ fn failure(error: reqwest::Error) -> ArchiveError {
         ));
     }
     ArchiveError::Unavailable(format!(
-        "{text} Check that the server runs, and that the node can reach it."
+        "{text} Check that the server is up, and that the node can reach it."
     ))
 }

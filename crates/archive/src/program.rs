@@ -104,7 +104,7 @@ impl Program {
         download
     }
 
-    /// Runs a call that outdates the download of its object.
+    /// Runs a call that invalidates the download of its object.
     async fn change(&self, arguments: &[&str], stdin: Option<File>) -> Result<(), ArchiveError> {
         let name = check_name(arguments[1])?;
         let result = self.run(arguments, stdin).await;

@@ -120,7 +120,9 @@ impl AccountStore {
         entry: &Entry,
         validators: &ProvenValidators,
     ) -> Result<(), ApiError> {
-        entry.other_party(self.owner).ok_or_else(|| refused("the entry is of other owners"))?;
+        entry
+            .other_party(self.owner)
+            .ok_or_else(|| refused("the entry belongs to other owners"))?;
         entry
             .check(self.chain.network(), validators, &|node| owner_of(&self.chain, node))
             .map_err(refused)

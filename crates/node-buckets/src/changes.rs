@@ -1,4 +1,4 @@
-//! Checks a request that changes a bucket, stores its content, and makes a write of it.
+//! Checks a request that changes a bucket, stores its content, and turns it into a write.
 
 use crate::{ALL_BUCKETS, Buckets, check_write, keys, tree::Trees, write::Write};
 use api::{
@@ -62,7 +62,7 @@ impl Buckets {
             }
             BucketChange::PutPart { upload, number, part } => {
                 if !(1..=MAX_PARTS).contains(&number) {
-                    let reason = format!("the numbers of parts are 1 to {MAX_PARTS}");
+                    let reason = format!("part numbers range from 1 to {MAX_PARTS}");
                     return Err(BucketError::InvalidArgument.because(reason));
                 }
                 write.upload = Some(keys::upload(&part.key, &upload)?);
@@ -183,7 +183,7 @@ fn check_object(object: &NewObject) -> Result<(), ApiError> {
     let sizes = object.attributes.iter().map(|(name, value)| name.len() + value.len());
     let bytes = object.etag.len() + sizes.sum::<usize>();
     if bytes > ATTRIBUTES_BYTES {
-        let reason = format!("the metadata has {bytes} bytes, and may have {ATTRIBUTES_BYTES}");
+        let reason = format!("the metadata has {bytes} bytes; the limit is {ATTRIBUTES_BYTES}");
         return Err(BucketError::MetadataTooLarge.because(reason));
     }
     keys::check(&object.key)
@@ -191,7 +191,7 @@ fn check_object(object: &NewObject) -> Result<(), ApiError> {
 
 fn at_most(what: &str, count: u64, limit: u64) -> Result<(), ApiError> {
     if count > limit {
-        let reason = format!("the request has {count} {what}, and may have {limit}");
+        let reason = format!("the request has {count} {what}; the limit is {limit}");
         return Err(BucketError::InvalidArgument.because(reason));
     }
     Ok(())

@@ -16,7 +16,7 @@ pub(crate) fn check(key: &str) -> Result<(), ApiError> {
         0 => Err(BucketError::InvalidArgument.because("the key is empty")),
         1..=KEY_BYTES => Ok(()),
         bytes => Err(BucketError::KeyTooLongError
-            .because(format!("the key has {bytes} bytes, and may have {KEY_BYTES}"))),
+            .because(format!("the key has {bytes} bytes; the limit is {KEY_BYTES}"))),
     }
 }
 

@@ -56,8 +56,8 @@ impl Write {
                 (WriteCondition::Absent, None) | (WriteCondition::Present, Some(_)) => continue,
                 (WriteCondition::Etag(etag), Some(record)) if record.etag == *etag => continue,
                 (_, None) => return Err(keys::no_such_key(&key[1..])),
-                (WriteCondition::Absent, _) => "the object exists already",
-                (WriteCondition::Etag(_), _) => "the object has another ETag",
+                (WriteCondition::Absent, _) => "the object already exists",
+                (WriteCondition::Etag(_), _) => "the object has a different ETag",
             };
             return Err(BucketError::PreconditionFailed.because(reason));
         }

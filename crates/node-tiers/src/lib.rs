@@ -154,7 +154,7 @@ impl Capability for Tiers {
         let roots = match settings.tiers.iter().find(|(_, settings)| settings.is_restoring) {
             None => Ok(Vec::new()),
             Some((tier, _)) => {
-                Err(refused(format!("the restore from the {tier} tier has not ended"))
+                Err(refused(format!("the restore from the {tier} tier is unfinished"))
                     .next(format!("finish it with: polity storage tier restore {tier}")))
             }
         };

@@ -50,7 +50,7 @@ impl Tiers {
                 || bundles.iter().map(|(_, record)| record).filter(|it| it.stored_bytes > 0);
             let connection = self.connection(tier);
             let unfinished =
-                || format!("a restore has not ended: polity storage tier restore {tier}");
+                || format!("a restore is unfinished: polity storage tier restore {tier}");
             tiers.push(TierInfo {
                 tier,
                 location: settings.address.to_string(),
@@ -206,7 +206,7 @@ impl Tiers {
         let is_other = |other: &TierPolicy| other.content != policy.content;
         if self.settings.borrow().policies.iter().filter(|it| is_other(it)).count() >= MAX_POLICIES
         {
-            return Err(refused(format!("a node can have {MAX_POLICIES} policies"))
+            return Err(refused(format!("a node can have at most {MAX_POLICIES} policies"))
                 .next("set one policy for a name, which covers all names below it"));
         }
         self.change_settings(&|settings| {

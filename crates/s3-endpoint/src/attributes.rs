@@ -52,7 +52,7 @@ pub(crate) fn of_request(uri: &Uri, headers: &HeaderMap) -> S3Result<Attributes>
     if attributes.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
         > METADATA_BYTES
     {
-        return Err(s3_error!(MetadataTooLarge, "metadata may have {METADATA_BYTES} bytes"));
+        return Err(s3_error!(MetadataTooLarge, "metadata is limited to {METADATA_BYTES} bytes"));
     }
     Ok(attributes)
 }

@@ -56,7 +56,7 @@ impl BodyMeter {
                     }
                     Ok(Some(Ok(_))) => s3_error!(
                         MaxMessageLengthExceeded,
-                        "XML may have 4 MiB, and a chunk of an upload 16 MiB"
+                        "XML is limited to 4 MiB, and an upload chunk to 16 MiB"
                     ),
                     Ok(Some(Err(error))) => s3_error!(IncompleteBody, "{error}"),
                     Err(_) => s3_error!(RequestTimeout, "the client has sent nothing for a minute"),

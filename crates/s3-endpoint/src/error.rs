@@ -16,7 +16,7 @@ pub(crate) fn from_node(error: ApiError) -> S3Error {
     }
     let message = format!("{}{advice}", error.message);
     let code = match error.code {
-        // The node's advice is about tokens, which clients of S3 do not have.
+        // The node's advice is about tokens, which S3 clients do not have.
         Code::Unauthorized => {
             return s3_error!(AccessDenied, "{error}; ask for another access key");
         }

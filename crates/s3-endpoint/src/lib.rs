@@ -1,4 +1,4 @@
-//! Serves a node's buckets to clients of S3.
+//! Serves a node's buckets to S3 clients.
 //!
 //! `s3s` checks signatures, and reads and writes S3's formats. Each operation becomes requests to the
 //! node's API, with the grant of its [`AccessKey`]. The endpoint stores nothing but those keys.

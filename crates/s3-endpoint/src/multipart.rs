@@ -151,7 +151,7 @@ impl<'a> OpenUpload<'a> {
 
 fn part_number(number: i32) -> S3Result<u32> {
     let number = u32::try_from(number).ok().filter(|it| (1..=MAX_PARTS).contains(it));
-    number.ok_or_else(|| s3_error!(InvalidArgument, "the numbers of parts are 1 to {MAX_PARTS}"))
+    number.ok_or_else(|| s3_error!(InvalidArgument, "part numbers range from 1 to {MAX_PARTS}"))
 }
 
 pub(crate) async fn upload_part(

@@ -48,7 +48,7 @@ const BUFFER_WAIT: Duration = Duration::from_secs(20);
 pub(crate) struct Node {
     pub(crate) key: AccessKey,
     pool: Arc<ConnectionPool>,
-    /// No permit is held while a client of S3 sends or reads.
+    /// No permit is held while an S3 client sends or reads.
     requests: Semaphore,
     buffers_mib: Arc<Semaphore>,
 }

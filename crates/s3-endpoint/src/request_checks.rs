@@ -66,7 +66,7 @@ pub(crate) fn check_signed(method: &Method, uri: &Uri, headers: &HeaderMap) -> S
             if !matches!(seconds, Some(1..=MAX_PRESIGNED_SECONDS)) {
                 return Err(s3_error!(
                     AccessDenied,
-                    "a presigned address holds for 1 second to 7 days"
+                    "a presigned URL is valid for 1 second to 7 days"
                 ));
             }
             parameter("X-Amz-SignedHeaders").unwrap_or_default()

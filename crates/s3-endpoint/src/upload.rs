@@ -78,7 +78,10 @@ impl Upload {
         key: String,
     ) -> S3Result<(NewObject, Bytes, OwnedSemaphorePermit)> {
         if self.size_bytes > MAX_BYTES {
-            return Err(s3_error!(EntityTooLarge, "one request may have 5 GiB; upload in parts"));
+            return Err(s3_error!(
+                EntityTooLarge,
+                "a request is limited to 5 GiB; upload in parts"
+            ));
         }
         let permit =
             node.reserve(self.buffer_bytes + self.size_bytes.min(DATA_BYTES as u64)).await?;

@@ -24,7 +24,7 @@ impl JobRecord {
         self.order.payload.terms.budget.is_some_and(|budget| self.spent() >= budget)
     }
 
-    /// Whether the budget covers the running tasks and one more, each as dear as the dearest so far.
+    /// Whether the budget covers the running tasks and one more, each at the highest cost so far.
     /// Until the first agreement a task counts with its fuel limit, but one may always run.
     pub(crate) fn affords_task(&self) -> bool {
         let job = &self.order.payload;

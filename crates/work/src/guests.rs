@@ -8,7 +8,7 @@ use protocol::{Job, JobId, NotAgreed, Time, accounts::Amount, pairs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The least storage that a block or an output counts as. This bounds their number.
+/// The minimum size that a block or an output counts as. This bounds their number.
 pub const MIN_CHARGED_BYTES: u64 = 4 << 10;
 /// Unfinished jobs below one grant of the owner.
 const MAX_JOBS: usize = 16;

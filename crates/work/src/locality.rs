@@ -20,10 +20,10 @@ use std::{
 
 /// Smaller files are fetched in about one round trip.
 const MIN_FILE_BYTES: u64 = 256 << 10;
-/// The most files of one job, and the most whose holders are known.
+/// The maximum number of files of one job, and of files whose holders are known.
 const MAX_FILES: usize = 16_384;
 const MAX_HOLDERS: usize = 8;
-/// The most tasks of one job that are earmarked.
+/// The maximum number of earmarked tasks in one job.
 const MAX_TASKS: usize = 65_536;
 /// A node is earmarked at most this percentage of the tasks that its cores would get anyway.
 const MAX_SHARE_PERCENT: u64 = 125;
@@ -225,7 +225,7 @@ impl Work {
 }
 
 impl JobRecord {
-    /// Takes a task that has started off the waiting ones.
+    /// Removes a started task from the waiting tasks.
     pub(crate) fn remove_waiting(&mut self, task: TaskIndex) {
         self.earmarked.retain(|_, tasks| !(tasks.remove(&task) && tasks.is_empty()));
         self.skip_taken_tasks();

@@ -100,7 +100,7 @@ struct Cli {
     /// ($XDG_DATA_HOME/polity), else that of the node in the background
     #[arg(long, value_name = "DIR", global = true)]
     data: Option<PathBuf>,
-    /// Work as a guest in this network of 'polity network list'. Default: $POLITY_NETWORK
+    /// Work as a guest in this network from 'polity network list'. Default: $POLITY_NETWORK
     #[arg(long, value_name = "NAME", global = true)]
     network: Option<String>,
     /// Print data as JSON
@@ -194,7 +194,7 @@ enum Command {
     /// Manage what your node stores
     #[command(subcommand)]
     Storage(storage::Command),
-    /// Serve buckets to aws, rclone, pandas and other clients of S3
+    /// Serve buckets to aws, rclone, pandas and other S3 clients
     S3(s3::Args),
     /// Show and manage jobs
     #[command(subcommand)]

@@ -49,7 +49,7 @@ pub(super) enum Command {
     /// Forget a network, and stop trusting its receipts
     #[command(after_help = "Examples:\n  polity network remove north")]
     Remove {
-        /// A name of 'polity network list'
+        /// A name from 'polity network list'
         name: String,
     },
 }
@@ -74,7 +74,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
             }
             fs::remove_dir_all(data.root()).map_err(|error| Failure::file(data.root(), &error))?;
             context.out.data(&json!({ "removed": name }), String::new)?;
-            context.out.print_message(format!("Removed {name}. Your jobs there go on."));
+            context.out.print_message(format!("Removed {name}. Your jobs there keep running."));
         }
     }
     Ok(Exit::Success)

@@ -19,7 +19,7 @@ use tokio::{
 const MAX_OPEN_REQUESTS: usize = 32;
 /// Requests in a second. Each one uses up its share of the holder's time.
 pub(super) const USUAL_RATE: u32 = 1_000;
-/// The same for objects of buckets: a client of S3 needs a request for each small file.
+/// The same for objects of buckets: an S3 client needs a request for each small file.
 pub(super) const OBJECT_RATE: u32 = 50_000;
 /// How far a holder may be ahead of that rate.
 const BURST: Duration = Duration::from_secs(20);

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 /// The reads in one day at which content gets its first, second and third copy.
 const READS: [u32; 3] = [4, 8, 16];
 const DAY_MS: u64 = 24 * 3_600_000;
-/// The most CIDs whose reads are counted, and the most that wait for a copy.
+/// The maximum number of CIDs whose reads are counted, and of pending copies.
 const MAX_CIDS: usize = 65_536;
 const MIN_BYTES: u64 = 256 << 10;
 /// In one day, a member gets at most its free space divided by this.
@@ -70,7 +70,7 @@ impl Day {
 }
 
 impl Home {
-    /// Counts that a client or a job reads a block or a whole file.
+    /// Counts one read of a block or a whole file by a client or a job.
     pub fn count_read(&self, cid: Cid, bytes: u64) {
         if bytes >= MIN_BYTES {
             let mut today = lock(&self.read_counts.today);

@@ -91,7 +91,7 @@ impl Services {
             Request::Order(order, signature) => {
                 anyhow::ensure!(
                     (order.buyer, signature.by) == (owner, peer),
-                    "it orders for another"
+                    "it orders for another owner"
                 );
                 self.sell(&order, signature).await.map(Reply::Sold)
             }

@@ -38,7 +38,7 @@ and they use no credit.
 Examples:
   polity account credit 'Lab B' 5000
   polity account credit 'Lab B' 0       no further tasks
-  polity account credit 'Lab B' none    no limit, as at the start";
+  polity account credit 'Lab B' none    no limit (the default)";
 
 const SETTLE_AFTER: &str = "\
 Your node signs that you were paid, and you cannot take that back. Repeating the
@@ -61,7 +61,7 @@ Examples:
 pub(super) enum Command {
     /// Show who used whose machines, and who owes whom
     List,
-    /// Set the debt up to which your machines work for an owner
+    /// Limit how much an owner may owe you
     #[command(after_help = CREDIT_AFTER)]
     Credit(CreditArgs),
     /// Record that an owner has paid you
@@ -81,7 +81,7 @@ pub(super) enum Command {
 pub(super) struct CreditArgs {
     /// The other owner, by name or key
     owner: String,
-    /// The highest debt, or 'none' for no limit
+    /// The maximum debt, or 'none' for no limit
     #[arg(value_name = "AMOUNT|none", allow_negative_numbers = true)]
     limit: String,
 }

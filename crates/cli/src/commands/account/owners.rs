@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 const OWNERS: ItemNames =
     ItemNames { singular: "owner", plural: "owners", list_command: "polity trust list" };
 
-/// Owners choose their own names, so a text that fits several is refused.
+/// Owners choose their own names, so an ambiguous name is refused.
 pub(super) async fn find(
     node: &(impl NodeApi + RequestHandler),
     text: &str,
@@ -39,7 +39,7 @@ pub(super) async fn find(
             .next(format!("see the names and keys with: {}", OWNERS.list_command))),
         several => {
             let keys: Vec<_> = several.iter().map(ToString::to_string).collect();
-            Err(Failure::usage(format!("'{shown}' fits more than one owner"))
+            Err(Failure::usage(format!("'{shown}' matches more than one owner"))
                 .next(format!("give one of these keys: {}", keys.join(", "))))
         }
     }

@@ -27,7 +27,7 @@ The directory gets statement.polity with every entry and its proof,
 statement.csv for spreadsheets, and statement.journal for hledger.
 
 Months and days are in UTC, so both owners mean the same period wherever they
-are. For other borders, give times such as 2027-01-01T00:00:00+01:00.
+are. For other boundaries, give times such as 2027-01-01T00:00:00+01:00.
 
 Examples:
   polity account statement 'Lab B' --month 2027-01 -o january

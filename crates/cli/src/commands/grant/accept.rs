@@ -104,9 +104,8 @@ pub(in crate::commands) async fn keep_in(
                 .next("ask its owner for the address, and add: --api HOST:PORT"));
         }
         if data.genesis()?.is_some_and(|kept| kept.network() != genesis.network()) {
-            return Err(Failure::usage(format!("{name} is your name for another network")).next(
-                format!("choose another name, or type first: polity network remove {name}"),
-            ));
+            return Err(Failure::usage(format!("{name} is your name for another network"))
+                .next(format!("choose another name, or first run: polity network remove {name}")));
         }
     }
     if api.as_ref().is_some_and(|(addr, _)| !addr.ip().is_loopback()) && authority.is_none() {

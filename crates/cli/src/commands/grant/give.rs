@@ -39,7 +39,7 @@ pub(super) struct Args {
     /// Pass on a part of this grant that you hold, instead of a right over your own devices
     #[arg(long, value_name = "GRANT")]
     from: Option<String>,
-    /// What all jobs of the right 'submit' may cost together
+    /// The maximum total cost of the jobs that the holder submits
     #[arg(long, value_name = "AMOUNT")]
     budget: Option<Amount>,
     /// Also print this address of your node's API, with its certificate, for 'polity network add'

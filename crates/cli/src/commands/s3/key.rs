@@ -36,7 +36,7 @@ pub(super) enum Command {
         /// Allow no changes
         #[arg(long)]
         read_only: bool,
-        /// When the key ends: 12h, 90d, 2027-01-31. Default: in ten years
+        /// When the key expires: 12h, 90d, 2027-01-31. Default: in ten years
         #[arg(long, value_name = "T")]
         until: Option<Deadline>,
     },
@@ -49,7 +49,7 @@ pub(super) enum Command {
         /// The name or id of the key
         name: String,
     },
-    /// Revoke an access key, and with it all addresses that it has presigned
+    /// Revoke an access key, and all URLs that it has presigned
     #[command(after_help = "Examples:\n  polity s3 key remove ana")]
     Remove {
         /// The name or id of the key

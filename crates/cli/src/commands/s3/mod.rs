@@ -1,4 +1,4 @@
-//! `polity s3`: serves the node's buckets to clients of S3.
+//! `polity s3`: serves the node's buckets to S3 clients.
 
 mod key;
 
@@ -38,7 +38,7 @@ pub(super) struct Args {
     /// A port on loopback, or an address with a port. Default: 9000
     #[arg(long, value_name = "[ADDRESS:]PORT", value_parser = address)]
     listen: Option<SocketAddr>,
-    /// Use TLS also on loopback
+    /// Use TLS even on loopback
     #[arg(long)]
     tls: bool,
     #[command(subcommand)]
@@ -71,7 +71,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             serve(listen, args.tls || !listen.ip().is_loopback(), context).await
         }
         Some(_) if args.tls || args.listen.is_some() => {
-            Err(Failure::usage("--listen and --tls go with no subcommand"))
+            Err(Failure::usage("--listen and --tls cannot be used with a subcommand"))
         }
         Some(Command::Key(command)) => key::run(command, context).await.map(|()| Exit::Success),
     }

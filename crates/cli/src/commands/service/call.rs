@@ -54,7 +54,7 @@ pub(in crate::commands) struct Args {
     /// The slot. Default: http, or the first
     #[arg(long, value_name = "SLOT")]
     slot: Option<String>,
-    /// Reach another owner's service, with this licence of 'polity grant list'
+    /// Reach another owner's service, with this licence from 'polity grant list'
     #[arg(long, alias = "license", value_name = "GRANT", conflicts_with = "verify")]
     licence: Option<String>,
     /// Speak no HTTP

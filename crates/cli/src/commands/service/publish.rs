@@ -23,7 +23,7 @@ Examples:
   polity service open db --port 5432";
 
 const AFTER_PUBLISH: &str = "\
-Whoever reaches the address reaches the service, unless you add --licensed. It
+Without --licensed, whoever reaches the address reaches the service. The address
 stays through updates, moves and restarts. Beyond loopback your node speaks TLS,
 with the certificate of its API: that of 'polity key authority', or your own.
 
@@ -42,7 +42,7 @@ pub(in crate::commands) struct OpenArgs {
     /// The slot. Default: http, or the first
     #[arg(long, value_name = "SLOT")]
     slot: Option<String>,
-    /// Reach another owner's service, with this licence of 'polity grant list'
+    /// Reach another owner's service, with this licence from 'polity grant list'
     #[arg(long, alias = "license", value_name = "GRANT")]
     licence: Option<String>,
     /// The port. Default: a free one

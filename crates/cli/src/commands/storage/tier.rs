@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const AFTER: &str = "\
 Your node's store is the hot tier. When it fills up, or when a policy says so,
-content moves to the tiers warm, cold and archive. It stays readable.
+content moves to the warm, cold and archive tiers. It stays readable.
 
 Examples:
   polity storage tier add warm /mnt/big/polity
@@ -45,7 +45,7 @@ pub(in crate::commands) enum Command {
     Restore {
         #[command(flatten)]
         which: Which,
-        /// The nodes that wrote the tier are gone, so this one may delete what they left unneeded
+        /// The nodes that wrote the tier are gone, so this one may delete their unused bundles
         #[arg(long)]
         take_over: bool,
     },
@@ -53,7 +53,7 @@ pub(in crate::commands) enum Command {
     Remove {
         #[command(flatten)]
         which: Which,
-        /// Also if it has the only copy of some content
+        /// Remove it even if it has the only copy of some content
         #[arg(long)]
         force: bool,
     },
@@ -113,7 +113,7 @@ fn report_text(change: &TierChange, report: &TierReport) -> String {
     let size = format_size(report.bytes);
     match change {
         TierChange::Add { tier, .. } if report.was_in_use => format!(
-            "Added the {tier} tier. It was in use before; to adopt its content, type:\n  \
+            "Added the {tier} tier. It was in use before; to adopt its content, run:\n  \
              polity storage tier restore {tier}"
         ),
         TierChange::Add { tier, .. } => format!("Added the {tier} tier."),
@@ -152,7 +152,7 @@ fn list_text(info: &TiersInfo) -> String {
             let count = format_number(it.damaged_bundles);
             fields.push((
                 "",
-                format!("{count} damaged; type: polity storage tier verify {}", it.tier),
+                format!("{count} damaged; run: polity storage tier verify {}", it.tier),
             ));
         }
         fields.extend(it.problem.clone().map(|problem| ("", problem)));

@@ -34,7 +34,7 @@ pub async fn export(
         return read_file(node, imported.package, |piece| take(&piece)).await;
     }
     if service.expectations().is_some() {
-        return Err(Failure::usage("a package of CEL-AUT cannot have [cost] or [expects]")
+        return Err(Failure::usage("a CEL-AUT package cannot have [cost] or [expects]")
             .next("remove them from service.toml, or export it as .json"));
     }
     let has_more = !service.children.is_empty() || !service.state.is_empty();

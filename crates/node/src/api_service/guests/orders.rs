@@ -65,7 +65,7 @@ impl GuestView {
     async fn check_order(&self, job: &Job, after: &[JobId]) -> Result<(), ApiError> {
         check_kind(job.kind)?;
         if job.terms.priority < Priority::Normal || job.terms.deadline.is_some() {
-            return Err(refused("the job of a guest cannot go ahead of others")
+            return Err(refused("a guest's job cannot go ahead of others")
                 .next("leave out --priority and --deadline"));
         }
         if job.terms.needs.class == Class::Restricted {
