@@ -151,7 +151,12 @@ fn earlier_names_of_types_and_methods_work() {
     let seconding = Seconding { owner: other.public() };
     let signed = Signed::new(seconding, NetworkId::FOUNDING, &owner);
     AtOnce.see(&signed, NetworkId::FOUNDING).unwrap();
-    let terms = Terms { priority: Priority::High, needs: Needs::default(), deadline: None };
+    let terms = Terms {
+        priority: Priority::High,
+        needs: Needs::default(),
+        deadline: None,
+        ..Terms::default()
+    };
     assert_eq!(terms.needs.cpus, 0);
     let mut roster = Roster::default();
     let record = OwnerRecord {

@@ -258,7 +258,7 @@ fn catalog_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             BuyLicence {
                 service: "a".into(),
                 licence: Box::new(api::LicenceRequest {
-                    seller: owner,
+                    seller: PublicKey([3; 32]),
                     limits: Default::default(),
                     minutes: 1,
                     budget: None,

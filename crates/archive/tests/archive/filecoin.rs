@@ -31,7 +31,10 @@ fn piece_cids_equal_the_published_vectors() {
 #[test]
 fn a_piece_cid_equals_that_of_the_sdk() {
     let bytes: Vec<u8> = (0..100_000_u64).map(|at| (at * at % 251) as u8).collect();
-    assert_eq!(PieceCid::of(&bytes).to_string(), "bafkzcibe4dvacdddpptovahdpfapqxudoflioofd5wp2bxryyehbif6uwidrrd6qce");
+    assert_eq!(
+        PieceCid::of(&bytes).to_string(),
+        "bafkzcibe4dvacdddpptovahdpfapqxudoflioofd5wp2bxryyehbif6uwidrrd6qce"
+    );
 }
 
 async fn provider(bytes: Bytes) -> String {

@@ -47,7 +47,7 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
             GetLoadHistory::reply(ready(Ok(vec![api::HourlyLoad::default()])))
         }
         Any::GetRights(_) => {
-            GetRights::reply(ready(Ok(Rights { may_submit: true, may_manage: false })))
+            GetRights::reply(ready(Ok(Rights { may_submit: true, may_manage: false, guest: None })))
         }
         Any::GrantReading(_) => {
             let token = ReadOnlyToken { token: "t".into(), grant: Digest([1; 32]), until: Time(2) };

@@ -106,6 +106,10 @@ async fn world(input_bytes: usize) -> World {
         job_errors: Arc::default(),
         incoming_outputs: Arc::default(),
         large_files: Arc::default(),
+        accounting: Default::default(),
+        excused: Arc::default(),
+        read_counts: Arc::default(),
+        collection_lock: Arc::default(),
     };
     World { home, mesh, messages, effects, _dir: dir }
 }
