@@ -68,6 +68,12 @@ impl Seaweed {
         let weed = Self { endpoint, _server: server, dir };
         let mut copy = weed.rclone(&["copy", "warm-up", &format!("weed:{BUCKET}")]);
         process::run(&env.scratch, copy.current_dir(&weed.dir), LIMIT).context(INSTALL)?;
+        // Concurrent writes fail until the bucket has all of its first seven volumes.
+        until("the volumes of SeaweedFS", LIMIT, || {
+            Ok(fs::read_to_string(parent.join("weed.log"))?
+                .contains("Registered Volume 7 ")
+                .then_some(()))
+        })?;
         Ok(weed)
     }
 
