@@ -21,7 +21,7 @@ const PACKAGES: &str = "python3 python3-venv";
 /// Files beside the package that belong into its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that follow the rules of the package, from its directory.
-const SCRIPTS: [&str; 12] = [
+const SCRIPTS: [&str; 13] = [
     "../bench/models",
     "../crates/client/src/training",
     "../crates/node/tests/systemd_filter.py",
@@ -32,6 +32,7 @@ const SCRIPTS: [&str; 12] = [
     "../xtask/src/bench/baselines/hyperqueue_tasks.py",
     "../xtask/src/bench/fleet",
     "../xtask/src/bench/privacy",
+    "../xtask/src/bench/s3.py",
     "../xtask/src/bench/scale",
     "../xtask/src/bench/streams",
 ];
