@@ -40,7 +40,7 @@ pub struct JobOrder {
     /// The tasks. Default: one task without inputs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
-    #[serde(deserialize_with = "crate::json_object::optional_list")]
+    #[serde(deserialize_with = "protocol::json_object::optional_list")]
     pub tasks: Option<Vec<TaskOrder>>,
     /// How many replicas must agree: `single`, or K`of`N such as `2of3`. Default: the best that the
     /// connected owners allow.
@@ -66,7 +66,7 @@ pub struct JobOrder {
     pub seed: Option<String>,
     /// What a task may use.
     #[serde(default, skip_serializing_if = "LimitsOrder::is_default")]
-    #[serde(deserialize_with = "crate::json_object::one")]
+    #[serde(deserialize_with = "protocol::json_object::one")]
     pub limits: LimitsOrder,
     /// How long the job may take, in milliseconds. Default: a day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -83,7 +83,7 @@ pub struct JobOrder {
     pub deadline: Option<Time>,
     /// Requirements for the nodes that run the job.
     #[serde(default, skip_serializing_if = "is_default")]
-    #[serde(deserialize_with = "crate::json_object::one")]
+    #[serde(deserialize_with = "protocol::json_object::one")]
     pub needs: NodeRequirements,
     /// What the owner pays to other owners for a billion units of fuel.
     #[serde(default, skip_serializing_if = "Option::is_none")]

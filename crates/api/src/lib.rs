@@ -28,7 +28,6 @@ mod flow;
 pub mod frame;
 mod job;
 mod job_order;
-mod json_object;
 mod line;
 mod live;
 mod load_history;

@@ -129,7 +129,7 @@ pub struct LogPage {
 pub struct LicenceRequest {
     pub seller: PublicKey,
     /// The seller chooses `nodes`, and by default `slot`.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "protocol::json_object::one")]
     pub limits: GrantLimits,
     /// How long the licence lasts.
     pub minutes: u32,

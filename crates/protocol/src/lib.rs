@@ -70,7 +70,7 @@ pub use disputes::evidence::{Accused, Decided, Evidence, EvidenceError, Evidence
 pub use disputes::sanction::{Cause, Finding, Right, Sanction};
 pub use durability::{Durability, Groups, Manifest};
 pub use encoding::printable::{is_printable, printable};
-pub use encoding::{merkle, pairs};
+pub use encoding::{json_object, merkle, pairs};
 pub use error::Error;
 pub use ids::{Attempt, Height, JobId, OutcomeDigest, TaskIndex, TaskKey};
 pub use jobs::addition::{Addition, HomeSignature, StatementIds, TaskSource};

@@ -98,7 +98,7 @@ requests! {
         environment: Vec<(String, String)>,
         /// A task without a name is named after its index.
         #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
-        #[serde(deserialize_with = "crate::json_object::list")]
+        #[serde(deserialize_with = "protocol::json_object::list")]
         tasks: Vec<TaskOrder>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         first: Option<TaskIndex>,

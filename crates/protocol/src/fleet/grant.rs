@@ -102,6 +102,7 @@ pub struct Grant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<Digest>,
     #[serde(default, skip_serializing_if = "GrantLimits::is_empty")]
+    #[serde(deserialize_with = "crate::json_object::one")]
     pub limits: GrantLimits,
 }
 

@@ -20,14 +20,13 @@ pub struct GrantLimits {
     pub budget: Option<Amount>,
     /// The number of HTTP requests.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(range(max = 9_007_199_254_740_991_u64)))]
     pub calls: Option<u64>,
     /// The bytes in the bodies of all requests and answers.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(range(max = 9_007_199_254_740_991_u64)))]
     pub bytes: Option<u64>,
     /// Allows only these paths, and those below them.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
     pub paths: BTreeSet<String>,
     /// Allows only this slot of the service.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,6 +36,7 @@ pub struct GrantLimits {
     pub offline: bool,
     /// The nodes that count the calls and bytes of an offline licence, each an equal share.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<PublicKey>"))]
     pub nodes: BTreeSet<PublicKey>,
 }
 

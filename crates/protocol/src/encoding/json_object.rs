@@ -29,17 +29,15 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
     }
 }
 
-pub(crate) fn one<'de, T: Deserialize<'de>, D: Deserializer<'de>>(d: D) -> Result<T, D::Error> {
+pub fn one<'de, T: Deserialize<'de>, D: Deserializer<'de>>(d: D) -> Result<T, D::Error> {
     Object::deserialize(d).map(|object| object.0)
 }
 
-pub(crate) fn list<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
-    d: D,
-) -> Result<Vec<T>, D::Error> {
+pub fn list<'de, T: Deserialize<'de>, D: Deserializer<'de>>(d: D) -> Result<Vec<T>, D::Error> {
     Vec::deserialize(d).map(values)
 }
 
-pub(crate) fn optional_list<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+pub fn optional_list<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     d: D,
 ) -> Result<Option<Vec<T>>, D::Error> {
     Ok(Option::deserialize(d)?.map(values))
