@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn known_files_are_known_however_the_directory_is_written() {
-        for dir in ["src/verify", "./src/verify"].map(Path::new) {
+        for dir in ["src/verify/statement", "./src/verify/statement"].map(Path::new) {
             let files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
             let mut known: BTreeSet<_> = files.collect();
             let receipt = dir.join(RECEIPT);
