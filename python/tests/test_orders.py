@@ -69,7 +69,7 @@ def test_a_script_sends_a_secret_only_as_an_input(tmp_path, monkeypatch):
             polity.run("fit.py", **options)
         return raised.value.args
 
-    monkeypatch.setattr(_run, "Node", Node)
+    monkeypatch.setattr(_run, "Node", lambda network: Node())
     files(tmp_path, "lib/__init__.py", "lib/id_rsa", "other/lib/__init__.py")
     (tmp_path / "fit.py").write_text("import lib\n")
     with pytest.warns(RuntimeWarning, match=r"lib/id_rsa does not travel.*inputs=\['lib'\]"):
