@@ -72,7 +72,8 @@ pub(super) fn move_pieces(
 }
 
 /// How many live bytes to move out of each segment. Cleaning begins when the dead bytes exceed a third
-/// of the live ones, and ignores its budget while they exceed three quarters.
+/// of the live ones, and ignores its budget while they exceed half. With the garbage that packs
+/// tolerate, a store then stays below three times the state.
 fn shares(usage: &[Usage], new_bytes: u64) -> Vec<u64> {
     let mut shares = vec![0; usage.len()];
     let mut kept: Vec<_> =
@@ -85,7 +86,7 @@ fn shares(usage: &[Usage], new_bytes: u64) -> Vec<u64> {
         if dead <= live / 3 + SLACK_BYTES {
             break;
         }
-        let is_urgent = dead > live / 4 * 3 + SLACK_BYTES;
+        let is_urgent = dead > live / 2 + SLACK_BYTES;
         shares[*at] = if is_urgent { segment.live } else { segment.live.min(budget) };
         budget = budget.saturating_sub(shares[*at]);
         dead -= segment.all - segment.live;
@@ -136,6 +137,14 @@ mod tests {
         let mut segments = Vec::new();
         (0..7 * 1_440).for_each(|_| assert!(snapshot(&mut segments, 5_000) < 3 * MB));
         assert!(segments.len() < 100, "{}", segments.len());
+    }
+
+    /// A snapshot during a transaction has the database's journal, and the next one has no new bytes.
+    #[test]
+    fn a_deleted_journal_does_not_stay_in_the_snapshots_of_an_idle_database() {
+        let mut segments = vec![Usage { live: 8 * MB, all: 15 * MB }];
+        snapshot(&mut segments, 0);
+        assert_eq!(segments.iter().map(|segment| segment.all).sum::<u64>(), 8 * MB);
     }
 
     #[test]
