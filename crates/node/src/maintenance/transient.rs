@@ -7,7 +7,7 @@ use storage::{CompactOptions, GcReport};
 /// A round visits every block of the store. The pause after it grows with their number, so rounds take
 /// the same small share of the time in a store of any size.
 const PAUSE_MS_PER_BLOCK: u64 = 1;
-/// Packs are rewritten when rounds have freed this much.
+/// Sparse packs are rewritten when rounds have freed this much since the last rewrite.
 const COMPACT_BYTES: u64 = 4 << 20;
 
 impl Maintenance {
@@ -16,18 +16,22 @@ impl Maintenance {
         let (mut blocks, mut freed_bytes) = (0, 0);
         loop {
             self.home.clock.pause(shortest_ms.max(PAUSE_MS_PER_BLOCK * blocks)).await;
-            match self.free_transient().await {
-                Ok(report) => {
-                    blocks = report.kept_blobs + report.young_blobs;
-                    freed_bytes += report.freed_bytes;
+            let report = match self.free_transient().await {
+                Ok(report) => report,
+                Err(error) => {
+                    tracing::warn!(%error, "replaced snapshots of services stay for now");
+                    continue;
                 }
-                Err(error) => tracing::warn!(%error, "replaced snapshots of services stay for now"),
-            }
-            if freed_bytes >= COMPACT_BYTES {
+            };
+            blocks = report.kept_blobs + report.young_blobs;
+            freed_bytes += report.freed_bytes;
+            if report.freed_bytes > 0 && freed_bytes >= COMPACT_BYTES {
                 let store = &self.home.store;
-                freed_bytes = 0;
-                if let Err(error) = store.compact(CompactOptions::of(store.config())).await {
-                    tracing::warn!(%error, "packs could not be compacted");
+                match store.compact(CompactOptions::of(store.config())).await {
+                    // The next freed block can make a pack sparse enough.
+                    Ok(compaction) if compaction.packs == 0 => {}
+                    Ok(_) => freed_bytes = 0,
+                    Err(error) => tracing::warn!(%error, "packs could not be compacted"),
                 }
             }
         }
