@@ -18,7 +18,7 @@ use offline::{
     },
 };
 use protocol::{
-    Time,
+    Agreements, Outcome, PrivateTerms, Time,
     accounts::{Bill, Entry, RecordedWork, Sum},
 };
 use serde_json::{Value, json};
@@ -121,6 +121,28 @@ fn an_entry_without_its_proof_fails_the_statement() {
     ];
     for (entry, cause) in forgeries {
         assert_refused(&statement(2, 0..31, &[entry]), cause);
+    }
+}
+
+#[test]
+fn a_statement_says_whether_it_has_outcomes_of_a_private_job() {
+    let job = fixture::order().payload;
+    let (salt, public) = (Digest([1; 32]), Default::default());
+    let terms = PrivateTerms { salt, program: job.program, seed: job.seed, public };
+    let job = job.concealed_by(&fixture::table().with_private(Some(terms)));
+    let outcome = Outcome { job: job.id(), ..outcome(0) };
+    let replicas = [102, 105].map(|node| (node, outcome.clone()));
+    let fixture::Statements { commits, reveals } =
+        fixture::sign_statements_as(job.id(), 0, &replicas);
+    let order = Signed::new(job, network(), &key(1));
+    let mut agreements = Agreements { order, commits, reveals, ..fixture::agreements() };
+    agreements.tasks.truncate(1);
+    agreements.tasks[0].outcome = outcome.digest();
+    let part = fixture::part_with(agreements);
+    let private = RecordedWork { part, outcomes: vec![outcome], ..recorded() };
+    for (recorded, expected) in [(private, true), (recorded(), false)] {
+        let bytes = statement(2, 0..31, &[Entry::Recorded(recorded.into()), work(3, 0..5)]);
+        assert_eq!(valid(&bytes).statement.has_private_outcomes, expected);
     }
 }
 

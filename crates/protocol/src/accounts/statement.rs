@@ -119,6 +119,8 @@ pub struct Statement {
     /// Sorted by time. No line repeats.
     pub postings: Vec<Posting>,
     pub warnings: Vec<Warning>,
+    /// Whether a proof from the ledger contains outcomes of a private job.
+    pub has_private_outcomes: bool,
 }
 
 impl Statement {
@@ -163,12 +165,17 @@ impl Statement {
         let postings = workers.map(&entries, |frame| {
             let (entry, repeated): (Entry, Vec<u32>) = canonical::decode(frame, MAX_FRAME_BYTES)?;
             entry.check(network, &validators, &|node| owners.get(node).copied())?;
-            head.posting_of(&entry, &repeated)
+            let is_private = matches!(&entry, Entry::Recorded(work)
+                if work.part.agreements.order.payload.kind.is_private());
+            head.posting_of(&entry, &repeated).map(|posting| (posting, is_private))
         });
-        let postings = postings.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let has_private_outcomes = postings.iter().any(|it| matches!(it, Ok((_, true))));
+        let postings = postings.into_iter().map(|it| it.map(|(posting, _)| posting));
+        let postings = postings.collect::<Result<Vec<_>, _>>()?;
         check_sequence(&postings)?;
         let StatementSeal { opening, written, .. } = seal.payload;
-        Ok(Self { head, written, opening, postings, warnings: warnings_of(&validators, pinned) })
+        let warnings = warnings_of(&validators, pinned);
+        Ok(Self { head, written, opening, postings, warnings, has_private_outcomes })
     }
 
     /// The turnover of the period, and the balance at its end.

@@ -98,6 +98,12 @@ pub(super) async fn write(args: WriteArgs, context: &Context<'_>) -> Result<Exit
         context.out.print_message(format!("Note: {caveat}"));
     }
     if let Some(dir) = &args.output {
+        if valid.statement.has_private_outcomes {
+            context.out.print_message(format!(
+                "Warning: {STATEMENT} contains the names and CIDs of a private job's results. \
+                 Give others only the exports."
+            ));
+        }
         let dir = text::shell_quote(&text::path(dir));
         let data = context.data.as_deref().map(|it| text::shell_quote(&text::path(it)));
         let data = data.map(|it| format!(" --data {it}")).unwrap_or_default();
