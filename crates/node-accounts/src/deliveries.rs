@@ -24,6 +24,8 @@ pub(crate) struct Deliveries {
     file: RecordFile,
     unbilled: BTreeMap<Key, Unbilled>,
     debtor_bytes: BTreeMap<PublicKey, usize>,
+    /// The file has names and CIDs of a private job's results that are no longer needed.
+    has_private_leftovers: bool,
 }
 
 struct Unbilled {
@@ -58,7 +60,7 @@ impl Unbilled {
 
 impl Deliveries {
     pub(crate) fn open(dir: &Path, me: PublicKey, accounts: &mut Accounts) -> io::Result<Self> {
-        let mut found = Vec::new();
+        let (mut found, mut has_private_leftovers) = (Vec::new(), false);
         let file = RecordFile::open(dir, "deliveries.1", &mut |_, record| {
             let (order, revealed, outcomes): (Signed<Job>, Revealed, Vec<Outcome>) =
                 decode(record)?;
@@ -66,14 +68,17 @@ impl Deliveries {
             for outcome in outcomes {
                 let unbilled = Unbilled { order: order.clone(), outcome, revealed: Some(revealed) };
                 let delivery = unbilled.delivery(me, revealed.0);
-                if !accounts.is_billed(delivery.debtor, &delivery.replica) {
+                if accounts.is_billed(delivery.debtor, &delivery.replica) {
+                    has_private_leftovers |= order.payload.kind.is_private();
+                } else {
                     accounts.restore(delivery);
                     found.push(unbilled);
                 }
             }
             Ok(())
         })?;
-        let mut this = Self { me, file, unbilled: BTreeMap::new(), debtor_bytes: BTreeMap::new() };
+        let (unbilled, debtor_bytes) = Default::default();
+        let mut this = Self { me, file, unbilled, debtor_bytes, has_private_leftovers };
         found.into_iter().for_each(|unbilled| this.insert(unbilled));
         Ok(this)
     }
@@ -177,14 +182,16 @@ impl Deliveries {
             expired.remove(&(replica.job, replica.task));
         }
         expired.iter().for_each(|key| self.remove(key));
-        if !self.file.is_wasteful() {
+        if !self.file.is_wasteful() && !self.has_private_leftovers {
             return Ok(());
         }
         let all: Vec<_> = self.unbilled.values().collect();
         let batches =
             all.chunk_by(|a, b| (a.outcome.job, a.revealed) == (b.outcome.job, b.revealed));
         let records = batches.filter_map(|batch| Some(record_of(batch, batch[0].revealed?)));
-        self.file.rewrite(&records.collect::<Vec<_>>())
+        self.file.rewrite(&records.collect::<Vec<_>>())?;
+        self.has_private_leftovers = false;
+        Ok(())
     }
 
     fn insert(&mut self, unbilled: Unbilled) {
@@ -205,6 +212,8 @@ impl Deliveries {
     fn remove(&mut self, key: &Key) {
         if let Some(gone) = self.unbilled.remove(key) {
             *self.debtor_bytes.entry(Job::submitter(&gone.order)).or_default() -= gone.size_bytes();
+            self.has_private_leftovers |=
+                gone.revealed.is_some() && gone.order.payload.kind.is_private();
         }
     }
 }

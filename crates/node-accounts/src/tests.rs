@@ -137,6 +137,31 @@ fn a_home_cannot_bill_too_little_in_advance_or_twice() {
 }
 
 #[test]
+fn a_billed_outcome_of_a_private_job_leaves_the_disk() {
+    for restarts in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut worker = Worker::start(dir.path());
+        Arc::make_mut(&mut worker.order).payload.kind = Kind::Private;
+        let is_empty_after_pruning = |worker: &mut Worker| {
+            worker.deliveries.prune(&worker.accounts, NOW).unwrap();
+            fs::read(dir.path().join("deliveries.1")).unwrap().is_empty()
+        };
+        worker.run(0, true);
+        assert!(!is_empty_after_pruning(&mut worker));
+
+        let entry = worker.bill(&worker.usage(0, FUEL), &worker.key);
+        worker.accounts.post(&entry);
+        if restarts {
+            worker.deliveries =
+                Deliveries::open(dir.path(), worker.key.public(), &mut worker.accounts).unwrap();
+        } else {
+            worker.deliveries.remove_billed(&entry);
+        }
+        assert!(is_empty_after_pruning(&mut worker));
+    }
+}
+
+#[test]
 fn the_key_of_a_removed_machine_cannot_erase_a_debt() {
     let dir = tempfile::tempdir().unwrap();
     let (mut worker, removed) = (Worker::start(dir.path()), SecretKey::from_seed([3; 32]));
