@@ -9,7 +9,8 @@ use crate::test_network::{
 };
 use api::{
     DisputeState,
-    request::list::{GetBlock, GrantReading, HasBlocks, ListDisputes},
+    buckets::JOBS_BUCKET,
+    request::list::{GetBlock, GrantReading, HasBlocks, ListDisputes, ListObjects},
 };
 use client::data::DataDir;
 use identity::{PublicKey, SecretKey, canonical};
@@ -247,7 +248,20 @@ fn nothing_of_a_private_job_or_a_dataset_reaches_other_owners() {
     }
     let is_served = |cid| get(gateway, &format!("/ipfs/{cid}"), "").starts_with(b"HTTP/1.1 200");
     assert_eq!([cid_of("0\n"), cid, table].map(is_served), [true, false, false]);
+    has_no_objects(&home, job);
     only_the_owner_reads(&home, job);
+}
+
+/// Every grant that may read can list the results of ordinary jobs as objects.
+fn has_no_objects(home: &Node, job: JobId) {
+    let list = |prefix: String| {
+        let bucket = JOBS_BUCKET.into();
+        let request = ListObjects { bucket, prefix, limit: 100, ..ListObjects::default() };
+        ApiClient::of(&home.data).call(request)
+    };
+    let listed = list(String::new()).unwrap().objects;
+    assert!(listed.iter().all(|it| !it.key.starts_with(&job.to_string())), "{listed:?}");
+    assert!(list(format!("{job}/")).unwrap_err().message.contains("private"));
 }
 
 /// Asks three sites a question. Returns the secrets of their table, and its CID.
