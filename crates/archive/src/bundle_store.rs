@@ -12,8 +12,6 @@ use objects::{Block, Checked};
 use protocol::port::{Archive, ArchiveError};
 use std::{fmt, ops::Range, sync::Arc};
 
-/// The size of the blocks at which a bundle is full.
-pub const BUNDLE_BYTES: usize = 64 << 20;
 /// The number of blocks at which a bundle is full.
 pub const BUNDLE_BLOCKS: usize = 1 << 16;
 

@@ -13,7 +13,7 @@ mod process;
 mod program;
 mod retrieval;
 
-pub use bundle_store::{BUNDLE_BLOCKS, BUNDLE_BYTES, Bundle, BundleId, BundleStore};
+pub use bundle_store::{BUNDLE_BLOCKS, Bundle, BundleId, BundleStore};
 pub use format::Entry;
 pub use key::TierKey;
 pub use piece::PieceCid;
@@ -21,7 +21,7 @@ pub use piece::PieceCid;
 use protocol::port::{Archive, ArchiveAddress, ArchiveError};
 use std::{path::Path, sync::Arc};
 
-/// The longest listing: 256 TiB in full bundles.
+/// The maximum length of a listing: 128 TiB in bundles of 32 MiB.
 const MAX_OBJECTS: usize = 4 << 20;
 const MAX_NAME_BYTES: usize = 128;
 /// Characters of another program's message that an error repeats.
