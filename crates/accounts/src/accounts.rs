@@ -31,18 +31,6 @@ impl Accounts {
         }
     }
 
-    /// Whether [`Self::post`] would change anything.
-    pub fn is_new(&self, entry: &Entry) -> bool {
-        let is_new = match entry {
-            Entry::Credit(credit) => self.is_latest(&credit.payload),
-            _ => {
-                let mut lines = entry.posting().into_iter().flat_map(|posting| posting.lines);
-                lines.any(|line| !self.counted.contains(line.key))
-            }
-        };
-        is_new && entry.other_party(self.owner).is_some()
-    }
-
     /// Whether an earlier entry has any of this one's tasks, licences or payments.
     pub fn repeats_line(&self, entry: &Entry) -> bool {
         entry

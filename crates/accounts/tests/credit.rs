@@ -49,7 +49,7 @@ fn overlapping_bills_and_repeated_payments_count_once() {
     let entries = [work(1, 0..70), work(2, 60..80), payment(3, 5, "A"), payment(4, 5, "A")];
     let accounts = accounts(&entries);
     assert_eq!(accounts.accounts()[0].balance.to_string(), "795");
-    assert!(!accounts.is_new(&work(9, 65..75)) && accounts.is_new(&work(9, 79..81)));
+    assert!(accounts.repeats_line(&work(9, 79..81)) && !accounts.repeats_line(&work(9, 80..82)));
 }
 
 #[test]
