@@ -56,13 +56,13 @@ impl TrustService {
 
     /// Returns when the next round is due even if nothing happens.
     async fn round(&self, takes_sample: bool, leads: bool) -> anyhow::Result<Option<Time>> {
-        let (parts, clock) = (self.clone(), &self.context.home.clock);
+        let (service, clock) = (self.clone(), &self.context.home.clock);
         let now = clock.now();
         let read = self.read(move |state| {
             let mut suspects = Vec::new();
             if takes_sample {
-                state.sample(&parts);
-                state.update(&parts);
+                state.sample(&service);
+                state.update(&service);
                 suspects = state.unshared_suspects(now.after_ms(OBSERVATION_MS / 2));
             }
             (state.judge.judgements(), suspects, state.judge.next_deadline())

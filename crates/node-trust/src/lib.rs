@@ -21,9 +21,7 @@ use api::{ApiError, NodeApi, Reply};
 use concurrency::{block_in_place, blocking, lock};
 use futures::FutureExt;
 use node_catalog::CatalogReplica;
-use node_core::{
-    Capability, NodeContext, Routes, TaskSet, errors::internal, peer_info_cache::PeerInfoCache,
-};
+use node_core::{Capability, NodeContext, Routes, TaskSet, errors::internal};
 use objects::Cid;
 use state::State;
 use std::sync::{Arc, Mutex};
@@ -33,7 +31,6 @@ use std::sync::{Arc, Mutex};
 pub struct TrustService {
     context: NodeContext,
     catalog: CatalogReplica,
-    peer_info: PeerInfoCache,
     config: Config,
     /// `None` until the ledger says who owns this node.
     state: Arc<Mutex<Option<State>>>,
@@ -41,8 +38,7 @@ pub struct TrustService {
 
 impl TrustService {
     pub fn new(context: NodeContext, catalog: CatalogReplica, config: Config) -> Self {
-        let peer_info = context.objects.peer_info.clone();
-        Self { context, catalog, peer_info, config, state: Arc::default() }
+        Self { context, catalog, config, state: Arc::default() }
     }
 
     /// Brings the judgement up to date, and reads it.
@@ -52,11 +48,11 @@ impl TrustService {
     ) -> Result<T, ApiError> {
         // The worker waits for restrictions, also on a node that has no owner.
         let unrestricted = |_: &ApiError| self.context.restrictions.set([].into());
-        let (parts, me) = (self.clone(), self.catalog.owner().inspect_err(unrestricted)?);
+        let (service, me) = (self.clone(), self.catalog.owner().inspect_err(unrestricted)?);
         let update = move || {
-            let mut state = lock(&parts.state);
-            let state = state.get_or_insert_with(|| State::load(&parts, me));
-            state.update(&parts);
+            let mut state = lock(&service.state);
+            let state = state.get_or_insert_with(|| State::load(&service, me));
+            state.update(&service);
             read(state)
         };
         blocking(update).await.map_err(internal)

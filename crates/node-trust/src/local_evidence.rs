@@ -2,7 +2,7 @@
 
 use identity::PublicKey;
 use network::{OffenceRecord, Reach};
-use node_core::{NodeContext, peer_info_cache::PeerInfoCache};
+use node_core::NodeContext;
 use protocol::{
     Roster, Time,
     service::Phase,
@@ -54,11 +54,7 @@ impl LocalEvidence {
     }
 
     /// The traffic and the round trips of the last minute. This dials nobody.
-    pub(crate) fn samples(
-        &mut self,
-        context: &NodeContext,
-        peer_info: &PeerInfoCache,
-    ) -> Vec<Input> {
+    pub(crate) fn samples(&mut self, context: &NodeContext) -> Vec<Input> {
         let mut inputs = Vec::new();
         // Any member can send through a relay, so its traffic and delay say nothing about it.
         let mut relays = context.network.reachability().relays;
@@ -73,7 +69,7 @@ impl LocalEvidence {
                 continue;
             }
             inputs.push(Input::Traffic { node, bytes });
-            if let Some(info) = peer_info.of(&node)
+            if let Some(info) = context.objects.peer_info.of(&node)
                 && self.measured.insert(node, info.about.at) != Some(info.about.at)
             {
                 inputs.push(Input::RoundTrip { node, ms: info.rtt_ms });

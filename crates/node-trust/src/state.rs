@@ -51,18 +51,18 @@ impl LedgerVersion {
 }
 
 impl State {
-    pub(crate) fn load(parts: &TrustService, me: PublicKey) -> Self {
+    pub(crate) fn load(service: &TrustService, me: PublicKey) -> Self {
         let is_founded_updated =
-            parts.context.home.chain.genesis().params.rules >= ACCUSED_JOB_RULES;
-        let TrustFile { memory, decisions, updated } = TrustFile::load(parts.context.data.root());
-        let now = parts.context.home.clock.now();
+            service.context.home.chain.genesis().params.rules >= ACCUSED_JOB_RULES;
+        let TrustFile { memory, decisions, updated } = TrustFile::load(service.context.data.root());
+        let now = service.context.home.clock.now();
         Self {
-            judge: Judge::new(parts.config.clone(), me, memory),
+            judge: Judge::new(service.config.clone(), me, memory),
             me,
             now,
             roster: Arc::default(),
             ledger_version: None,
-            record_changes: parts.catalog.watch_trust(),
+            record_changes: service.catalog.watch_trust(),
             opinions: BTreeMap::new(),
             decisions,
             observations: BTreeMap::new(),
@@ -74,8 +74,8 @@ impl State {
     }
 
     /// Gives the judge everything that is new, saves the result, and applies it to this node.
-    pub(crate) fn update(&mut self, parts: &TrustService) {
-        let context = &parts.context;
+    pub(crate) fn update(&mut self, service: &TrustService) {
+        let context = &service.context;
         self.now = context.home.clock.now();
         let ledger = context.home.chain.ledger();
         let version = Some(LedgerVersion::of(&ledger));
@@ -91,22 +91,22 @@ impl State {
             self.record_changes.mark_changed();
         }
         if self.record_changes.borrow_and_update().has_changed() {
-            self.read_opinions(parts);
-            self.read_decisions(parts);
-            self.read_observations(parts);
-            self.read_boot_checks(parts);
+            self.read_opinions(service);
+            self.read_decisions(service);
+            self.read_observations(service);
+            self.read_boot_checks(service);
         }
         let events = self.local_evidence.events(context, &self.roster);
         self.feed(events.into_iter().chain([Input::Tick]));
         if self.save_at <= self.now {
-            self.save(parts);
+            self.save(service);
         }
-        self.restrict(parts);
+        self.restrict(service);
     }
 
     /// Called once a minute.
-    pub(crate) fn sample(&mut self, parts: &TrustService) {
-        let samples = self.local_evidence.samples(&parts.context, &parts.peer_info);
+    pub(crate) fn sample(&mut self, service: &TrustService) {
+        let samples = self.local_evidence.samples(&service.context);
         self.feed(samples);
         // The catalog drops the late records of a removed node without a signal.
         self.record_changes.mark_changed();
@@ -150,8 +150,8 @@ impl State {
         }
     }
 
-    fn read_opinions(&mut self, parts: &TrustService) {
-        let all = records::opinion_records(&parts.catalog.lock(), &self.roster, self.me);
+    fn read_opinions(&mut self, service: &TrustService) {
+        let all = records::opinion_records(&service.catalog.lock(), &self.roster, self.me);
         let known = |id| self.opinions.get(id).copied();
         let opinions =
             all.iter().map(|it| (it.id, known(&it.id).unwrap_or_else(|| records::opinion(it))));
@@ -162,8 +162,8 @@ impl State {
         }
     }
 
-    fn read_decisions(&mut self, parts: &TrustService) {
-        let mut all = records::decisions(&parts.catalog.lock(), self.me);
+    fn read_decisions(&mut self, service: &TrustService) {
+        let mut all = records::decisions(&service.catalog.lock(), self.me);
         // A decision waits until this node's ledger has its owner.
         all.retain(|owner, _| self.roster.owner(owner).is_some());
         // A block ends if the catalog drops its record, which a removed machine wrote.
@@ -186,8 +186,8 @@ impl State {
         }
     }
 
-    fn read_observations(&mut self, parts: &TrustService) {
-        let mut all = records::observations(&parts.catalog.lock(), self.me);
+    fn read_observations(&mut self, service: &TrustService) {
+        let mut all = records::observations(&service.catalog.lock(), self.me);
         let lifted = |node: &PublicKey| self.decisions.get(&self.roster.node(node)?.owner)?.lifted;
         all.retain(|node, it| lifted(node) < Some(it.since));
         self.feed([Input::ObservedElsewhere(
@@ -196,11 +196,11 @@ impl State {
         self.observations = all;
     }
 
-    fn read_boot_checks(&mut self, parts: &TrustService) {
-        let failures = boot::failures(&parts.catalog).into_iter();
+    fn read_boot_checks(&mut self, service: &TrustService) {
+        let failures = boot::failures(&service.catalog).into_iter();
         let failures: BTreeMap<_, _> = failures.map(|(node, it)| (node, it.reason)).collect();
         let is_member = |node: &PublicKey| self.roster.node(node).is_some();
-        let enrolled = own_records::read::<IgnoredAny>(&parts.catalog, ".boot/enrolled/");
+        let enrolled = own_records::read::<IgnoredAny>(&service.catalog, boot::ENROLLED);
         let enrolled = enrolled
             .iter()
             .filter(|it| is_member(&it.writer))
@@ -209,20 +209,20 @@ impl State {
         self.feed([Input::BootFailures(failures)]);
     }
 
-    fn save(&mut self, parts: &TrustService) {
+    fn save(&mut self, service: &TrustService) {
         let trust_file = TrustFile {
             memory: self.judge.memory().clone(),
             decisions: self.decisions.clone(),
             updated: self.updated,
         };
         // A full disk must not stop the node: strikes and blocks are durable elsewhere.
-        if let Err(error) = trust_file.save(parts.context.data.root()) {
+        if let Err(error) = trust_file.save(service.context.data.root()) {
             tracing::warn!(%error, "cannot save the evidence about other owners");
         }
         self.save_at = self.now.after_ms(SAVE_MS);
     }
 
-    fn restrict(&self, parts: &TrustService) {
+    fn restrict(&self, service: &TrustService) {
         let (mut treatments, mut relays) = (BTreeMap::new(), Vec::new());
         for (node, record) in self.roster.nodes() {
             let judgement = self.judge.judgement(node);
@@ -230,23 +230,23 @@ impl State {
                 is_limited: judgement.level >= Level::Observed && record.owner != self.me,
                 is_excluded: judgement.level.is_excluded(),
                 is_blocked: judgement.blocked,
-                preference: i64::from(tier(&judgement)) * 10_000 + i64::from(judgement.trust.0),
+                preference: i64::from(priority(&judgement)) * 10_000 + i64::from(judgement.trust.0),
             };
             treatments.insert(*node, of_node);
-            relays.push((*node, tier(&judgement)));
+            relays.push((*node, priority(&judgement)));
             // An owner is treated like its worst node.
             let of_owner = treatments.entry(record.owner).or_insert(of_node);
             if of_node.preference < of_owner.preference {
                 *of_owner = of_node;
             }
         }
-        parts.context.restrictions.set(treatments);
-        parts.context.network.set_relay_trust(relays.into_iter().collect());
+        service.context.restrictions.set(treatments);
+        service.context.network.set_relay_trust(relays.into_iter().collect());
     }
 }
 
 /// Orders nodes by level and then by grade. A node about which nothing is known has 0.
-fn tier(judgement: &Judgement) -> i8 {
+fn priority(judgement: &Judgement) -> i8 {
     match judgement.level {
         Level::Banned | Level::Quarantined => -3,
         Level::Observed => -2,

@@ -21,7 +21,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::{Mutex, Notify};
 
 /// Prefixes of names that end with a node's key.
-const ENROLLED: &str = ".boot/enrolled/";
+pub(crate) const ENROLLED: &str = ".boot/enrolled/";
 const FAILED: &str = ".boot/failed/";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -62,10 +62,10 @@ impl MeasuredBoot {
             .as_deref()
             .map(Makers::from_pem)
             .transpose()
-            .map_err(|error| invalid(error).next("download it again from the TPM's maker"))?;
+            .map_err(|error| refused(error).next("download it again from the TPM's maker"))?;
         if fingerprint.is_none() && makers.is_none() {
             let message = "an enrolment needs the TPM's fingerprint, or its maker's certificate";
-            return Err(invalid(message).next(ASK_OPERATOR));
+            return Err(refused(message).next(ASK_OPERATOR));
         }
         if !self.context.home.chain.admits(&node) {
             return Err(ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
@@ -120,7 +120,7 @@ impl MeasuredBoot {
         pinned.sort_by_key(|value| value.pcr);
         let repeats = pinned.windows(2).any(|pair| pair[0].pcr == pair[1].pcr);
         if pinned.is_empty() || repeats || pinned.iter().any(|it| !PCRS.contains(&it.pcr)) {
-            return Err(invalid("pin one or more of the PCRs 0 to 9 and 11 to 15, each once"));
+            return Err(refused("pin one or more of the PCRs 0 to 9 and 11 to 15, each once"));
         }
         for value in &mut pinned {
             value.sha256 = parse_sha256(&value.sha256)?;
@@ -162,12 +162,8 @@ fn parse_sha256(text: &str) -> Result<String, ApiError> {
     if digits.len() == 64 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return Ok(digits);
     }
-    Err(invalid(format!("'{}' is not 64 hexadecimal digits", printable(text, 100)))
+    Err(refused(format!("'{}' is not 64 hexadecimal digits", printable(text, 100)))
         .next(ASK_OPERATOR))
-}
-
-fn invalid(reason: impl ToString) -> ApiError {
-    ApiError::new(Code::Refused, reason.to_string())
 }
 
 fn not_enrolled(node: PublicKey) -> ApiError {
