@@ -10,16 +10,17 @@ use api::{NodeApi, TrustInfo};
 use client::{failure::Failure, text};
 use identity::PublicKey;
 use protocol::trust::Subject;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const OWNERS: ItemNames =
     ItemNames { singular: "owner", plural: "owners", list_command: "polity trust list" };
 
-/// Others choose their names, so a text that fits several subjects is refused.
+/// Others choose their names, so a text that matches several subjects is refused.
 pub(super) async fn find(node: &Node, info: &TrustInfo, text: &str) -> Result<Subject, Failure> {
     let text = pasted::visible(text);
     let text = text.trim();
-    let mut found: BTreeSet<_> = owners(info, text).into_iter().map(Subject::Owner).collect();
+    let mut found: BTreeSet<_> =
+        matching_owners(&owner_names(info), text).into_iter().map(Subject::Owner).collect();
     let (nodes, names) = (node.nodes().await?, DeviceNames::fetch(&**node).await?);
     let keys = nodes.iter().map(|it| it.node);
     found.extend(find_id(text, &NODES, keys.clone()).ok().map(Subject::Node));
@@ -41,14 +42,25 @@ pub(super) async fn find(node: &Node, info: &TrustInfo, text: &str) -> Result<Su
 }
 
 pub(super) fn find_owner(info: &TrustInfo, text: &str) -> Result<PublicKey, Failure> {
-    only(owners(info, pasted::visible(text).trim()), text, "owner", ToString::to_string)
+    find_owner_among(&owner_names(info), text)
 }
 
-fn owners(info: &TrustInfo, text: &str) -> BTreeSet<PublicKey> {
-    let by_key = find_id(text, &OWNERS, info.owners.iter().map(|it| it.owner)).ok();
+pub(in crate::commands) fn find_owner_among(
+    names: &BTreeMap<PublicKey, String>,
+    text: &str,
+) -> Result<PublicKey, Failure> {
+    only(matching_owners(names, pasted::visible(text).trim()), text, "owner", ToString::to_string)
+}
+
+fn owner_names(info: &TrustInfo) -> BTreeMap<PublicKey, String> {
+    info.owners.iter().map(|it| (it.owner, it.name.clone())).collect()
+}
+
+fn matching_owners(names: &BTreeMap<PublicKey, String>, text: &str) -> BTreeSet<PublicKey> {
+    let by_key = find_id(text, &OWNERS, names.keys().copied()).ok();
     let is_key = text.parse::<PublicKey>().is_ok();
-    let named = info.owners.iter().filter(|it| !is_key && it.name == text);
-    named.map(|it| it.owner).chain(by_key).collect()
+    let named = names.iter().filter(|(_, name)| !is_key && *name == text);
+    named.map(|(owner, _)| *owner).chain(by_key).collect()
 }
 
 fn only<T: Ord>(
@@ -60,7 +72,7 @@ fn only<T: Ord>(
     let text = text::escape(text);
     if found.len() > 1 {
         let all: Vec<_> = found.iter().map(show).collect();
-        return Err(Failure::usage(format!("'{text}' fits more than one {kind}"))
+        return Err(Failure::usage(format!("'{text}' matches more than one {kind}"))
             .next(format!("give the id of one of these: {}", all.join(", "))));
     }
     found.pop_first().ok_or_else(|| {
