@@ -34,7 +34,7 @@ Examples:
 
 const AFTER_MOVE: &str = "\
 Some blocks stay hot: directories and the indexes of files, protected content,
-what the node keeps for others, and what a job or a hotter policy needs.
+shards, what flows and services use, and content with the policy --hot.
 
 Examples:
   polity storage move weather --to cold";
