@@ -6,7 +6,7 @@ use super::*;
 fn the_advice_for_a_private_job_is_about_the_named_owner() {
     let refused = Ineligible::Skipped { reason: SkipReason::Refused };
     for (misfit, cause, next) in [
-        (refused, "may have blocked you", "once that is mended: polity job cancel"),
+        (refused, "may have blocked you", "once that is fixed: polity job cancel"),
         (
             Ineligible::Blocked,
             "your blocks and trust settings leave only 1",
