@@ -17,8 +17,8 @@ use tokio::{
 
 /// Open requests, streams and tunnels of one holder: half of the files that a server sends at once.
 const MAX_OPEN_REQUESTS: usize = 32;
-/// Requests in a second. Each one uses up its share of the holder's time.
-pub(super) const USUAL_RATE: u32 = 1_000;
+/// Requests per second. Each one uses up its share of the holder's time.
+pub(super) const DEFAULT_RATE: u32 = 1_000;
 /// The same for objects of buckets: an S3 client needs a request for each small file.
 pub(super) const OBJECT_RATE: u32 = 50_000;
 /// How far a holder may be ahead of that rate.
@@ -74,22 +74,22 @@ mod tests {
     async fn a_holder_with_too_many_open_requests_holds_up_no_other() {
         let limits = CallerLimits::default();
         let mut open: Vec<_> =
-            (0..MAX_OPEN_REQUESTS).map(|_| limits.admit(ONE, USUAL_RATE).unwrap()).collect();
-        assert_eq!(limits.admit(ONE, USUAL_RATE).unwrap_err().code, Code::Busy);
-        assert!(limits.admit(OTHER, USUAL_RATE).is_ok());
+            (0..MAX_OPEN_REQUESTS).map(|_| limits.admit(ONE, DEFAULT_RATE).unwrap()).collect();
+        assert_eq!(limits.admit(ONE, DEFAULT_RATE).unwrap_err().code, Code::Busy);
+        assert!(limits.admit(OTHER, DEFAULT_RATE).is_ok());
         open.pop();
-        assert!(limits.admit(ONE, USUAL_RATE).is_ok());
+        assert!(limits.admit(ONE, DEFAULT_RATE).is_ok());
     }
 
     #[tokio::test(start_paused = true)]
     async fn after_a_burst_a_holder_gets_a_thousand_requests_in_a_second() {
         let limits = CallerLimits::default();
-        let admitted = || (0..30_000).filter(|_| limits.admit(ONE, USUAL_RATE).is_ok()).count();
+        let admitted = || (0..30_000).filter(|_| limits.admit(ONE, DEFAULT_RATE).is_ok()).count();
         assert_eq!(admitted(), 20_000);
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(admitted(), 1_000);
         tokio::time::advance(Duration::from_secs(1)).await;
-        let observed = (0..1_000).filter(|_| limits.admit(ONE, USUAL_RATE / 4).is_ok());
+        let observed = (0..1_000).filter(|_| limits.admit(ONE, DEFAULT_RATE / 4).is_ok());
         assert_eq!(observed.count(), 250);
     }
 }

@@ -59,15 +59,15 @@ impl Access {
     }
 }
 
-/// In requests a second.
+/// In requests per second.
 fn allowed_rate(caller: &Caller, request: &Request) -> u32 {
     let path = request.uri().path();
     let is_object = path.starts_with("/v1/buckets/")
         && (path.ends_with("/object") || path.ends_with("/changes"));
     match caller.is_observed() {
-        true => limits::USUAL_RATE / 4,
+        true => limits::DEFAULT_RATE / 4,
         false if is_object && caller.check(Scope::Read).is_ok() => limits::OBJECT_RATE,
-        false => limits::USUAL_RATE,
+        false => limits::DEFAULT_RATE,
     }
 }
 
