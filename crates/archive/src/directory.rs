@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 const DRAFTS: &str = ".drafts";
 /// A draft of this age was left by a crash. A younger one may be another machine's.
 const STALE_DRAFT_AGE: Duration = Duration::from_secs(3600);
-/// A network share that is away blocks its callers for ever; these two bound the harm.
+/// An unreachable network share blocks its callers forever. These two limits bound the harm.
 const MAX_THREADS: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(600);
 

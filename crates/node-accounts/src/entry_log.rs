@@ -29,7 +29,7 @@ pub(crate) struct Index {
     pub(crate) credit_times: BTreeMap<PublicKey, Time>,
 }
 
-/// Sorts as statements need it.
+/// The order of the fields is the sort order of statements.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Row {
     pub(crate) time: Time,

@@ -34,7 +34,7 @@ impl AccountService {
 }
 
 impl AccountStore {
-    /// Goes on after the `searched` block. Returns whether only a new block can bring more.
+    /// Continues after the `searched` block. Returns whether nothing is left until a new block.
     async fn search_blocks(
         self: &Arc<Self>,
         searched: &mut (Height, Time),

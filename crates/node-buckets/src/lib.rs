@@ -52,7 +52,7 @@ pub struct Buckets {
     queue: mpsc::Sender<commit::QueuedWrite>,
     wants_flush: Notify,
     restored: OnceCell<()>,
-    // Each of these activities runs once at a time.
+    // Each lock keeps one activity from running twice at the same time.
     proposing: Mutex<()>,
     flushing: Mutex<()>,
     publishing: Mutex<()>,

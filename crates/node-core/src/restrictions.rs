@@ -1,4 +1,4 @@
-//! What follows from this owner's judgement of the others, for the parts of a node outside `work`.
+//! The effects of this owner's judgement of the others, for the parts of a node outside `work`.
 
 use identity::PublicKey;
 use std::collections::BTreeMap;

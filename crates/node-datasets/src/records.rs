@@ -10,7 +10,7 @@ const SUFFIX: &str = ".record";
 /// A file has the digest of its content under this tag, and then the content.
 const FORMAT: &str = "polity dataset record 1";
 
-/// The caller keeps two writes of one key apart.
+/// The caller must not write one key concurrently.
 pub(crate) struct Records<T> {
     dir: PathBuf,
     record: PhantomData<fn() -> T>,

@@ -15,7 +15,7 @@ use protocol::printable;
 use std::collections::{BTreeSet, HashSet};
 use storage::{BlockState, Pin, PinMode};
 
-/// The length of the lists in an answer.
+/// The maximum length of a list in an answer.
 pub(crate) const MAX_LISTED: usize = 100;
 
 /// Blocks by the first half of their digest.
@@ -36,7 +36,7 @@ fn short(cid: &Cid) -> [u8; 16] {
     *cid.digest().0.first_chunk().expect("a digest has 32 bytes")
 }
 
-/// Whether a text means this entry: as its name, one of its versions, or a name above it.
+/// Whether `content` refers to this entry: by its name, one of its versions, or a name above it.
 fn covers(content: &str, entry: &EntryInfo) -> bool {
     let rest = entry.name.strip_prefix(content.trim_end_matches('/'));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -102,7 +102,7 @@ impl Tiers {
         Ok(pins)
     }
 
-    /// The objects that a name or a CID means; none if there is no such name.
+    /// The objects that a name or a CID refers to; none if there is no such name.
     pub(crate) async fn roots_of(&self, content: &str, names: &[EntryInfo]) -> Result<Vec<Cid>> {
         if let Ok(cid) = content.parse() {
             return Ok(vec![cid]);

@@ -23,7 +23,7 @@ use tokio::{
 /// Eviction begins above the first share of the capacity, and ends at the second.
 pub(crate) const HIGH_PERCENT: u64 = 85;
 const LOW_PERCENT: u64 = 65;
-/// The blocks of one round.
+/// The maximum number of blocks in one round.
 const MAX_VICTIMS: usize = 1 << 18;
 const CHECK_PAUSE: Duration = Duration::from_millis(100);
 /// The pause after a round that freed too little, unless a put waits.

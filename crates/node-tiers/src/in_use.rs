@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// How long an eviction waits for the list.
-const PATIENCE: Duration = Duration::from_secs(5);
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Tiers {
     /// Other owners name some of these objects, so only the smallest count, up to half of the store.
@@ -32,7 +32,7 @@ impl Tiers {
     /// Falls back to the last list. Making a new one can need the cluster's majority, or a put that
     /// waits for the caller's eviction.
     pub(crate) async fn known_roots_in_use(&self) -> Vec<Cid> {
-        match timeout(PATIENCE, self.roots_in_use().boxed()).await {
+        match timeout(LIST_TIMEOUT, self.roots_in_use().boxed()).await {
             Ok(Ok(roots)) => roots,
             failure => {
                 tracing::info!(?failure, "eviction uses an earlier list of the objects in use");

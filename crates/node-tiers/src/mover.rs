@@ -36,7 +36,7 @@ pub(crate) struct Mover<'a> {
     pending: Vec<BlockState>,
     pending_bytes: u64,
     total_bytes: u64,
-    /// The first block that was lost. The others go on.
+    /// The error of a lost block, which does not stop the others.
     damage: Result<()>,
 }
 

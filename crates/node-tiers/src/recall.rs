@@ -26,12 +26,12 @@ pub(crate) const PARALLEL_DOWNLOADS: usize = 8;
 /// The bound on each of the maps in [`Recalls`].
 const MAX_BLOCKS: usize = 1 << 18;
 /// How long a download waits for room in the store. Its readers have their bytes already.
-const STORE_PATIENCE: Duration = Duration::from_secs(10);
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A download that takes longer may have made a peer give up.
 const SLOW: Duration = Duration::from_secs(2);
 /// How long after such a download that peer may still report the block as missing.
 const DELAY_MEMORY: Duration = Duration::from_secs(60);
-/// How long a download stands for the check before an eviction.
+/// For this long after a download, eviction does not read the copy back again.
 const RECENT: Duration = Duration::from_secs(3_600);
 
 type Download = Shared<oneshot::Receiver<Result<Bytes>>>;
@@ -41,7 +41,7 @@ pub(crate) struct Recalls {
     pub(crate) tasks: Mutex<JoinSet<()>>,
     slots: Semaphore,
     running: Mutex<HashMap<Cid, Download>>,
-    /// When downloads ended late, or failed for a reason that may pass.
+    /// When downloads ended late, or failed for a temporary reason.
     delayed: Mutex<HashMap<Cid, Instant>>,
     /// When blocks were recalled, and from which bundle.
     recent: Mutex<HashMap<Cid, (Instant, BundleKey)>>,
@@ -115,7 +115,7 @@ impl Tiers {
             drop(reply.send(bytes));
         }
         let put = self.store.with_access(Access::Cache).put_checked(arrived);
-        let stored = timeout(STORE_PATIENCE, put).await;
+        let stored = timeout(STORE_TIMEOUT, put).await;
         if !matches!(stored, Ok(Ok(()))) {
             tracing::info!(?stored, "recalled blocks found no room, and stay cold");
         }
@@ -177,8 +177,9 @@ impl Tiers {
                     self.connection(tier_of(bundle.0)).recalled_bytes += u64::from(stored_bytes);
                     insert_bounded(&self.recalls.recent, cid, (Instant::now(), bundle));
                 }
-                let may_pass = matches!(results.get(&cid), Some(Err(error)) if !is_damage(error));
-                if result.is_ok() || !may_pass {
+                let is_temporary =
+                    matches!(results.get(&cid), Some(Err(error)) if !is_damage(error));
+                if result.is_ok() || !is_temporary {
                     results.insert(cid, result);
                 }
             }

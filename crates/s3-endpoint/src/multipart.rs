@@ -31,7 +31,7 @@ const PART_SIZES: &str = "parts";
 /// That many pairs fit beside the metadata.
 const MAX_SIZE_RUNS: usize = 300;
 /// After this time the answer begins, and spaces keep the client waiting for its end.
-const SILENCE: Duration = Duration::from_secs(10);
+const KEEP_ALIVE_DELAY: Duration = Duration::from_secs(10);
 
 pub(crate) async fn create_multipart_upload(
     node: &Node,
@@ -216,7 +216,7 @@ pub(crate) async fn complete_multipart_upload(
         Ok::<_, S3Error>(with_checksums!(object.attributes, output))
     }
     .boxed();
-    Ok(S3Response::new(match timeout(SILENCE, &mut completion).await {
+    Ok(S3Response::new(match timeout(KEEP_ALIVE_DELAY, &mut completion).await {
         Ok(output) => output?,
         Err(_) => {
             dto::CompleteMultipartUploadOutput { future: Some(completion), ..Default::default() }

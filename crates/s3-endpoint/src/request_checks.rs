@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use url::form_urlencoded;
 
 const MAX_PRESIGNED_SECONDS: u32 = 7 * 86_400;
-/// The beginnings of headers after `x-amz-`, with the values that ask for nothing.
+/// Prefixes of headers after `x-amz-`, each with the values that request no feature.
 const NOT_OFFERED: [(&str, &[&str]); 12] = [
     ("acl", &["private", "bucket-owner-full-control", "bucket-owner-read"]),
     ("bucket-object-lock-", &["false"]),
@@ -26,8 +26,8 @@ const NOT_OFFERED: [(&str, &[&str]); 12] = [
 /// `s3s` takes an unknown operation, such as `PUT ?renameObject`, for one of these.
 const FALLBACK_OPERATIONS: [&str; 5] =
     ["PutObject", "CopyObject", "DeleteObject", "CreateBucket", "DeleteBucket"];
-/// The beginnings of the parameters that those have.
-const USUAL_PARAMETERS: [&str; 6] =
+/// Prefixes of the parameters that those operations take.
+const KNOWN_PARAMETERS: [&str; 6] =
     ["x-", "awsaccesskeyid", "signature", "expires", "content-", "versionid"];
 
 pub(crate) fn query(uri: &Uri) -> form_urlencoded::Parse<'_> {
@@ -85,7 +85,7 @@ pub(crate) fn check_signed(method: &Method, uri: &Uri, headers: &HeaderMap) -> S
     }
 }
 
-/// Refuses version 2, whose date `s3s` does not check: such a request could be replayed for ever.
+/// Refuses version 2, whose date `s3s` does not check: such a request could be replayed forever.
 fn signed_headers(authorization: &str) -> S3Result<&str> {
     match authorization.split("SignedHeaders=").collect::<Vec<_>>()[..] {
         [start, rest] if start.starts_with("AWS4-HMAC-SHA256 ") => {
@@ -99,7 +99,7 @@ pub(crate) fn check_offered(operation: &str, uri: &Uri, headers: &HeaderMap) -> 
     for (name, value) in query(uri) {
         let name = name.to_ascii_lowercase();
         if FALLBACK_OPERATIONS.contains(&operation)
-            && !USUAL_PARAMETERS.iter().any(|it| name.starts_with(it))
+            && !KNOWN_PARAMETERS.iter().any(|it| name.starts_with(it))
         {
             return Err(not_offered(format!("the parameter {name:?} here")));
         }

@@ -1,6 +1,6 @@
 //! Turns a site's rows into the counters of a query.
 //!
-//! Every row is checked and counted, also if a filter leaves it out. So under differential privacy
+//! Every row is checked and counted, even if a filter leaves it out. So under differential privacy
 //! no refusal depends on which rows a query selects.
 
 use crate::{

@@ -42,7 +42,7 @@ pub fn is_title(row: &[u8], delimiter: u8) -> bool {
     cells.len() > 2 && cells[1..].iter().all(|cell| cell.range.is_empty())
 }
 
-/// The delimiter that splits the first row into most cells.
+/// The delimiter that splits the first row into the most cells.
 pub fn delimiter_of(bytes: &[u8], complete: bool) -> u8 {
     let mut cells = Vec::new();
     let count =
@@ -54,16 +54,16 @@ pub fn delimiter_of(bytes: &[u8], complete: bool) -> u8 {
     DELIMITERS.into_iter().max_by_key(count).unwrap_or(b',')
 }
 
-/// Finds the cells of the first row. After `most_cells`, a line break between quotes means a stray quote.
+/// Finds the cells of the first row. After `max_cells`, a line break between quotes means a stray quote.
 /// Otherwise rows such as `a","b` would each be searched to the end of the table.
 pub fn split_row(
     bytes: &[u8],
     delimiter: u8,
     complete: bool,
-    most_cells: usize,
+    max_cells: usize,
     cells: &mut Vec<Cell>,
 ) -> Row {
-    split(bytes, delimiter, complete, most_cells, cells, |at| at)
+    split(bytes, delimiter, complete, max_cells, cells, |at| at)
 }
 
 /// Like [`split_row`], but allows spaces around a quoted cell.
@@ -85,7 +85,7 @@ fn split(
     bytes: &[u8],
     delimiter: u8,
     complete: bool,
-    most_cells: usize,
+    max_cells: usize,
     cells: &mut Vec<Cell>,
     after_padding: impl Fn(usize) -> usize,
 ) -> Row {
@@ -104,7 +104,7 @@ fn split(
             memchr3(delimiter, b'\n', b'\r', &bytes[start..]).map_or(bytes.len(), |at| start + at)
         };
         let range = if quoted { start + 1..end - 1 } else { start..end };
-        if cells.len() >= most_cells && memchr2(b'\n', b'\r', &bytes[start..end]).is_some() {
+        if cells.len() >= max_cells && memchr2(b'\n', b'\r', &bytes[start..end]).is_some() {
             return Row::StrayQuote;
         }
         cells.push(Cell { range, quoted });

@@ -132,7 +132,7 @@ impl BucketTable {
         self.removed.get(name).is_some_and(|(created, _)| *created >= index.created)
     }
 
-    /// Whether an index is of a new bucket, or later than all that the table has of its bucket.
+    /// Whether an index is of a new bucket, or newer than the table's state of its bucket.
     pub fn can_open(&self, name: &str, index: &Index) -> bool {
         match self.buckets.get(name) {
             Some(bucket) => bucket.index.created == index.created && bucket.version < index.version,

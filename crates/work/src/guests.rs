@@ -129,7 +129,7 @@ impl Guests {
         self.usage.get(grant).map(|usage| usage.spent)
     }
 
-    /// The least that any of its grants has left; `None` if none has a budget.
+    /// The smallest remaining budget of its grants; `None` if none has a budget.
     pub fn budget_left(&self, guest: &Guest) -> Option<Amount> {
         let left = |it: &Allowance| {
             Some(it.budget?.saturating_sub(self.spent(&it.grant).unwrap_or_default()))

@@ -72,7 +72,7 @@ fn find_stored(tasks: &mut TaskOptions, context: &Context<'_>) -> Result<(), Fai
     Ok(())
 }
 
-/// Local files go first. A text that is neither is a mistyped file, which the caller reports.
+/// Local files take precedence. A text that is neither is a mistyped file, which the caller reports.
 fn begins_with_name(
     pattern: &str,
     dir: Option<&Path>,

@@ -152,7 +152,7 @@ impl DataDir {
 
     /// The directory for commands without `--data`: the user's own directory, or, if that is the
     /// default one and belongs to no network, the directory of the node in the background.
-    /// `$POLITY_NETWORK` goes before both.
+    /// `$POLITY_NETWORK` overrides both.
     ///
     /// # Errors
     /// [`Error::NoHome`], or an error of the file system.

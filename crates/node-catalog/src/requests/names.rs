@@ -113,7 +113,7 @@ impl CatalogReplica {
         let SetName { name, entry_type, cid, tags, metadata, only_if_absent, fetch } = request;
         let key = self.writable_key(&caller, &name)?;
         self.check_hides_no_snapshots(&key)?;
-        self.check_is_no_bucket(&key)?;
+        self.check_not_bucket(&key)?;
         if let Some(root) = cid.filter(|_| fetch) {
             let fetched = self.context.objects.fetch(root, FetchOptions::WHOLE, |_, _| {}).await;
             fetched.map_err(|gone| incomplete("the name is not set, content is missing", gone))?;
@@ -124,7 +124,7 @@ impl CatalogReplica {
     }
 
     /// The next write to a bucket would replace whatever else got its name.
-    fn check_is_no_bucket(&self, key: &EntryKey) -> Result<(), ApiError> {
+    fn check_not_bucket(&self, key: &EntryKey) -> Result<(), ApiError> {
         let current =
             self.with_resolver(|it| Ok(it.catalog.entry(key).map(|record| it.describe(record))))?;
         if current.is_some_and(|entry| entry.metadata.contains_key(api::buckets::BUCKET_FIELD)) {

@@ -19,7 +19,7 @@ use storage::{GcOptions, Pin, PinMode, ScrubOptions, exchange::FetchError};
 
 /// Damaged blocks or pins that are read from a list in one request.
 const PAGE: usize = 256;
-/// A grace time from this on outlasts any write to a bucket.
+/// A grace time of at least this length outlasts any write to a bucket.
 const SAFE_GRACE_MS: u64 = 6 * 3_600_000;
 /// Pause before unused memory is returned to the operating system again.
 const RELEASE_MEMORY_MS: u64 = 60_000;

@@ -1,4 +1,4 @@
-//! The judges of the nodes: their inputs, and the way of their judgements into the homes.
+//! Gives the judges of the nodes their inputs, and passes their judgements to the homes.
 
 use super::{BEGIN, FIRST_MS, World};
 use protocol::{Machine, trust::Level};

@@ -1,4 +1,4 @@
-//! The owner gets rid of a finished private job. Members delete the files of jobs that the queue does
+//! The owner deletes a finished private job. Members delete the files of jobs that the queue does
 //! not know.
 
 use crate::Work;

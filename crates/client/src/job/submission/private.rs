@@ -9,7 +9,7 @@ use protocol::{Class, Job, NodeRequirements, PrivateTerms, TaskTable, Verificati
 use std::collections::BTreeSet;
 
 impl Plan {
-    /// Makes the plan that of one private job. Files that the plan takes from the node's store stay
+    /// Turns this into the plan of a private job. Files that the plan takes from the node's store stay
     /// public, and so does the program if `has_public_program`.
     ///
     /// # Errors
@@ -70,7 +70,7 @@ pub fn includes(needs: &NodeRequirements, submitter: &PublicKey, owner: &PublicK
     owner == submitter || (needs.class != Class::Restricted && needs.owners.contains(owner))
 }
 
-/// Chooses how many replicas must agree if the job is open to so many parties, and describes that. It
+/// Chooses how many replicas must agree if the job is open to that many parties, and describes that. It
 /// does not depend on who is online: a job waits for a named owner instead of comparing nothing.
 ///
 /// # Errors

@@ -91,7 +91,7 @@ impl GuestView {
         home.require_rules(ACCOUNT_RULES).await?;
         let (mut batches, mut received) = (batches(blocks).boxed(), Received::default());
         while let Some(batch) = batches.try_next().await? {
-            // The bytes prove that the guest has a block, also if the store has it already.
+            // The bytes prove that the guest has a block, even if the store has it already.
             let checked = try_blocking(move || {
                 batch.iter().try_for_each(|(cid, block)| cid.check(block)).map(|()| batch)
             });

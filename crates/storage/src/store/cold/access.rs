@@ -17,9 +17,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 /// A read recalls this much of the blocks that it names, even if it returns fewer.
 const READ_AHEAD_BYTES: u64 = 32 << 20;
 /// How long a peer's read waits for a tier. Peers give up after 15 seconds.
-const PEER_PATIENCE: Duration = Duration::from_secs(5);
+const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a read waits for a node that is starting.
-const START_PATIENCE: Duration = Duration::from_secs(10);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Other puts may take the room that was made for one.
 const MAX_PUT_TRIES: usize = 256;
 
@@ -132,7 +132,7 @@ impl Store {
             }
         }
         let mut recalls = self.start_recalls(&states).await?;
-        let deadline = Instant::now() + PEER_PATIENCE;
+        let deadline = Instant::now() + PEER_TIMEOUT;
         let (mut found, mut size_bytes) = (Vec::new(), 0);
         for (block, bytes) in states.iter().zip(hot) {
             size_bytes += block.size_bytes as usize;
@@ -172,7 +172,7 @@ impl Store {
             return Ok(recalls);
         }
         let mut attached = self.0.shared.tiering.subscribe();
-        let has_started = timeout(START_PATIENCE, attached.wait_for(Option::is_some)).await.is_ok();
+        let has_started = timeout(START_TIMEOUT, attached.wait_for(Option::is_some)).await.is_ok();
         let tiering = self.tiering().filter(|_| has_started).ok_or_else(|| {
             BlobError::Tier("the content is in a tier, and the node is starting or stopping".into())
         })?;

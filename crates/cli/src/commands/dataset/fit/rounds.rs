@@ -36,7 +36,7 @@ impl<'a> Rounds<'a> {
         learner: Learner,
         context: &'a Context<'a>,
     ) -> Result<Self, Failure> {
-        // A site that refuses the first round ends the fit, so that the user can mend the cause.
+        // A site that refuses the first round ends the fit, so that the user can fix the cause.
         let choice = args.sites.choice();
         Ok(Self {
             context,
