@@ -3,10 +3,21 @@
 use crate::deliveries::price_of;
 use accounts::Accounts;
 use identity::{PublicKey, canonical};
-use protocol::accounts::{Entry, Item};
+use protocol::{
+    Time,
+    accounts::{Entry, Item},
+};
 
 /// The memory that marks up to 64 neighbouring tasks as counted.
 const RUN_BYTES: usize = 64;
+/// How far a date that the other side chooses may be from this node's clock.
+pub(crate) const MAX_SKEW_MS: u64 = 600_000;
+
+/// The payee alone dates a settlement. A postdated one would lower the balance at once, and be missing
+/// from the statements of both sides.
+pub(crate) fn is_postdated(entry: &Entry, now: Time) -> bool {
+    matches!(entry, Entry::Settlement(_)) && entry.time().since_ms(now) > MAX_SKEW_MS
+}
 
 /// A removed machine may be stolen, so the other side cannot use its signature against `owner`.
 pub(crate) fn is_acceptable(
@@ -48,4 +59,25 @@ pub(crate) fn stored_bytes(entries: &[Entry]) -> usize {
         }
     }
     bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use identity::{Digest, NetworkId, SecretKey, Signed};
+    use protocol::accounts::{Amount, Credit, Settlement};
+
+    #[test]
+    fn a_postdated_settlement_waits_for_its_date() {
+        let [payee, payer] = [1, 2].map(|n| SecretKey::from_seed([n; 32]));
+        let (network, time) = (NetworkId(Digest([0; 32])), Time(MAX_SKEW_MS + 1));
+        let (debtor, creditor, amount) = (payer.public(), payee.public(), Amount::from_units(1));
+        let settlement = Settlement { debtor, creditor, time, amount, reference: "INV-7".into() };
+        let settlement = Entry::Settlement(Signed::new(settlement, network, &payee));
+        assert!(is_postdated(&settlement, Time(0)));
+        assert!(!is_postdated(&settlement, Time(1)));
+        // Statements list no credits, and a credit must be later than the one that it replaces.
+        let credit = Credit { debtor, creditor, time, limit: None };
+        assert!(!is_postdated(&Entry::Credit(Signed::new(credit, network, &payee)), Time(0)));
+    }
 }

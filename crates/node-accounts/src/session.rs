@@ -3,7 +3,7 @@
 use crate::{
     AccountService,
     deliveries::price_of,
-    incoming::{is_acceptable, stored_bytes},
+    incoming::{MAX_SKEW_MS, is_acceptable, is_postdated, stored_bytes},
     record_file::decode,
     store::{AccountStore, State, owner_of},
     wire::{ACCOUNTS, BATCH_BYTES, Connection, Cursor, Message, Offer, PAGE_IDS},
@@ -21,8 +21,6 @@ use tokio::time::timeout;
 
 /// The next session continues where this one ended.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(120);
-/// How far the date of a bill may be from the creditor's clock.
-const MAX_SKEW_MS: u64 = 600_000;
 /// How long free usage waits for its node after its order has expired. Debts wait for ever.
 const FREE_USAGE_MS: u64 = 30 * 86_400_000;
 const UNEXPECTED: &str = "it sent an unexpected message";
@@ -101,7 +99,7 @@ impl Session<'_> {
         Ok(is_complete)
     }
 
-    /// Returns whether all entries were valid. This node's ledger may be too old for some.
+    /// Returns whether all entries were valid. Some become valid with a later block or time.
     async fn pull(&mut self) -> anyhow::Result<bool> {
         let mut cursor = lock(&self.service.cursors).get(&self.peer).copied().flatten();
         let (other, mut are_valid) = (self.other, true);
@@ -220,8 +218,9 @@ impl AccountStore {
         mut entries: Vec<Entry>,
         validators: &ProvenValidators,
     ) -> io::Result<bool> {
-        let sent = entries.len();
+        let (sent, now) = (entries.len(), self.clock.now());
         entries.retain(|entry| self.check(entry, validators).is_ok());
+        entries.retain(|entry| sender == self.owner || !is_postdated(entry, now));
         let are_valid = entries.len() == sent;
         let (valid, mut log) = (entries.len(), lock(&self.entries));
         entries.retain(|entry| sender == self.owner || self.accepts_from(sender, entry));
