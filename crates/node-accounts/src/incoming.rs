@@ -1,4 +1,4 @@
-//! Which valid entries this node takes from another owner, and what they count against its allowance.
+//! Decides which valid entries this node accepts from another owner, and estimates their size.
 
 use crate::deliveries::price_of;
 use accounts::Accounts;

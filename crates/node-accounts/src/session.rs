@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 /// The next session continues where this one ended.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long free usage waits for its node after its order has expired. Debts wait for ever.
+/// How long free usage waits for its node after its order has expired. Debts wait forever.
 const FREE_USAGE_MS: u64 = 30 * 86_400_000;
 const UNEXPECTED: &str = "it sent an unexpected message";
 
