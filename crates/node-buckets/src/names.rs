@@ -5,8 +5,8 @@ use api::{ApiError, buckets::BUCKET_FIELD};
 use catalog::EntryKey;
 use identity::PublicKey;
 use node_catalog::PendingWrite;
-use node_core::errors::unavailable;
-use protocol::{Time, catalog::Entry};
+use node_core::errors::{blob_error, unavailable};
+use protocol::{Time, catalog::Entry, port::Blobs};
 use serde_json::{Value, json};
 use work::buckets::Index;
 
@@ -66,9 +66,9 @@ impl Buckets {
     pub(crate) async fn restore(&self, bucket: &str) -> Result<(), ApiError> {
         let Some((mut index, writer)) = self.index_and_writer(bucket)? else { return Ok(()) };
         if !self.local_table(|table| table.can_open(bucket, &index))
- || self.context.objects.only_stored([index.root]).await?.is_empty()
- // Every store with a bucket has the empty index, so that is no sign of a restore.
- || (index.root == Trees::empty().cid && writer != self.context.me())
+            || self.home().store.has(vec![index.root]).await.map_err(blob_error)? != [true]
+            // Every store with a bucket has the empty index, so that is no sign of a restore.
+            || (index.root == Trees::empty().cid && writer != self.context.me())
             || self.home().cluster.has_removed(&writer).await.map_err(unavailable)?
         {
             return Ok(());

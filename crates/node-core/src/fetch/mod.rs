@@ -8,7 +8,7 @@ pub use blocks::FetchOptions;
 pub use graph::ObjectError;
 
 use crate::{
-    chain::Chain, errors::blob_error, ipfs::Ipfs, peer_info_cache::PeerInfoCache, sources::sources,
+    chain::Chain, errors::store_error, ipfs::Ipfs, peer_info_cache::PeerInfoCache, sources::sources,
 };
 use api::ApiError;
 use bytes::Bytes;
@@ -46,13 +46,13 @@ pub struct ObjectFetcher {
 }
 
 impl ObjectFetcher {
-    /// Returns the CIDs of `cids` that the store has.
+    /// Returns the CIDs of `cids` that the store has, including damaged ones, which may yet be repaired.
     pub async fn only_stored(
         &self,
         cids: impl IntoIterator<Item = Cid>,
     ) -> Result<Vec<Cid>, ApiError> {
         let cids: Vec<_> = cids.into_iter().collect();
-        let is_here = self.store.has(cids.clone()).await.map_err(blob_error)?;
+        let is_here = self.store.knows(cids.clone()).await.map_err(store_error)?;
         Ok(cids.into_iter().zip(is_here).filter_map(|(cid, here)| here.then_some(cid)).collect())
     }
 

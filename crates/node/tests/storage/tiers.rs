@@ -196,6 +196,25 @@ fn a_lost_or_changed_bundle_is_named_and_never_costs_a_good_copy() {
 }
 
 #[test]
+fn a_collection_keeps_a_named_file_whose_bundle_is_damaged() {
+    let mut network = TestNetwork::up(1, small_store);
+    network.add_directory("cold");
+    network.write_files("small", 1, 1_000);
+    network.ok("name set small in-small/0.bin");
+    network.ok("storage move small --to cold");
+    let bundle = network.bundles("cold").remove(0);
+    let good = fs::read(&bundle).unwrap();
+    fs::write(&bundle, &good[..good.len() / 2]).unwrap();
+    network.fails("storage tier verify cold", "has changed in the tier");
+    network.ok("storage gc --grace 0s");
+    assert_eq!(network.locate("small").damaged_bytes, 1_000);
+    fs::write(&bundle, good).unwrap();
+    network.ok("storage tier verify cold");
+    network.ok("storage recall small");
+    assert_eq!(network.locate("small").hot_bytes, 1_000);
+}
+
+#[test]
 fn a_kill_in_any_step_of_a_move_loses_nothing_and_leaves_no_bundle_behind() {
     let mut network = TestNetwork::up(1, |_| String::new());
     network.add_program();

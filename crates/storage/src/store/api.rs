@@ -157,6 +157,23 @@ impl Store {
         .await
     }
 
+    /// Whether the store has each blob, or had it until it was damaged in a pack or in a tier.
+    ///
+    /// # Errors
+    /// [`Error::Blob`].
+    pub async fn knows(&self, cids: Vec<Cid>) -> Result<Vec<bool>, Error> {
+        self.query(move |shared| {
+            let is_damaged =
+                |cid| shared.index.is_damaged(cid).map_err(IndexError::into_blob_error);
+            let mut known = Vec::with_capacity(cids.len());
+            for (cid, block) in cids.iter().zip(shared.states(&cids)?) {
+                known.push(block.is_hot() || block.is_cold() || is_damaged(cid)?);
+            }
+            Ok(known)
+        })
+        .await
+    }
+
     /// The contents and the condition of the store.
     ///
     /// # Errors

@@ -44,6 +44,8 @@ async fn a_block_leaves_only_with_a_sound_copy_and_stays_present() {
     assert_eq!(store.forget_tier(0, false).await, Ok(None));
     store.edit_bundles(vec![BUNDLE], damage).await.unwrap();
     assert_eq!(present(&store, 4).await, [false, false, true, true], "a put can heal them");
+    let cids = (0..5).map(|number| blob(number).0).collect();
+    assert_eq!(store.knows(cids).await, Ok(vec![true, true, true, true, false]));
 }
 
 #[tokio::test]

@@ -205,6 +205,7 @@ async fn missing_blocks_are_counted_and_damaged_nodes_stop_the_collection() {
         assert!(!report.is_complete);
     }
     assert_eq!(store.damaged(None, 9).await, Ok(vec![low.0]));
+    assert_eq!(store.knows(vec![low.0, blob(9).0]).await, Ok(vec![true, false]));
     store.put(vec![low]).await.expect("healed");
     assert_eq!(store.damaged(None, 9).await, Ok(vec![]));
     let report = store.gc(vec![], options).await.expect("collected");
