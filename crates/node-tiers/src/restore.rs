@@ -160,7 +160,13 @@ impl Tiers {
                 }
                 bytes => bytes?,
             };
-            let Some(bytes) = bytes else { continue };
+            let Some(bytes) = bytes else {
+                add_problem(
+                    &mut report,
+                    format!("the tier lists record-{name}, but does not have it"),
+                );
+                continue;
+            };
             let inventory: Inventory = serde_json::from_slice(&bytes).map_err(|error| {
                 refused(format!("cannot read {name}: {error}"))
                     .next("use the version of polity that wrote it")

@@ -165,6 +165,16 @@ fn a_node_that_lost_its_store_and_went_on_working_still_restores_everything() {
 }
 
 #[test]
+fn a_tier_that_withholds_a_listed_inventory_is_not_taken_over() {
+    let mut network = TestNetwork::up(1, small_store);
+    network.add_directory("cold");
+    let inventory = network.path("cold/record-inventory-1-withheld");
+    std::os::unix::fs::symlink("nowhere", &inventory).unwrap();
+    network.fails("storage tier restore cold --take-over", "the tier was not taken over");
+    assert!(inventory.is_symlink());
+}
+
+#[test]
 fn a_lost_or_changed_bundle_is_named_and_never_costs_a_good_copy() {
     let mut network = TestNetwork::up(1, small_store);
     network.add_directory("cold");
