@@ -160,7 +160,7 @@ impl Buckets {
         let cids: Vec<_> = chunks.iter().map(|(_, link)| link.cid).collect();
         // The store checked each block against its CID when it came, so its checksum is enough.
         let mut stored = match self.home().store.get_some_to_send(cids, usize::MAX).await {
-            Err(BlobError::Corrupt(_)) => Vec::new(),
+            Err(BlobError::Corrupt(_) | BlobError::Tier(_)) => Vec::new(),
             stored => stored.map_err(blob_error)?,
         };
         stored.resize(chunks.len(), None);

@@ -248,3 +248,18 @@ fn a_cluster_decides_conditions_once_and_survives_the_loss_of_a_machine() {
     cluster.start(leader, &dirs[leader]);
     until("the machine to fetch what it missed", || at(leader).stores(b"later").then_some(()));
 }
+
+#[test]
+fn an_object_comes_from_another_machine_while_its_tier_is_away() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = TestCluster::with_newest_rules(dir.path());
+    let node = &*cluster.node(0);
+    let (bucket, tier) = (Bucket::at(&node.data), dir.path().join("cold"));
+    bucket.change(BucketChange::Create, &[]).unwrap();
+    let cid = bucket.put("key", b"content", None).unwrap().unwrap().cid.to_string();
+    fs::create_dir(&tier).unwrap();
+    node.polity(&["storage", "tier", "add", "cold", tier.to_str().unwrap()]).ok();
+    node.polity(&["storage", "move", &cid, "--to", "cold"]).ok();
+    fs::rename(&tier, dir.path().join("away")).unwrap();
+    assert_eq!(bucket.get("key"), "content");
+}
