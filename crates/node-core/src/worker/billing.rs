@@ -5,8 +5,11 @@
 use super::{Execution, Replica, Worker, statement_sender};
 use crate::accounting::Bookkeeper;
 use identity::{PublicKey, Signed};
-use protocol::{Job, JobId, NoResult, Outcome, Reveal, TaskIndex};
+use protocol::{Job, JobId, NoResult, Outcome, Reveal, TaskIndex, Time};
 use std::sync::Arc;
+
+/// The minimum time between two searches for expired replicas.
+const SWEEP_MS: u64 = 10_000;
 
 impl Worker {
     fn accounts(&self) -> Option<&Arc<dyn Bookkeeper>> {
@@ -52,6 +55,20 @@ impl Worker {
         let failed = reveals.iter().map(|(it, _)| (it.task, it.attempt, NoResult::HostFailure));
         self.decline(home, job, failed.collect());
         false
+    }
+
+    /// Frees the credit of outcomes that nobody asked for in time. A home sends no `Close` to a worker
+    /// that it cannot reach. Call this only between messages, so that no reveal is in progress.
+    pub(super) fn close_expired(&self, swept: &mut Time) {
+        let now = self.parts.clock.now();
+        if now.0.abs_diff(swept.0) < SWEEP_MS {
+            return;
+        }
+        *swept = now;
+        let expired = self.lock().expired_unrevealed(now);
+        for (job, task, _) in expired {
+            self.close(&|_| true, job, vec![task]);
+        }
     }
 
     pub(super) fn close(

@@ -203,7 +203,9 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
     if let Some(accounting) = &worker.parts.accounting {
         accounting.wait().await;
     }
+    let mut swept = worker.parts.clock.now();
     while let Some(inbound) = inbound.recv().await {
+        worker.close_expired(&mut swept);
         worker.handle(inbound.from, inbound.message);
         // The sender may have gone away.
         let _gone = inbound.done.send(());

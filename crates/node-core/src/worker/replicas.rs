@@ -334,6 +334,14 @@ impl Replicas {
         Some(Opening::New { reveal, outcome, blocks: executed.blocks.clone() })
     }
 
+    /// The replicas of expired orders whose outcomes are still hidden.
+    pub(super) fn expired_unrevealed(&self, now: Time) -> Vec<ReplicaId> {
+        let expired = self.states.iter().filter(|(_, state)| {
+            matches!(state, ReplicaState::Executed(it) if it.expires <= now && it.revealed.is_none())
+        });
+        expired.map(|(replica_id, _)| *replica_id).collect()
+    }
+
     /// Removes the replicas of tasks that the home has closed, and returns their output blocks.
     pub(super) fn close(
         &mut self,
@@ -441,6 +449,29 @@ mod tests {
             roster.set_node(key(node).public(), protocol::NodeRecord { owner, since });
         }
         assert!(!shown().contains_set(TaskIndex(0), &[member(1, 0), member(2, 1)], &roster));
+    }
+
+    #[test]
+    fn a_hidden_outcome_expires_with_its_order() {
+        let mut replicas = Replicas::new(key(9).public(), Arc::new(CommitmentLog::default()));
+        let order = Job { expires: Time(5), ..crate::worker::sample_order() };
+        let (job, task) = (order.id(), TaskIndex(0));
+        let (finished, running) = ((job, task, Attempt(0)), (job, TaskIndex(1), Attempt(0)));
+        replicas.expect_result(finished, order.home);
+        replicas.expect_result(running, order.home);
+        let outcome = Outcome {
+            job,
+            task,
+            end: protocol::End::Exit(0),
+            fuel: 1,
+            fingerprint: order.engine,
+            outputs: Vec::new(),
+            stdout: order.table,
+            stderr: order.table,
+        };
+        replicas.finish(&finished, &order, outcome, Salt([0; 16]), Vec::new()).unwrap();
+        assert!(replicas.expired_unrevealed(Time(4)).is_empty());
+        assert_eq!(replicas.expired_unrevealed(Time(5)), [finished]);
     }
 
     #[test]
