@@ -85,12 +85,13 @@ impl Capability for Buckets {
         self.roots_to_keep().boxed()
     }
 
-    fn update_names(&self) -> Reply<'_, ()> {
+    fn update_names(&self) -> Reply<'_, Vec<String>> {
         Box::pin(async move {
-            if !self.table(|table| table.is_unused()).await? {
-                self.flush_and_publish().await?;
+            if self.table(|table| table.is_unused()).await? {
+                return Ok(Vec::new());
             }
-            Ok(())
+            self.flush_and_publish().await?;
+            self.diverged_names().await
         })
     }
 

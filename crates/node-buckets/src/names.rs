@@ -13,6 +13,10 @@ use work::buckets::Index;
 /// The owner can write any metadata. A version above this could make the table's counter overflow.
 const MAX_VERSION: u64 = 1 << 53;
 
+fn age(index: Index) -> (Time, u64) {
+    (index.created, index.version)
+}
+
 impl Buckets {
     fn entry_key(&self, bucket: &str) -> Result<EntryKey, ApiError> {
         Ok(EntryKey { owner: self.catalog.owner()?, name: bucket_name(bucket)?, version: None })
@@ -50,7 +54,6 @@ impl Buckets {
             let is_removed = named.is_some_and(|index| table.was_removed(bucket, &index));
             (table.buckets.get(bucket).map(|bucket| bucket.index), is_removed)
         });
-        let age = |index: Index| (index.created, index.version);
         if !is_removed && current.map(age) <= named.map(age) {
             return Ok(());
         }
@@ -59,6 +62,28 @@ impl Buckets {
             Entry { cid: Some(root), metadata: metadata.to_string(), ..Entry::default() }
         });
         self.catalog.write(PendingWrite::new(self.entry_key(bucket)?, entry)).await.map(drop)
+    }
+
+    /// A message for each bucket whose name points to an index that this cluster has not made.
+    pub(crate) async fn diverged_names(&self) -> Result<Vec<String>, ApiError> {
+        let mut named = Vec::new();
+        for bucket in self.indexes().into_keys() {
+            named.extend(self.named_index(&bucket)?.map(|index| (bucket, index)));
+        }
+        // The table is read last, so it is not behind a name that a member has written.
+        self.table(|table| {
+            named.retain(|(bucket, index)| {
+                table.buckets.get(bucket).is_some_and(|it| age(it.index) < age(*index))
+            })
+        })
+        .await?;
+        let message = |(bucket, _)| {
+            format!(
+                "the name {bucket} points to another copy of the bucket, so a restore would miss \
+                 this cluster's writes; take it back with: polity name remove {bucket}"
+            )
+        };
+        Ok(named.into_iter().map(message).collect())
     }
 
     /// Takes a bucket over from its name, if the name is ahead of the cluster and the store has its

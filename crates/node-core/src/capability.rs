@@ -22,8 +22,9 @@ pub trait Capability: Send + Sync {
     fn gc_roots(&self) -> Reply<'_, Vec<Cid>>;
 
     /// Makes the capability's names in the catalog cover all writes that it has acknowledged.
-    fn update_names(&self) -> Reply<'_, ()> {
-        Box::pin(std::future::ready(Ok(())))
+    /// Returns a message for each name that it must leave as it is.
+    fn update_names(&self) -> Reply<'_, Vec<String>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
     }
 
     /// Whether a node in the background must keep running. After an error it does.

@@ -80,10 +80,13 @@ impl Tiers {
             | TierChange::Recall { .. } => None,
             _ => Some(self.turn.lock().await),
         };
-        if matches!(change, TierChange::Move { .. } | TierChange::Sync { .. }) {
+        let diverged = match change {
             // The name of a bucket lags behind its writes.
-            self.buckets.update_names().await?;
-        }
+            TierChange::Move { .. } | TierChange::Sync { .. } => {
+                self.buckets.update_names().await?
+            }
+            _ => Vec::new(),
+        };
         let mut report = TierReport::default();
         match change {
             TierChange::Add { tier, address, key, shared } => {
@@ -108,6 +111,7 @@ impl Tiers {
                 self.pass().boxed().await?;
                 report.bytes = self.update_inventories(Some(tier)).boxed().await?;
                 *lock(&self.problem) = None;
+                diverged.into_iter().for_each(|problem| add_problem(&mut report, problem));
                 for key in self.keys_in(tier, |it| it.is_damaged && it.live_blocks > 0).await? {
                     add_problem(
                         &mut report,

@@ -8,8 +8,12 @@ use crate::{
 };
 use api::{
     ApiError, Code,
-    buckets::{Attributes, BucketChange, BucketError, NewObject, ObjectInfo, WriteCondition},
-    request::list::{ChangeBucket, GetName, GetObject, HasBlocks, ListBuckets, SetName},
+    buckets::{
+        Attributes, BUCKET_FIELD, BucketChange, BucketError, NewObject, ObjectInfo, WriteCondition,
+    },
+    request::list::{
+        ChangeBucket, GetName, GetObject, HasBlocks, ListBuckets, RemoveName, SetName,
+    },
 };
 use bytes::Bytes;
 use objects::{Cid, Codec};
@@ -188,6 +192,30 @@ fn a_job_reads_a_prefix_and_its_results_are_objects() {
     // With the same time of creation, the name of a copy in another cluster could replace the original.
     let all = bucket.0.call(ListBuckets {}).unwrap();
     assert!(all[0].created < all[1].created);
+}
+
+#[test]
+fn a_sync_reports_a_bucket_whose_name_another_cluster_has_taken() {
+    let mut network = TestNetwork::up(1, |_| String::new());
+    let tier = network.path("cold");
+    fs::create_dir(&tier).unwrap();
+    let node = &*network.node(0);
+    node.polity(&["storage", "tier", "add", "cold", tier.to_str().unwrap()]).ok();
+    let bucket = Bucket::at(&node.data);
+    bucket.change(BucketChange::Create, &[]).unwrap();
+    let sync = || node.polity(&["storage", "tier", "sync", "cold"]);
+    let mut entry = bucket.0.call(GetName { name: "data".into(), with_path: false }).unwrap().entry;
+    entry.metadata[BUCKET_FIELD]["created"] = (1_u64 << 50).into();
+    // A flush may write the name again between these steps.
+    until("the sync to report the name", || {
+        let (name, cid, metadata) = ("data".into(), entry.cid, entry.metadata.clone());
+        bucket.0.call(RemoveName { name: "data".into() }).unwrap();
+        bucket.0.call(SetName { name, cid, metadata, ..SetName::default() }).ok()?;
+        (sync().code != Some(0)).then_some(())
+    });
+    assert!(sync().err.contains("another copy of the bucket"));
+    node.polity(&["name", "remove", "data"]).ok();
+    sync().ok();
 }
 
 #[test]
