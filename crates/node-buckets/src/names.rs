@@ -13,10 +13,6 @@ use work::buckets::Index;
 /// The owner can write any metadata. A version above this could make the table's counter overflow.
 const MAX_VERSION: u64 = 1 << 53;
 
-fn age(index: Index) -> (Time, u64) {
-    (index.created, index.version)
-}
-
 impl Buckets {
     fn entry_key(&self, bucket: &str) -> Result<EntryKey, ApiError> {
         Ok(EntryKey { owner: self.catalog.owner()?, name: bucket_name(bucket)?, version: None })
@@ -54,6 +50,7 @@ impl Buckets {
             let is_removed = named.is_some_and(|index| table.was_removed(bucket, &index));
             (table.buckets.get(bucket).map(|bucket| bucket.index), is_removed)
         });
+        let age = |index: Index| (index.created, index.version);
         if !is_removed && current.map(age) <= named.map(age) {
             return Ok(());
         }
@@ -64,7 +61,7 @@ impl Buckets {
         self.catalog.write(PendingWrite::new(self.entry_key(bucket)?, entry)).await.map(drop)
     }
 
-    /// A message for each bucket whose name points to an index that this cluster has not made.
+    /// A message for each bucket whose name points to a copy that was created later.
     pub(crate) async fn diverged_names(&self) -> Result<Vec<String>, ApiError> {
         let mut named = Vec::new();
         for bucket in self.indexes().into_keys() {
@@ -73,7 +70,7 @@ impl Buckets {
         // The table is read last, so it is not behind a name that a member has written.
         self.table(|table| {
             named.retain(|(bucket, index)| {
-                table.buckets.get(bucket).is_some_and(|it| age(it.index) < age(*index))
+                table.buckets.get(bucket).is_some_and(|it| it.index.created < index.created)
             })
         })
         .await?;
