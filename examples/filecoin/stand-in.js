@@ -17,7 +17,7 @@ import * as viem from "viem";
 const { fwss, fwssView, pdp, serviceProviderRegistry } = calibration.contracts;
 const abi = [viem.multicall3Abi, fwssView.abi, pdp.abi, serviceProviderRegistry.abi].flat();
 const SOMEBODY = `0x${"1".repeat(40)}`;
-const PARTIES = { serviceProvider: SOMEBODY, payee: SOMEBODY };
+export const PARTIES = { serviceProvider: SOMEBODY, payee: `0x${"2".repeat(40)}` };
 
 /** Starts the servers, which end with the process. Each provider has its `pieces` by CID. */
 export async function start() {
@@ -75,7 +75,7 @@ function provider(providerId, pieces, dataSets) {
           viem.parseAbiParameters("bytes, bytes"),
           request.extraData,
         );
-        const [payer, clientDataSetId, keys, values] = viem.decodeAbiParameters(
+        const [payer, clientDataSetId, keys, values, signature] = viem.decodeAbiParameters(
           typed.signCreateDataSetAbiParameters,
           parts[0],
         );
@@ -83,6 +83,7 @@ function provider(providerId, pieces, dataSets) {
           payer,
           clientDataSetId,
           providerId,
+          signature,
           metadata: [keys, values],
           pieces: [],
           removed: [],

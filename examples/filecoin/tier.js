@@ -85,7 +85,7 @@ async function put(tier, name, cid) {
     const { serviceURL } = provider.pdp;
     await sp.uploadPieceStreaming({ serviceURL, data, pieceCid });
     await sp.findPiece({ serviceURL, pieceCid, retry: true });
-    return { providerId, serviceURL, payee: provider.serviceProvider };
+    return { providerId, serviceURL, payee: provider.payee };
   });
   const commits = (await Promise.all(uploads)).map(async ({ providerId, serviceURL, payee }) => {
     const open = dataSets.find((it) => it.providerId === providerId && it.pdpEndEpoch === 0n);
