@@ -8,7 +8,7 @@ use super::{
 };
 use crate::Error;
 use concurrency::{lock, read_lock, write_lock};
-use disk::{Disk, OpenMode};
+use disk::{Disk, DiskFile, OpenMode};
 use objects::Cid;
 use protocol::port::BlobError;
 use redb::{
@@ -16,6 +16,7 @@ use redb::{
 };
 use std::{
     collections::HashMap,
+    io,
     ops::{Bound, Range},
     path::PathBuf,
     sync::{
@@ -303,18 +304,33 @@ impl ColdIndex {
             return Ok(());
         }
         catch_panic(|| {
-            let file =
-                self.disk.open(&self.path, OpenMode::Any).map_err(redb::StorageError::from)?;
+            let (file, draft) = self.open_file().map_err(redb::StorageError::from)?;
             let database = redb::Builder::new()
                 .set_cache_size(CACHE_BYTES)
                 .create_with_backend(Backend(file))?;
             if database.begin_read()?.list_tables()?.next().is_none() {
                 commit(&database, &mut |_| Ok(()))?;
             }
+            if let Some(draft) = draft {
+                self.disk.rename(&draft, &self.path).map_err(redb::StorageError::from)?;
+            }
             self.disk.sync_name(&self.path).map_err(redb::StorageError::from)?;
             *open = Some(database);
             Ok(())
         })
+    }
+
+    /// The existing file, or a draft and its path. redb refuses a file whose creation was
+    /// interrupted, and takes an empty one for a new database.
+    fn open_file(&self) -> io::Result<(Arc<dyn DiskFile>, Option<PathBuf>)> {
+        let Some(file) = disk::if_present(self.disk.open(&self.path, OpenMode::Existing))? else {
+            let draft = self.path.with_extension("tmp");
+            return Ok((self.disk.open(&draft, OpenMode::Empty)?, Some(draft)));
+        };
+        if file.length()? == 0 {
+            return Err(io::Error::other("the file is empty"));
+        }
+        Ok((file, None))
     }
 
     fn explain(&self, error: &IndexError) -> BlobError {

@@ -365,3 +365,36 @@ fn a_damaged_byte_is_never_returned() {
         }
     });
 }
+
+#[test]
+fn a_store_opens_after_a_crash_while_it_gets_its_first_tier() {
+    block_on(async {
+        for end in [ProcessEnd::Killed, ProcessEnd::PowerLost] {
+            for changes in 0.. {
+                let disk = SimDisk::new(changes);
+                let store = start(&disk).expect("it opens");
+                disk.kill_after(changes);
+                let is_enabled = store.enable_tiers().await.is_ok();
+                drop(store);
+                disk.restart(end);
+                let store = start(&disk).expect("it opens again");
+                store.enable_tiers().await.expect("the second try succeeds");
+                if is_enabled {
+                    break;
+                }
+            }
+        }
+    });
+}
+
+#[test]
+fn an_emptied_index_of_cold_blocks_is_not_taken_for_a_new_one() {
+    block_on(async {
+        let disk = SimDisk::new(0);
+        start(&disk).expect("it opens").enable_tiers().await.expect("enabled");
+        let path = Path::new("store/cold.redb");
+        disk.mount().open(path, disk::OpenMode::Empty).expect("emptied");
+        let Err(refusal) = start(&disk) else { panic!("the store opens") };
+        assert!(refusal.to_string().contains("polity storage tier restore"), "{refusal}");
+    });
+}
