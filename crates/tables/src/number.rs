@@ -152,13 +152,14 @@ fn with_mark(text: &str, mark: char) -> Option<f64> {
     plain.parse().ok()
 }
 
-/// Whether the text is a whole number with one of these separators before each three digits.
+/// Whether the text is a whole number with the same one of these separators before each three digits.
 pub(crate) fn is_grouped(text: &str, separators: &[char]) -> bool {
-    text.trim_start_matches(['-', '+']).split_once(separators).is_some_and(|(first, rest)| {
+    let Some(separator) = text.chars().find(|c| separators.contains(c)) else { return false };
+    text.trim_start_matches(['-', '+']).split_once(separator).is_some_and(|(first, rest)| {
         (1..=3).contains(&first.len())
             && !first.starts_with('0')
             && rest
-                .split(separators)
+                .split(separator)
                 .all(|group| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit()))
     })
 }

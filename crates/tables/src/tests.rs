@@ -127,6 +127,18 @@ fn numbers_are_read_in_the_notation_of_their_column_or_refused() {
 }
 
 #[test]
+fn three_decimals_after_another_separator_are_not_thousands() {
+    for delimiter in [',', ';', '\t'] {
+        for cell in ["1 234,567", "1\u{a0}234,567", "1 234.567", "1'234.567"] {
+            assert_eq!(numbers(delimiter, &[cell]).unwrap(), [1234.567], "{cell}");
+        }
+        for cell in ["1 234 567", "1,234,567", "1.234.567"] {
+            assert_eq!(numbers(delimiter, &[cell]).unwrap(), [1_234_567.0], "{cell}");
+        }
+    }
+}
+
+#[test]
 fn spellings_of_a_category_are_equal_and_codes_are_not() {
     for spelling in
         ["1.0", "1,0", " 1 ", "True", "WAHR", "1.000", "1,000000", "1.000000000000000000e+00"]
