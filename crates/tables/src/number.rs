@@ -130,6 +130,14 @@ pub(crate) fn whole(text: &str) -> Option<Cow<'_, str>> {
     (whole.parse::<i64>().is_ok() && !is_grouped(text, &[','])).then_some(whole.into())
 }
 
+/// A number that is written like `-0,5`, with a point in place of its comma.
+pub(crate) fn with_point(text: &str) -> Option<String> {
+    let (whole, fraction) = text.split_once(',')?;
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    (is_digits(whole.trim_start_matches(['-', '+'])) && is_digits(fraction))
+        .then(|| format!("{whole}.{fraction}"))
+}
+
 /// The value of a number with an exponent as programs write it. `1E10` may be a code.
 pub(crate) fn with_exponent(text: &str) -> Option<f64> {
     let [.., b'e' | b'E', b'+', _, _] = text.as_bytes() else { return None };

@@ -176,6 +176,25 @@ fn three_zeros_are_decimals_where_the_number_is_read_so() {
 }
 
 #[test]
+fn a_category_matches_whatever_its_decimal_mark() {
+    for (delimiter, cell, stated, is_equal) in [
+        (';', "0,5", "0.5", true),
+        (';', "0,5", "0,5", true),
+        (';', "-1,125", "-1.125", true),
+        ('\t', "0,125", "0.125", true),
+        (',', "2,5", "2.5", true),
+        (',', "1,125", "1.125", false),
+        (';', "250,10", "250.1", false),
+        (';', "a,5", "a.5", false),
+    ] {
+        let table = format!("a{delimiter}b\n\"{cell}\"{delimiter}x");
+        let mut reader = Reader::new(table.as_bytes()).unwrap();
+        let row = reader.next_row().unwrap().unwrap();
+        assert_eq!(Category::new(stated).matches(&row, 0), is_equal, "{cell} and {stated}");
+    }
+}
+
+#[test]
 fn only_the_survey_reports_what_depends_on_several_rows() {
     let findings = |table: &str| match survey_rows(Reader::new(table.as_bytes()).unwrap()) {
         Ok(survey) => survey.warnings.concat(),

@@ -41,13 +41,15 @@ impl<'a> Row<'a> {
         number::parse(self.text(column), self.delimiter).map(|number| number.value)
     }
 
-    /// The [`Category::key`] of a cell. Between semicolons, `1,000` is 1.
+    /// The [`Category::key`] of a cell. Between semicolons, `1,000` is 1, and `1,125` is `1.125`.
     pub fn category(&self, column: usize) -> Cow<'a, str> {
         let text = self.text(column);
-        match text.strip_suffix(",000") {
-            Some(whole) if self.delimiter == b';' && whole.parse::<i64>().is_ok() => whole.into(),
-            _ => Category::key(text),
+        if self.delimiter == b';'
+            && let Some(number) = number::with_point(text)
+        {
+            return Category::key(&number).into_owned().into();
         }
+        Category::key(text)
     }
 
     /// Whether a cell may stand for several whole numbers, as `1.23457E+11` and `1.000` may.
@@ -62,8 +64,8 @@ impl<'a> Row<'a> {
     }
 }
 
-/// A value in the form in which its spellings are equal: `1` and `1.0`, or `TRUE` and `True`.
-/// Codes keep their other zeros, so `01` is not `1`, and `250.10` is not `250.1`.
+/// A value in the form in which its spellings are equal: `1` and `1.0`, `0.5` and `0,5`, or `TRUE`
+/// and `True`. Codes keep their other zeros, so `01` is not `1`, and `250.10` is not `250.1`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Category(String);
 
@@ -87,7 +89,10 @@ impl Category {
             "true" | "True" | "TRUE" | "WAHR" | "VRAI" | "VERDADERO" | "VERDADEIRO" | "VERO"
             | "WAAR" => "1".into(),
             "false" | "False" | "FALSE" | "FALSCH" | "FAUX" | "FALSO" | "ONWAAR" => "0".into(),
-            _ => number::whole(text).unwrap_or(text.into()),
+            _ => number::whole(text).unwrap_or_else(|| match number::with_point(text) {
+                Some(decimal) if !number::is_grouped(text, &[',']) => decimal.into(),
+                _ => text.into(),
+            }),
         }
     }
 }
