@@ -236,14 +236,15 @@ def test_a_refused_write_changes_nothing(s3, settings, bucket, at):
         headers = signed(key, "PUT", url + query, headers) | (afterwards or {})
         return send("PUT", url + query, body, headers)
 
-    def put_chunk(length, content, trailer):
+    def put_chunk(length, content, trailer, extension=b""):
         headers = {
             "x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER",
             "x-amz-decoded-content-length": str(length),
             "x-amz-trailer": "x-amz-checksum-crc32",
         }
         end = f"x-amz-checksum-crc32:{trailer}\r\n" if trailer else ""
-        return put(headers, b"%x\r\n%b\r\n0\r\n%b\r\n" % (len(content), content, end.encode()))
+        chunk = b"%x%b\r\n%b\r\n" % (len(content), extension, content)
+        return put(headers, chunk + b"0\r\n%b\r\n" % end.encode())
 
     assert send("PUT", url, b"new") == "AccessDenied"
     assert put({}, bytes(9 * MIB), key=settings | {"access_key_id": "A"}) == "InvalidAccessKeyId"
@@ -259,7 +260,8 @@ def test_a_refused_write_changes_nothing(s3, settings, bucket, at):
     assert put_chunk(3, b"new", crc32(b"other")) == "BadDigest"
     assert put_chunk(3, b"new", None) == "IncompleteBody"
     assert put_chunk(4, b"new", crc32(b"new")) == "IncompleteBody"
-    assert put_chunk(18 * MIB, bytes(18 * MIB), None) == "MaxMessageLengthExceeded"
+    large, signature = os.urandom(18 * MIB), b";chunk-signature=" + b"0" * 64
+    assert put_chunk(len(large), large, None, signature) == "MaxMessageLengthExceeded"
     assert put({"x-amz-server-side-encryption": "AES256"}) == "NotImplemented"
     assert put({"x-amz-acl": "public-read"}) == "NotImplemented"
     assert put({}, query="?renameObject=") == "NotImplemented"
@@ -269,6 +271,9 @@ def test_a_refused_write_changes_nothing(s3, settings, bucket, at):
     assert send("POST", many, other, signed(settings, "POST", many, {})) == "NotImplemented"
     assert read(s3, **at) == b"kept"
     assert put_chunk(3, b"new", crc32(b"new")) == ""
+    # The SDK for Go sends an object of any size as one unsigned chunk.
+    assert put_chunk(len(large), large, crc32(large)) == ""
+    assert read(s3, **at) == large
 
 
 def test_stalled_uploads_hold_up_nobody_and_store_nothing(s3, settings, bucket, at):

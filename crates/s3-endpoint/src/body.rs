@@ -1,12 +1,13 @@
 //! Bounds how long a request's body may pause, and how much of it `s3s` may hold in memory.
 
-use crate::attributes::header;
+use crate::{attributes::header, chunk_splitter::ChunkSplitter};
+use bytes::Bytes;
 use concurrency::lock;
-use futures::stream;
+use futures::{TryStreamExt, stream};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::{
     HeaderMap, Method, Request, StatusCode,
-    body::{Body as _, Incoming},
+    body::{Body as _, Frame, Incoming},
 };
 use s3s::{Body, S3Error, StdError, s3_error};
 use std::{
@@ -47,6 +48,7 @@ impl BodyMeter {
         }
         self.allow(XML_BYTES);
         lock(&self.0).document = (request.method() == Method::POST).then(Vec::new);
+        let mut splitter = ChunkSplitter::of_request(request.headers());
         request.map(|body| {
             let frames = stream::try_unfold((body, self.clone()), |(mut body, meter)| async move {
                 let failure = match timeout(MAX_PAUSE, body.frame()).await {
@@ -56,13 +58,17 @@ impl BodyMeter {
                     }
                     Ok(Some(Ok(_))) => s3_error!(
                         MaxMessageLengthExceeded,
-                        "XML is limited to 4 MiB, and an upload chunk to 16 MiB"
+                        "XML is limited to 4 MiB, and a signed chunk to 16 MiB"
                     ),
                     Ok(Some(Err(error))) => s3_error!(IncompleteBody, "{error}"),
                     Err(_) => s3_error!(RequestTimeout, "the client has sent nothing for a minute"),
                 };
                 lock(&meter.0).failure = Some(failure);
                 Err(StdError::from("the body was cut off"))
+            });
+            let frames = frames.map_ok(move |frame: Frame<Bytes>| match &mut splitter {
+                Some(splitter) => frame.map_data(|piece| splitter.split(&piece)),
+                None => frame,
             });
             Body::http_body_unsync(StreamBody::new(Box::pin(futures::StreamExt::fuse(frames))))
         })

@@ -11,6 +11,7 @@ mod attributes;
 mod body;
 mod buckets;
 mod checksum;
+mod chunk_splitter;
 mod conditions;
 mod error;
 mod listing;

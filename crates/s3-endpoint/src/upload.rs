@@ -17,7 +17,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 /// S3's limit for one request.
 const MAX_BYTES: u64 = 5 << 30;
-/// `s3s` holds each chunk of `aws-chunked` whole. Usual ones have 64 KiB to 1 MiB.
+/// `s3s` holds each signed chunk of `aws-chunked` whole. Usual ones have 64 KiB to 1 MiB.
 const MAX_CHUNK_BYTES: u64 = 16 << 20;
 /// For the framing of chunks, and bytes that arrive together with the end of one.
 const SLACK_BYTES: u64 = 1 << 20;
