@@ -270,11 +270,12 @@ impl Sums {
         let (residual, weight, deviance) = match family {
             Family::Linear => (outcome - predictor, 1.0, (outcome - predictor).powi(2)),
             Family::Logistic => {
-                // This form cannot overflow.
+                // This form cannot overflow, and keeps the residual where the mean rounds to 1.
                 let odds = (-predictor.abs()).exp();
-                let mean = if predictor < 0.0 { odds } else { 1.0 } / (1.0 + odds);
+                let tail = odds / (1.0 + odds);
+                let residual = if predictor < 0.0 { outcome - tail } else { outcome - 1.0 + tail };
                 let loss = predictor.max(0.0) - outcome * predictor + odds.ln_1p();
-                (outcome - mean, odds / (1.0 + odds).powi(2), 2.0 * loss)
+                (residual, odds / (1.0 + odds).powi(2), 2.0 * loss)
             }
         };
         self.rows += 1.0;

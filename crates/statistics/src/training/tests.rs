@@ -97,6 +97,18 @@ fn a_refusal_depends_on_neither_the_order_of_rows_nor_the_coefficients() {
     }
 }
 
+#[test]
+fn a_nearly_certain_outcome_keeps_its_residual() {
+    let design =
+        Design { family: Family::Logistic, outcome: "y".parse().unwrap(), features: vec![] };
+    for (row, sign) in [("1,1", 1.0), ("0,1", -1.0)] {
+        let csv = table(&[(row, 20)]);
+        let site = design.tally(&[sign * 40.0], Reader::new(csv.as_bytes()).unwrap(), 0).unwrap();
+        let sums = design::Sums::of_total(&design, &Total::of_one_site(&site)).unwrap();
+        assert_close(sums.score[0], sign * 20.0 * (-40.0_f64).exp());
+    }
+}
+
 fn update(model: &Model, returned: [f64; 4]) -> Result<Vec<u64>, Error> {
     model.update(returned.map(f64::to_le_bytes).as_flattened())
 }
