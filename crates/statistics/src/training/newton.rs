@@ -26,6 +26,8 @@ struct Point {
     coefficients: Vec<f64>,
     objective: f64,
     rows: f64,
+    /// Whether the objective had settled, but the step was still large.
+    is_drifting: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -99,11 +101,14 @@ impl Newton {
         // A linear fit needs its second round for the residuals.
         let has_converged = previous.is_some()
             && (!is_logistic || dot(&step, &sums.score) < TOLERANCE * (objective + 0.1));
+        let was_drifting = previous.is_some_and(|previous| previous.is_drifting);
         let next = self.coefficients.iter().zip(&step).map(|(value, step)| value + step).collect();
         let coefficients = std::mem::replace(&mut self.coefficients, next);
-        self.previous = Some(Point { coefficients, objective, rows: sums.rows });
-        if has_converged && is_logistic && self.is_large(&step) {
-            return refuse(SEPARATION);
+        let is_drifting = has_converged && is_logistic && self.is_large(&step);
+        self.previous = Some(Point { coefficients, objective, rows: sums.rows, is_drifting });
+        // With correlated features one such step is normal, and the next one is tiny.
+        if is_drifting {
+            return if was_drifting { refuse(SEPARATION) } else { Ok(None) };
         }
         Ok(has_converged.then(|| self.regression(&sums, &factor)))
     }

@@ -61,6 +61,16 @@ fn the_unit_and_origin_of_a_feature_do_not_matter() {
 }
 
 #[test]
+fn correlated_features_are_not_taken_for_separation() {
+    let mut csv = String::from("y,x,square\n");
+    for (x, events) in [(100, 19), (101, 13), (102, 5), (103, 4)] {
+        csv.extend((0..100).map(|row| format!("{},{x},{}\n", u8::from(row < events), x * x)));
+    }
+    let fitted = fit(Family::Logistic, "y x square", 0.0, &csv).unwrap();
+    assert_close(fitted.coefficients[2].estimate, -0.006_063_58);
+}
+
+#[test]
 fn unusable_tables_are_refused_with_their_cause_and_without_values() {
     let mixed = |row, times| table(&[("0,1", 5), ("1,1", 5), (row, times)]);
     let separated = table(&[("0,1", 5), ("1,2", 5)]);
