@@ -101,7 +101,7 @@ impl Layout {
             (!is_noisy && rows.iter().any(|row| row.low.is_some()), "The intervals cover the rounding of each site's sums. Narrower bounds reduce it, and --checked increases it."),
             (has(&["sum", "mean", "variance"]), "Missing values are left out, and values outside their bounds are clipped."),
             (matches_text, "Categories must match exactly, including case, so NA does not match an empty cell. --histogram counts other spellings as (other)."),
-            (has(&["quantile"]), "A quantile is interpolated, so it may be off by up to one bin."),
+            (has(&["quantile"]), "A quantile is interpolated, so it may be off by up to one bin. One outside the bins is shown as the nearest edge."),
             (has(&["survival"]), "Times are rounded up to the end of their interval. If rows are censored within intervals, the curve is too high; narrower intervals reduce that."),
         ]
         .into_iter()
