@@ -142,7 +142,8 @@ def test_every_key_is_listed_once_and_can_be_deleted(s3, bucket):
         assert [it["Prefix"] for it in top["CommonPrefixes"]] == ["../", "/", "a/"]
         assert len(top["Contents"]) == 6
     assert code(s3.delete_bucket, Bucket=bucket) == "BucketNotEmpty"
-    s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": key} for key in keys]})
+    answer = s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": key} for key in keys]})
+    assert [it["Key"] for it in answer["Deleted"]] == keys
     s3.delete_bucket(Bucket=bucket)
 
 

@@ -23,6 +23,7 @@ mod request_checks;
 mod server;
 mod upload;
 mod write;
+mod xml;
 
 pub use access_key::{AccessKey, KeyRights};
 pub use server::serve;

@@ -1,7 +1,7 @@
 //! Accepts connections, and limits their number and their idle time.
 
 use crate::{
-    ServerConfig, access::Access, body::BodyMeter, operations::Operations, request_checks,
+    ServerConfig, access::Access, body::BodyMeter, operations::Operations, request_checks, xml,
 };
 use client::{DataDir, connect::Tcp};
 use hyper::{
@@ -106,7 +106,7 @@ async fn answer(service: S3Service, request: Request<Incoming>) -> io::Result<Ht
             Ok(()) => {
                 let response = service.call(meter.attach(request)).await;
                 let response = response.map_err(|error| io::Error::other(StdError::from(error)))?;
-                meter.take_failure().map_or_else(|| explain(response), Err)
+                meter.take_failure().map_or_else(|| explain(xml::correct(response)), Err)
             }
             Err(error) => Err(error),
         };
