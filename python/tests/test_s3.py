@@ -119,6 +119,8 @@ def test_an_object_keeps_its_content_and_metadata(s3, at):
     for wanted, content in [("2-4", b"234"), ("8-", b"89"), ("-3", b"789"), ("9-99", b"9")]:
         assert read(s3, **at, Range=f"bytes={wanted}") == content
     assert code(s3.get_object, **at, Range="bytes=10-") == "InvalidRange"
+    for operation in [s3.get_object, s3.head_object]:
+        assert operation(**at, ResponseContentType="text/plain")["ContentType"] == "text/plain"
     assert code(s3.get_object, **at, IfNoneMatch=etag) == "304"
     assert code(s3.get_object, **at, IfMatch='"other"') == "PreconditionFailed"
     copy = at | {"Key": "copy"}

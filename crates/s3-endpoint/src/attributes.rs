@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime};
 const METADATA: &str = "x-amz-meta-";
 /// Four times S3's limit. The rest of the node's limit is for checksums and the sizes of parts.
 const METADATA_BYTES: usize = 8 << 10;
-const STANDARD: [&str; 6] = [
+pub(crate) const STANDARD: [&str; 6] = [
     "cache-control",
     "content-disposition",
     "content-encoding",

@@ -201,10 +201,12 @@ fn select(
     headers.extend(attributes::headers(object, &|name| {
         is_metadata(name) || (wants_checksum && is_checksum(name))
     }));
-    // `s3s` sets the headers that the query overrides.
-    for (name, _) in query(uri) {
-        if let Some(name) = name.strip_prefix("response-").filter(|name| is_metadata(name)) {
-            headers.remove(name);
+    // `s3s` applies these overrides only to GET.
+    for (parameter, value) in query(uri) {
+        let wanted = parameter.strip_prefix("response-");
+        if let Some(name) = attributes::STANDARD.into_iter().find(|it| Some(*it) == wanted) {
+            let invalid = |_| s3_error!(InvalidArgument, "{parameter} is not a valid header");
+            headers.insert(name, HeaderValue::from_str(&value).map_err(invalid)?);
         }
     }
     Ok((range, headers))
