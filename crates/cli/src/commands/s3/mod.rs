@@ -29,7 +29,8 @@ Examples:
 const TRUST: &str = "\
 Unless [gateway.tls] names a certificate, clients must trust your authority:
   polity key authority > lab.pem
-  export AWS_CA_BUNDLE=$PWD/lab.pem RCLONE_CA_CERT=$PWD/lab.pem";
+  export AWS_CA_BUNDLE=$PWD/lab.pem RCLONE_CA_CERT=$PWD/lab.pem
+Older versions of rclone fail with AWS_CA_BUNDLE; run: AWS_CA_BUNDLE= rclone ...";
 
 /// `polity s3`
 #[derive(Debug, clap::Args)]
