@@ -11,6 +11,7 @@ use x509_cert::{
 
 /// `tcg-kp-EKCertificate`.
 const ENDORSEMENT_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.23.133.8.1");
+const INTEGER_TAG: u8 = 2;
 
 /// Authorities that the verifier trusts to certify only genuine TPMs. A TPM presents no chain, so one
 /// of them must be the direct issuer.
@@ -70,8 +71,19 @@ impl Makers {
 /// The certificate and its signed bytes. A TPM may store padding after it.
 fn read(stored: &[u8]) -> der::Result<(Certificate, &[u8])> {
     let bytes = SliceReader::new(stored)?.tlv_bytes()?;
-    let signed = SliceReader::new(AnyRef::from_der(bytes)?.value())?.tlv_bytes()?;
-    Ok((Certificate::from_der(bytes)?, signed))
+    let content = AnyRef::from_der(bytes)?.value();
+    let signed = SliceReader::new(content)?.tlv_bytes()?;
+    let fields = AnyRef::from_der(signed)?.value();
+    let mut reader = SliceReader::new(fields)?;
+    let (version, serial) = (reader.tlv_bytes()?, reader.tlv_bytes()?);
+    // Some of Nuvoton's serial numbers have leading zeros, which DER forbids. No check needs the
+    // number, so the parser gets a valid one.
+    let mut valid = bytes.to_vec();
+    if let [INTEGER_TAG, _, 0, ..] = serial {
+        let headers = (bytes.len() - content.len()) + (signed.len() - fields.len());
+        valid[headers + version.len() + 2] = 1;
+    }
+    Ok((Certificate::from_der(&valid)?, signed))
 }
 
 fn has_signed(maker: &Certificate, certificate: &Certificate, signed: &[u8]) -> der::Result<bool> {
@@ -87,4 +99,24 @@ fn has_signed(maker: &Certificate, certificate: &Certificate, signed: &[u8]) -> 
                 && *it.signature_alg_id() == signature_id[..]
                 && it.verify_signature(key, signed, signature).is_ok()
         }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Signed with its own Ed25519 key. Its serial number has the bytes 0 and 1.
+    const PADDED_SERIAL: &str = "\
+        MIHUMIGHoAMCAQICAgABMAUGAytlcDAMMQowCAYDVQQDDAFtMB4XDTI2MTIyOTIwMDAyNVoXDTI3MDEwNzIwMDAy\
+        NVowDDEKMAgGA1UEAwwBbTAqMAUGAytlcAMhAAmVmiRam6E67XJlqF2L+KIh7Y91PxHxmCGTpDMN8iaiow0wCzAJ\
+        BgNVHRMEAjAAMAUGAytlcANBACoBPzVT8+8XkKT+TazxeG3TWFiBlKEtYV79XZ8TmCq8NI68KGCxGcIJ66HcNGMw\
+        IJJ7CeVM0M4mBMiannkDEAI=";
+
+    #[test]
+    fn a_serial_number_may_have_leading_zeros() {
+        let stored = data_encoding::BASE64.decode(PADDED_SERIAL.as_bytes()).unwrap();
+        assert!(Certificate::from_der(&stored).is_err());
+        let (certificate, signed) = read(&stored).unwrap();
+        assert_eq!(has_signed(&certificate, &certificate, signed), Ok(true));
+    }
 }
