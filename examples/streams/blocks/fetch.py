@@ -17,15 +17,20 @@ SHA256 = "ae725b2cb703a39a2ba1ba931c48f9dbafe02da03186741f13f0683d700a6b99"
 BLOCK = re.compile(r".*/block-(main|test)-(\d-\d{3}-\d{3})(?:-bad)?\.(txt|bin)")
 
 
+def cached(home: Path) -> Path | None:
+    """The crate in cargo's cache."""
+    paths = home.glob(f"registry/cache/*/{NAME}-{VERSION}.crate")
+    return next((p for p in paths if hashlib.sha256(p.read_bytes()).hexdigest() == SHA256), None)
+
+
 def download() -> Path:
-    """Has cargo fetch the crate into its cache."""
+    """Has cargo fetch the crate into its cache, unless it is there."""
+    home = Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo"))
+    if path := cached(home):
+        return path
     command = [os.environ.get("CARGO", "cargo"), "info", "--quiet", f"{NAME}@{VERSION}"]
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
-    home = Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo"))
-    for path in home.glob(f"registry/cache/*/{NAME}-{VERSION}.crate"):
-        if hashlib.sha256(path.read_bytes()).hexdigest() == SHA256:
-            return path
-    sys.exit(f"{home} has no {NAME} {VERSION} with the SHA-256 {SHA256}")
+    return cached(home) or sys.exit(f"{home} has no {NAME} {VERSION} with the SHA-256 {SHA256}")
 
 
 def main() -> None:
