@@ -140,12 +140,24 @@ impl Datasets {
                 "its operator has blocked {name}; leave out one of them with --without"
             )));
         }
+        if let Some(node) = plan.aggregators.iter().find(|it| self.is_excluded(**it)) {
+            let name = members::quoted(self.context.home.chain.ledger().roster(), node);
+            return Err(Failure::Refused(format!(
+                "it has quarantined or banned {name}; name other aggregators with --aggregator"
+            )));
+        }
         plan.check_parties(asker, |node| self.party_of(*node).ok()).map_err(Failure::refused)
     }
 
     fn is_blocked(&self, node: PublicKey) -> bool {
         let is_blocked = |key| self.context.restrictions.of(&key).is_blocked;
         is_blocked(node) || self.owner_of(node).is_ok_and(is_blocked)
+    }
+
+    /// Whether the node or its owner is quarantined or banned.
+    pub(crate) fn is_excluded(&self, node: PublicKey) -> bool {
+        let is_excluded = |key| self.context.restrictions.of(&key).is_excluded;
+        is_excluded(node) || self.owner_of(node).is_ok_and(is_excluded)
     }
 
     pub(crate) fn owner_of(&self, node: PublicKey) -> Result<PublicKey, Failure> {

@@ -93,6 +93,8 @@ impl Datasets {
                 _ => {}
             }
         }
+        self.context.restrictions.known().await;
+        selection.exclude_aggregators(|node| self.is_excluded(node));
         let silent = silent_owners(&answers, roster).into_iter();
         selection
             .notes

@@ -53,6 +53,16 @@ impl Selection {
         self.left_out.push((site, failure));
     }
 
+    /// Keeps quarantined and banned nodes from aggregating. They can still be sites.
+    pub(super) fn exclude_aggregators(&mut self, is_excluded: impl Fn(PublicKey) -> bool) {
+        for node in self.sites.iter().chain(self.named_aggregators.iter().flatten()) {
+            if is_excluded(*node) {
+                let cause = "you have quarantined or banned it; see: polity trust list";
+                self.failed_aggregators.insert(*node, Failure::refused(cause));
+            }
+        }
+    }
+
     /// Checks that the question can go on with these sites.
     pub(super) fn check_sites(&self, dataset: &str) -> Result<(), ApiError> {
         let is_enough = self.sites.len() >= MIN_SITES;
@@ -186,5 +196,39 @@ impl Selection {
 
     fn name(&self, node: &PublicKey) -> String {
         members::name(&self.roster, node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use protocol::{Height, NodeRecord, OwnerRecord, datasets::question::Query};
+
+    #[test]
+    fn an_excluded_node_stays_a_site_but_never_aggregates() {
+        let node = |n: u8| PublicKey([100 + n; 32]);
+        let mut roster = Roster::default();
+        for n in 1..=4_u8 {
+            let (owner, name) = (PublicKey([n; 32]), format!("lab{n}"));
+            let record =
+                OwnerRecord { name, sponsor: None, seconds: BTreeSet::new(), barred: None };
+            roster.set_owner(owner, record);
+            roster.set_node(node(n), NodeRecord { owner, since: Height(0) });
+        }
+        let roster = Arc::new(roster);
+        let question = Question::Statistics { query: Query::default(), checked: false };
+        let sites = [2, 3, 4].map(node);
+        for excluded in sites {
+            let choose = |named: Vec<BTreeSet<PublicKey>>| {
+                let mut selection = Selection::new(roster.clone(), node(1), named, false);
+                selection.sites = sites.to_vec();
+                selection.exclude_aggregators(|it| it == excluded);
+                assert_eq!(selection.sites, sites);
+                selection.aggregators(&question)
+            };
+            assert!(!choose(Vec::new()).unwrap().contains(&excluded));
+            let error = choose(sites.map(|site| BTreeSet::from([site])).to_vec()).unwrap_err();
+            assert!(error.message.contains("quarantined or banned"), "{}", error.message);
+        }
     }
 }
