@@ -1,5 +1,6 @@
 //! `polity doctor`: checks this machine, its node and its peers, and suggests what to do.
 
+mod accounts;
 mod check;
 mod clock;
 mod datasets;
@@ -13,6 +14,7 @@ mod ports;
 mod python;
 mod running;
 mod services;
+mod tiers;
 mod trust;
 
 use super::Context;
@@ -128,6 +130,10 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
         checks.extend(
             tokio::time::timeout(ANSWER_TIMEOUT, services::checks(&node)).await.unwrap_or_default(),
         );
+        let tiers = tiers::checks(&node);
+        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, tiers).await.unwrap_or_default());
+        let accounts = accounts::checks(&node);
+        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, accounts).await.unwrap_or_default());
     }
     checks
 }
