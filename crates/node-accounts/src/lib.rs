@@ -22,7 +22,7 @@ mod wire;
 
 use anyhow::{Context, ensure};
 use api::{ApiError, Code, NodeApi, Reply};
-use concurrency::{StreamLimits, StreamPermits, blocking, lock};
+use concurrency::{StreamLimits, StreamPermits, block_in_place, blocking, lock};
 use futures::FutureExt;
 use identity::PublicKey;
 use node_core::{
@@ -161,5 +161,9 @@ impl Capability for AccountService {
 
     fn is_busy(&self) -> Reply<'_, bool> {
         async { Ok(false) }.boxed()
+    }
+
+    fn metrics(&self) -> String {
+        self.store.get().map(|store| block_in_place(|| store.metrics())).unwrap_or_default()
     }
 }

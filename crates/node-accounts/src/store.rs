@@ -16,6 +16,7 @@ use node_core::{
     chain::Chain,
     errors::{internal, refused},
     home::Home,
+    metrics::MetricsText,
 };
 use protocol::{
     Job, JobId, NoResult, Outcome, ProvenValidators, Reveal, TaskIndex,
@@ -174,6 +175,25 @@ impl AccountStore {
         let own = ledger.roster().nodes().filter(|(_, record)| record.owner == owner);
         let own: BTreeSet<_> = own.map(|(node, record)| (record.since, *node)).collect();
         own.into_iter().map(|(_, node)| node).collect()
+    }
+
+    /// Empty unless this owner gives credit. Has no owners or amounts, because reading metrics needs
+    /// fewer rights than reading accounts.
+    pub(crate) fn metrics(&self) -> String {
+        let machines = self.machines();
+        let state = lock(&self.state);
+        let mut limited = state.accounts.accounts();
+        limited.retain(|it| it.credit_given.is_some());
+        if limited.is_empty() {
+            return String::new();
+        }
+        let open =
+            limited.iter().filter(|it| state.accounts.has_credit(it.owner, machines)).count();
+        let (mut text, name) = (MetricsText::default(), "polity_account_credits");
+        text.header(name, "Owners with a credit, by whether this node starts their tasks", "gauge");
+        text.line(name, &[("state", "available")], open);
+        text.line(name, &[("state", "exhausted")], limited.len() - open);
+        text.into_string()
     }
 
     fn machines(&self) -> usize {

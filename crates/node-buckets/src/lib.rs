@@ -29,7 +29,10 @@ use api::{
 };
 use futures::FutureExt;
 use node_catalog::CatalogReplica;
-use node_core::{Call, Capability, NodeContext, Routes, TaskSet, errors::unavailable, home::Home};
+use node_core::{
+    Call, Capability, NodeContext, Routes, TaskSet, errors::unavailable, home::Home,
+    metrics::MetricsText,
+};
 use objects::{Cid, FileLink};
 use protocol::{catalog::Name, printable};
 use std::{collections::BTreeMap, net::Ipv4Addr, ops::Range, sync::Arc};
@@ -98,6 +101,20 @@ impl Capability for Buckets {
     fn is_busy(&self) -> Reply<'_, bool> {
         // Pending changes are durable, and the next start flushes them.
         async { Ok(false) }.boxed()
+    }
+
+    fn metrics(&self) -> String {
+        let (count, bytes) = self.local_table(|table| (table.buckets.len(), table.pending_bytes()));
+        if count == 0 {
+            return String::new();
+        }
+        let mut text = MetricsText::default();
+        let (buckets, pending) = ("polity_buckets", "polity_bucket_pending_bytes");
+        text.header(buckets, "Buckets of this cluster", "gauge");
+        text.line(buckets, &[], count);
+        text.header(pending, "Size of the changes that no index contains yet", "gauge");
+        text.line(pending, &[], bytes);
+        text.into_string()
     }
 }
 

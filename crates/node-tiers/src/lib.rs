@@ -11,6 +11,7 @@ mod eviction;
 mod forecast;
 mod in_use;
 mod jobs;
+mod metrics;
 mod mover;
 mod policies;
 mod recall;
@@ -18,7 +19,10 @@ mod requests;
 mod restore;
 mod settings;
 
-use api::{ApiError, Code, NodeApi, Reply, tiers::Tier};
+use api::{
+    ApiError, Code, NodeApi, Reply,
+    tiers::{Tier, TierInfo},
+};
 use concurrency::lock;
 use futures::FutureExt;
 use identity::PublicKey;
@@ -65,6 +69,8 @@ pub struct Tiers {
     changed: Notify,
     /// Why the last pass over the policies failed.
     problem: Mutex<Option<String>>,
+    /// The last totals of each tier, because the metrics cannot wait for the store.
+    totals: Mutex<Vec<TierInfo>>,
 }
 
 impl Tiers {
@@ -98,6 +104,7 @@ impl Tiers {
             ordered: Mutex::default(),
             changed: Notify::new(),
             problem: Mutex::default(),
+            totals: Mutex::default(),
         });
         tiers.preserve_inventories().await?;
         Ok(tiers)
@@ -142,6 +149,7 @@ impl Capability for Tiers {
                 () = self.evict_when_needed().boxed() => {}
                 () = self.apply_policies_regularly().boxed() => {}
                 () = self.prefetch_inputs().boxed() => {}
+                () = self.count_regularly().boxed() => {}
             }
             Ok(())
         });
@@ -163,6 +171,10 @@ impl Capability for Tiers {
 
     fn is_busy(&self) -> Reply<'_, bool> {
         async { Ok(self.turn.try_lock().is_err() || !lock(&self.writing).is_empty()) }.boxed()
+    }
+
+    fn metrics(&self) -> String {
+        metrics::text(&lock(&self.totals))
     }
 }
 

@@ -41,7 +41,8 @@ pub(crate) fn add_problem(report: &mut TierReport, problem: String) {
 }
 
 impl Tiers {
-    async fn info(&self) -> Result<TiersInfo> {
+    /// Also updates the totals that the metrics show.
+    pub(crate) async fn info(&self) -> Result<TiersInfo> {
         let settings = self.settings.borrow().clone();
         let mut tiers = Vec::new();
         for (tier, settings) in settings.tiers {
@@ -68,6 +69,7 @@ impl Tiers {
                     .or_else(|| settings.is_restoring.then(unfinished)),
             });
         }
+        lock(&self.totals).clone_from(&tiers);
         let (hot_bytes, capacity_bytes) = self.usage().await?;
         let problem = self.pressure.outcome.borrow().clone().or(lock(&self.problem).clone());
         Ok(TiersInfo { hot_bytes, capacity_bytes, tiers, policies: settings.policies, problem })

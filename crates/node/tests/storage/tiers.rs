@@ -109,6 +109,9 @@ fn a_node_holds_five_times_its_quota_and_all_comes_back_from_tier_and_key() {
     let pinned = network.ok("put in-pinned");
     network.ok("storage gc --grace 0s");
     assert!(network.tiers().hot_bytes <= QUOTA_BYTES);
+    let metrics = crate::test_network::api_client::metrics(&network.homes[0]);
+    assert!(metrics.contains("polity_tier_damaged_bundles{tier=\"cold\"} 0\n"), "{metrics}");
+    assert!(!metrics.contains("polity_bucket") && !metrics.contains("polity_account"), "{metrics}");
     let packs = listing(&network.homes[0]).into_iter().filter(|(name, _)| name.ends_with(".pack"));
     assert!(packs.map(|(_, bytes)| bytes.len() as u64).sum::<u64>() < 2 * QUOTA_BYTES);
     network.ok(&format!("{SWEEP} --verify single -o out"));
