@@ -1,6 +1,7 @@
 //! Runs a tier's program once, in a process group of its own.
 
 use crate::{EXCERPT_CHARS, excerpt};
+use concurrency::Watchdog;
 use protocol::port::{ArchiveError, MAX_ARCHIVED_BYTES};
 use rustix::{
     io::Errno,
@@ -51,6 +52,8 @@ pub(crate) async fn run(
             ))
         })?;
     let group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+    // A `put` that outlives a killed node could replace a newer inventory.
+    let _watchdog = Watchdog::start(&child);
     let (stdout, mut stderr) =
         child.stdout.take().zip(child.stderr.take()).expect("both are pipes");
     let exit = async {

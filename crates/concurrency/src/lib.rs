@@ -4,7 +4,9 @@
 mod locks;
 mod stream_permits;
 mod threads;
+mod watchdog;
 
 pub use locks::{get_mut, lock, read_lock, write_lock};
 pub use stream_permits::{IsAdmitted, StreamLimits, StreamPermit, StreamPermits};
 pub use threads::{Interrupted, block_in_place, blocking, try_blocking};
+pub use watchdog::Watchdog;
