@@ -7,7 +7,7 @@ use crate::{
     wire::{ACCOUNTS, Connection, Message},
 };
 use api::{ApiError, Code};
-use concurrency::lock;
+use concurrency::{Watchdog, lock};
 use identity::{PublicKey, Signed};
 use node_core::errors::refused;
 use protocol::{
@@ -78,11 +78,14 @@ impl AccountService {
         let mut command = Command::new(program);
         command.args(args).stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
         command.env("POLITY_DEBTOR", debtor.to_string()).env("POLITY_AMOUNT", amount.to_string());
-        command.env("POLITY_REFERENCE", &reference);
-        match timeout(PROGRAM_TIMEOUT, command.status())
-            .await
-            .unwrap_or_else(|late| Err(late.into()))
-        {
+        command.env("POLITY_REFERENCE", &reference).process_group(0);
+        let run = async {
+            let mut child = command.spawn()?;
+            let _watchdog = Watchdog::start(&child);
+            child.wait().await
+        };
+        let status = timeout(PROGRAM_TIMEOUT, run).await.unwrap_or_else(|late| Err(late.into()));
+        match status {
             Ok(status) if status.success() => store.settle(debtor, amount, reference).await,
             Ok(_) => Err(refused("its payment program does not confirm it")),
             Err(error) => {
