@@ -88,6 +88,15 @@ impl Tiers {
             return Ok(MAX_PAUSE_MS);
         }
         self.store.save_uses().await.map_err(blob_error)?;
+        match self.buckets.update_names().await {
+            Ok(diverged) => {
+                for problem in diverged {
+                    tracing::warn!(%problem, "the tiers miss the writes to a bucket");
+                }
+            }
+            // Tiers also work while the cluster has no majority.
+            Err(error) => tracing::debug!(%error, "cannot check the names of buckets"),
+        }
         let names = self.names().await?;
         let hot_roots = self.hot_roots(&names).await?;
         let pause_ms = self.apply_policies(&names, hot_roots.clone()).await;

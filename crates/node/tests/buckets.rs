@@ -214,6 +214,7 @@ fn a_sync_reports_a_bucket_whose_name_another_cluster_has_taken() {
         (sync().code != Some(0)).then_some(())
     });
     assert!(sync().err.contains("another copy of the bucket"));
+    until("the warning", || node.log().contains("the tiers miss the writes").then_some(()));
     node.polity(&["name", "remove", "data"]).ok();
     sync().ok();
 }
