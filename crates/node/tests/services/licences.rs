@@ -97,8 +97,9 @@ fn each_of_the_four_licences_is_used_exhausted_and_ended() {
     assert_eq!(give(dir, first, "call:other").statuses(dir, here), [401]);
     assert_eq!(give(dir, first, "call:env --slot admin").statuses(dir, here), [401]);
 
+    // The licence must outlast four commands on a busy machine. It expires during the next steps.
     let expiring = ["", " --calls 9"].map(|more| {
-        let licence = give(dir, first, &format!("call:env --offline --until 10s{more}"));
+        let licence = give(dir, first, &format!("call:env --offline --until 45s{more}"));
         assert_eq!(licence.statuses(dir, here), [201]);
         fails(run(first, &format!("grant revoke {}", licence.id)), "cannot be revoked");
         licence
