@@ -16,6 +16,10 @@ import * as viem from "viem";
 
 const { fwss, fwssView, pdp, serviceProviderRegistry } = calibration.contracts;
 const abi = [viem.multicall3Abi, fwssView.abi, pdp.abi, serviceProviderRegistry.abi].flat();
+const BLOCK = "0x7fffffff";
+const ACTIVE_PIECES = viem
+  .toFunctionSelector(viem.getAbiItem({ abi, name: "getActivePieces" }))
+  .slice(2);
 const SOMEBODY = `0x${"1".repeat(40)}`;
 export const PARTIES = { serviceProvider: SOMEBODY, payee: `0x${"2".repeat(40)}` };
 
@@ -162,7 +166,11 @@ function chain(providers, dataSets) {
     return viem.encodeFunctionResult({ abi, functionName, result });
   };
   return (_route, body) => {
-    const { id, params } = JSON.parse(body);
+    const { id, method, params } = JSON.parse(body);
+    if (method === "eth_blockNumber") return [200, { jsonrpc: "2.0", id, result: BLOCK }];
+    if (params[0].data.includes(ACTIVE_PIECES) && params[1] !== BLOCK) {
+      return [400, ["pages of pieces must come from one block"]];
+    }
     return [200, { jsonrpc: "2.0", id, result: call(params[0].data) }];
   };
 }

@@ -11,7 +11,7 @@ import { getPdpDataSets } from "@filoz/synapse-core/warm-storage";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { createClient, http, isHex } from "viem";
+import { createClient, custom, http, isHex } from "viem";
 import { privateKeyToAccount } from "viem/accounts";
 
 /** @typedef {import("@filoz/synapse-core/warm-storage").PdpDataSet} DataSet */
@@ -38,11 +38,25 @@ function connect({ network, providers = "", label = "default", rpc }) {
 }
 
 /**
+ * A client that reads every contract at the current block. The SDK has no option for that.
+ * @param {Tier["client"]} client
+ */
+async function atCurrentBlock(client) {
+  const block = await client.request({ method: "eth_blockNumber" });
+  /** @param {{ method: any, params: any }} call */
+  const request = ({ method, params }) =>
+    client.request({ method, params: method === "eth_call" ? [params[0], block] : params });
+  return createClient({ chain: client.chain, transport: custom({ request }, { retryCount: 0 }) });
+}
+
+/**
  * The tier's data sets, and all copies in them, the oldest first.
  * @param {Tier} tier
  */
-async function survey({ client, label }) {
-  const { address } = client.account;
+async function survey(tier) {
+  const [{ address }, { label }] = [tier.client.account, tier];
+  // Pages go by offset, so a removal between two of them would hide a piece.
+  const client = await atCurrentBlock(tier.client);
   const all = await getPdpDataSets(client, { address });
   const dataSets = all.filter((dataSet) => dataSet.live && dataSet.metadata.polity === label);
   /** @type {Copy[]} */
