@@ -204,6 +204,7 @@ fn a_licence_is_bought_once_at_the_published_price_and_within_the_credit() {
         assert!(run(node, &call).ok().out.contains("REQUEST_METHOD=GET"));
     }
     fails(run(node, &call), "used up");
+    assert_eq!(run(node, "grant list --json").ok().json()[0]["state"], "unknown");
     for (at, balance) in [(0, "6"), (1, "-6")] {
         let accounts = run(network.node(at), "account list --json").ok().json().to_string();
         assert!(accounts.contains(&format!(r#""balance":"{balance}""#)), "{accounts}");

@@ -28,6 +28,9 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
             (chain.last().by, &chain.last().payload);
         let left = status.as_ref().map_or([None; 2], |it| [it.calls_left, it.bytes_left]);
         let spent = status.as_ref().and_then(|it| it.spent);
+        // Only the nodes that serve a licence count its calls and bytes.
+        let lacks_count = (limits.calls.is_some() && left[0].is_none())
+            || (limits.bytes.is_some() && left[1].is_none());
         let state = match status {
             _ if *until < machine::now() => "expired",
             None => "unchecked",
@@ -35,10 +38,17 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
             Some(_) if refusal.is_some() => "invalid",
             Some(_) if left.contains(&Some(0)) && !limits.offline => "used up",
             Some(_) if limits.budget.is_some() && spent >= limits.budget => "used up",
+            Some(_) if lacks_count => "unknown",
             Some(_) => "valid",
         };
         if let Some(reason) = refusal.filter(|_| state == "invalid") {
             context.out.print_message(format!("{}: {reason}", text::short_id(chain.id())));
+        }
+        if state == "unknown" {
+            let id = text::short_id(chain.id());
+            context.out.print_message(format!(
+                "{id}: only the nodes that serve this licence know how much of it is left"
+            ));
         }
         entries.push(json!({
             "grant": chain.id(), "by": by, "holder": holder, "may": may, "labels": labels,
