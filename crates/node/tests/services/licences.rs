@@ -205,6 +205,7 @@ fn a_licence_is_bought_once_at_the_published_price_and_within_the_credit() {
     }
     fails(run(node, &call), "used up");
     assert_eq!(run(node, "grant list --json").ok().json()[0]["state"], "unknown");
+    assert!(run(node, "account list").ok().out.contains("count in full when bought"));
     for (at, balance) in [(0, "6"), (1, "-6")] {
         let accounts = run(network.node(at), "account list --json").ok().json().to_string();
         assert!(accounts.contains(&format!(r#""balance":"{balance}""#)), "{accounts}");

@@ -159,6 +159,12 @@ fn describe(info: &AccountInfo) -> String {
     };
     let mut fields =
         vec![("  They used", turnover(&account.provided)), ("  You used", turnover(&account.used))];
+    if [&account.provided, &account.used]
+        .iter()
+        .any(|it| it.calls > 0 || it.bytes > 0 || it.minutes > 0)
+    {
+        fields.push(("  Licences", "count in full when bought, even if unused".into()));
+    }
     fields.extend(account.credit_given.map(|limit| ("  Their credit", limit.to_string())));
     fields.extend(account.credit_received.map(|limit| ("  Your credit", limit.to_string())));
     if account.unacknowledged != Sum::ZERO {
