@@ -228,6 +228,16 @@ fn a_collection_keeps_a_named_file_whose_bundle_is_damaged() {
 }
 
 #[test]
+fn a_refused_tier_leaves_no_key_or_says_that_it_stays() {
+    let mut network = TestNetwork::up(1, |_| String::new());
+    network.fails("storage tier add cold ./cold", "does not exist");
+    assert!(!network.path("polity-cold.key").exists());
+    network.add_directory("cold");
+    network.fails("storage tier add warm ./cold", "The new key stays in");
+    assert!(network.path("polity-warm.key").exists());
+}
+
+#[test]
 fn a_kill_in_any_step_of_a_move_loses_nothing_and_leaves_no_bundle_behind() {
     let mut network = TestNetwork::up(1, |_| String::new());
     network.add_program();

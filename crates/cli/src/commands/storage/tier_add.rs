@@ -4,6 +4,7 @@ use super::{
     super::Context,
     tier::{self, Which},
 };
+use crate::connect;
 use api::tiers::{TierChange, TierKeyText};
 use client::{exit::Exit, failure::Failure, machine, text, text_file, whole_file};
 use data_encoding::HEXLOWER;
@@ -65,9 +66,17 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let (tier, address) = (args.which.tier, args.address()?);
     let path = args.key_file.unwrap_or_else(|| format!("polity-{tier}.key").into());
-    refuse_within(&path, context.data()?.root(), "be lost together with the node's directory")?;
+    let data = context.data()?;
+    refuse_within(&path, data.root(), "be lost together with the node's directory")?;
+    connect::node(&data)?;
     if let ArchiveAddress::Directory(directory) = &address {
         refuse_within(&path, directory.as_ref(), "lie beside the content that it protects")?;
+        // A node on another machine has other directories.
+        if data.has_node() && matches!(Path::new(directory).try_exists(), Ok(false)) {
+            let message =
+                format!("the directory {} does not exist", text::path(Path::new(directory)));
+            return Err(Failure::usage(message).next("create or mount it, and try again"));
+        }
     }
     let (out, shown) = (context.out, text::path(&path));
     let had_key = path.exists();
@@ -91,6 +100,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         // It could be taken for the right key. After any other failure, the tier may be tied to it.
         Err(failure) if !had_key && failure.message.contains("with another key") => {
             std::fs::remove_file(&path).map_err(|error| Failure::file(&path, &error))?;
+        }
+        Err(_) if !had_key => {
+            out.print_message(format!(
+                "The new key stays in {shown}, and the same command uses it again."
+            ));
         }
         _ => {}
     }
