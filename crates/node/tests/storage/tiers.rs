@@ -238,6 +238,13 @@ fn a_refused_tier_leaves_no_key_or_says_that_it_stays() {
 }
 
 #[test]
+fn a_node_without_tiers_says_that_content_is_in_its_store() {
+    let mut network = TestNetwork::up(1, |_| String::new());
+    network.store("weather", 2, 1_000);
+    network.fails("storage where weather", "is in this node's store");
+}
+
+#[test]
 fn a_kill_in_any_step_of_a_move_loses_nothing_and_leaves_no_bundle_behind() {
     let mut network = TestNetwork::up(1, |_| String::new());
     network.add_program();

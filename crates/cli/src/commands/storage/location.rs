@@ -62,8 +62,8 @@ pub(super) async fn find(
     Ok(call(&connect::node(&context.data()?)?, LocateContent { content }).await?)
 }
 
-/// `polity storage where` for content without shards. `unprotected` is the whole answer where the
-/// node has no tiers, is too old for them, or does not show them to this caller.
+/// `polity storage where` for content without shards. It fails with `unprotected`, as f90a517 does,
+/// where the node has no tiers, is too old for them, or does not show them to this caller.
 pub(super) async fn show(
     content: &ContentName,
     unprotected: Failure,
@@ -71,6 +71,13 @@ pub(super) async fn show(
 ) -> Result<Exit, Failure> {
     let found = match find(content, context).await {
         Ok(found) if !found.tiers.is_empty() => found,
+        Ok(found) if found.missing_blocks == 0 && found.damaged_bytes == 0 => {
+            let size = format_size(found.bytes);
+            context.out.print_message(format!(
+                "All of it ({size}) is in this node's store. The node has no other tier."
+            ));
+            return Err(unprotected);
+        }
         Err(failure) if !matches!(failure.exit, Exit::Usage | Exit::Refused) => {
             return Err(failure);
         }
