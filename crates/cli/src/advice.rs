@@ -47,8 +47,20 @@ const ABOUT_NODE: &[&str] = &[
 ];
 const COMMAND: &str = "polity ";
 /// These words come before a command for somebody else, who has another directory.
-const FOR_OTHERS: [&str; 4] =
-    ["their owner to type: ", "who types: ", "operator can run: ", "for the output of: "];
+const FOR_OTHERS: &[&str] = &[
+    "end it there with: ",
+    "for the output of: ",
+    "on their machines: ",
+    "on their machines with: ",
+    "operator can check with: ",
+    "operator can run: ",
+    "operator can see why, with: ",
+    "owner can use: ",
+    "owner sees why with: ",
+    "owner to run: ",
+    "owner to type: ",
+    "who types: ",
+];
 
 /// Adds `--data DIR` to the commands in `advice` if the user named this directory.
 pub(crate) fn for_data_dir(data: &DataDir, advice: &str) -> String {
@@ -109,6 +121,10 @@ mod tests {
         assert_eq!(with_dir("polity grant list"), "polity --data 'my node' grant list");
         for same in [
             "ask their owner to type: polity grant KEY --may run",
+            "ask that owner to run: polity account settle KEY 1 --reference='Y'",
+            "type on their machines: polity doctor",
+            "look for the problem on their machines with: polity doctor",
+            "the owner of a device can end it there with: polity job cancel",
             "ask an owner of this network to run: polity invite",
             "start it with: polity up --data /srv/polity",
             "the polity runs",

@@ -119,8 +119,14 @@ impl AccountService {
                 self.refresh(vec![peer]).await;
                 return Ok(());
             };
-            failure = refused(format!("the other owner has not settled the payment: {}", printable(&reason, 200)))
-                .next("check the amount and the reference, or ask that owner to run: polity account settle");
+            let why = printable(&reason, 200);
+            let (debtor, quoted) = (store.owner, reference.replace('\'', r#"'"'"'"#));
+            let next = format!(
+                "check the amount and the reference, or ask that owner to run: polity account \
+                 settle {debtor} {amount} --reference='{quoted}'"
+            );
+            failure =
+                refused(format!("the other owner has not settled the payment: {why}")).next(next);
             if reason != NO_PROGRAM {
                 break;
             }

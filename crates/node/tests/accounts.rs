@@ -170,6 +170,8 @@ fn credit_and_payments(nodes: &mut Vec<Node>, task: Sum) {
 
     let paid = |rest: &str| run(debtor, &format!("account paid {rest}"));
     fails(paid("@3 1 --reference BANK-1"), "no payment program");
+    fails(paid("@3 1 --reference BANK-1"), "to run: polity account settle ");
+    fails(paid("@3 1 --reference BANK-1"), " 1 --reference='BANK-1'");
     fails(paid("@2 1 --reference $(true)"), "does not confirm");
     for _ in 0..2 {
         paid(&format!("@2 {debt} --reference BANK-1")).ok();
