@@ -20,6 +20,8 @@ fn check_tiers(info: &TiersInfo) -> Vec<Check> {
     let mut checks = Vec::new();
     for TierInfo { tier, damaged_bundles, problem, .. } in &info.tiers {
         if let Some(problem) = problem {
+            let prefix = format!("the {tier} tier failed: ");
+            let problem = problem.strip_prefix(prefix.as_str()).unwrap_or(problem.as_str());
             let message = format!("The {tier} tier has a problem: {}.", text::escape(problem));
             checks.push(Check::warn("tiers", message).next("polity storage tier list"));
         }
@@ -67,6 +69,7 @@ mod tests {
         assert!(check_tiers(&TiersInfo::default()).is_empty());
         assert_eq!(texts(0, None), ["The node knows of no problem with 1 tier."]);
         assert_eq!(texts(0, Some("timeout")), ["The cold tier has a problem: timeout."]);
+        assert_eq!(texts(0, Some("the cold tier failed: timeout")), texts(0, Some("timeout")));
         assert_eq!(texts(2, None), ["The cold tier has 2 lost or damaged bundles."]);
     }
 }
