@@ -180,7 +180,7 @@ fn summary(ends: &[LastEnd]) -> Option<String> {
     let count = |wanted: LastEnd| ends.iter().filter(|end| **end == wanted).count();
     let number = |count: usize| text::format_number(count as u64);
     let (not_agreed, failed) = (count(LastEnd::NotAgreed), count(LastEnd::Failed));
-    let why: Vec<_> = [(not_agreed, "not agreed"), (failed, "that failed")]
+    let why: Vec<_> = [(not_agreed, "without a result"), (failed, "that failed")]
         .into_iter()
         .filter(|(count, _)| *count > 0)
         .map(|(count, what)| format!("{} {what}", number(count)))
@@ -199,7 +199,7 @@ mod tests {
         let successful = LastEnd::Successful(0, TaskIndex(0));
         let (failed, not_agreed) = (LastEnd::Failed, LastEnd::NotAgreed);
         let ends = [successful, failed, not_agreed, successful, failed];
-        let expected = "running 3 of 5 tasks again: 1 not agreed, 2 that failed";
+        let expected = "running 3 of 5 tasks again: 1 without a result, 2 that failed";
         assert_eq!(summary(&ends).as_deref(), Some(expected));
         assert_eq!(summary(&[successful]), None);
     }

@@ -235,7 +235,7 @@ fn counts_text(counts: &Counts) -> String {
         non_zero(counts.running + counts.seen - counts.disputed, "running"),
         non_zero(counts.disputed, "disputed"),
         non_zero(counts.agreed, "agreed"),
-        non_zero(counts.unsettled, "not agreed"),
+        non_zero(counts.unsettled, "without a result"),
     ]
     .into_iter()
     .flatten()
@@ -256,11 +256,11 @@ mod tests {
         counts.settled = 1;
         counts.running = 2;
         counts.unsettled = 1;
-        assert_eq!(counts_text(&counts), "1 of 4 tasks final (2 running, 1 not agreed)");
+        assert_eq!(counts_text(&counts), "1 of 4 tasks final (2 running, 1 without a result)");
         counts.disputed = 1;
         assert_eq!(
             counts_text(&counts),
-            "1 of 4 tasks final (1 running, 1 disputed, 1 not agreed)"
+            "1 of 4 tasks final (1 running, 1 disputed, 1 without a result)"
         );
     }
 }

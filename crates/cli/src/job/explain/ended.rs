@@ -19,6 +19,17 @@ impl JobFacts<'_> {
                 format!("Cancelled: {} of {tasks} final, {cancelled} cancelled.", summary.settled);
             return Explanation::new(text).next(self.get_command());
         }
+        let stopped = |task: &&TaskDetail| {
+            matches!(task.state, TaskState::Unsettled { why: NotAgreed::OverBudget })
+        };
+        let stopped = self.detail.tasks.iter().filter(stopped).count();
+        if stopped > 0 && stopped == summary.unsettled as usize {
+            let text = format!(
+                "Finished: {} of {tasks} final, {stopped} stopped by the budget.",
+                summary.settled
+            );
+            return Explanation::new(text).next(self.get_command());
+        }
         if summary.unsettled > 0 {
             let text = format!(
                 "Finished: {} of {tasks} final, {} not agreed.",

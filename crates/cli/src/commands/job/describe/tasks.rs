@@ -59,7 +59,7 @@ pub(super) fn show(tasks: &[TaskDetail], job: &str, now: Time, all: bool) -> Str
     part(
         "Not agreed",
         &of(
-            &|task| matches!(&task.state, TaskState::Unsettled { why } if *why != NotAgreed::Cancelled),
+            &|task| matches!(&task.state, TaskState::Unsettled { why } if !matches!(why, NotAgreed::Cancelled | NotAgreed::OverBudget)),
         ),
     );
     part(
@@ -158,6 +158,7 @@ fn state_text(state: &TaskState) -> &'static str {
         TaskState::Disputed => "disputed",
         TaskState::Agreed { .. } => "agreed",
         TaskState::Final { .. } => "final",
+        TaskState::Unsettled { why: NotAgreed::OverBudget } => "stopped",
         TaskState::Unsettled { .. } => "not agreed",
     }
 }
@@ -233,6 +234,12 @@ mod tests {
             counts(&tasks),
             "20 final, 20 agreed, 20 running, 20 waiting, 20 not agreed\n38 × exit 0, 2 × exit 3"
         );
+    }
+
+    #[test]
+    fn tasks_that_a_budget_stopped_are_counted_as_stopped() {
+        let stopped = task(0, TaskState::Unsettled { why: NotAgreed::OverBudget });
+        assert_eq!(counts(&[stopped]), "1 stopped");
     }
 
     #[test]

@@ -98,5 +98,6 @@ fn a_finished_job_is_summarised_with_the_command_for_its_results() {
     check(&ended(end(End::Exit(3)), 1), &["1 of them failed"], get);
     let unsettled = |why| TaskState::Unsettled { why };
     check(&ended(unsettled(NotAgreed::Cancelled), 0), &["Cancelled: 0 of 1 task"], get);
+    check(&ended(unsettled(NotAgreed::OverBudget), 0), &["1 stopped by the budget"], get);
     check(&ended(unsettled(NotAgreed::Expired), 0), &["0 of 1 task final, 1 not agreed"], get);
 }
