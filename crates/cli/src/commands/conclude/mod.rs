@@ -6,6 +6,7 @@ mod joined_outputs;
 mod notes;
 mod replaced_results;
 mod run_context;
+mod trust_watch;
 
 pub(super) use replaced_results::announce;
 pub(super) use run_context::RunContext;
@@ -80,9 +81,17 @@ pub(super) async fn conclude<N: NodeApi>(
         let (tasks, sealed) =
             followed.as_ref().map_or((0, false), |job| (job.table.len(), job.sealed));
         let mut display = ProgressDisplay::new(out, run.data, tasks, sealed);
-        let result =
-            follow(node, followed, known, results, wait_options, interrupted(), &mut display)
-                .await?;
+        let job = followed.as_ref().map(|followed| followed.job);
+        let result = {
+            let following =
+                follow(node, followed, known, results, wait_options, interrupted(), &mut display);
+            let mut following = std::pin::pin!(following);
+            tokio::select! {
+                result = &mut following => result,
+                () = trust_watch::report(node, job, run.data, out) => following.await,
+            }
+        };
+        let result = result?;
         display.close();
         result
     };

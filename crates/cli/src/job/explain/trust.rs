@@ -1,11 +1,18 @@
 //! Explains a job that waits because of blocks, levels, `--min-trust` or `--measured-boot`.
 
 use super::{Explanation, JobFacts, placing::suggestion};
-use api::Ineligible;
+use api::{Ineligible, TaskState};
 use identity::PublicKey;
 use std::collections::BTreeSet;
 
 impl JobFacts<'_> {
+    /// The cause, if a task waits and trust leaves too few parties for it.
+    pub(crate) fn waiting_for_trust(&self) -> Option<Explanation> {
+        let waits =
+            self.detail.tasks.iter().any(|task| matches!(task.state, TaskState::Waiting { .. }));
+        if waits && self.impossible_draw().is_some() { self.why_queued() } else { None }
+    }
+
     /// Says so if trust leaves fewer parties than must agree.
     pub(super) fn impossible_draw(&self) -> Option<Explanation> {
         let places = &self.detail.placing.nodes;
