@@ -14,6 +14,8 @@ use std::{cell::OnceCell, iter::repeat_n};
 
 /// An exact answer shows its rounding if that exceeds this share of the value.
 const VISIBLE_ROUNDING: f64 = 1e-6;
+/// Events are told from zero if they exceed this many standard deviations of their noise.
+const EVENT_DEVIATIONS: f64 = 3.0;
 
 struct Estimator<'a> {
     layout: &'a Layout,
@@ -53,7 +55,11 @@ impl Layout {
                 rows.extend(estimates.map(|row| Estimate { group: group.clone(), ..row }));
             }
         }
-        Ok(Estimates { notes: self.notes(&rows), rows })
+        let mut notes = self.notes(&rows);
+        for part in &self.parts {
+            notes.extend(self.no_events_note(part, totals, &groups, aggregators));
+        }
+        Ok(Estimates { notes, rows })
     }
 
     /// Sentences on the noise to expect, before any budget is spent.
@@ -86,6 +92,45 @@ impl Layout {
         let margin = interval95(self.noise(part)?, counters * aggregators);
         // Four digits are enough, and the last ones of a long margin may differ between machines.
         Some(margin.next_multiple_of(10_u128.pow(margin.max(1000).ilog10() - 3)) as f64)
+    }
+
+    /// Warns of survival curves that may have no events. It reads only the released totals, so it
+    /// costs no budget.
+    fn no_events_note(
+        &self,
+        part: &Part,
+        totals: &[i128],
+        groups: &[String],
+        aggregators: usize,
+    ) -> Option<String> {
+        let Measure::Survival(time, event) = &part.measure else { return None };
+        let noise = self.noise(part);
+        let scale = noise.as_ref().map_or(0.0, |it| it.numerator as f64 / it.denominator as f64);
+        // One sample of the noise has a variance of at most twice its squared scale.
+        let deviation = scale * (2.0 * (time.cells() * aggregators) as f64).sqrt();
+        let mut doubtful: Vec<&str> = Vec::new();
+        for (group, totals) in groups.iter().zip(totals.chunks(self.width)) {
+            let counters = &totals[part.start..][..2 * time.cells()];
+            let events: f64 = counters.iter().step_by(2).map(|total| *total as f64).sum();
+            if events <= EVENT_DEVIATIONS * deviation {
+                doubtful.push(group.as_str());
+            }
+        }
+        let place = match doubtful.len() {
+            0 => return None,
+            count if count == groups.len() => String::new(),
+            1 => format!(" in the group {}", doubtful[0]),
+            _ => format!(" in the groups {}", doubtful.join("; ")),
+        };
+        let finding = match noise {
+            Some(_) => "cannot be told from zero, so a fall of the curve may be only noise",
+            None => "is zero",
+        };
+        let (column, values) = (&event.column, event.values.join(","));
+        Some(format!(
+            "The number of events ({column}={values}){place} {finding}. Check that the sites \
+             write the event this way, and that its times lie within the bins."
+        ))
     }
 
     fn notes(&self, rows: &[Estimate]) -> Vec<String> {

@@ -319,3 +319,17 @@ fn events_count_however_a_site_writes_them() {
         assert_eq!(count(event, yes, no), count("1", "1", "0"), "{yes}");
     }
 }
+
+#[test]
+fn a_curve_whose_events_may_be_noise_has_a_note() {
+    let notes = |options: &str, first_events: i128| {
+        let layout = layout(&format!("survival time:0..2/1 {options}"));
+        let mut totals = totals(&layout, &"1,I,1,1\n1,II,2,0\n".repeat(50));
+        totals[0] += first_events;
+        layout.estimate(&totals, 3, 2).unwrap().notes.join(" ")
+    };
+    assert!(notes("died=yes; epsilon 1", 5).contains("(died=yes) cannot be told from zero"));
+    assert!(notes("died=yes", 0).contains("(died=yes) is zero"));
+    assert!(notes("died=1; by stage=I,II; epsilon 1", 0).contains("in the group II cannot"));
+    assert!(!notes("died=1; epsilon 1", 0).contains("number of events"));
+}
