@@ -190,5 +190,38 @@ fn describe_survey(survey: &tables::Survey) -> Vec<String> {
             format!("The file has {}, and stays on this machine.", plural(rows as usize, "row"))
         }
     };
-    [size].into_iter().chain(survey.warnings.iter().cloned()).collect()
+    let warnings = survey.warnings.iter().cloned();
+    [size].into_iter().chain(separator_warning(&survey.columns)).chain(warnings).collect()
+}
+
+/// A table with an unknown separator is read as one column of text.
+fn separator_warning(columns: &[tables::ColumnSurvey]) -> Option<String> {
+    let [only] = columns else { return None };
+    (only.texts > only.numbers && only.name.contains([' ', '|'])).then(|| {
+        "The file is read as one column, because spaces and '|' do not separate columns. If it \
+         has several, save it with commas, semicolons or tabs, then remove the dataset and add \
+         it again."
+            .to_string()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::separator_warning;
+    use tables::ColumnSurvey;
+
+    #[test]
+    fn a_table_with_an_unknown_separator_causes_a_warning() {
+        let column = |name: &str, numbers: u64, texts: u64| ColumnSurvey {
+            name: name.into(),
+            numbers,
+            texts,
+            missing: 0,
+        };
+        assert!(separator_warning(&[column("t status sex", 0, 9)]).is_some());
+        assert!(separator_warning(&[column("t|status", 0, 9)]).is_some());
+        assert!(separator_warning(&[column("body weight", 9, 0)]).is_none());
+        assert!(separator_warning(&[column("stage", 0, 9)]).is_none());
+        assert!(separator_warning(&[column("blood group", 0, 9), column("age", 9, 0)]).is_none());
+    }
 }
