@@ -242,7 +242,8 @@ async fn run_request(
     let (timeout, deadline) = (execution.timeout, execution.needs.deadline);
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
     if !nodes.is_empty() {
-        eligibility::check(&plan.job(home, &options)?, &home.owner(), &nodes)?;
+        eligibility::check(&plan.job(home, &options)?, &home.owner(), &nodes)
+            .map_err(|refusal| execution.needs.reword_refusal(refusal))?;
     }
     Ok(RunRequest { plan, options, after, missing, refusal })
 }

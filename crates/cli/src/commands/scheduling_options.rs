@@ -160,6 +160,19 @@ impl SchedulingOptions {
         }
         Ok(Scheduling { priority, deadline: None, needs, price, budget })
     }
+
+    /// Makes a refusal name the options that chose the nodes. An order has only the list of nodes,
+    /// so [`client::job::eligibility::check`] attributes it to `--node`.
+    pub(super) fn reword_refusal(&self, mut refusal: Failure) -> Failure {
+        let reason = match (self.node.is_empty(), self.group.is_empty()) {
+            (false, true) => return refusal,
+            (false, false) => "not named by --node or --group",
+            (true, false) => "not in the group given with --group",
+            (true, true) => "not named by the job",
+        };
+        refusal.message = refusal.message.replace("not named by --node", reason);
+        refusal
+    }
 }
 
 /// Finds an owner by name or key. Owners choose their names, so a name never wins over a key.
@@ -200,6 +213,22 @@ pub(super) fn node(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refusal_names_only_options_that_were_given() {
+        let reworded = |node: &[&str], group: &[&str]| {
+            let options = SchedulingOptions {
+                node: node.iter().map(|it| it.to_string()).collect(),
+                group: group.iter().map(|it| it.to_string()).collect(),
+                ..SchedulingOptions::default()
+            };
+            options.reword_refusal(Failure::usage("3 not named by --node")).message
+        };
+        assert_eq!(reworded(&["a"], &[]), "3 not named by --node");
+        assert_eq!(reworded(&[], &["remote"]), "3 not in the group given with --group");
+        assert_eq!(reworded(&["a"], &["remote"]), "3 not named by --node or --group");
+        assert_eq!(reworded(&[], &[]), "3 not named by the job");
+    }
 
     #[test]
     fn a_name_never_stands_for_the_key_of_another_owner() {
