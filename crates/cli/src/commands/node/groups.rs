@@ -41,6 +41,15 @@ pub(super) fn groups(nodes: &[NodeInfo]) -> Vec<Group> {
     groups.into_iter().map(|((_, group), rest)| Group { group, ..rest }).collect()
 }
 
+/// Says how many connected nodes are in no group yet.
+pub(super) fn unmeasured_note(nodes: &[NodeInfo]) -> Option<String> {
+    let count = nodes.iter().filter(|node| node.connected && node.rtt_ms.is_none()).count();
+    (count > 0).then(|| {
+        let nodes = text::plural(count, "node");
+        format!("round trips are not measured yet for {nodes}; try again in a minute")
+    })
+}
+
 /// The nodes of all groups whose names have the given parts, such as `local` or `local-gpu`.
 pub(in crate::commands) fn members(
     name: &str,
@@ -51,7 +60,9 @@ pub(in crate::commands) fn members(
     let found: BTreeSet<_> =
         groups(nodes).into_iter().filter(matches).flat_map(|group| group.nodes).collect();
     if found.is_empty() {
-        let message = format!("no node that is online is in the group '{}'", text::escape(name));
+        let note = unmeasured_note(nodes).map(|note| format!(" ({note})")).unwrap_or_default();
+        let message =
+            format!("no node that is online is in the group '{}'{note}", text::escape(name));
         return Err(Failure::usage(message).next("list the groups with: polity node list --groups"));
     }
     if found.len() > NAMED {
@@ -80,6 +91,15 @@ pub(super) fn table(groups: &[Group]) -> String {
 mod tests {
     use super::{super::list::tests::node, *};
     use protocol::Profile;
+
+    #[test]
+    fn connected_nodes_without_a_round_trip_are_reported() {
+        let nodes = [(1, true, Some(3)), (2, false, None), (3, true, None)]
+            .map(|(n, connected, rtt_ms)| NodeInfo { connected, rtt_ms, ..node(n, &[]) });
+        assert_eq!(unmeasured_note(&nodes[..2]), None);
+        let refusal = members("remote", &nodes).unwrap_err().message;
+        assert!(refusal.contains("not measured yet for 1 node;"), "{refusal}");
+    }
 
     #[test]
     fn a_group_is_named_in_whole_or_in_part() {

@@ -49,6 +49,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if args.groups {
         let groups = super::groups::groups(&nodes);
         context.out.data(&groups, || super::groups::table(&groups))?;
+        if let Some(note) = super::groups::unmeasured_note(&nodes) {
+            context.out.print_message(format!("Note: {note}."));
+        }
         return Ok(Exit::Success);
     }
     let names = DeviceNames::fetch(&node).await?;
