@@ -7,9 +7,10 @@ use std::path::PathBuf;
 /// It is quick after a change.
 pub(crate) const PLAIN: &str = "--locked --workspace";
 /// Cargo's options for a run of all tests. This build fails on a lint warning, and optimises the
-/// busiest crates. Cargo hashes the script's path into the names of all outputs, so the path must be
-/// the same for every clone.
+/// busiest crates. Cargo hashes the path of the second script into the names of its outputs, so that
+/// path must be the same for every clone.
 pub(crate) const LINTED: &str = "--locked --workspace \
+    --config build.rustc-wrapper='xtask/reuse-outputs' \
     --config build.rustc-workspace-wrapper='/proc/self/cwd/xtask/compile-and-lint'";
 
 /// Builds the program and returns its path.
