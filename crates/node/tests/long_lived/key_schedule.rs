@@ -14,6 +14,7 @@ use protocol::{
 };
 use std::{
     fs::{self, File},
+    io::ErrorKind,
     path::Path,
     time::UNIX_EPOCH,
 };
@@ -75,7 +76,10 @@ async fn gives_key(
     for &(signer, from) in requests {
         let request = Signed::new(KeyRequest { from, to: status.node }, status.network, signer);
         let mut stream = network.open(status.node, Protocol("/polity/owner-key/1")).await.unwrap();
-        write_frame(&mut stream, &canonical::encode(&request)).await.unwrap();
+        // A node without a schedule closes the stream before it reads the request.
+        if let Err(error) = write_frame(&mut stream, &canonical::encode(&request)).await {
+            assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{error}");
+        }
         answers.push(matches!(read_frame(&mut stream, 1 << 10).await, Ok(Some(_))));
     }
     answers
