@@ -26,9 +26,10 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 48] = [
+pub(crate) const CRATES: [(&str, Layer); 51] = [
     ("disk", Layer::Base),
     ("kernels", Layer::Base),
+    ("possession", Layer::Base),
     ("secure-sum", Layer::Base),
     ("tables", Layer::Base),
     ("identity", Layer::Values),
@@ -59,6 +60,7 @@ pub(crate) const CRATES: [(&str, Layer); 48] = [
     ("model-hub", Layer::Interfaces),
     ("model-import", Layer::Interfaces),
     ("inference", Layer::Interfaces),
+    ("grpc-endpoint", Layer::Interfaces),
     ("s3-endpoint", Layer::Interfaces),
     ("statistics", Layer::Interfaces),
     ("anonymize", Layer::Interfaces),
@@ -67,6 +69,7 @@ pub(crate) const CRATES: [(&str, Layer); 48] = [
     ("node-catalog", Layer::Capabilities),
     ("node-accounts", Layer::Capabilities),
     ("node-buckets", Layer::Capabilities),
+    ("node-kv", Layer::Capabilities),
     ("node-tiers", Layer::Capabilities),
     ("node-trust", Layer::Capabilities),
     ("node-datasets", Layer::Capabilities),

@@ -34,10 +34,10 @@ fn may_depend(from: &str, to: &str) -> bool {
             other == Layer::Values || (other == Layer::StateMachines && from == "cluster")
         }
         Layer::Core | Layer::Capabilities => match other {
-            // Buckets and services write names, and opinions are records of the catalog.
+            // Buckets and services write names. Opinions and eventual keys are records of the catalog.
             Layer::Capabilities => {
                 to == "node-catalog"
-                    && matches!(from, "node-buckets" | "node-services" | "node-trust")
+                    && matches!(from, "node-buckets" | "node-kv" | "node-services" | "node-trust")
             }
             Layer::Core => own == Layer::Capabilities,
             Layer::Simulation | Layer::Node | Layer::Xtask => false,

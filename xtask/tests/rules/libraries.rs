@@ -25,7 +25,7 @@ const OWNERS: [(&str, &[&str]); 22] = [
     ("axum", &["gateway"]),
     // Services serve HTTP to boxes, and the client speaks it to services. `inference` serves models.
     ("hyper", &["gateway", "client", "inference", "node-services", "s3-endpoint"]),
-    ("tonic", &["gateway"]),
+    ("tonic", &["grpc-endpoint"]),
     ("clap", &["cli"]),
     ("indicatif", &["cli"]),
     ("ratatui", &["cli"]),
@@ -42,6 +42,7 @@ const OWNERS: [(&str, &[&str]); 22] = [
             "node-datasets",
             "node-fleet",
             "node-flows",
+            "node-kv",
             "node-services",
             "node-tiers",
             "node-trust",

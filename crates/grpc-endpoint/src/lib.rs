@@ -1,0 +1,1 @@
+//! Serves jobs, files, names, keys and status to gRPC clients.
