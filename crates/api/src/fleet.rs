@@ -1,10 +1,10 @@
 //! Requests and answers about commands to devices, and about grants.
 
 use crate::{JobState, JobSummary};
-use identity::{PublicKey, Signed};
+use identity::{Digest, PublicKey, Signed};
 use protocol::{
     Job, JobId, Priority, Time,
-    fleet::{CommandStatus, Follows, Halt, Rollout},
+    fleet::{CommandStatus, Follows, GrantLimits, Halt, Labels, Rollout},
 };
 use serde::{Deserialize, Serialize};
 
@@ -69,6 +69,7 @@ impl CommandSummary {
             running: 0,
             open: false,
             private: false,
+            finished: None,
         }
     }
 }
@@ -92,6 +93,23 @@ pub enum CommandChange {
     Pause,
     Resume,
     Cancel,
+}
+
+/// A grant that was given or accepted on a node's machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct GrantInfo {
+    pub id: Digest,
+    /// Who signed it.
+    pub by: PublicKey,
+    /// Its rights, such as `read` or `call:shop`.
+    pub may: Vec<String>,
+    /// It covers the devices that have all these labels.
+    pub labels: Labels,
+    pub issued: Time,
+    pub until: Time,
+    pub limits: GrantLimits,
+    pub status: GrantStatus,
 }
 
 /// Whether a chain of grants holds.

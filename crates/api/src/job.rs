@@ -86,7 +86,37 @@ pub struct JobSummary {
     /// Whether only the submitter and the owners that it named get its files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
+    /// When its receipt was stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished: Option<Time>,
 }
+
+/// The program of a job, or of a command to devices.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct JobProgram {
+    pub job: JobId,
+    pub program: Cid,
+    /// The name of its script, file, interpreter or flow, if the node knows one. It proves nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+}
+
+/// A task that a node runs, or holds until it may reveal the outcome.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct NodeTask {
+    pub job: JobId,
+    pub task: TaskIndex,
+    pub name: String,
+    /// When the home last sent the node a request for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<Time>,
+    pub memory_limit_bytes: u64,
+}
+
+/// The bytes of a tar file.
+pub type ArchiveBytes = Events<Result<Bytes, ApiError>>;
 
 impl JobSummary {
     /// How far the clock of a submitter may be ahead of this node's, in milliseconds.
@@ -272,6 +302,7 @@ mod tests {
             running: 0,
             open: false,
             private: false,
+            finished: None,
         };
         let times = [now.after_ms(86_400_000), Time(5), now, now.after_ms(2_000)];
         let mut jobs: Vec<_> = times.map(job).into();

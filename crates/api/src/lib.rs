@@ -64,7 +64,7 @@ pub use disputes::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, LostRight, SanctionInfo, evidence_id,
 };
 pub use error::{ApiError, Code};
-pub use fleet::{CommandChange, CommandInfo, CommandSummary, GrantStatus};
+pub use fleet::{CommandChange, CommandInfo, CommandSummary, GrantInfo, GrantStatus};
 pub use flow::{
     AppendedLines, FlowChange, FlowInfo, FlowNotice, FlowOrderInfo, FlowState, LineRange,
     LineTrace, NoticeLevel, SinkInfo, StageInfo, StepDifference, StreamInfo, StreamLines,
@@ -72,8 +72,8 @@ pub use flow::{
 };
 pub use frame::FrameError;
 pub use job::{
-    JobDetail, JobError, JobState, JobSummary, KnownTask, Step, Submission, TaskDetail, TaskState,
-    blobs_of,
+    ArchiveBytes, JobDetail, JobError, JobProgram, JobState, JobSummary, KnownTask, NodeTask, Step,
+    Submission, TaskDetail, TaskState, blobs_of,
 };
 pub use job_order::{
     AddedTasks, JobOrder, JobPaths, LimitsOrder, OrderedJob, TaskOrder, table_of_added,
@@ -83,7 +83,7 @@ pub use live::{
     BlockSummary, ChangeEvents, Changes, Faults, GuestInfo, ReadOnlyToken, Rights, SimulatedNode,
     SimulationInfo, Topic,
 };
-pub use load_history::HourlyLoad;
+pub use load_history::{HourlyLoad, NodeUsage};
 pub use members::{Exclusion, ExpulsionInfo, InvitationInfo, InvitationState, NamedOwner};
 pub use node_api::{JobEvents, NodeApi, Reply};
 pub use owner_keys::{KeySchedule, OwnerKeysInfo};

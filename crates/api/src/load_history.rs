@@ -3,6 +3,20 @@
 use protocol::{Speed, Time};
 use serde::{Deserialize, Serialize};
 
+/// What a machine uses now, and what it has recorded.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct NodeUsage {
+    /// The memory of the machine, or the limit of the node's control group.
+    pub memory_bytes: u64,
+    /// What the node's process uses, with its WebAssembly tasks and without its boxes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub used_memory_bytes: Option<u64>,
+    /// The last four weeks, the oldest hour first.
+    pub hours: Vec<HourlyLoad>,
+}
+
 /// What a node recorded about itself in one hour.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -49,6 +49,12 @@ pub trait NodeApi: StorageApi + ClusterApi {
         self.events(job)
     }
 
+    /// The results and the receipt of a finished job as a tar file, laid out as `polity job get`
+    /// writes them. [`crate::Code::NotFinished`] before the job has a receipt.
+    fn results_archive(&self, _caller: Caller, _job: JobId) -> Reply<'_, crate::ArchiveBytes> {
+        unsupported()
+    }
+
     /// News of what changes in the node, so that a view knows when to ask again.
     fn changes(&self) -> Reply<'_, crate::ChangeEvents> {
         unsupported()

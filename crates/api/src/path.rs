@@ -6,6 +6,7 @@
 //! | --- | --- | --- | --- |
 //! | POST | `/v1/jobs` | frames ([`crate::frame`]); the list has the form in JSON | events, one JSON object per line |
 //! | GET | `/v1/jobs/{job}/events` | | events |
+//! | GET | `/v1/jobs/{job}/archive` | | a tar file with the results and the receipt |
 //! | POST | `/v1/files` | a file | JSON: [`crate::StoredFile`] |
 //! | POST | `/v1/blobs/put` | CAR version 1 | JSON: [`crate::Received`] |
 //! | GET, HEAD | `/v1/files/{cid}/{path}` | | a file, whatever its size, or a `Range` of it |
@@ -128,6 +129,8 @@ pub const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub const REQUEST_ID: &str = "x-request-id";
 /// Maximum length of a request id in bytes.
 pub const REQUEST_ID_BYTES: usize = 64;
+/// Media type of a tar file.
+pub const TAR: &str = "application/x-tar";
 /// Media type of a CAR.
 pub const CAR: &str = "application/vnd.ipld.car";
 /// Media type of the frames of a submission.

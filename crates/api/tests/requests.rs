@@ -13,19 +13,21 @@ use api::request::{
         AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, Attest, BuyLicence, CancelJob,
         ChangeAccount, ChangeBucket, ChangeCluster, ChangeCommand, ChangeKey, ChangeService,
         ChangeTiers, ChangeTrust, CheckBoot, CheckGrants, CheckName, CloseJob, ElectValidators,
-        EndKeySchedule, EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob, GetBlock,
-        GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence, GetFinalBlock,
-        GetHead, GetJob, GetKeySchedule, GetLoadHistory, GetMetrics, GetName, GetObject,
-        GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks, GetPrivateFile, GetReceipt, GetRights,
-        GetService, GetServiceLog, GetServiceTrust, GetSimulation, GetStatement, GetStatus,
-        GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading, HasBlocks,
-        Invite, ListAccounts, ListBlocks, ListBuckets, ListCommands, ListCompilations, ListDevices,
-        ListDisputes, ListEvidence, ListInvitations, ListJobs, ListNodes, ListObjects, ListPins,
+        EndGrant, EndKeySchedule, EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob,
+        GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence,
+        GetFinalBlock, GetHead, GetJob, GetKeySchedule, GetLoadHistory, GetMetrics, GetName,
+        GetNodeUsage, GetObject, GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks, GetPrivateFile,
+        GetReceipt, GetRights, GetService, GetServiceLog, GetServiceTrust, GetSimulation,
+        GetStatement, GetStatus, GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators,
+        GrantReading, HasBlocks, Invite, ListAccounts, ListBlocks, ListBuckets, ListCommands,
+        ListCompilations, ListDevices, ListDisputes, ListEvidence, ListFailedTasks, ListGrants,
+        ListInvitations, ListJobs, ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrograms,
         ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
-        LocateContent, LocateObject, MergeRecord, OrderCommand, OrderJob, PauseJob, PinBoot,
-        ProposeRecovery, RemoveEdgeDevice, RemoveName, RemoveNode, RemovePin, RemoveService,
-        RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant, RunService, SearchNames,
-        SetFaults, SetKeySchedule, SetName, StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
+        LocateContent, LocateObject, MergeRecord, NameProgram, OrderCommand, OrderJob, PauseJob,
+        PinBoot, ProposeRecovery, RemoveEdgeDevice, RemoveName, RemoveNode, RemovePin,
+        RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant, RunService,
+        SearchNames, SetFaults, SetKeySchedule, SetName, StoreBucketDirectory, SyncCatalog,
+        WithdrawInvitation,
     },
     visit_requests,
 };
@@ -297,7 +299,23 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         ),
         (GetTrust {}.into_any(), "GET /v1/trust", ""),
         (GetOwnerTrust { owner: PublicKey([3; 32]) }.into_any(), "GET /v1/trust/owners/KEY", ""),
-        (ListAccounts {}.into_any(), "GET /v1/accounts", ""),
+        (ListAccounts { local: false }.into_any(), "GET /v1/accounts", ""),
+        (ListAccounts { local: true }.into_any(), "GET /v1/accounts?local=true", ""),
+        (
+            ListFailedTasks { job: JobId(cid()), from: TaskIndex(5) }.into_any(),
+            "GET /v1/jobs/CID/failures?from=5",
+            "",
+        ),
+        (ListPrograms {}.into_any(), "GET /v1/programs", ""),
+        (
+            NameProgram { program: cid(), name: "a.wasm".into() }.into_any(),
+            "POST /v1/programs",
+            r#"{"program":"CID","name":"a.wasm"}"#,
+        ),
+        (ListNodeTasks { node: PublicKey([3; 32]) }.into_any(), "GET /v1/nodes/KEY/tasks", ""),
+        (GetNodeUsage { node: PublicKey([3; 32]) }.into_any(), "GET /v1/nodes/KEY/usage", ""),
+        (ListGrants {}.into_any(), "GET /v1/grants", ""),
+        (EndGrant { id: Digest([7; 32]) }.into_any(), "DELETE /v1/grants/DIGEST", ""),
         (
             ChangeAccount {
                 owner: PublicKey([3; 32]),
@@ -504,7 +522,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 125);
+    assert_eq!(decoder.types, 132);
 }
 
 #[test]

@@ -1,9 +1,9 @@
-//! REST handler that sends a file by its path below a CID, whole or a byte range of it, and lists
-//! directories.
+//! REST handlers that send a file by its path below a CID, whole or a byte range of it, list
+//! directories, and send all results of a job.
 
 use crate::{
     error_response::ErrorResponse,
-    handlers::{ApiState, HandlerResult},
+    handlers::{ApiState, HandlerResult, malformed},
     ipfs::{
         BlockSource, Content, HttpError, PREFETCH_BLOCKS, Prefetcher, RequestedRange, ResolvedPath,
         abort_body, applicable_range, matches_etag, parse_path, parse_range, resolve,
@@ -16,12 +16,13 @@ use api::{
 use axum::{
     Extension,
     body::{Body, Bytes},
-    extract::{Request, State},
+    extract::{Path, Request, State},
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use futures::stream;
+use futures::{StreamExt, stream};
 use objects::{DirectoryWalker, Entry, Node, Resolved};
+use protocol::JobId;
 use std::{io, ops::Range};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -34,9 +35,7 @@ pub(crate) async fn file(
     request: Request,
 ) -> HandlerResult {
     let state = state.open_to_guests(&caller, Scope::Read)?;
-    let permit = state.files.clone().try_acquire_owned().map_err(|_| {
-        ApiError::new(Code::Busy, "too many files are sent now").next("ask again when one is done")
-    })?;
+    let permit = acquire_permit(&state)?;
     let rest = request.uri().path().strip_prefix(path::FILES_PATH).unwrap_or_default();
     let (root, names, slash) = parse_path(rest.trim_start_matches('/'))?;
     // Each block that the node has to fetch from a peer has its own time limit.
@@ -63,6 +62,32 @@ pub(crate) async fn file(
             Err(ErrorResponse(no_file(&format!("{cid} is a DAG-CBOR value")).0.next(block)))
         }
     }
+}
+
+/// An error breaks the connection, so that the client cannot take a part for the whole.
+pub(crate) async fn results_archive(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    Path(job): Path<String>,
+) -> HandlerResult {
+    let state = state.open_to_guests(&caller, Scope::Read)?;
+    let job: JobId = job.parse().map_err(malformed)?;
+    let permit = acquire_permit(&state)?;
+    let chunks = state.api.results_archive(caller, job).await?.map(move |chunk| {
+        let _held = &permit;
+        chunk.map_err(|error| error.message)
+    });
+    let head = [
+        (header::CONTENT_TYPE, path::TAR.to_string()),
+        (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{job}.tar\"")),
+    ];
+    Ok(with_headers(Body::from_stream(chunks).into_response(), head))
+}
+
+fn acquire_permit(state: &ApiState) -> Result<OwnedSemaphorePermit, ApiError> {
+    state.files.clone().try_acquire_owned().map_err(|_| {
+        ApiError::new(Code::Busy, "too many files are sent now").next("ask again when one is done")
+    })
 }
 
 fn no_file(why: &str) -> ErrorResponse {

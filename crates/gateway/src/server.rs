@@ -223,6 +223,7 @@ fn stream_routes() -> Vec<StreamRoute> {
     vec![
         ("POST", path::JOBS_PATH.into(), post(handlers::submit_job)),
         ("GET", events, get(handlers::job_events)),
+        ("GET", format!("{}/{{job}}/archive", path::JOBS_PATH), get(files::results_archive)),
         ("GET", path::EVENTS_PATH.into(), get(handlers::changes)),
         ("POST", path::FILES_PATH.into(), post(upload::file)),
         ("POST", format!("{}/{{upload}}", path::UPLOADS_PATH), post(upload::private_file)),

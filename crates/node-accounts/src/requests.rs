@@ -37,7 +37,7 @@ use std::{
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn routes(routes: &mut RoutesTo<'_, AccountService>) {
-    routes.on::<ListAccounts>(|service, _, _| service.list().boxed());
+    routes.on::<ListAccounts>(|service, request, _| service.list(request.local).boxed());
     routes.on::<ChangeAccount>(|service, request, _| service.change(request).boxed());
     routes.on::<GetStatement>(|service, request, _| {
         async move { Ok(service.statement(request).await?.into()) }.boxed()
@@ -45,12 +45,14 @@ pub(crate) fn routes(routes: &mut RoutesTo<'_, AccountService>) {
 }
 
 impl AccountService {
-    async fn list(&self) -> Result<Vec<AccountInfo>, ApiError> {
+    async fn list(&self, is_local: bool) -> Result<Vec<AccountInfo>, ApiError> {
         let store = self.ready().await?;
-        self.collect_usage(true).await?;
-        let mut peers = self.home.streams.peers();
-        peers.retain(|peer| !self.home.is_local(peer) && store.chain.admits(peer));
-        self.refresh(peers).await;
+        if !is_local {
+            self.collect_usage(true).await?;
+            let mut peers = self.home.streams.peers();
+            peers.retain(|peer| !self.home.is_local(peer) && store.chain.admits(peer));
+            self.refresh(peers).await;
+        }
         Ok(store.run(|store| Ok(store.infos())).await?.into_values().collect())
     }
 

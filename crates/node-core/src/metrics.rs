@@ -233,16 +233,20 @@ pub(crate) async fn count_blocks(
     Ok(())
 }
 
-/// Metrics of this process, which exist only on Linux.
-fn render_process(text: &mut MetricsText) {
+/// The memory that this process uses; `None` where /proc is hidden.
+pub fn resident_bytes() -> Option<u64> {
     /// The size of a memory page on the machines that Polity supports, as `getconf PAGESIZE` gives
     /// it.
     const PAGE_BYTES: u64 = 4_096;
-    let pages = fs::read_to_string("/proc/self/statm").ok();
-    let resident = pages.as_deref().and_then(|text| text.split(' ').nth(1)?.parse::<u64>().ok());
-    if let Some(pages) = resident {
+    let pages = fs::read_to_string("/proc/self/statm").ok()?;
+    Some(pages.split(' ').nth(1)?.parse::<u64>().ok()? * PAGE_BYTES)
+}
+
+/// Metrics of this process, which exist only on Linux.
+fn render_process(text: &mut MetricsText) {
+    if let Some(bytes) = resident_bytes() {
         let help = "Memory of this process that is in use";
-        text.gauge("process_resident_memory_bytes", help, pages * PAGE_BYTES);
+        text.gauge("process_resident_memory_bytes", help, bytes);
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
         text.gauge("process_open_fds", "Files and connections that are open", open.count());

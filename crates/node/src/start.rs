@@ -121,6 +121,7 @@ impl Node {
             "the load history",
             load_history.clone().record(context.clone(), engine.clone()),
         );
+        tasks.spawn("the usage of this machine", load_history.clone().serve(context.clone())?);
         let Capabilities { all: capabilities, fleet, services } =
             Capabilities::start(&startup, &context, engine, boxes, &peer_info, &mut tasks).await?;
         let maintenance = Maintenance {
@@ -146,6 +147,7 @@ impl Node {
             guests: crate::api_service::Guests::new(config.guests.clone()),
             verified_tokens: Default::default(),
             interpreters: StoredInterpreters::default(),
+            program_names: crate::api_service::ProgramNames::open(context.data.root()),
             maintenance,
             capabilities: capabilities.clone(),
             fleet,

@@ -202,6 +202,14 @@ impl<C: Connect> NodeApi for Client<C> {
         .boxed()
     }
 
+    fn results_archive(&self, _: Caller, job: JobId) -> Reply<'_, crate::ArchiveBytes> {
+        async move {
+            let path = format!("{}/{job}/archive", path::JOBS_PATH);
+            Ok(self.send("GET", path, path::BYTES, Body::Empty).await?.body)
+        }
+        .boxed()
+    }
+
     fn changes(&self) -> Reply<'_, crate::ChangeEvents> {
         async move {
             let path = path::EVENTS_PATH.into();

@@ -24,6 +24,8 @@ const GUEST_REQUESTS: &[&str] = &[
     list::ListJobs::NAME,
     list::GetJob::NAME,
     list::ListResults::NAME,
+    list::ListFailedTasks::NAME,
+    list::ListPrograms::NAME,
     list::GetReceipt::NAME,
     list::ListCompilations::NAME,
     list::FindResults::NAME,

@@ -121,6 +121,19 @@ requests! {
     ListResults { job: JobId, #[serde(default)] from: TaskIndex }
         -> Vec<TaskResult> as Json, Read, "GET", JOBS_PATH "/{job}/results";
 
+    /// Lists the tasks of a job whose program failed, or that ended without agreement and were not
+    /// cancelled: at most [`path::TASKS`], with indexes from `from` on.
+    ListFailedTasks { job: JobId, #[serde(default)] from: TaskIndex }
+        -> Vec<crate::TaskDetail> as Json, Read, "GET", JOBS_PATH "/{job}/failures";
+
+    /// Lists the programs of the jobs and commands that the caller can list. A job is missing while
+    /// this machine has neither its task table nor its receipt, or has not read them yet.
+    ListPrograms {} -> Vec<crate::JobProgram> as Json, Read, "GET", "/v1/programs" "";
+
+    /// Tells this node the file name of a program, for its list of programs. Send it before the
+    /// order, which has only the CID. A script needs no such name.
+    NameProgram { program: Cid, name: String } -> () as Json, Submit, "POST", "/v1/programs" "";
+
     /// Cancels a job: every task that is not final ends as cancelled.
     CancelJob { job: JobId } -> () as Json, Submit, "DELETE", JOBS_PATH "/{job}";
 
@@ -189,6 +202,15 @@ requests! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         dial: Option<bool>
     } -> Vec<NodeInfo> as Json, Read, "GET", NODES_PATH "";
+
+    /// Lists the tasks of this cluster's jobs that a node has now, at most [`path::TASKS`].
+    ListNodeTasks { node: PublicKey }
+        -> Vec<crate::NodeTask> as Json, Read, "GET", NODES_PATH "/{node}/tasks";
+
+    /// Asks a machine of this node's owner for its use of memory and its history. [`Code::Refused`]
+    /// for another owner's, and [`Code::Unavailable`] if it does not answer.
+    GetNodeUsage { node: PublicKey }
+        -> crate::NodeUsage as Json, Read, "GET", NODES_PATH "/{node}/usage";
 
     /// Gets the header of the last final block.
     GetHead {} -> Header as DagCbor, Read, "GET", HEAD_PATH "";
@@ -494,6 +516,13 @@ requests! {
     /// Removes an edge device of this owner, and waits until that is final.
     RemoveEdgeDevice { device: PublicKey } -> () as Json, Manage, "DELETE", DEVICES_PATH "/{device}";
 
+    /// Lists the grants that were given or accepted on this machine, the oldest first.
+    ListGrants {} -> Vec<crate::GrantInfo> as Json, Manage, "GET", GRANTS_PATH "";
+
+    /// Revokes a grant of that list with the owner's key, and waits until that is final.
+    /// [`Code::NotAdmitted`] if this node lacks the key.
+    EndGrant { id: Digest } -> () as Json, Manage, "DELETE", GRANTS_PATH "/{id}";
+
     /// Tells for each chain of grants whether it holds now; at most [`path::FLEET_ITEMS`].
     CheckGrants { chains: Vec<GrantChain> }
         -> Vec<GrantStatus> as Json, Read, "POST", GRANTS_PATH "/checks",
@@ -712,7 +741,11 @@ requests! {
         body_bytes ORDER_BYTES;
 
     /// Lists this owner's accounts, after a brief exchange of entries with the connected nodes.
-    ListAccounts {} -> Vec<AccountInfo> as Json, Manage, "GET", "/v1/accounts" "";
+    ListAccounts {
+        /// Only reads what this node has, which may be out of date, and changes nothing.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        local: bool,
+    } -> Vec<AccountInfo> as Json, Manage, "GET", "/v1/accounts" "";
 
     /// Sets a credit or records a payment, for all machines of this node's owner.
     ChangeAccount { owner: PublicKey, change: AccountChange }

@@ -33,6 +33,11 @@ fn jobs(operations: &mut Operations) {
     let mut follow = operation("FollowJob", about, json!({ path::NDJSON: lines(&event) }));
     follow["parameters"] = json!([job]);
     operations.add("GET", &format!("{}/{{job}}/events", path::JOBS_PATH), follow);
+    let about = "Gets the results and the receipt of a finished job as one tar file. It has one \
+                 directory, which `polity verify` can check.";
+    let mut archive = operation("GetResultsArchive", about, json!({ path::TAR: {} }));
+    archive["parameters"] = json!([job]);
+    operations.add("GET", &format!("{}/{{job}}/archive", path::JOBS_PATH), archive);
 }
 
 fn changes(operations: &mut Operations) {

@@ -161,6 +161,7 @@ pub(crate) fn summary() -> JobSummary {
         running: 0,
         open: false,
         private: false,
+        finished: None,
     }
 }
 

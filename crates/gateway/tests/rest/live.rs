@@ -6,8 +6,9 @@ use api::{
     request::{
         AnyAnswer, AnyRequest as Any, Request,
         list::{
-            GetLoadHistory, GetRights, GetSimulation, GrantReading, ListBlocks, ListCompilations,
-            ListProtected, RepeatJob, SetFaults,
+            EndGrant, GetLoadHistory, GetNodeUsage, GetRights, GetSimulation, GrantReading,
+            ListBlocks, ListCompilations, ListFailedTasks, ListGrants, ListNodeTasks, ListPrograms,
+            ListProtected, NameProgram, RepeatJob, SetFaults,
         },
     },
 };
@@ -46,6 +47,45 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
         Any::GetLoadHistory(_) => {
             GetLoadHistory::reply(ready(Ok(vec![api::HourlyLoad::default()])))
         }
+        Any::ListFailedTasks(ListFailedTasks { from, .. }) => {
+            ListFailedTasks::reply(ready(Ok(crate::fake::detail(from).tasks)))
+        }
+        Any::ListPrograms(_) => {
+            let (job, name) = (crate::fake::job(), Some("fit.py".into()));
+            ListPrograms::reply(ready(Ok(vec![api::JobProgram { job, program: job.0, name }])))
+        }
+        Any::NameProgram(_) => NameProgram::reply(ready(Ok(()))),
+        Any::ListNodeTasks(_) => ListNodeTasks::reply(ready(Ok(vec![api::NodeTask {
+            job: crate::fake::job(),
+            task: protocol::TaskIndex(3),
+            name: "a.csv".into(),
+            since: Some(Time(1)),
+            memory_limit_bytes: 1 << 20,
+        }]))),
+        Any::GetNodeUsage(_) => GetNodeUsage::reply(ready(Ok(api::NodeUsage {
+            memory_bytes: 9,
+            used_memory_bytes: Some(1),
+            hours: vec![api::HourlyLoad::default()],
+        }))),
+        Any::ListGrants(_) => ListGrants::reply(ready(Ok(vec![api::GrantInfo {
+            id: Digest([1; 32]),
+            by: node,
+            may: vec!["call:shop".into()],
+            labels: Default::default(),
+            issued: Time(1),
+            until: Time(2),
+            limits: Default::default(),
+            status: api::GrantStatus {
+                owner: node,
+                holder: node,
+                refusal: None,
+                revoked: false,
+                calls_left: Some(3),
+                bytes_left: None,
+                spent: None,
+            },
+        }]))),
+        Any::EndGrant(_) => EndGrant::reply(ready(Ok(()))),
         Any::GetRights(_) => {
             GetRights::reply(ready(Ok(Rights { may_submit: true, may_manage: false, guest: None })))
         }

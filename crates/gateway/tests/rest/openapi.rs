@@ -123,6 +123,13 @@ const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET", "/v1/storage/where?after=CID", ""),
     ("GET", "/v1/events", ""),
     ("GET", "/v1/status/history", ""),
+    ("GET", "/v1/jobs/JOB/failures?from=3", ""),
+    ("GET", "/v1/programs", ""),
+    ("POST", "/v1/programs", r#"{"program":"CID","name":"a.wasm"}"#),
+    ("GET", "/v1/nodes/KEY/tasks", ""),
+    ("GET", "/v1/nodes/KEY/usage", ""),
+    ("GET", "/v1/grants", ""),
+    ("DELETE", "/v1/grants/DIGEST", ""),
     ("GET", "/v1/compilations?job=JOB", ""),
     ("GET", "/v1/accounts", ""),
     (

@@ -6,7 +6,7 @@ use super::{
 };
 use api::{
     DisputeState, JobDetail, JobState, JobSummary, JobTimes, ReplicaDetail, ReplicaState,
-    SchedulingStatus, TaskDetail, TaskState,
+    SchedulingStatus, TaskDetail, TaskState, path,
 };
 use identity::PublicKey;
 use ledger::Ledger;
@@ -36,6 +36,7 @@ pub(super) fn summary(summary: &Summary) -> JobSummary {
         running: 0,
         open: false,
         private: summary.private.is_some(),
+        finished: Some(summary.finished),
     }
 }
 
@@ -75,6 +76,23 @@ pub(crate) fn detail(
         placing: SchedulingStatus::default(),
         tasks,
     }
+}
+
+/// The failed tasks from `from` on.
+pub(crate) fn failed_tasks(
+    ledger: &Ledger,
+    kept: &Summary,
+    receipt: &Receipt,
+    report: &Report,
+    from: TaskIndex,
+) -> Vec<TaskDetail> {
+    let view = FinishedJobView::new(ledger, kept, receipt, report);
+    let has_failed = |task: &TaskIndex| match view.outcomes.get(task) {
+        Some(outcome) => !outcome.end.is_success(),
+        None => report.unsettled.get(task).is_some_and(|why| *why != NotAgreed::Cancelled),
+    };
+    let failed = (from.0..view.tables.len()).map(TaskIndex).filter(has_failed);
+    failed.take(path::TASKS).filter_map(|task| view.task(task)).collect()
 }
 
 /// The parts that describe a finished job, by task.

@@ -1,14 +1,14 @@
-//! Checks grants and their tokens.
+//! Lists and checks grants, and checks their tokens.
 
 use super::ApiService;
 use api::{
-    ApiError, Code, GrantStatus, GrantToken,
+    ApiError, Code, GrantInfo, GrantStatus, GrantToken,
     request::{
         Caller,
-        list::{CheckGrants, GetRights},
+        list::{CheckGrants, GetRights, ListGrants},
     },
 };
-use concurrency::lock;
+use concurrency::{block_in_place, lock};
 use identity::{Digest, PublicKey, Signed, canonical};
 use ledger::Refusal;
 use node_core::{RoutesTo, errors::internal};
@@ -19,9 +19,33 @@ const MAX_VERIFIED_TOKENS: usize = 1_024;
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on(|api, GetRights {}, call| Box::pin(api.rights(call.caller)));
     routes.on(|api, CheckGrants { chains }, _| Box::pin(api.check_grants(chains)));
+    routes.on(|api, ListGrants {}, _| Box::pin(api.list_grants()));
 }
 
 impl ApiService {
+    pub(super) fn kept_grants(&self) -> Result<Vec<GrantChain>, ApiError> {
+        block_in_place(|| self.context.data.grants()).map_err(internal)
+    }
+
+    async fn list_grants(&self) -> Result<Vec<GrantInfo>, ApiError> {
+        let chains = self.kept_grants()?;
+        let statuses = self.check_grants(chains.clone()).await?;
+        let describe = |(chain, status): (&GrantChain, GrantStatus)| {
+            let grant = &chain.last().payload;
+            GrantInfo {
+                id: chain.id(),
+                by: chain.last().by,
+                may: grant.may.iter().map(ToString::to_string).collect(),
+                labels: grant.labels.clone(),
+                issued: grant.issued,
+                until: grant.until,
+                limits: grant.limits.clone(),
+                status,
+            }
+        };
+        Ok(chains.iter().zip(statuses).map(describe).collect())
+    }
+
     async fn check_grants(&self, chains: Vec<GrantChain>) -> Result<Vec<GrantStatus>, ApiError> {
         let ledger = self.home().chain.ledger();
         let status = |chain: &GrantChain| GrantStatus {

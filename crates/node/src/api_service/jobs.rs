@@ -8,7 +8,7 @@ use api::{
     ApiError, Code, CommandChange, JobDetail, JobEvents, JobSummary, TaskDetail, path,
     request::{
         Caller,
-        list::{CancelJob, GetJob, GetReceipt, ListJobs, PauseJob, ResumeJob},
+        list::{CancelJob, GetJob, GetReceipt, ListFailedTasks, ListJobs, PauseJob, ResumeJob},
     },
 };
 use bytes::Bytes;
@@ -34,6 +34,11 @@ pub(crate) fn unknown(job: &JobId) -> ApiError {
         .next("see which there are with: polity job list")
 }
 
+pub(super) fn not_finished(job: &JobId) -> ApiError {
+    ApiError::new(Code::NotFinished, format!("{job} is not finished"))
+        .next(format!("polity job get {job}"))
+}
+
 /// A job that this home knows.
 pub(super) enum FoundJob {
     Live,
@@ -44,6 +49,9 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on(|api, ListJobs {}, call| api.list_jobs(call.caller).boxed());
     routes.on(|api, GetJob { job, from }, call| {
         api.if_visible(call.caller, job, api.job_detail(job, from)).boxed()
+    });
+    routes.on(|api, ListFailedTasks { job, from }, call| {
+        api.if_visible(call.caller, job, api.failed_tasks(job, from)).boxed()
     });
     routes.on(|api, GetReceipt { job }, call| {
         api.if_visible(call.caller, job, api.receipt_of(job)).boxed()
@@ -115,6 +123,33 @@ impl ApiService {
                 let receipt = self.read_receipt(&summary).await?;
                 let report = receipt.verify(None).map_err(internal)?;
                 Ok(finished_job::detail(&ledger, &summary, &receipt, &report, from))
+            }
+        }
+    }
+
+    async fn failed_tasks(&self, job: JobId, from: TaskIndex) -> Result<Vec<TaskDetail>, ApiError> {
+        let ledger = self.home().chain.ledger();
+        let state = ledger.clone();
+        let live = move |work: &work::Work| {
+            let tasks = live_job::failed_tasks(work, job, &state, from)?;
+            Some((places_of(work.job(&job)?, tasks.iter().map(|task| task.task)), tasks))
+        };
+        let live = self.home().cluster.read(live).await.map_err(unavailable)?;
+        if let Some((places, mut tasks)) = live {
+            let tables = self.listed_tables(job, places).await.map_err(|(_, error)| error)?;
+            for task in &mut tasks {
+                task.name = tables.name(task.task);
+            }
+            return Ok(tasks);
+        }
+        match self.find_job(job).await? {
+            // The job was admitted a moment ago.
+            FoundJob::Live => Ok(Vec::new()),
+            FoundJob::Finished(summary) if summary.is_success() => Ok(Vec::new()),
+            FoundJob::Finished(summary) => {
+                let receipt = self.read_receipt(&summary).await?;
+                let report = receipt.verify(None).map_err(internal)?;
+                Ok(finished_job::failed_tasks(&ledger, &summary, &receipt, &report, from))
             }
         }
     }
@@ -255,10 +290,7 @@ impl ApiService {
             found => found?,
         };
         match found {
-            FoundJob::Live => {
-                Err(ApiError::new(Code::NotFinished, format!("{job} is not finished"))
-                    .next(format!("polity job get {job}")))
-            }
+            FoundJob::Live => Err(not_finished(&job)),
             FoundJob::Finished(summary) => self.receipt_file(&summary).await,
         }
     }
@@ -267,7 +299,7 @@ impl ApiService {
         Receipt::decode(&self.receipt_file(summary).await?).map_err(internal)
     }
 
-    async fn receipt_file(&self, summary: &Summary) -> Result<Bytes, ApiError> {
+    pub(super) async fn receipt_file(&self, summary: &Summary) -> Result<Bytes, ApiError> {
         let private = self.home().private_store(summary.job).await?;
         self.read_file(private.as_deref(), summary.receipt, RECEIPT_BYTES).await
     }

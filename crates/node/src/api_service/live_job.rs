@@ -3,11 +3,11 @@
 use super::{jobs::listed_tasks, placement};
 use api::{
     DisputeState, JobDetail, JobState, JobSummary, JobTimes, ReplicaDetail, ReplicaState,
-    TaskDetail, TaskState,
+    TaskDetail, TaskState, path,
 };
 use identity::PublicKey;
 use ledger::Ledger;
-use protocol::{Attempt, JobId, NoResult, TaskIndex};
+use protocol::{Attempt, JobId, NoResult, NotAgreed, TaskIndex};
 use std::collections::BTreeSet;
 use work::{JobRecord, TaskStatus, TaskView, UnfinishedTask, Work};
 
@@ -32,6 +32,7 @@ pub(super) fn summary(job: JobId, record: &JobRecord) -> JobSummary {
         running: progress.running,
         open: record.is_open(),
         private: record.order().payload.kind.is_private(),
+        finished: None,
     }
 }
 
@@ -62,6 +63,27 @@ pub(crate) fn detail(
         placing,
         tasks: tasks.filter_map(|task| view.task(task)).collect(),
     })
+}
+
+/// The failed tasks from `from` on, without their names.
+pub(crate) fn failed_tasks(
+    work: &Work,
+    job: JobId,
+    ledger: &Ledger,
+    from: TaskIndex,
+) -> Option<Vec<TaskDetail>> {
+    let record = work.job(&job)?;
+    let disputed = record.disputed().into_iter().collect();
+    let view = LiveJobView { work, job, ledger, record, disputed };
+    let has_failed = |task: &TaskIndex| match record.status(*task) {
+        Some(TaskStatus::Agreed(outcome) | TaskStatus::Final(outcome, _)) => {
+            !outcome.end.is_success()
+        }
+        Some(TaskStatus::Unsettled(why)) => *why != NotAgreed::Cancelled,
+        _ => false,
+    };
+    let failed = (from.0..record.task_count()).map(TaskIndex).filter(has_failed);
+    Some(failed.take(path::TASKS).filter_map(|task| view.task(task)).collect())
 }
 
 /// The parts that describe a live job.

@@ -18,15 +18,18 @@ mod keyed_orders;
 mod listed_tables;
 pub(crate) mod live_job;
 mod live_view;
+mod machines;
 mod maintenance;
 mod object_store;
 mod order_job;
 mod owner;
 mod placement;
 mod private_jobs;
+mod programs;
 mod reach;
 mod recovery;
 mod results;
+mod results_archive;
 mod revocations;
 mod router;
 mod status;
@@ -35,6 +38,7 @@ mod validators;
 pub(crate) use guests::{GuestConfig, Guests};
 pub(crate) use interpreters::StoredInterpreters;
 pub(crate) use keyed_orders::KeyedOrders;
+pub(crate) use programs::ProgramNames;
 pub(crate) use revocations::RevocationQuota;
 pub(crate) use router::Router;
 pub(crate) use status::admitted_nodes;
@@ -67,6 +71,7 @@ pub(crate) struct ApiService {
     /// Digests of tokens whose signatures hold. Checking those costs more than a small request.
     pub(crate) verified_tokens: std::sync::Mutex<BTreeSet<identity::Digest>>,
     pub(crate) interpreters: StoredInterpreters,
+    pub(crate) program_names: ProgramNames,
     pub(crate) maintenance: Maintenance,
     pub(crate) capabilities: Arc<[Arc<dyn Capability>]>,
     /// For requests about a job, whose id may be that of a command to devices.
@@ -87,10 +92,12 @@ fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     invitations::routes(routes);
     jobs::routes(routes);
     live_view::routes(routes);
+    machines::routes(routes);
     object_store::routes(routes);
     order_job::routes(routes);
     owner::routes(routes);
     private_jobs::routes(routes);
+    programs::routes(routes);
     recovery::routes(routes);
     results::routes(routes);
     revocations::routes(routes);

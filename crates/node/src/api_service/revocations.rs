@@ -1,7 +1,10 @@
 //! Takes revocations of grants, from the owner and within a quota from holders.
 
 use super::ApiService;
-use api::{ApiError, Code, request::list::RevokeGrant};
+use api::{
+    ApiError, Code,
+    request::list::{EndGrant, RevokeGrant},
+};
 use concurrency::lock;
 use futures::FutureExt;
 use identity::{Digest, PublicKey, Signed};
@@ -40,9 +43,21 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on(|api, RevokeGrant { revocation }, call| {
         api.revoke_grant(revocation, call.caller.holder()).boxed()
     });
+    routes.on(|api, EndGrant { id }, _| api.end_grant(id).boxed());
 }
 
 impl ApiService {
+    async fn end_grant(&self, id: Digest) -> Result<(), ApiError> {
+        let chain = self.kept_grants()?.into_iter().find(|chain| chain.id() == id);
+        let chain = chain.ok_or_else(|| {
+            ApiError::new(Code::NotFound, format!("this machine has no grant {id}"))
+                .next("revoke it on the machine where you gave it")
+        })?;
+        let (_, key) = self.context.owner_key()?;
+        let revocation = Signed::new(Revocation { chain }, self.home().chain.network(), &key);
+        self.revoke_grant(revocation, None).await
+    }
+
     async fn revoke_grant(
         &self,
         revocation: Signed<Revocation>,

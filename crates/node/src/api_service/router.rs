@@ -1,8 +1,8 @@
 //! The whole API of a node, as the gateway and the capabilities see it.
 
-use super::{ApiService, guests::GuestView, maintenance};
+use super::{ApiService, guests::GuestView, maintenance, results_archive};
 use api::{
-    ApiError, BackupBytes, Blocks, ChangeEvents, ClusterApi, GrantToken, JobEvents,
+    ApiError, ArchiveBytes, BackupBytes, Blocks, ChangeEvents, ClusterApi, GrantToken, JobEvents,
     MaintenanceEvents, MaintenanceTask, NodeApi, Received, Reply, StorageApi, Submission,
     request::{AnyAnswer, AnyRequest, Caller, RequestHandler},
 };
@@ -95,6 +95,15 @@ impl NodeApi for Router {
 
     fn events_for(&self, caller: Caller, job: JobId) -> Reply<'_, JobEvents> {
         self.service.if_visible(caller, job, self.events(job)).boxed()
+    }
+
+    fn results_archive(&self, caller: Caller, job: JobId) -> Reply<'_, ArchiveBytes> {
+        async move {
+            let _following = self.catch_up().await;
+            let opening = results_archive::open(self.service.clone(), job);
+            self.service.if_visible(caller, job, opening).await
+        }
+        .boxed()
     }
 
     fn changes(&self) -> Reply<'_, ChangeEvents> {

@@ -2,6 +2,7 @@
 //! how long a job waits.
 
 mod hours;
+mod usage;
 
 use anyhow::Context;
 use api::{HourlyLoad, SchedulingStatus};

@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 35] = [
+const STREAMS: [(&str, Audience); 36] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -68,6 +68,7 @@ const STREAMS: [(&str, Audience); 35] = [
     ("/polity/cluster/1", OwnMachines),
     ("/polity/mirror/1", OwnMachines),
     ("/polity/owner-key/1", OwnMachines),
+    ("/polity/usage/1", OwnMachines),
     ("/ipfs/bitswap/1.2.0", Guests),
     ("/ipfs/bitswap/1.1.0", Guests),
 ];

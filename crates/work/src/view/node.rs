@@ -5,7 +5,7 @@ use crate::{
     state::{Link, NodeState},
 };
 use identity::PublicKey;
-use protocol::{NodeLoad, Profile};
+use protocol::{JobId, NodeLoad, Profile, TaskIndex};
 use std::collections::BTreeSet;
 
 /// The state of a node.
@@ -28,6 +28,11 @@ impl Work {
     /// The state of all known nodes, sorted by key.
     pub fn nodes(&self) -> impl Iterator<Item = NodeView> {
         self.workers.nodes().map(|(node, state)| self.view_of(node, state))
+    }
+
+    /// The tasks of which a node has a replica that it has not revealed, sorted.
+    pub fn tasks_on(&self, node: &PublicKey) -> Vec<(JobId, TaskIndex)> {
+        self.workers.open_replicas(node)
     }
 
     /// The history of a node, if the home knows it.

@@ -122,7 +122,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     if let AccountChange::Settle { amount, .. } = change
         && stdin().is_terminal()
     {
-        let accounts = call(&node, ListAccounts {}).await?;
+        let accounts = call(&node, ListAccounts { local: false }).await?;
         let found = accounts.iter().find(|it| it.account.owner == owner);
         let debt = found.map_or(Sum::ZERO, |it| it.account.balance.max(Sum::ZERO));
         let question = format!("This owner owes you {debt}. Sign that you received {amount}?");
@@ -136,7 +136,8 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
 }
 
 async fn list(context: &Context<'_>) -> Result<Exit, Failure> {
-    let mut accounts = call(&connect::node(&context.data()?)?, ListAccounts {}).await?;
+    let mut accounts =
+        call(&connect::node(&context.data()?)?, ListAccounts { local: false }).await?;
     accounts.sort_by(|one, other| one.name.cmp(&other.name));
     context.out.data(&accounts, || accounts.iter().map(describe).collect::<Vec<_>>().join("\n"))?;
     if accounts.is_empty() {

@@ -18,7 +18,9 @@ pub(super) async fn find(
     }
     let members = node.nodes().await?.into_iter().map(|it| (it.owner, it.owner_name));
     // An owner that has left the network can still have a debt.
-    let known =
-        call(node, ListAccounts {}).await?.into_iter().map(|it| (it.account.owner, it.name));
+    let known = call(node, ListAccounts { local: false })
+        .await?
+        .into_iter()
+        .map(|it| (it.account.owner, it.name));
     find_owner_among(&known.chain(members).collect(), text)
 }

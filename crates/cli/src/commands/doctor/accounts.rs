@@ -11,7 +11,7 @@ use protocol::accounts::{Amount, Sum};
 
 /// Nothing if no credit is low, the node is too old for accounts, or the caller may not manage it.
 pub(super) async fn checks(node: &impl NodeApi) -> Vec<Check> {
-    let accounts = call(node, ListAccounts {}).await.unwrap_or_default();
+    let accounts = call(node, ListAccounts { local: true }).await.unwrap_or_default();
     accounts.iter().flat_map(check_account).collect()
 }
 

@@ -83,6 +83,7 @@ mod tests {
             running: 0,
             open: false,
             private: false,
+            finished: None,
         };
         let states = [job(0, 0, false), job(0, 1, false), job(1, 0, false), job(7, 1, true)]
             .map(|job| row(&job)[2].clone());

@@ -68,6 +68,7 @@ fn jobs() {
         running: 0,
         open: false,
         private: false,
+        finished: None,
     };
     assert_fits("job list", &jobs::table(&[summary]));
 }

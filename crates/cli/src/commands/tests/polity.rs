@@ -229,6 +229,7 @@ impl FakePolity {
             running: 0,
             open: false,
             private: false,
+            finished: None,
         };
         let events = self.events_of(&order.payload, &outcomes, &lies, &unsettled, root.cid);
         StoredJob { order, after: Vec::new(), table, events, receipt, summary, lies }

@@ -61,6 +61,7 @@ fn job(n: u8, priority: Priority, settled: u32) -> JobSummary {
         running: if n == 1 { 9 } else { 0 },
         open: false,
         private: false,
+        finished: None,
     }
 }
 

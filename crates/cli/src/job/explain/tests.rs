@@ -131,6 +131,7 @@ fn detail(state: TaskState, dispute: Option<DisputeState>) -> JobDetail {
             running: 0,
             open: false,
             private: false,
+            finished: None,
         },
         order: Signed::new(order, network, &SecretKey::from_seed([1; 32])),
         ordered: None,

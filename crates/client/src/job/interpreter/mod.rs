@@ -104,10 +104,14 @@ pub fn all_installed() -> Vec<PathBuf> {
 
 /// Whether this is an interpreter of some release, which everybody can install.
 pub fn is_published(program: objects::Cid) -> bool {
+    published_name(program).is_some()
+}
+
+/// The name of a program, if it is an interpreter of some release.
+pub fn published_name(program: objects::Cid) -> Option<&'static str> {
     let cid = program.to_string();
-    INTERPRETERS
-        .iter()
-        .any(|it| it.current.cid == cid || it.earlier.iter().any(|(old, _)| old.cid == cid))
+    let mut all = INTERPRETERS.iter().flat_map(Interpreter::versions);
+    all.find(|version| version.cid == cid).map(|version| version.name)
 }
 
 /// Whether this is the interpreter whose numpy uses the kernels where the engine has them.

@@ -126,6 +126,7 @@ impl GuestView {
         match request {
             AnyRequest::GetJob(list::GetJob { job, .. })
             | AnyRequest::ListResults(list::ListResults { job, .. })
+            | AnyRequest::ListFailedTasks(list::ListFailedTasks { job, .. })
             | AnyRequest::GetReceipt(list::GetReceipt { job })
             | AnyRequest::ListCompilations(list::ListCompilations { job: Some(job) })
             | AnyRequest::CloseJob(list::CloseJob { job })
@@ -163,6 +164,14 @@ impl RequestHandler for GuestView {
                 all.retain(|it| work.guests().has_ordered(&self.guest.holder, &it.job));
                 all
             })),
+            AnyRequest::ListPrograms(request) => list::ListPrograms::reply(async move {
+                let mut all = call(&self.router, request).await?;
+                self.read(move |work| {
+                    all.retain(|it| work.guests().has_ordered(&self.guest.holder, &it.job));
+                    all
+                })
+                .await
+            }),
             AnyRequest::GetBlock(request) => list::GetBlock::reply(async move {
                 Ok(self.read_blocks(vec![request.cid]).await?.swap_remove(0))
             }),
@@ -212,6 +221,14 @@ impl NodeApi for GuestView {
             let (state, holder) = (self.state.clone(), self.guest.holder);
             let events = self.router.events(job).await?;
             Ok(events.inspect_ok(move |event| state.files.add_outputs(holder, event)).boxed())
+        }
+        .boxed()
+    }
+
+    fn results_archive(&self, _: Caller, job: JobId) -> Reply<'_, api::ArchiveBytes> {
+        async move {
+            self.check_job(job).await?;
+            self.router.results_archive(Caller::owner(), job).await
         }
         .boxed()
     }
