@@ -74,6 +74,23 @@ pub fn describe_tx(tx: &Tx) -> String {
         Tx::Attest(signed) => {
             format!("…{} attests a request for {}", signed.by.short(), signed.payload.request_type)
         }
+        Tx::Kv(signed) => {
+            use protocol::kv::{KvTx, Operation};
+            let what: String = match &signed.payload {
+                KvTx::Refresh(_) => "asks for a block, to read the newest keys".into(),
+                KvTx::Write(write) => match &write.operation {
+                    Operation::Write(changes) => {
+                        format!("asks to write {}", text::plural(changes.len(), "key"))
+                    }
+                    Operation::Acquire { key, .. } => format!("asks for the lock {key}"),
+                    Operation::Renew { key, .. } => format!("asks to renew the lock {key}"),
+                    Operation::Release { key, .. } => format!("asks to release the lock {key}"),
+                    Operation::CreatePrefix { prefix, .. } => format!("asks to create {prefix}/"),
+                    Operation::RemovePrefix { prefix, .. } => format!("asks to remove {prefix}/"),
+                },
+            };
+            format!("…{} {what}", signed.by.short())
+        }
         Tx::Dispute(dispute) => {
             let job = text::short_id(dispute.payload.order.payload.id());
             let (by, task) = (dispute.by.short(), dispute.payload.task);

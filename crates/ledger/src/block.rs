@@ -269,6 +269,7 @@ impl Ledger {
         self.audits.prune(time);
         self.fleet.prune(time);
         self.catalog.prune(time);
+        self.kv.prune(time);
         if self.standing.is_stale(time) {
             self.standing.prune(time);
         }

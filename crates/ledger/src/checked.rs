@@ -4,7 +4,7 @@ use crate::effort;
 use identity::{Batch, Digest, Immediate, NetworkId, SignatureVerifier};
 use protocol::{
     Admission, Cause, Claimed, Dispute, Error, HashedTx, Job, JobId, KeyChange, Settled, Tx,
-    ValidatorsVote, Verdicts, catalog::Attestation, merkle,
+    ValidatorsVote, Verdicts, catalog::Attestation, kv::KvTx, merkle,
 };
 use std::sync::Arc;
 
@@ -111,6 +111,7 @@ impl CheckedTx {
             }
             Tx::Fleet(tx) => tx.check_by(network, verifier)?,
             Tx::Attest(signed) => Attestation::check_by(signed, network, verifier)?,
+            Tx::Kv(signed) => KvTx::check_by(signed, network, verifier)?,
             Tx::Verdict(verdicts) => Verdicts::check(verdicts, network)?,
             Tx::Audit(audit) => audit.check(network)?,
             Tx::Rules(adoption) => adoption.check(network)?,

@@ -3,6 +3,7 @@
 use protocol::{
     Agreements, Dispute, Tx,
     fleet::{Command, FleetTx},
+    kv::{KvTx, Operation},
 };
 
 /// Maximum total cost of the transactions of a block: about 200 ms of one core if none was checked
@@ -21,6 +22,10 @@ const HASHED_BYTES: usize = 2_048;
 const ROSTER: u64 = 50;
 /// A pass over all commands on the ledger.
 const COMMAND: u64 = 100;
+/// A key in a write: its path in the trie is hashed again.
+const KEY: u64 = 2;
+/// A pass over all keys of an owner.
+const ALL_KEYS: u64 = 200;
 
 /// The cost of a transaction.
 pub(crate) fn of(tx: &Tx) -> u64 {
@@ -33,6 +38,7 @@ pub(crate) fn of(tx: &Tx) -> u64 {
         },
         Tx::Audit(_) | Tx::Validators(_) | Tx::Recover(_) | Tx::Withdraw(_) => SIGNATURE,
         Tx::Attest(signed) => SIGNATURE + count(signed.payload.payload.len() / HASHED_BYTES),
+        Tx::Kv(signed) => SIGNATURE + keyed(&signed.payload),
         Tx::Admit(_) => 3 * SIGNATURE + ROSTER,
         Tx::Key(_) => 2 * SIGNATURE + ROSTER,
         Tx::Second(_) | Tx::Remove(_) | Tx::Expel(_) => SIGNATURE + ROSTER,
@@ -57,6 +63,15 @@ pub(crate) fn within_block(tx: &Tx) -> Result<u64, protocol::Error> {
 
 fn count(len: usize) -> u64 {
     len as u64
+}
+
+fn keyed(tx: &KvTx) -> u64 {
+    let KvTx::Write(write) = tx else { return 0 };
+    let work = match &write.operation {
+        Operation::RemovePrefix { .. } => ALL_KEYS,
+        operation => KEY * count(operation.keys().len().max(1)),
+    };
+    work + count(write.acknowledged.len()).div_ceil(LEAVES)
 }
 
 fn commanded(command: &Command) -> u64 {

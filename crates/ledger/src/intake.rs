@@ -126,6 +126,7 @@ fn signer(tx: &Tx, rules: u32) -> Option<PublicKey> {
         Tx::Attest(signed) => signed.by,
         Tx::Expel(signed) => signed.by,
         Tx::Withdraw(signed) => signed.by,
+        Tx::Kv(signed) => signed.by,
         Tx::Recover(_) => return None,
     })
 }

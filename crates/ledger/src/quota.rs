@@ -31,6 +31,8 @@ pub enum Quota {
     Revocations = 5,
     Attestations = 6,
     Disputes = 7,
+    /// Keys in writes, whose outcomes stay for a while.
+    KeyWrites = 8,
 }
 
 impl Quota {
@@ -45,12 +47,14 @@ impl Quota {
             Self::Revocations => 100_000,
             Self::Attestations => 240_000,
             Self::Disputes => 10_000,
+            Self::KeyWrites => 30_000,
         }
     }
 
     /// The block time in which an exhausted quota fills up again.
     pub const fn period_ms(self) -> u64 {
         match self {
+            Self::KeyWrites => 30_000,
             Self::Attestations => HOUR_MS,
             Self::JobBytes => DAY_MS,
             Self::Nodes | Self::Owners | Self::KeyChanges | Self::Disputes => WEEK_MS,
@@ -70,6 +74,7 @@ impl fmt::Display for Quota {
             Self::Revocations => "revocations",
             Self::Attestations => "signed requests",
             Self::Disputes => "disputes",
+            Self::KeyWrites => "writes of keys",
         })
     }
 }

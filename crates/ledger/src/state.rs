@@ -12,6 +12,7 @@ use crate::{
     hashed::Hashed,
     jobs::Jobs,
     keys::Keys,
+    kv::KvState,
     orders::Orders,
     quota::PARTY_RULES,
     roster_history::{ChangeLog, RosterChange},
@@ -70,6 +71,8 @@ pub struct Ledger {
     pub(crate) fleet: Fleet,
     #[serde(default, skip_serializing_if = "CatalogState::is_empty")]
     pub(crate) catalog: CatalogState,
+    #[serde(default, skip_serializing_if = "KvState::is_empty")]
+    pub(crate) kv: KvState,
 }
 
 fn is_default(election: &Election) -> bool {
@@ -114,6 +117,7 @@ impl Ledger {
             checkpoints: None,
             fleet: Fleet::default(),
             catalog: CatalogState::default(),
+            kv: KvState::default(),
         };
         ledger.tip.state_root = ledger.root();
         ledger
@@ -398,6 +402,10 @@ impl Ledger {
         }
         if !self.catalog.is_empty() {
             add("polity state and catalog", self.catalog.root());
+        }
+        // The last part has the shortest path from the root, which proofs of keys follow.
+        if !self.kv.is_empty() {
+            add("polity state and kv", self.kv.root());
         }
         root
     }

@@ -29,6 +29,7 @@ pub mod fleet;
 pub mod flow;
 mod ids;
 mod jobs;
+pub mod kv;
 pub mod limits;
 mod machine;
 mod members;

@@ -33,6 +33,7 @@ pub(crate) fn apply(
         ledger.remove_node(node, height, time);
     }
     for owner in owners {
+        ledger.kv.remove_owner(&owner);
         ledger.change_roster(height, RosterChange::Expel(owner));
     }
     effects.push(Effect::RosterChanged { height });

@@ -39,6 +39,7 @@ pub(crate) fn tx(
         },
         (Tx::Fleet(tx), _) => fleet::apply(ledger, height, time, tx),
         (Tx::Attest(signed), _) => ledger.attest(height, time, signed, checked),
+        (Tx::Kv(signed), _) => ledger.apply_kv(height, time, signed),
         (Tx::Key(change), _) => change_key::apply(ledger, height, time, change),
         (Tx::Recover(_), _) => Err(Refusal::RecoveryInOrdinaryBlock),
         (Tx::Audit(audit), _) => audit::apply(ledger, audit, effects),

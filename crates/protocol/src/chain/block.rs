@@ -51,6 +51,8 @@ pub enum Tx {
     Expel(Signed<crate::ExpulsionVote>),
     /// An owner withdraws an invitation.
     Withdraw(Signed<crate::Withdrawal>),
+    /// A node writes its owner's keys, or asks for a block in order to read keys.
+    Kv(Box<Signed<crate::kv::KvTx>>),
 }
 
 impl Tx {

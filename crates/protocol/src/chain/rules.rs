@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 /// ([`crate::service`]). 8: agreements that their home signs, headers that name their rules, owners
 /// that are expelled, bounds for each party, and the rights of a device's owner over its commands;
 /// also CSV sinks and the remarks of steps in a cluster's log, and the engine with kernels.
-/// Private jobs ([`crate::Kind::Private`]) belong to 8, too.
+/// Private jobs ([`crate::Kind::Private`]) and keys ([`crate::kv`]) belong to 8, too.
 pub const RULES: u32 = 8;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and commits

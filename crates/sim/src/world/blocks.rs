@@ -246,6 +246,7 @@ fn is_of(ledger: &Ledger, tx: &Tx, owner: &PublicKey) -> bool {
         Tx::Withdraw(signed) => ledger.principal(&signed.by) == *owner,
         Tx::Fleet(tx) => node_of(&tx.signer()) == Some(*owner),
         Tx::Attest(signed) => node_of(&signed.by) == Some(*owner),
+        Tx::Kv(signed) => node_of(&signed.by) == Some(*owner),
         Tx::Key(change) => change.payload.owner() == *owner,
         Tx::Admit(_) | Tx::Recover(_) | Tx::Second(_) | Tx::Rules(_) | Tx::Remove(_) => false,
     }
