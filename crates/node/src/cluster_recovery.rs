@@ -210,7 +210,8 @@ impl StoppedNode {
         Ok(RestartedCluster { cluster: cluster.to_string(), kept })
     }
 
-    async fn write(&self, held: OfflineState<Work>, draft: &Path) -> anyhow::Result<ClusterId> {
+    async fn write(&self, mut held: OfflineState<Work>, draft: &Path) -> anyhow::Result<ClusterId> {
+        held.mind.continue_after_loss(self.now);
         let mut random = [0; 8];
         getrandom::fill(&mut random).context("no randomness")?;
         let log = Journal::open(draft)?;

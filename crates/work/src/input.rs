@@ -200,6 +200,8 @@ pub enum Input {
     Bucket(crate::buckets::BucketInput),
     /// Earlier versions cannot read this, so guests wait for new rules.
     Guest(crate::guests::GuestInput),
+    /// Keys, locks or commits change. Earlier versions cannot read this, so keys wait for new rules.
+    Kv(crate::kv::KvInput),
     /// As [`Self::Led`], with the home's previous own node. Written by versions without clusters of
     /// several nodes.
     Lead,

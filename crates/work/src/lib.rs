@@ -49,6 +49,7 @@ mod handle;
 mod input;
 mod judgements;
 mod keyed_nonce;
+pub mod kv;
 mod lease;
 mod locality;
 mod outbox;
@@ -160,6 +161,8 @@ pub struct Work {
     buckets: buckets::BucketTable,
     #[serde(default, skip_serializing_if = "guests::Guests::is_unused")]
     guests: guests::Guests,
+    #[serde(default, skip_serializing_if = "kv::KvTable::is_unused")]
+    kv: kv::KvTable,
 }
 
 impl Work {
@@ -192,6 +195,7 @@ impl Work {
             heartbeats: false,
             buckets: buckets::BucketTable::default(),
             guests: guests::Guests::default(),
+            kv: kv::KvTable::default(),
             strict_classes: false,
             judgements: None,
             verdict_fuel: None,
@@ -276,6 +280,15 @@ impl Work {
         &self.buckets
     }
 
+    pub fn kv(&self) -> &kv::KvTable {
+        &self.kv
+    }
+
+    /// Prepares this state to begin a new cluster at `now`, after the end of its log was lost.
+    pub fn continue_after_loss(&mut self, now: Time) {
+        self.kv.skip_versions(now);
+    }
+
     /// Counters of ignored messages by reason.
     pub fn counts(&self) -> &Counts {
         &self.counts
@@ -292,7 +305,11 @@ impl Machine for Work {
     type Effect = Effect;
 
     fn step(&mut self, now: Time, input: Input, effects: &mut Vec<Effect>) {
+        let before = self.now;
         self.follow(now);
+        if self.now < before || matches!(input, Input::Lead | Input::Led { .. }) {
+            self.kv.change_clock(before, self.now);
+        }
         self.fade_histories();
         let mut step = StepContext::new(self.now, effects);
         match input {
@@ -351,6 +368,7 @@ impl Machine for Work {
             Input::Flow(input) => self.on_flow(input, &mut step),
             Input::Bucket(input) => self.buckets.apply(input),
             Input::Guest(input) => self.on_guest(input),
+            Input::Kv(input) => self.kv.apply(self.now, input),
             Input::Lead => self.on_lead(&mut step),
             Input::Led { by } => self.on_led(by, &mut step),
             Input::Tick => self.on_tick(&mut step),
