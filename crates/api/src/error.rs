@@ -51,6 +51,16 @@ pub enum Code {
     Unreachable,
     /// An internal error of the node.
     Internal,
+    /// The key has another version than `if_version`. Nothing was changed.
+    StaleVersion,
+    /// A lock or an unfinished commit holds the key. Nothing was changed.
+    Held,
+    /// The lock with this fencing number has ended. Nothing was changed.
+    LockLost,
+    /// A watch cannot continue from this cursor without missing changes.
+    CursorExpired,
+    /// The write may have taken effect, or may still do so.
+    OutcomeUnknown,
     /// A code that this version of the client does not know.
     #[serde(other)]
     Unknown,
@@ -82,6 +92,11 @@ impl Code {
             Self::NotFinished => "not_finished",
             Self::Unreachable => "unreachable",
             Self::Internal => "internal",
+            Self::StaleVersion => "stale_version",
+            Self::Held => "held",
+            Self::LockLost => "lock_lost",
+            Self::CursorExpired => "cursor_expired",
+            Self::OutcomeUnknown => "outcome_unknown",
             Self::Unknown => "unknown",
         }
     }

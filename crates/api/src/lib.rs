@@ -28,6 +28,7 @@ mod flow;
 pub mod frame;
 mod job;
 mod job_order;
+pub mod kv;
 mod line;
 mod live;
 mod load_history;

@@ -35,7 +35,11 @@ fn status(code: Code) -> StatusCode {
         Code::NotAdmitted | Code::WrongHost => StatusCode::FORBIDDEN,
         Code::NotFound | Code::ObjectUnavailable => StatusCode::NOT_FOUND,
         Code::Unsupported => StatusCode::METHOD_NOT_ALLOWED,
-        Code::Duplicate | Code::NotFinished => StatusCode::CONFLICT,
+        Code::Duplicate | Code::NotFinished | Code::StaleVersion | Code::Held | Code::LockLost => {
+            StatusCode::CONFLICT
+        }
+        Code::CursorExpired => StatusCode::GONE,
+        Code::OutcomeUnknown => StatusCode::GATEWAY_TIMEOUT,
         Code::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::ForeignNetwork | Code::Expired | Code::Refused | Code::MissingObject => {
             StatusCode::UNPROCESSABLE_ENTITY

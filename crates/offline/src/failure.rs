@@ -69,7 +69,9 @@ impl Failure {
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Self {
         let exit = match error.code {
-            Code::Unreachable | Code::Unavailable | Code::Cut => Exit::NoNode,
+            Code::Unreachable | Code::Unavailable | Code::Cut | Code::OutcomeUnknown => {
+                Exit::NoNode
+            }
             Code::Internal | Code::Unknown => Exit::Internal,
             Code::Malformed | Code::NotFound | Code::Unsupported => Exit::Usage,
             Code::ContentMismatch | Code::ObjectUnavailable => Exit::Unverified,

@@ -26,6 +26,10 @@ use crate::{
         Base64, DatasetInfo, DatasetOffers, DatasetSettings, RoundAnswer, SiteChoice,
         StatisticsAnswer,
     },
+    kv::{
+        CommitInfo, Consistency, HoldInfo, KeyInfo, KeyPage, KeyUpdates, KeyWrite, LockInfo,
+        PrefixInfo, SetInfo,
+    },
     path::{
         self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, BOXES_PATH, CATALOG_PATH, CLUSTER_PATH,
         COMMANDS_PATH, COMPILATIONS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH,
@@ -791,6 +795,153 @@ requests! {
     /// The empty path means the whole bucket.
     StoreBucketDirectory { bucket: String, path: String }
         -> Cid as Json, Command, "POST", "/v1/buckets" "/{bucket}/directories";
+
+    /// Lists the prefixes of keys, as far as this node has the ledger. Those of another owner, given by
+    /// its name or key, leave out the prefixes of its cluster.
+    #[derive(Default)]
+    ListPrefixes { #[serde(default, skip_serializing_if = "Option::is_none")] owner: Option<String> }
+        -> Vec<PrefixInfo> as Json, Read, "GET", "/v1/kv" "/prefixes";
+
+    /// Creates a prefix such as `run/`, and waits until it is final on the ledger, where every member
+    /// can see its name. Creating it again changes nothing. [`Code::Duplicate`] if it has another
+    /// consistency, contains another prefix, or lies below one. A grant needs `write:PREFIX`.
+    CreatePrefix { prefix: String, consistency: Consistency }
+        -> PrefixInfo as Json, Command, "POST", "/v1/kv" "/prefixes";
+
+    /// Removes a prefix. [`Code::Refused`] while it has keys or locks.
+    RemovePrefix { prefix: String } -> () as Json, Command, "DELETE", "/v1/kv" "/prefixes";
+
+    /// Reads a key. An absent key has the version 0, and no value. [`Code::NotFound`] if it lies below
+    /// no prefix, and [`Code::Held`] if a commit that writes it stays undecided for some seconds.
+    #[derive(Default)]
+    GetKey {
+        /// `run/limit`, or `OWNER/run/limit` for a key of another owner.
+        key: String,
+        /// Reads this node's copy, which needs no other node and may be out of date.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        local: bool,
+    } -> KeyInfo as Json, Read, "GET", "/v1/kv" "/key";
+
+    /// Sets a key to `value` or `base64`, or adds to its number. A grant needs `write:NAME` for the key
+    /// or a name above it.
+    ///
+    /// After [`Code::OutcomeUnknown`], or without an answer, the write may have taken effect. After
+    /// every other error it has not, and never will.
+    #[derive(Default)]
+    SetKey {
+        key: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        value: Option<String>,
+        /// Instead of `value`, for bytes that may not be UTF-8.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        base64: Option<Base64>,
+        /// Instead of `value`, for a whole number of 64 bits. An absent key counts as 0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        add: Option<i64>,
+        /// The version that the key must have, or 0 if it must be absent. Otherwise the answer is
+        /// [`Code::StaleVersion`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        if_version: Option<u64>,
+        /// The fencing number with which the key must be locked. Otherwise the answer is
+        /// [`Code::LockLost`]. Without it, a locked key gives [`Code::Held`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fence: Option<u64>,
+    } -> KeyInfo as Json, Command, "POST", "/v1/kv" "/key", body_bytes ORDER_BYTES;
+
+    /// Removes a key, which need not exist. Conditions and errors are those of setting it.
+    #[derive(Default)]
+    RemoveKey {
+        key: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        if_version: Option<u64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fence: Option<u64>,
+    } -> KeyInfo as Json, Command, "DELETE", "/v1/kv" "/key";
+
+    /// Lists keys with their values, in the order of their bytes.
+    #[derive(Default)]
+    ListKeys {
+        /// How the keys begin: a prefix and any further text, such as `run/` or `OWNER/run/2027-`.
+        prefix: String,
+        /// As `next` in the previous answer.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after: Option<String>,
+        /// Default and maximum: 1,000. A page also ends after about 1 MiB.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        limit: Option<u32>,
+        /// Reads this node's copy, which needs no other node and may be out of date.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        local: bool,
+    } -> KeyPage as Json, Read, "GET", "/v1/kv" "/keys";
+
+    /// Waits for changes of keys. It may skip a value that was replaced, but never the newest one or a
+    /// removal. [`Code::CursorExpired`] if the node cannot keep that promise from this cursor.
+    #[derive(Default)]
+    WatchKeys {
+        /// One key, or all keys below a text that ends with a slash.
+        key: String,
+        /// As in the previous answer, or in a listing. Without it, the watch begins with the present
+        /// keys, and answers at once.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cursor: Option<String>,
+        /// How long the node waits for a change. Default and maximum: 20,000.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        wait_ms: Option<u64>,
+    } -> KeyUpdates as Json, Read, "GET", "/v1/kv" "/changes";
+
+    /// Changes up to 128 keys of the cluster and of the ledger, all or none. Rights and errors are those
+    /// of setting each key.
+    CommitKeys { changes: Vec<KeyWrite> }
+        -> CommitInfo as Json, Command, "POST", "/v1/kv" "/commits", body_bytes ORDER_BYTES;
+
+    /// Locks a key of the cluster or of the ledger, which need not exist. Until the lease ends, the key
+    /// changes only with the lock's fencing number. [`Code::Held`] if somebody else has it.
+    #[derive(Default)]
+    AcquireLock {
+        key: String,
+        /// A name for the holder, which others see. At most 128 bytes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        holder: Option<String>,
+        /// From a second to a day. Default: 30,000.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        lease_ms: Option<u64>,
+        /// How long the node waits for the lock. Default: 0, and at most 20,000. Waiters get it in no
+        /// particular order.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        wait_ms: Option<u64>,
+    } -> LockInfo as Json, Command, "POST", "/v1/kv" "/locks";
+
+    /// Extends the lease of a lock, counted from now. [`Code::LockLost`] if it has ended.
+    #[derive(Default)]
+    RenewLock {
+        key: String,
+        fence: u64,
+        /// From a second to a day. Default: 30,000.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        lease_ms: Option<u64>,
+    } -> LockInfo as Json, Command, "POST", "/v1/kv" "/locks/renewals";
+
+    /// Ends a lock. [`Code::LockLost`] if it has ended before.
+    ReleaseLock { key: String, fence: u64 } -> () as Json, Command, "DELETE", "/v1/kv" "/locks";
+
+    /// Lists this owner's locks and prepared commits, each with the reason why it stays. The node
+    /// answers from its own copy, also without a quorum.
+    #[derive(Copy, Default)]
+    ListHolds {} -> Vec<HoldInfo> as Json, Read, "GET", "/v1/kv" "/holds";
+
+    /// Reads a set below an eventual prefix. An absent set has no members.
+    GetSet { key: String } -> SetInfo as Json, Read, "GET", "/v1/kv" "/set";
+
+    /// Adds members to a set below an eventual prefix, or removes them. A removal affects only the
+    /// additions that this node has seen, so a concurrent addition stays.
+    #[derive(Default)]
+    ChangeSet {
+        key: String,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        add: Vec<String>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        remove: Vec<String>,
+    } -> SetInfo as Json, Command, "POST", "/v1/kv" "/set";
 
     /// Lists the tiers of this node, and their policies.
     GetTiers {} -> TiersInfo as Json, Manage, "GET", "/v1/tiers" "";
