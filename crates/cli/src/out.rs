@@ -215,6 +215,25 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     text
 }
 
+/// As [`table`], but first shortens the cells of one column, down to the width of its heading.
+pub(crate) fn table_shortening(column: usize, head: &[&str], mut rows: Vec<Vec<String>>) -> String {
+    let width = |at: usize| {
+        rows.iter().map(|row| row[at].chars().count()).fold(head[at].len(), usize::max) + GAP
+    };
+    let others: usize = (0..head.len()).filter(|at| *at != column).map(width).sum();
+    let room = COLUMNS.saturating_sub(others).max(head[column].len());
+    for row in &mut rows {
+        row[column] = text::truncate_middle(&row[column], room);
+    }
+    table(head, &rows)
+}
+
+/// A time to the minute, for narrow tables.
+pub(crate) fn minute(time: protocol::Time) -> String {
+    let whole = text::format_time(time);
+    whole.rsplit_once(':').map_or(whole.clone(), |(minute, _)| format!("{minute}Z"))
+}
+
 /// Cells with control characters escaped, so that no content leaves its column.
 fn escape_cells(rows: &[Vec<String>]) -> Vec<Vec<String>> {
     let row = |row: &Vec<String>| row.iter().map(|cell| text::escape(cell).into_owned()).collect();

@@ -11,10 +11,10 @@ use crate::{
     connect,
     content::spread::put_and_spread,
     device_names::DeviceNames,
-    job::{collect, cost::Estimate, origin::Origin, select},
+    job::{collect, cost::Estimate, origin::Origin, program_names, select},
     out::Out,
 };
-use api::NodeApi;
+use api::{NodeApi, request::list::NameProgram};
 use client::{
     data::DataDir,
     exit::Exit,
@@ -45,6 +45,7 @@ pub(super) struct OrderRequest {
     pub(super) origin: Origin,
     /// The base for the name of the output directory, if the user named none.
     pub(super) name_base: String,
+    pub(super) program_name: Option<NameProgram>,
     pub(super) reuse: Reuse,
     pub(super) dry_run: bool,
 }
@@ -71,6 +72,7 @@ pub(super) async fn order_with_dir(
         result_options,
         origin,
         name_base,
+        program_name,
         reuse,
         dry_run,
     } = request;
@@ -100,6 +102,7 @@ pub(super) async fn order_with_dir(
         }
         return Ok((describe(draft.request(), draft.known(), out)?, None));
     }
+    program_names::send(program_name, &session.node, data).await;
     let (run, remaining) = draft.decide(&mut out).await?;
     let results = open_results(&run, &result_options, &name_base, out)?;
     let followed = match remaining.start(&session, results.as_ref(), &mut out).await {

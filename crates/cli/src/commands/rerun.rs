@@ -157,6 +157,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         result_options,
         origin: Origin::default(),
         name_base: "rerun".into(),
+        program_name: None,
         reuse,
         dry_run,
     };

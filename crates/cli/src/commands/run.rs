@@ -17,6 +17,7 @@ use crate::{
         collect::{self, Collect},
         job_file,
         origin::Origin,
+        program_names,
     },
     launch::Launch,
     out::Out,
@@ -230,6 +231,7 @@ pub(super) async fn order_and_wait(
     };
     let reuse = if flags.fresh { Reuse::Nothing } else { Reuse::Known };
     let name_base = stem(&program);
+    let program_name = program_names::request_for(&program, &plan);
     order(
         OrderRequest {
             plan,
@@ -238,6 +240,7 @@ pub(super) async fn order_and_wait(
             result_options,
             origin,
             name_base,
+            program_name,
             reuse,
             dry_run: flags.dry_run,
         },

@@ -9,6 +9,7 @@ pub(crate) mod limit_options;
 pub(crate) mod missing_input;
 pub(crate) mod missing_module;
 pub(crate) mod origin;
+pub(crate) mod program_names;
 pub(crate) mod progress_display;
 pub(crate) mod replaced_files;
 pub(crate) mod select;

@@ -2,7 +2,7 @@
 
 pub(in crate::commands) use client::fleet::label_text;
 
-use crate::{device_names::DeviceNames, out};
+use crate::{device_names::DeviceNames, job::program_names::ProgramNames, out};
 use api::{CommandInfo, CommandSummary};
 use client::{fleet::DeviceState, machine, text};
 use protocol::{
@@ -101,7 +101,10 @@ pub(in crate::commands) fn list_entry(summary: &CommandSummary) -> Value {
     entry
 }
 
-pub(in crate::commands) fn list_table(commands: &[CommandSummary]) -> String {
+pub(in crate::commands) fn list_table(
+    commands: &[CommandSummary],
+    programs: &ProgramNames,
+) -> String {
     let row = |summary: &CommandSummary| {
         let (recorded, failed) = (summary.rollout.recorded, summary.rollout.failed);
         let follows = summary.follows.map(|follows| match follows {
@@ -110,7 +113,8 @@ pub(in crate::commands) fn list_table(commands: &[CommandSummary]) -> String {
         });
         vec![
             text::short_id(summary.job),
-            text::format_time(summary.issued),
+            programs.cell(&summary.job),
+            out::minute(summary.issued),
             state_word(summary).into(),
             format!("{}/{}", recorded - failed, summary.devices),
             failed.to_string(),
@@ -118,5 +122,9 @@ pub(in crate::commands) fn list_table(commands: &[CommandSummary]) -> String {
         ]
     };
     let rows: Vec<_> = commands.iter().map(row).collect();
-    out::table(&["COMMAND", "SIGNED", "STATE", "COMPLETED", "FAILED", ""], &rows)
+    out::table_shortening(
+        1,
+        &["COMMAND", "PROGRAM", "STARTED", "STATE", "DONE", "FAILED", ""],
+        rows,
+    )
 }

@@ -10,7 +10,7 @@ use super::{
     options::{FleetOptions, check_supported},
     submit::{CommandRequest, DeviceFilter, submit},
 };
-use crate::connect;
+use crate::{connect, job::program_names};
 use bytes::Bytes;
 use client::{
     exit::Exit,
@@ -55,6 +55,9 @@ pub(in crate::commands) fn run(
     block_on(async {
         let data = context.data()?;
         let commander = Commander::open(connect::node(&data)?, &data).await?;
+        let named = program_names::request_for(&options.program, &plan);
+        program_names::send(named.filter(|_| !dry_run && !fleet.native), &commander.node, &data)
+            .await;
         let filter = DeviceFilter::new(&options.execution.needs, &commander).await?;
         let (selection, labels) = (commander.select(|it| filter.matches(it))?, filter.labels);
         let mut command = Command {

@@ -1,9 +1,12 @@
 //! `polity job list`: lists the jobs of the node.
 
 use super::super::{Context, fleet};
-use crate::{connect, out};
+use crate::{connect, job::program_names::ProgramNames, out};
 use api::{Code, JobState, JobSummary, NodeApi};
-use client::{exit::Exit, failure::Failure, text};
+use client::{exit::Exit, failure::Failure, machine, text};
+use protocol::{Priority, Time};
+use serde_json::json;
+use std::time::Duration;
 
 pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
@@ -16,26 +19,54 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
         }
         jobs => jobs?,
     };
-    let mut entries: Vec<_> = jobs.iter().map(|job| serde_json::json!(job)).collect();
-    entries.extend(commands.iter().map(fleet::list_entry));
+    let (programs, now) = (ProgramNames::fetch(&node).await?, machine::now());
+    let mut entries: Vec<_> = jobs.iter().map(|it| programs.add_to(&it.job, json!(it))).collect();
+    entries.extend(commands.iter().map(|it| programs.add_to(&it.job, fleet::list_entry(it))));
     if !commands.is_empty() {
         entries.sort_by_key(|entry| std::cmp::Reverse(entry["issued"].as_u64()));
     }
     context.out.data(&entries, || match (jobs.is_empty(), commands.is_empty()) {
-        (_, true) => table(&jobs),
-        (true, false) => fleet::list_table(&commands),
-        (false, false) => table(&jobs) + "\n" + &fleet::list_table(&commands),
+        (_, true) => table(&jobs, &programs, now),
+        (true, false) => fleet::list_table(&commands, &programs),
+        (false, false) => {
+            table(&jobs, &programs, now) + "\n" + &fleet::list_table(&commands, &programs)
+        }
     })?;
     Ok(Exit::Success)
 }
 
 /// A table of jobs.
-pub(in crate::commands) fn table(jobs: &[JobSummary]) -> String {
-    let rows: Vec<_> = jobs.iter().map(row).collect();
-    out::table(&["JOB", "SIGNED", "STATE", "PRIORITY", "TASKS", "FINAL", "NOT AGREED"], &rows)
+pub(in crate::commands) fn table(
+    jobs: &[JobSummary],
+    programs: &ProgramNames,
+    now: Time,
+) -> String {
+    let rows = jobs.iter().map(|job| row(job, programs, now)).collect();
+    let head = ["JOB", "PROGRAM", "STARTED", "TIME", "STATE", "FINAL", "FAILED"];
+    out::table_shortening(1, &head, rows)
 }
 
-fn row(job: &JobSummary) -> Vec<String> {
+fn row(job: &JobSummary, programs: &ProgramNames, now: Time) -> Vec<String> {
+    let is_running = job.state == JobState::Running;
+    let end = if is_running { Some(now) } else { job.finished };
+    let time = end.map(|end| Duration::from_millis(end.since_ms(job.issued)));
+    // A node counts the programs that failed only when the job is finished.
+    let failed = match job.failed + if job.cancelled { 0 } else { job.unsettled } {
+        0 if is_running => "-".into(),
+        count => count.to_string(),
+    };
+    vec![
+        text::short_id(job.job),
+        programs.cell(&job.job),
+        out::minute(job.issued),
+        time.map_or("-".into(), text::format_duration),
+        state(job),
+        format!("{}/{}", job.settled, job.tasks),
+        failed,
+    ]
+}
+
+fn state(job: &JobSummary) -> String {
     let state = match job.state {
         JobState::Running if job.paused => "paused",
         JobState::Running if job.open => "open",
@@ -44,18 +75,13 @@ fn row(job: &JobSummary) -> Vec<String> {
         JobState::Finished if job.failed + job.unsettled > 0 => "failed",
         JobState::Finished => "finished",
     };
-    vec![
-        text::short_id(job.job),
-        text::format_time(job.issued),
-        if job.private { format!("{state} (private)") } else { state.into() },
-        match job.state {
-            JobState::Running => job.priority.to_string(),
-            JobState::Finished => "-".into(),
-        },
-        job.tasks.to_string(),
-        job.settled.to_string(),
-        job.unsettled.to_string(),
-    ]
+    if job.private {
+        format!("{state} (private)")
+    } else if job.priority != Priority::default() {
+        format!("{state} ({})", job.priority)
+    } else {
+        state.into()
+    }
 }
 
 #[cfg(test)]
@@ -64,7 +90,7 @@ mod tests {
     use objects::{Cid, Codec};
 
     #[test]
-    fn failed_and_cancelled_jobs_are_shown_as_such() {
+    fn a_row_has_the_program_the_duration_and_the_state() {
         let job = |unsettled, failed, cancelled| JobSummary {
             job: protocol::JobId(Cid::of(Codec::DagCbor, b"job")),
             submitter: identity::PublicKey([1; 32]),
@@ -86,9 +112,21 @@ mod tests {
             finished: None,
         };
         let states = [job(0, 0, false), job(0, 1, false), job(1, 0, false), job(7, 1, true)]
-            .map(|job| row(&job)[2].clone());
+            .map(|job| state(&job));
         assert_eq!(states, ["finished", "failed", "failed", "cancelled"]);
         let private = JobSummary { private: true, ..job(0, 0, false) };
-        assert_eq!(row(&private)[2], "finished (private)");
+        assert_eq!(state(&private), "finished (private)");
+
+        let job = JobSummary { finished: Some(Time(2_500)), ..job(1, 2, false) };
+        let name = Some("a-sweep-with-a-name-that-is-too-long.py".into());
+        let programs =
+            ProgramNames::from_iter([api::JobProgram { job: job.job, program: job.job.0, name }]);
+        let cells = row(&job, &programs, Time(9_000));
+        assert_eq!(cells[2..], ["1970-01-01T00:00Z", "2.5 s", "failed", "8/9", "3"]);
+        let shown = table(&[job], &programs, Time(9_000));
+        assert!(
+            shown.contains("a-sweep") && shown.contains("long.py  1970-01-01T00:00Z"),
+            "{shown}"
+        );
     }
 }

@@ -151,6 +151,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         result_options: ResultOptions { output: Some(dir), ..ResultOptions::default() },
         origin: Origin::default(),
         name_base,
+        program_name: None,
         reuse: if args.fresh { Reuse::Nothing } else { Reuse::Known },
         dry_run: false,
     };

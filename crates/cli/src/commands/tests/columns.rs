@@ -70,7 +70,7 @@ fn jobs() {
         private: false,
         finished: None,
     };
-    assert_fits("job list", &jobs::table(&[summary]));
+    assert_fits("job list", &jobs::table(&[summary], &Default::default(), Time(0)));
 }
 
 #[test]
