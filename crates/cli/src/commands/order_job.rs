@@ -245,8 +245,8 @@ async fn run_request(
     let (timeout, deadline) = (execution.timeout, execution.needs.deadline);
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
     if !nodes.is_empty() {
-        eligibility::check(&plan.job(home, &options)?, &home.owner(), &nodes)
-            .map_err(|refusal| execution.needs.reword_refusal(refusal))?;
+        let (job, selection) = (plan.job(home, &options)?, execution.needs.node_selection());
+        eligibility::check_selected(&job, &home.owner(), &nodes, selection)?;
     }
     Ok(RunRequest { plan, options, after, missing, refusal })
 }

@@ -6,7 +6,11 @@ use crate::{
     id_lookup::{ItemNames, find_id},
 };
 use api::NodeInfo;
-use client::{failure::Failure, job::deadline::Deadline, local_time, text};
+use client::{
+    failure::Failure,
+    job::{deadline::Deadline, eligibility::NodeSelection},
+    local_time, text,
+};
 use identity::PublicKey;
 use protocol::{Class, Priority, Scheduling, accounts::Amount, fleet::Labels, trust::Grade};
 use std::collections::BTreeSet;
@@ -161,17 +165,13 @@ impl SchedulingOptions {
         Ok(Scheduling { priority, deadline: None, needs, price, budget })
     }
 
-    /// Makes a refusal name the options that chose the nodes. An order has only the list of nodes,
-    /// so [`client::job::eligibility::check`] attributes it to `--node`.
-    pub(super) fn reword_refusal(&self, mut refusal: Failure) -> Failure {
-        let reason = match (self.node.is_empty(), self.group.is_empty()) {
-            (false, true) => return refusal,
-            (false, false) => "not named by --node or --group",
-            (true, false) => "not in the group given with --group",
-            (true, true) => "not named by the job",
-        };
-        refusal.message = refusal.message.replace("not named by --node", reason);
-        refusal
+    pub(super) fn node_selection(&self) -> NodeSelection {
+        match (self.node.is_empty(), self.group.is_empty()) {
+            (false, true) => NodeSelection::ByName,
+            (false, false) => NodeSelection::ByNameOrGroup,
+            (true, false) => NodeSelection::ByGroup,
+            (true, true) => NodeSelection::Inherited,
+        }
     }
 }
 
@@ -216,18 +216,18 @@ mod tests {
 
     #[test]
     fn a_refusal_names_only_options_that_were_given() {
-        let reworded = |node: &[&str], group: &[&str]| {
+        let selection = |node: &[&str], group: &[&str]| {
             let options = SchedulingOptions {
                 node: node.iter().map(|it| it.to_string()).collect(),
                 group: group.iter().map(|it| it.to_string()).collect(),
                 ..SchedulingOptions::default()
             };
-            options.reword_refusal(Failure::usage("3 not named by --node")).message
+            options.node_selection()
         };
-        assert_eq!(reworded(&["a"], &[]), "3 not named by --node");
-        assert_eq!(reworded(&[], &["remote"]), "3 not in the group given with --group");
-        assert_eq!(reworded(&["a"], &["remote"]), "3 not named by --node or --group");
-        assert_eq!(reworded(&[], &[]), "3 not named by the job");
+        assert_eq!(selection(&["a"], &[]), NodeSelection::ByName);
+        assert_eq!(selection(&[], &["remote"]), NodeSelection::ByGroup);
+        assert_eq!(selection(&["a"], &["remote"]), NodeSelection::ByNameOrGroup);
+        assert_eq!(selection(&[], &[]), NodeSelection::Inherited);
     }
 
     #[test]

@@ -6,16 +6,50 @@ use identity::PublicKey;
 use protocol::{Class, Ineligible, Job, Profile, accounts::Amount};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// How the user chose the nodes that an order names. The order has only their keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeSelection {
+    ByName,
+    ByGroup,
+    ByNameOrGroup,
+    /// They are those of an earlier job.
+    Inherited,
+}
+
+impl NodeSelection {
+    fn reason(self) -> &'static str {
+        match self {
+            Self::ByName => "not named by --node",
+            Self::ByGroup => "not in the group given with --group",
+            Self::ByNameOrGroup => "not named by --node or --group",
+            Self::Inherited => "not named by the job",
+        }
+    }
+}
+
 /// Checks that nodes of enough parties meet the job's requirements. Nodes that have not described
 /// themselves count as eligible. Free disk space and distance are ignored, because they change.
 ///
 /// # Errors
 /// How many nodes there are, and what they lack.
 pub fn check(job: &Job, submitter: &PublicKey, nodes: &[NodeInfo]) -> Result<(), Failure> {
+    check_selected(job, submitter, nodes, NodeSelection::ByName)
+}
+
+/// As [`check`], and names the options that chose the nodes.
+///
+/// # Errors
+/// How many nodes there are, and what they lack.
+pub fn check_selected(
+    job: &Job,
+    submitter: &PublicKey,
+    nodes: &[NodeInfo],
+    selection: NodeSelection,
+) -> Result<(), Failure> {
     let mut why: BTreeMap<String, usize> = BTreeMap::new();
     let mut parties = BTreeSet::new();
     for node in nodes {
-        match ineligibility(job, submitter, node) {
+        match reason_against(job, submitter, node, selection) {
             None => {
                 parties.insert(node.party);
             }
@@ -44,9 +78,18 @@ pub fn check(job: &Job, submitter: &PublicKey, nodes: &[NodeInfo]) -> Result<(),
 
 /// Why a node can never run a job. `None` if it can, or if that is unknown.
 pub fn ineligibility(job: &Job, submitter: &PublicKey, node: &NodeInfo) -> Option<String> {
+    reason_against(job, submitter, node, NodeSelection::ByName)
+}
+
+fn reason_against(
+    job: &Job,
+    submitter: &PublicKey,
+    node: &NodeInfo,
+    selection: NodeSelection,
+) -> Option<String> {
     let needs = &job.terms.needs;
     if !needs.nodes.is_empty() && !needs.nodes.contains(&node.node) {
-        return Some("not named by --node".into());
+        return Some(selection.reason().into());
     }
     match needs.excludes_owner(submitter, &node.owner) {
         Some(Ineligible::Class) => {
@@ -159,6 +202,15 @@ mod tests {
     fn problem_text(needs: NodeRequirements, k: u16) -> Option<String> {
         let nodes = [node(1, machine("north", 4)), node(2, machine("south", 16))];
         check(&job(needs, k), &key(1), &nodes).err().map(|failure| failure.message)
+    }
+
+    #[test]
+    fn a_refusal_names_the_option_that_chose_the_nodes() {
+        let needs = NodeRequirements { nodes: [key(99)].into(), ..NodeRequirements::default() };
+        let refusal =
+            check_selected(&job(needs, 1), &key(1), &[node(1, None)], NodeSelection::ByGroup);
+        let message = refusal.unwrap_err().message;
+        assert!(message.contains("1 not in the group given with --group"), "{message}");
     }
 
     #[test]
