@@ -113,7 +113,7 @@ impl Services {
         let unavailable = |message| ApiError::new(Code::Unavailable, message);
         if service.wanted == 0 {
             return Err(unavailable(format!("{name} is stopped"))
-                .next(format!("start it with: polity service scale {name} 1")));
+                .next(format!("start it with: polity service resume {name}")));
         }
         if has_time {
             return Ok(());

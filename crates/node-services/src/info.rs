@@ -98,7 +98,7 @@ impl Services {
         if self.is_revoked(&current.order) {
             notices.push(format!(
                 "the key that ordered it was revoked; if its program, settings and addresses are \
-                 yours, start it with: polity service scale {name} 1"
+                 yours, start it with: polity service resume {name}"
             ));
         } else if wanted > 0 && job.expires.since_ms(now) < job.expires.since_ms(job.issued) / 3 {
             notices.push(format!(

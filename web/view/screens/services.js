@@ -86,7 +86,7 @@ export function serviceScreen({ id }) {
         "Instances",
         service.instances.length > 0
           ? table(["Instance", "State", "Node", "Starts"], service.instances.map(row))
-          : emptyState("None runs.", `polity service scale ${id} 1`),
+          : emptyState("None runs.", `polity service resume ${id}`),
       ),
       card(
         "About it",

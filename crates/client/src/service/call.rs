@@ -105,7 +105,7 @@ pub async fn call_verified(
     environment.extend(info.settings.env.clone());
     let (stdin, _) = send_missing(node.clone(), move |take| split_stream(&body[..], take)).await?;
     let order = JobOrder {
-        arguments: program.arguments,
+        arguments: program.all_arguments(),
         inputs: program.files.into_iter().collect(),
         environment: environment.into_iter().collect(),
         tasks: Some(vec![TaskOrder {

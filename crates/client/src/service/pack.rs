@@ -167,6 +167,7 @@ impl<N: NodeApi> Packer<'_, N> {
             module: code.program,
             arguments: code.arguments,
             files: code.files,
+            run_args: Vec::new(),
         });
         let variables =
             code.environment.into_iter().map(|(name, value)| (name, Some(value))).collect();

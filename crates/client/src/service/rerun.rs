@@ -8,10 +8,10 @@ use objects::{Block, Cid, Codec};
 use protocol::service::{Program, Service};
 use std::sync::Arc;
 
-/// Stores a copy of a box that runs with these arguments instead of its default ones.
+/// Stores a copy of a service that runs with these arguments. In a box they replace the default ones.
 ///
 /// # Errors
-/// If there are arguments, and the service is not a box.
+/// If the service cannot be read, or would be too large.
 pub async fn with_run_args(
     node: Arc<impl NodeApi>,
     cid: Cid,
@@ -21,11 +21,10 @@ pub async fn with_run_args(
         return Ok(cid);
     }
     let mut service = read(&*node, cid).await?;
-    let Program::Box(program) = &mut service.program else {
-        return Err(Failure::usage("--arg is only for a box")
-            .next("write args in a service.toml, and use 'polity service run' without --arg"));
-    };
-    program.run_args = args;
+    match &mut service.program {
+        Program::Wasm(program) => program.run_args = args,
+        Program::Box(program) => program.run_args = args,
+    }
     service.check().map_err(|error| Failure::usage(error.to_string()))?;
     store_block(node, Block::of(Codec::DagCbor, canonical::encode(&service))).await
 }

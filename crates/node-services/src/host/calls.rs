@@ -175,7 +175,7 @@ impl PreparedInstance {
                     .map_err(|reason| anyhow!(reason))?;
                 run(RunRequest {
                     program: program.module,
-                    args: program.arguments.clone(),
+                    args: program.all_arguments(),
                     ..request
                 })
                 .await

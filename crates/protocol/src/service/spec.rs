@@ -72,6 +72,16 @@ pub struct WasmProgram {
     pub arguments: Vec<String>,
     /// What it finds in `/in`, by path.
     pub files: BTreeMap<String, Cid>,
+    /// The arguments of `polity service run`. They stay apart, so that an update can keep them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub run_args: Vec<String>,
+}
+
+impl WasmProgram {
+    /// The packed arguments, and then those of `polity service run`.
+    pub fn all_arguments(&self) -> Vec<String> {
+        self.arguments.iter().chain(&self.run_args).cloned().collect()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -237,6 +247,14 @@ impl Service {
     /// `None` if the service has the first format, which every host reads.
     pub fn expectations(&self) -> Option<Expectations> {
         (self.cost.is_some() || !is_default(&self.expects)).then(|| self.expects.clone())
+    }
+
+    /// The arguments that `polity service run` gave it.
+    pub fn run_args(&self) -> &[String] {
+        match &self.program {
+            Program::Wasm(program) => &program.run_args,
+            Program::Box(program) => &program.run_args,
+        }
     }
 
     pub fn as_box(&self) -> Option<&BoxProgram> {

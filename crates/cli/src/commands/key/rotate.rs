@@ -116,7 +116,7 @@ async fn describe_stopped(node: &impl NodeApi) -> Result<Vec<String>, ApiError> 
             )
         })
     };
-    let services = describe("services", services.collect(), "service", "scale NAME 1");
+    let services = describe("services", services.collect(), "service", "resume NAME");
     Ok(services
         .into_iter()
         .chain(describe("flows", flows.collect(), "stream", "resume NAME"))

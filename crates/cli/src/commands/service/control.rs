@@ -1,6 +1,9 @@
-//! `polity service scale`, `stop` and `remove`, and waiting until a change has taken effect.
+//! `polity service scale`, `stop`, `resume` and `remove`, and waiting until a change has taken effect.
 
-use super::{Node, change, get};
+use super::{
+    super::{Context, confirm::confirmed},
+    Node, change, get,
+};
 use crate::out::Out;
 use api::{
     InstanceInfo, ServiceChange, ServiceInfo,
@@ -32,10 +35,20 @@ pub(in crate::commands) struct ScaleArgs {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct StopArgs {
-    /// The service. 'polity service scale NAME 1' starts it again
+    /// The service. 'polity service resume NAME' starts it again
     #[arg(value_name = "NAME")]
     name: String,
     /// Do not wait for the last snapshot
+    #[arg(long)]
+    detach: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct ResumeArgs {
+    /// The service. For several instances, use 'polity service scale'
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// Do not wait until it runs
     #[arg(long)]
     detach: bool,
 }
@@ -45,9 +58,9 @@ pub(in crate::commands) struct RemoveArgs {
     /// The service
     #[arg(value_name = "NAME")]
     name: String,
-    /// Also if it runs, or has a state
-    #[arg(long)]
-    force: bool,
+    /// Do not ask, even if it runs or has a state
+    #[arg(long, alias = "force")]
+    yes: bool,
 }
 
 pub(super) async fn scale(
@@ -66,20 +79,34 @@ pub(super) async fn stop(
     scale(ScaleArgs { name, instances: 0, detach }, node, out).await
 }
 
-pub(super) async fn remove(
-    RemoveArgs { name, force }: RemoveArgs,
+pub(super) async fn resume(
+    ResumeArgs { name, detach }: ResumeArgs,
     node: &Node,
     out: Out,
 ) -> Result<Exit, Failure> {
-    let service = get(node, &name).await?;
-    if !force && !service.instances.is_empty() {
-        return Err(Failure::usage(format!("{name} is not stopped"))
-            .next(format!("type 'polity service stop {name}' first, or add --force")));
+    let instances = get(node, &name).await?.wanted.max(1);
+    scale(ScaleArgs { name, instances, detach }, node, out).await
+}
+
+pub(super) async fn remove(
+    RemoveArgs { name, yes }: RemoveArgs,
+    node: &Node,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let (service, out) = (get(node, &name).await?, context.out);
+    let (runs, has_state) = (!service.instances.is_empty(), !service.states.is_empty());
+    if runs && !yes {
+        out.print_message(format!("{name} is not stopped. Removing it ends it at once."));
     }
-    if !force && !service.states.is_empty() {
-        return Err(Failure::usage(format!("{name} has a state, which this deletes")).next(
-            format!("save it with 'polity service export {name} --state -o DIR', and add --force"),
-        ));
+    if has_state && !yes {
+        out.print_message(context.advice(&format!(
+            "{name} has a state, which this deletes. Save it with: polity service export {name} \
+             --state -o DIR"
+        )));
+    }
+    if (runs || has_state) && !confirmed(yes, "Remove it?", context)? {
+        out.print_message("Nothing was changed.");
+        return Ok(Exit::Success);
     }
     call(&**node, RemoveService { service: name.clone() }).await?;
     out.data(&json!({ "name": name }), String::new)?;

@@ -65,6 +65,8 @@ pub(super) enum Command {
     Scale(control::ScaleArgs),
     /// Stop all instances, and keep their state
     Stop(control::StopArgs),
+    /// Start a stopped service again, with one instance
+    Resume(control::ResumeArgs),
     /// End a service, and delete its state
     Remove(control::RemoveArgs),
     /// Read a package of CEL-AUT, or a description in JSON or DAG-CBOR
@@ -89,7 +91,8 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Logs(args) => logs::run(args, node, context.out).await,
         Command::Scale(args) => control::scale(args, node, context.out).await,
         Command::Stop(args) => control::stop(args, node, context.out).await,
-        Command::Remove(args) => control::remove(args, node, context.out).await,
+        Command::Resume(args) => control::resume(args, node, context.out).await,
+        Command::Remove(args) => control::remove(args, node, context).await,
         Command::Import(args) => transfer::import(args, node, context.out).await,
         Command::Export(args) => transfer::export(args, node, context.out).await,
     }

@@ -1,7 +1,7 @@
 //! `polity service run` and `polity service update`
 
 use super::{
-    super::{Context, scheduling_options},
+    super::{Context, program_args::ProgramArgs, scheduling_options},
     Node, change, control,
     pack::find_or_pack,
 };
@@ -29,8 +29,11 @@ options in the place of all earlier ones; only the number of instances stays.
 The operator of a node can read all that a service on it has. So a service with
 secrets runs only on your own nodes, and on those that --owner or --node names.
 
+A script or WebAssembly gets --arg after the args of its service.toml. In a box,
+--arg replaces the default arguments.
+
 Examples:
-  polity service run hello.py
+  polity service run hello.py --arg --greeting=Hi
   polity service run bafy… --name shop --memory 512M --label zone=north
   polity service run ./api --instances 2 --secret DB=pg
   polity service run redis.tar --arg --appendonly --arg yes
@@ -45,9 +48,8 @@ pub(in crate::commands) struct Args {
     /// What you call it. Default: the name of the path
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// An argument for a box, instead of its default ones; repeat the option for more
-    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
-    arg: Vec<String>,
+    #[command(flatten)]
+    arguments: ProgramArgs,
     /// How many copies run, at different owners if possible. Each has a state of its own
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     instances: Option<u16>,
@@ -191,7 +193,8 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
         Err(error) if error.code == Code::NotFound => None,
         found => Some(found?.program),
     };
-    let program = program_to_run(&args.source, args.arg, running, node, context).await?;
+    let run_args = args.arguments.0.iter().map(|it| it.text().to_string()).collect();
+    let program = program_to_run(&args.source, run_args, running, node, context).await?;
     let order = Box::new(ServiceOrder { program, instances: args.instances, settings, needs });
     let ordered = call(&**node, RunService { service: name, order }).await?;
     let exit = control::follow(ordered, args.detach, node, context.out).await?;
@@ -208,7 +211,7 @@ pub(super) async fn update(
 ) -> Result<Exit, Failure> {
     let running = super::get(node, &args.name).await?.program;
     let old = service::read(&**node, running).await?;
-    let run_args = old.as_box().map(|it| it.run_args.clone()).unwrap_or_default();
+    let run_args = old.run_args().to_vec();
     let program = program_to_run(&args.source, run_args, Some(running), node, context).await?;
     control::follow(
         change(node, &args.name, ServiceChange::Update { program }).await?,
