@@ -149,7 +149,7 @@ impl Notices<'_> {
             if self.flow.awaits_swap(name) {
                 let message = format!("it waits until {} has caught up", side_name(name, TRIAL));
                 let next =
-                    format!("to give up: polity stream try {} --stage {name} --drop", self.name);
+                    format!("to give up: polity stream try {} --stage {name} --remove", self.name);
                 self.add(NoticeLevel::Waiting, Some(name), message, Some(next));
             }
             if self.flow.streams[name].batches - stage.confirmed >= EARLY_STEPS {

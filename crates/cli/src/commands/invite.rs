@@ -27,9 +27,9 @@ same task.
 
 Examples:
   polity invite > line.txt
-  polity invite --mine --lifetime 1h | ssh box polity up --join -
+  polity invite --mine --for 1h | ssh box polity up --join -
   polity invite list
-  polity invite withdraw 7hTqK2Lm";
+  polity invite revoke 7hTqK2Lm";
 
 /// `polity invite`
 #[derive(Debug, clap::Args)]
@@ -41,7 +41,7 @@ pub(super) struct Args {
     #[arg(long)]
     mine: bool,
     /// How long the line can be used: 1h, 7d
-    #[arg(long, value_name = "T", default_value = "1d", value_parser = text::parse_duration)]
+    #[arg(long = "for", alias = "lifetime", value_name = "T", default_value = "1d", value_parser = text::parse_duration)]
     lifetime: Duration,
 }
 
@@ -49,8 +49,9 @@ pub(super) struct Args {
 enum Command {
     /// List the unexpired invitations that this machine made
     List,
-    /// Withdraw an invitation that nobody has used
-    Withdraw {
+    /// Revoke an invitation that nobody has used
+    #[command(alias = "withdraw")]
+    Revoke {
         /// The id of the invitation, or the beginning or end of it
         #[arg(value_name = "ID")]
         id: String,
@@ -72,7 +73,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             let invitations = call(&node, ListInvitations {}).await?;
             context.out.data(&invitations, || table(&invitations))?;
         }
-        Some(Command::Withdraw { id }) => withdraw(id, &node, context).await?,
+        Some(Command::Revoke { id }) => withdraw(id, &node, context).await?,
     }
     Ok(Exit::Success)
 }
@@ -89,7 +90,7 @@ async fn create(args: &Args, node: &impl NodeApi, context: &Context<'_>) -> Resu
         "This line lets {whom} join until {until}.\n\
          Keep it secret. On the other machine, pass it on stdin to:\n  \
          polity up --join -\n\
-         To take it back: polity invite withdraw {}",
+         To take it back: polity invite revoke {}",
         text::short_id(id)
     ));
     Ok(())

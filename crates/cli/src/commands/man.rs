@@ -13,7 +13,7 @@ const AFTER: &str = "\
 Examples:
   polity man | man -l -                     the page polity(1)
   polity man job explain | man -l -         the page polity-job-explain(1)
-  polity man --dir ~/.local/share/man/man1  all of them";
+  polity man -o ~/.local/share/man/man1     all of them";
 
 /// `polity man`
 #[derive(Debug, clap::Args)]
@@ -23,7 +23,7 @@ pub(super) struct Args {
     #[arg(value_name = "COMMAND", conflicts_with = "dir")]
     command: Vec<String>,
     /// Write all pages to this directory
-    #[arg(long, value_name = "DIR")]
+    #[arg(short = 'o', long = "output", alias = "dir", value_name = "DIR")]
     dir: Option<PathBuf>,
 }
 

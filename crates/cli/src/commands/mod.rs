@@ -16,6 +16,7 @@ mod fleet;
 mod found;
 mod get;
 mod grant;
+mod help;
 mod import;
 mod install;
 mod invite;
@@ -72,29 +73,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const EXAMPLES: &str = "\
-Examples:
-  polity run sweep.wasm --each 'data/*.csv'     works at once, without a setup
-  polity stream pipe minute.py < trades.csv     for data that keeps coming
-  polity run check.py --all-nodes               once on each of your devices
-  polity demo                                   five nodes on this machine
-  polity key show --listen 4870                 prints the line of a founder
-  polity found LINE1 LINE2 LINE3 LINE4          writes genesis.polity
-  polity up --genesis genesis.polity            starts a founder's node
-  polity invite                                 prints a line for a new owner
-  polity up --join -                            joins with the line on stdin
-  polity verify out/receipt.polity              needs no node and no network
-  polity put data/                              stores files under their CID
-  polity snapshot create thesis ~/thesis        saves what has changed
-  polity job explain                            says why the last job waits
-  polity top                                    shows nodes and jobs live
-  polity web                                    the same in a browser, and more
-  polity doctor                                 looks for problems here";
-
 /// Runs programs on machines whose owners do not have to trust each other, and gives back a
 /// receipt that anyone can verify offline.
 #[derive(Debug, Parser)]
-#[command(name = "polity", version, after_help = EXAMPLES, max_term_width = 80)]
+#[command(name = "polity", version, help_template = help::template(), after_help = help::EXAMPLES, max_term_width = 80)]
 struct Cli {
     /// Data directory of the node to use. Default: $POLITY_DATA, else that of your own node
     /// ($XDG_DATA_HOME/polity), else that of the node in the background
@@ -150,8 +132,8 @@ enum Command {
     /// Manage small devices that get commands by MQTT
     #[command(subcommand)]
     Edge(edge::Command),
-    /// Run programs over data that keeps coming
-    #[command(subcommand)]
+    /// Run flows: programs over data that keeps coming
+    #[command(subcommand, alias = "flow")]
     Stream(stream::Command),
     /// Keep programs running that answer calls
     #[command(subcommand)]
@@ -215,7 +197,7 @@ enum Command {
     /// Show blocks, disputes, sanctions and evidence of the ledger
     #[command(subcommand)]
     Ledger(ledger::Command),
-    /// Show your keys
+    /// Show, replace and recover your keys
     #[command(subcommand)]
     Key(key::Command),
     /// Print the command completions for a shell
@@ -519,7 +501,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Dataset(command) => block_on(dataset::run(command, context)),
         Command::Storage(command) => block_on(storage::run(command, context)),
         Command::S3(args) => block_on_several(s3::run(args, context)),
-        Command::Job(command) => block_on(job::run(command, context)),
+        Command::Job(command) => job::run(command, context),
         Command::Node(command) => block_on(node::run(command, context)),
         Command::Account(command) => block_on(account::run(command, context)),
         Command::Trust(command) => block_on(trust::run(command, context)),

@@ -20,7 +20,7 @@ from other nodes. The pin stays until 'polity unpin'. List all pins with 'polity
 storage pins'. 'polity storage gc' deletes content without a pin.
 
 Examples:
-  polity pin bafy… --name first
+  polity pin bafy… --pin-name first
   polity pin bafy…/data
   polity pin bafy… --from /ip4/192.0.2.7/tcp/4001/p2p/12D3Koo…";
 
@@ -31,8 +31,9 @@ pub(super) struct PinArgs {
     /// A CID or a name, or a path below it: CID/data/a.csv
     #[arg(value_name = "CID[/PATH]")]
     place: ContentName,
-    /// A name for 'polity storage pins'
-    #[arg(long, value_name = "NAME")]
+    /// A name that only 'polity storage pins' shows. 'polity name set' gives one that all commands
+    /// accept
+    #[arg(long = "pin-name", alias = "name", value_name = "NAME")]
     name: Option<String>,
     /// Keep only this block, without the content below it
     #[arg(long)]

@@ -59,8 +59,9 @@ pub(super) struct Args {
     /// Leave out what has a name that begins with a dot, as 'ipfs add -r' does
     #[arg(long)]
     no_hidden: bool,
-    /// A name for 'polity storage pins'
-    #[arg(long, value_name = "NAME", conflicts_with = "no_pin")]
+    /// A name that only 'polity storage pins' shows. 'polity name set' gives one that all commands
+    /// accept
+    #[arg(long = "pin-name", alias = "name", value_name = "NAME", conflicts_with = "no_pin")]
     name: Option<String>,
     /// Also store it on other nodes: 4+2 makes 6 pieces, any 4 of which are enough; x3 makes three
     /// copies
@@ -116,6 +117,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     };
     let (named, sent) = send::send_missing(node.clone(), produce).await?;
     let ContentRoot { cid, bytes, dag_bytes } = named;
+    if let Some(name) = args.name.as_deref().map(text::shell_quote) {
+        context.out.print_message(context.advice(&format!(
+            "Only the pin gets that name. To get the content by it, run: polity name set {} {cid}",
+            text::escape(&name)
+        )));
+    }
     if !args.no_pin {
         let pin = MaintenanceTask::Pin {
             root: cid,

@@ -117,7 +117,7 @@ impl CatalogReplica {
             };
             let shown = printable(&text, 1_000);
             return Err(ApiError::new(Code::BadSignature, message).next(format!(
-                "type 'polity key vouch NAME PUBLIC.pem', and sign this text: {shown}"
+                "type 'polity key signer NAME PUBLIC.pem', and sign this text: {shown}"
             )));
         };
         Ok((Attestation { key: signer.key.into(), ..attestation }, signer.name))

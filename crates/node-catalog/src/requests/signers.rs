@@ -123,7 +123,7 @@ impl CatalogReplica {
                 Code::NotFound,
                 format!("you vouch for no key named {name}"),
             )
-            .next("see which there are with: polity key vouch"));
+            .next("see which there are with: polity key signer"));
         }
         // An entry without a key stays for good, and a deletion only for 90 days.
         self.write_name(node, PendingWrite::new(key, Some(Entry::default()))).await.map(drop)

@@ -147,8 +147,7 @@ fn lifetime_too_long(longest_ms: u64) -> ApiError {
     };
     let plural = if number == 1 || unit == "ms" { "" } else { "s" };
     let message = format!("an invitation is valid for {number} {unit}{plural} at most here");
-    ApiError::new(Code::Refused, message)
-        .next(format!("type: polity invite --lifetime {number}{short}"))
+    ApiError::new(Code::Refused, message).next(format!("type: polity invite --for {number}{short}"))
 }
 
 #[cfg(test)]
@@ -158,10 +157,10 @@ mod tests {
     #[test]
     fn the_longest_lifetime_is_shown_as_it_is_typed() {
         for (longest_ms, info, typed) in [
-            (604_800_000, "7 days", "--lifetime 7d"),
-            (90_000_000, "1 day at most", "--lifetime 1d"),
-            (7_200_000, "2 hours", "--lifetime 2h"),
-            (1_500, "1500 ms", "--lifetime 1500ms"),
+            (604_800_000, "7 days", "--for 7d"),
+            (90_000_000, "1 day at most", "--for 1d"),
+            (7_200_000, "2 hours", "--for 2h"),
+            (1_500, "1500 ms", "--for 1500ms"),
         ] {
             let error = lifetime_too_long(longest_ms);
             assert!(error.message.contains(info), "{}", error.message);

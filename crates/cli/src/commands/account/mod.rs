@@ -26,7 +26,7 @@ Examples:
   polity account credit 'Lab B' 5000
   polity account settle 'Lab B' 1200 --reference INV-7
   polity account statement 'Lab B' --month 2027-01 -o january
-  polity account compare january january-of-lab-b";
+  polity account diff january january-of-lab-b";
 
 const CREDIT_AFTER: &str = "\
 Your machines work for this owner until its debt reaches the credit. Work that
@@ -73,7 +73,8 @@ pub(super) enum Command {
     /// Write a statement that anybody can verify, with CSV and journal
     Statement(statement::WriteArgs),
     /// Show the tasks and payments in which two statements differ
-    Compare(statement::CompareArgs),
+    #[command(alias = "compare")]
+    Diff(statement::CompareArgs),
 }
 
 /// `polity account credit`
@@ -103,7 +104,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     let (owner, change) = match command {
         Command::List => return list(context).await,
         Command::Statement(args) => return statement::write(args, context).await,
-        Command::Compare(args) => return statement::compare(&args, context),
+        Command::Diff(args) => return statement::compare(&args, context),
         Command::Credit(CreditArgs { owner, limit }) => {
             let limit = (limit != "none").then(|| limit.parse::<Amount>()).transpose();
             let limit = limit.map_err(|error| Failure::usage(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! `polity account statement` and `polity account compare`.
+//! `polity account statement` and `polity account diff`.
 
 use super::{
     super::{Context, verify},
@@ -31,7 +31,7 @@ are. For other boundaries, give times such as 2027-01-01T00:00:00+01:00.
 
 Examples:
   polity account statement 'Lab B' --month 2027-01 -o january
-  polity account statement 'Lab B' --from 2027-01-01 --until 2027-04-01 -o q1
+  polity account statement 'Lab B' --since 2027-01-01 --until 2027-04-01 -o q1
   polity verify january";
 
 const COMPARE_AFTER: &str = "\
@@ -41,8 +41,8 @@ must continue the earlier one, and bill nothing again. The exit code is 123 if
 they differ.
 
 Examples:
-  polity account compare january january-of-lab-b
-  polity account compare january february";
+  polity account diff january january-of-lab-b
+  polity account diff january february";
 
 /// `polity account statement`
 #[derive(Debug, clap::Args)]
@@ -54,7 +54,7 @@ pub(in crate::commands) struct WriteArgs {
     #[arg(long, value_parser = period::parse_month, conflicts_with_all = ["from", "until"])]
     month: Option<Period>,
     /// The first day of the period
-    #[arg(long, value_name = "DAY|TIME", value_parser = period::parse_instant)]
+    #[arg(long = "since", alias = "from", value_name = "DAY|TIME", value_parser = period::parse_instant)]
     from: Option<Time>,
     /// The first day after the period
     #[arg(long, value_name = "DAY|TIME", value_parser = period::parse_instant)]
@@ -64,7 +64,7 @@ pub(in crate::commands) struct WriteArgs {
     output: Option<PathBuf>,
 }
 
-/// `polity account compare`
+/// `polity account diff`
 #[derive(Debug, clap::Args)]
 #[command(after_help = COMPARE_AFTER)]
 pub(in crate::commands) struct CompareArgs {
@@ -81,7 +81,7 @@ pub(super) async fn write(args: WriteArgs, context: &Context<'_>) -> Result<Exit
     let range = args.from.zip(args.until).map(|(from, until)| Period { from, until });
     let Some(Period { from, until }) = args.month.or(range).filter(|it| it.from < it.until) else {
         return Err(Failure::usage("the statement needs a period")
-            .next("give --month, or --from and a later --until"));
+            .next("give --month, or --since and a later --until"));
     };
     let node = connect::node(&context.data()?)?;
     let owner = owners::find(&node, &args.owner).await?;

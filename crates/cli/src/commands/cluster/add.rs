@@ -11,7 +11,7 @@ const AFTER: &str = "\
 Keep the line secret: anybody who has it can join once, until it expires.
 
 Examples:
-  polity cluster add --lifetime 1h | ssh box polity up --join -
+  polity cluster add --for 1h | ssh box polity up --join -
   polity cluster add z6MkiTBz1ymuepAQ4HEHYSF1H8quG5GLVVQR3djdX3mDooWp";
 
 /// `polity cluster add`
@@ -22,7 +22,7 @@ pub(in crate::commands) struct Args {
     #[arg(value_name = "KEY")]
     node: Option<PublicKey>,
     /// How long the line can be used: 1h, 7d
-    #[arg(long, value_name = "T", default_value = "1d", value_parser = text::parse_duration)]
+    #[arg(long = "for", alias = "lifetime", value_name = "T", default_value = "1d", value_parser = text::parse_duration)]
     lifetime: Duration,
 }
 

@@ -28,7 +28,7 @@ Examples:
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
     /// The new file to write
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long = "output", alias = "out", value_name = "FILE")]
     out: PathBuf,
 }
 

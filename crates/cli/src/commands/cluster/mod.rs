@@ -2,7 +2,7 @@
 
 mod add;
 mod backup;
-mod members;
+mod list;
 mod quota;
 mod recover;
 mod remove;
@@ -36,7 +36,8 @@ pub(super) enum Command {
     /// Show your machines, and which of them leads
     Status(status::Args),
     /// List your machines
-    Members,
+    #[command(alias = "members")]
+    List,
     /// Print a line with which one more machine of yours can join
     Add(add::Args),
     /// Remove a machine
@@ -58,7 +59,7 @@ pub(super) enum Command {
 pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
     match command {
         Command::Status(args) => block_on(status::run(args, context)),
-        Command::Members => block_on(members::run(context)),
+        Command::List => block_on(list::run(context)),
         Command::Add(args) => block_on(add::run(args, context)),
         Command::Remove(args) => block_on(remove::run(args, context)),
         Command::Quota(args) => block_on(quota::run(args, context)),
@@ -71,7 +72,7 @@ pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 const MEMBERS: ItemNames =
-    ItemNames { singular: "member", plural: "members", list_command: "polity cluster members" };
+    ItemNames { singular: "member", plural: "members", list_command: "polity cluster list" };
 
 /// Finds a member by name or key.
 async fn member(

@@ -13,7 +13,7 @@ task on one node; further replicas wait.
 Examples:
   polity cluster quota                            use and limits of all owners
   polity cluster quota guest --jobs 2 --tasks 1000
-  polity cluster quota guest --default            back to the usual limits";
+  polity cluster quota guest --remove             back to the usual limits";
 
 /// `polity cluster quota`
 #[derive(Debug, clap::Args)]
@@ -31,8 +31,8 @@ pub(in crate::commands) struct Args {
     /// Replicas that run at a time
     #[arg(long, value_name = "N", requires = "owner")]
     replicas: Option<u32>,
-    /// Return to the usual limits
-    #[arg(long, requires = "owner", conflicts_with_all = ["jobs", "tasks", "replicas"])]
+    /// Remove the owner's quota, so that the usual limits apply
+    #[arg(long = "remove", alias = "default", requires = "owner", conflicts_with_all = ["jobs", "tasks", "replicas"])]
     default: bool,
 }
 

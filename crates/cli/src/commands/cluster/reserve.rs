@@ -15,7 +15,7 @@ the places for tasks without own cores is reserved too.
 Examples:
   polity cluster reserve                          all reservations
   polity cluster reserve nightly --owner guest --cpus 4 --in 6h --for 2h
-  polity cluster reserve nightly --none";
+  polity cluster reserve nightly --remove";
 
 /// `polity cluster reserve`
 #[derive(Debug, clap::Args)]
@@ -48,7 +48,7 @@ pub(in crate::commands) struct Args {
     lasts: Option<Duration>,
     /// End the reservation now
     #[arg(
-        long,
+        long = "remove", alias = "none",
         requires = "name",
         conflicts_with_all = ["owner", "node", "cpus", "memory", "gpus", "after", "lasts"]
     )]
@@ -69,7 +69,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Ok(Exit::Success);
     }
     let lasts = args.lasts.ok_or_else(|| {
-        Failure::usage("the reservation needs a duration").next("add --for 2h, or --none to end it")
+        Failure::usage("the reservation needs a duration")
+            .next("add --for 2h, or --remove to end it")
     })?;
     let reservation = reservation(&args, lasts, &api).await?;
     let summary = reservation_text(&name, &reservation);

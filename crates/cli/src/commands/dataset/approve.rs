@@ -35,8 +35,8 @@ const AFTER_WITHDRAW: &str = "\
 A fit that is running loses this site before its next total.
 
 Examples:
-  polity dataset withdraw patients train.py
-  polity dataset withdraw patients logistic";
+  polity dataset revoke patients train.py
+  polity dataset revoke patients logistic";
 
 const WARNING: &str = "\
 Training adds no noise and spends no budget. An asker who crafts models can learn about individual \

@@ -50,8 +50,9 @@ pub(super) enum Command {
     Approve(approve::ApproveArgs),
     /// List the approvals, and show the last script's output
     Approvals(approve::ListArgs),
-    /// Withdraw an approval
-    Withdraw(approve::WithdrawArgs),
+    /// Revoke an approval
+    #[command(alias = "withdraw")]
+    Revoke(approve::WithdrawArgs),
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -65,7 +66,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Fit(args) => fit::run(&args, context).await,
         Command::Approve(args) => approve::approve(args, context).await,
         Command::Approvals(args) => approve::list(&args, context).await,
-        Command::Withdraw(args) => approve::withdraw(&args, context),
+        Command::Revoke(args) => approve::withdraw(&args, context),
     }
 }
 

@@ -21,7 +21,7 @@ pub(in crate::commands) struct DescribeArgs {
     #[arg(value_name = "NAME", value_parser = dataset_name)]
     dataset: String,
     /// Show this many of the latest questions
-    #[arg(long, value_name = "N", default_value_t = 20)]
+    #[arg(long = "limit", alias = "last", value_name = "N", default_value_t = 20)]
     last: usize,
 }
 
@@ -43,7 +43,7 @@ pub(super) async fn describe(args: DescribeArgs, context: &Context<'_>) -> Resul
             let all = info.log.len();
             if all > args.last {
                 info.log.drain(..all - args.last);
-                info.notes.push(format!("See the earlier questions with --last {all}."));
+                info.notes.push(format!("See the earlier questions with --limit {all}."));
             }
             print_own(&info, context)
         }

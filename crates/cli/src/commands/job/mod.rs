@@ -4,17 +4,18 @@ mod cancel;
 mod close;
 mod describe;
 mod explain;
-mod forget;
 mod get;
 pub(super) mod list;
 mod logs;
 mod pause;
+mod remove;
 
-use super::{Context, fleet::rollback};
+use super::{Context, block_on, fleet::rollback};
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\
 You can name a job by its id, by the beginning or end of its id, or as 'last'.
+'polity run' and 'polity rerun' start jobs; 'job run' and 'job rerun' work too.
 
 Examples:
   polity job list
@@ -46,23 +47,32 @@ pub(super) enum Command {
     /// Cancel a job
     Cancel(cancel::Args),
     /// Delete the files of a finished private job from your nodes
-    Forget(forget::Args),
+    #[command(alias = "forget")]
+    Remove(remove::Args),
     /// Undo a command on the devices that have completed it
     Rollback(rollback::RollbackArgs),
+    /// The same as 'polity run'
+    #[command(hide = true)]
+    Run(Box<super::run::Args>),
+    /// The same as 'polity rerun'
+    #[command(hide = true)]
+    Rerun(Box<super::rerun::Args>),
 }
 
-pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
+pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
     match command {
-        Command::List => list::run(context).await,
-        Command::Describe(args) => describe::run(args, context).await,
-        Command::Explain(args) => explain::run(args, context).await,
-        Command::Logs(args) => logs::run(args, context).await,
-        Command::Get(args) => get::run(args, context).await,
-        Command::Pause(args) => pause::pause(args, context).await,
-        Command::Resume(args) => pause::resume(args, context).await,
-        Command::Forget(args) => forget::run(args, context).await,
-        Command::Close(args) => close::run(args, context).await,
-        Command::Rollback(args) => rollback::run(args, context).await,
-        Command::Cancel(args) => cancel::run(args, context).await,
+        Command::List => block_on(list::run(context)),
+        Command::Describe(args) => block_on(describe::run(args, context)),
+        Command::Explain(args) => block_on(explain::run(args, context)),
+        Command::Logs(args) => block_on(logs::run(args, context)),
+        Command::Get(args) => block_on(get::run(args, context)),
+        Command::Pause(args) => block_on(pause::pause(args, context)),
+        Command::Resume(args) => block_on(pause::resume(args, context)),
+        Command::Remove(args) => block_on(remove::run(args, context)),
+        Command::Close(args) => block_on(close::run(args, context)),
+        Command::Rollback(args) => block_on(rollback::run(args, context)),
+        Command::Run(args) => super::run::run(*args, context),
+        Command::Rerun(args) => block_on(super::rerun::run(*args, context)),
+        Command::Cancel(args) => block_on(cancel::run(args, context)),
     }
 }

@@ -6,7 +6,7 @@ mod recovery;
 mod rotate;
 mod schedule;
 mod show;
-mod vouch;
+mod signer;
 
 pub(super) use show::ADVICE;
 
@@ -36,7 +36,8 @@ pub(super) enum Command {
     #[command(after_help = authority::AFTER)]
     Authority,
     /// Let the key of a program sign transactions for you
-    Vouch(vouch::Args),
+    #[command(alias = "vouch")]
+    Signer(signer::Args),
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -46,6 +47,6 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Rotate(args) => rotate::run(args, context).await,
         Command::Schedule(args) => schedule::run(args, context).await,
         Command::Authority => authority::run(context),
-        Command::Vouch(args) => vouch::run(args, context).await,
+        Command::Signer(args) => signer::run(args, context).await,
     }
 }

@@ -86,7 +86,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         stopped.iter().for_each(|message| context.out.print_message(context.advice(message)));
         context.out.print_message(context.advice(
             "Edge devices, keys of programs and scheduled snapshots stay. Check that they are \
-             yours:\n  polity edge list\n  polity key vouch\n  polity snapshot schedule",
+             yours:\n  polity edge list\n  polity key signer\n  polity snapshot schedule",
         ));
     }
     if !status.admitted {

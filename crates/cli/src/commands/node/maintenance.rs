@@ -77,7 +77,7 @@ it. The new time replaces an earlier one.
 
 Examples:
   polity node window 7hTqK2Lm --in 6h --for 2h
-  polity node window 7hTqK2Lm --none")]
+  polity node window 7hTqK2Lm --remove")]
 pub(in crate::commands) struct WindowArgs {
     #[command(flatten)]
     which: NodeChoice,
@@ -88,7 +88,7 @@ pub(in crate::commands) struct WindowArgs {
     #[arg(long = "for", value_name = "T", value_parser = text::parse_duration, required_unless_present = "none")]
     lasts: Option<Duration>,
     /// Remove the planned time
-    #[arg(long, conflicts_with_all = ["after", "lasts"])]
+    #[arg(long = "remove", alias = "none", conflicts_with_all = ["after", "lasts"])]
     none: bool,
 }
 

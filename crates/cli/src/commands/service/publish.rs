@@ -20,7 +20,7 @@ connect to it until you press Ctrl-C.
 
 Examples:
   polity service open shop
-  polity service open db --port 5432";
+  polity service open db --listen 5432";
 
 const AFTER_PUBLISH: &str = "\
 Without --licensed, whoever reaches the address reaches the service. The address
@@ -45,8 +45,8 @@ pub(in crate::commands) struct OpenArgs {
     /// Reach another owner's service, with this licence from 'polity grant list'
     #[arg(long, alias = "license", value_name = "GRANT")]
     licence: Option<String>,
-    /// The port. Default: a free one
-    #[arg(long, value_name = "PORT")]
+    /// The port on loopback. Default: a free one
+    #[arg(long = "listen", alias = "port", value_name = "PORT")]
     port: Option<u16>,
 }
 

@@ -47,7 +47,8 @@ pub(super) enum Command {
     /// Read and check every byte of a snapshot, without writing it
     Verify(verify::Args),
     /// Delete a snapshot, or all of a name
-    Delete(remove::DeleteArgs),
+    #[command(alias = "delete")]
+    Remove(remove::RemoveArgs),
     /// Delete old snapshots, except those of some days, weeks and months
     Prune(remove::PruneArgs),
     /// Let your node take a snapshot every day
@@ -62,7 +63,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Diff(args) => diff::run(args, context).await,
         Command::Restore(args) => restore::run(args, context).await,
         Command::Verify(args) => verify::run(args, context).await,
-        Command::Delete(args) => remove::delete(args, context).await,
+        Command::Remove(args) => remove::remove(args, context).await,
         Command::Prune(args) => remove::prune(args, context).await,
         Command::Schedule(args) => schedule::run(*args, context).await,
     }

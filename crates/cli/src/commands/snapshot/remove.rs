@@ -1,4 +1,4 @@
-//! `polity snapshot delete` and `polity snapshot prune`
+//! `polity snapshot remove` and `polity snapshot prune`
 
 use super::{
     super::{Context, name},
@@ -12,13 +12,13 @@ use snapshot::{
     retention::{self, Policy},
 };
 
-const AFTER_DELETE: &str = "\
+const AFTER_REMOVE: &str = "\
 'polity storage gc' frees the space that no other snapshot needs, on each node.
 
 Examples:
-  polity snapshot delete thesis@2027-01-31T02:00:00Z
-  polity snapshot delete thesis --all
-  polity snapshot delete etc --all --node 7Hq2xKpw";
+  polity snapshot remove thesis@2027-01-31T02:00:00Z
+  polity snapshot remove thesis --all
+  polity snapshot remove etc --all --node 7Hq2xKpw";
 
 const AFTER_PRUNE: &str = "\
 The command keeps the last snapshot of each of the latest days, weeks and months
@@ -32,8 +32,8 @@ Examples:
   polity snapshot prune etc --node 7Hq2xKpw     those of another machine";
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = AFTER_DELETE)]
-pub(in crate::commands) struct DeleteArgs {
+#[command(after_help = AFTER_REMOVE)]
+pub(in crate::commands) struct RemoveArgs {
     /// NAME@TIME, NAME@latest or NAME@-1
     #[arg(value_name = "SNAPSHOT")]
     name: String,
@@ -63,7 +63,7 @@ pub(in crate::commands) struct PruneArgs {
     from: NodeOption,
 }
 
-pub(super) async fn delete(args: DeleteArgs, context: &Context<'_>) -> Result<Exit, Failure> {
+pub(super) async fn remove(args: RemoveArgs, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = node(context)?;
     let entry = if args.all {
         snapshot::find(&node, &args.name).await?

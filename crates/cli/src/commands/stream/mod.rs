@@ -60,7 +60,8 @@ pub(super) enum Command {
     /// Run other code beside a stage, without effect on the sinks
     Try(Box<trial::TryArgs>),
     /// Show how the output of a trial differs from that of its stage
-    Compare(select::StageArgs),
+    #[command(alias = "compare")]
+    Diff(select::StageArgs),
     /// Give a stage the code of its trial, or other code
     Swap(Box<trial::SwapArgs>),
     /// Let no part of a flow work until it is resumed
@@ -87,7 +88,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Trace(args) => trace::run(args, context).await,
         Command::Rules(args) => rules::run(args, context).await,
         Command::Try(args) => trial::start(*args, context).await,
-        Command::Compare(args) => trial::compare(args, context).await,
+        Command::Diff(args) => trial::compare(args, context).await,
         Command::Swap(args) => trial::swap(*args, context).await,
         Command::Pause(args) => control::pause(args, context).await,
         Command::Resume(args) => control::resume(args, context).await,

@@ -55,7 +55,7 @@ Exit codes:
 
 Examples:
   polity stream run flow.toml
-  polity stream run flow.toml --check
+  polity stream run flow.toml --dry-run
   polity stream run flow.toml --detach --name trades
   polity stream run flow.toml --restart";
 
@@ -80,7 +80,7 @@ pub(in crate::commands) struct Args {
     #[arg(long, requires = "restart")]
     yes: bool,
     /// Check the file and its programs, but start nothing
-    #[arg(long, alias = "dry-run", conflicts_with_all = ["detach", "restart"])]
+    #[arg(long = "dry-run", alias = "check", conflicts_with_all = ["detach", "restart"])]
     check: bool,
 }
 

@@ -35,9 +35,9 @@ all arguments; --with, --env and --input replace those of the same name.
 Examples:
   polity stream try trades --stage minute --run new.py --since 1h
   polity stream try trades --stage minute --with size=5m --fresh
-  polity stream compare trades --stage minute
+  polity stream diff trades --stage minute
   polity stream swap trades --stage minute
-  polity stream try trades --stage minute --drop";
+  polity stream try trades --stage minute --remove";
 
 const AFTER_SWAP: &str = "\
 Without further options the stage gets the code and the state of its trial, once
@@ -76,7 +76,7 @@ pub(in crate::commands) struct TryArgs {
     #[arg(long)]
     fresh: bool,
     /// End the trial, and keep the stage as it is
-    #[arg(long, conflicts_with_all = ["run", "CodeOptions", "since", "fresh"])]
+    #[arg(long = "remove", alias = "drop", conflicts_with_all = ["run", "CodeOptions", "since", "fresh"])]
     drop: bool,
 }
 
@@ -126,7 +126,7 @@ pub(super) async fn start(args: TryArgs, context: &Context<'_>) -> Result<Exit, 
         let code = args.code.upload(&flow, &running, context).await?;
         let text = format!(
             "{} runs beside the stage {stage}.\n\
-             See the differences with: polity stream compare {name} --stage {stage}\n\
+             See the differences with: polity stream diff {name} --stage {stage}\n\
              Let it take over with: polity stream swap {name} --stage {stage}",
             text::escape(&code.label)
         );

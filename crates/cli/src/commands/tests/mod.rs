@@ -18,4 +18,5 @@ mod replaced;
 mod sweeps;
 pub(crate) mod values;
 mod verdicts;
+mod vocabulary;
 pub(crate) mod world;

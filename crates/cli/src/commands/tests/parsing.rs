@@ -220,7 +220,7 @@ fn json_errors_have_a_message_and_advice() {
 }
 
 /// Every command with its words, including inherited options.
-fn commands() -> Vec<(String, Command)> {
+pub(super) fn commands() -> Vec<(String, Command)> {
     let mut root = Cli::command().disable_help_subcommand(true);
     root.build();
     let (mut open, mut all) = (vec![(root.get_name().to_string(), root)], Vec::new());
@@ -239,10 +239,10 @@ fn every_command_is_described_in_one_line() {
         let about = about.to_string();
         assert!(!about.is_empty() && !about.contains('\n') && !about.ends_with('.'), "{words}");
     }
-    // The descriptions also fit the lists of subcommands.
-    for (words, mut command) in commands() {
+    // The descriptions also fit the lists of subcommands. The first screen has only names.
+    for (words, mut command) in commands().into_iter().filter(|(words, _)| words != "polity") {
         let help = command.render_long_help().to_string();
-        for sub in command.get_subcommands() {
+        for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
             let whole = sub.get_about().unwrap().to_string();
             assert!(help.lines().any(|line| line.ends_with(&whole)), "{words}: '{whole}' wraps");
         }

@@ -28,17 +28,19 @@ fn collect_interface(command: &Command, path: &str, into: &mut BTreeSet<String>)
         }
     }
     for below in command.get_subcommands() {
-        let name = below.get_name();
-        into.insert(format!("{path}\tcommand {name}"));
-        let path = if path == "polity" { name.to_string() } else { format!("{path} {name}") };
-        collect_interface(below, &path, into);
+        for name in below.get_all_aliases().chain([below.get_name()]) {
+            into.insert(format!("{path}\tcommand {name}"));
+            let path = if path == "polity" { name.to_string() } else { format!("{path} {name}") };
+            collect_interface(below, &path, into);
+        }
     }
 }
 
 fn spellings(argument: &Arg) -> impl Iterator<Item = String> {
-    let long = argument.get_long_and_visible_aliases().unwrap_or_default();
+    let long =
+        argument.get_all_aliases().unwrap_or_default().into_iter().chain(argument.get_long());
     let short = argument.get_short_and_visible_aliases().unwrap_or_default();
     let positional = argument.is_positional().then(|| "argument".to_string());
-    let long = long.into_iter().map(|name| format!("--{name}"));
+    let long = long.map(|name| format!("--{name}"));
     long.chain(short.into_iter().map(|name| format!("-{name}"))).chain(positional)
 }

@@ -1,4 +1,4 @@
-//! `polity cluster members`: lists the machines of the cluster.
+//! `polity cluster list`: lists the machines of the cluster.
 
 use super::super::Context;
 use crate::{connect, out};

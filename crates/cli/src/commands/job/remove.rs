@@ -1,4 +1,4 @@
-//! `polity job forget`: deletes a finished private job from the user's cluster.
+//! `polity job remove`: deletes a finished private job from the user's cluster.
 
 use super::super::Context;
 use crate::{connect, job::select};
@@ -12,10 +12,10 @@ inputs, results and receipt for 'polity job get'. This command deletes those for
 good. Directories of results stay as they are.
 
 Examples:
-  polity job forget last
-  polity job forget abcd1234";
+  polity job remove last
+  polity job remove abcd1234";
 
-/// `polity job forget`
+/// `polity job remove`
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {

@@ -1,4 +1,4 @@
-//! `polity key vouch`: lets the key of a program sign transactions.
+//! `polity key signer`: lets the key of a program sign transactions.
 
 use super::super::Context;
 use crate::{connect, out};
@@ -21,10 +21,10 @@ and put them on the ledger. The program also needs a token. Without arguments
 the command lists the keys.
 
 Examples:
-  polity key vouch ci public.pem
-  polity key vouch ci --remove";
+  polity key signer ci public.pem
+  polity key signer ci --remove";
 
-/// `polity key vouch`
+/// `polity key signer`
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
@@ -34,7 +34,7 @@ pub(in crate::commands) struct Args {
     /// A public key of ECDSA P-256 or Ed25519, as 'openssl pkey -pubout' prints it
     #[arg(value_name = "PUBLIC.pem", group = "action")]
     file: Option<PathBuf>,
-    /// Stop vouching for the key
+    /// Stop accepting the key's signatures
     #[arg(long, group = "action", requires = "name")]
     remove: bool,
 }
