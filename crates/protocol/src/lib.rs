@@ -37,6 +37,7 @@ mod message;
 mod neighbours;
 mod packed;
 pub mod port;
+pub mod proofs;
 mod receipts;
 mod results;
 pub mod service;

@@ -8,6 +8,8 @@ mod command;
 #[path = "decoders/dataset.rs"]
 mod dataset;
 mod fixture;
+#[path = "decoders/proofs.rs"]
+mod proofs;
 #[path = "decoders/protected_object.rs"]
 mod protected_object;
 
@@ -141,6 +143,11 @@ fn encodings() -> String {
     line(t, "dataset request", &dataset::request());
     line(t, "account credit", &fixture::accounts::credit(1, Some(500)));
     line(t, "account entry id", &fixture::accounts::work(1, 0..2).id());
+    for file in proofs::files() {
+        line(t, "proof", &file);
+        line(t, "digest of a proof file", &Digest::plain(&file.encode()));
+    }
+    line(t, "log proof messages", &proofs::log_messages());
     text
 }
 

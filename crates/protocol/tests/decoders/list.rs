@@ -20,6 +20,7 @@ use protocol::{
     limits,
     merkle::Inclusion,
     port::read_frame,
+    proofs::{LogReply, LogRequest, ProofFile},
     service::{
         self, ImageItem, Service,
         message::{HostReply, HostRequest},
@@ -92,6 +93,12 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("placement", placement),
     ("progress_reply", decodes::<ProgressReply>),
     ("progress_request", decodes::<ProgressRequest>),
+    ("proof", proof),
+    ("proof_log_reply", decodes::<LogReply>),
+    ("proof_log_request", decodes::<LogRequest>),
+    ("proof_of_log", proof_content),
+    ("proof_of_name", proof_content),
+    ("proof_of_possession", proof_content),
     ("question_receipt", question_receipt),
     ("receipt", receipt),
     ("receipt_content", receipt_content),
@@ -384,6 +391,21 @@ fn placement(bytes: &[u8]) -> bool {
     );
     let slots = signed.payload.slots.len();
     slots == 0 || slot_of(u64::MAX, slots, slots) < slots
+}
+
+fn proof(bytes: &[u8]) -> bool {
+    let Ok(file) = ProofFile::decode(bytes) else { return false };
+    assert_eq!(file.encode(), bytes);
+    match file {
+        ProofFile::Name(proof) => proof.verify(None, None).is_ok(),
+        ProofFile::Log(proof) => proof.verify(None, None).is_ok(),
+        ProofFile::Commitment(_) | ProofFile::Possession(_) => true,
+    }
+}
+
+/// The content without the file's checksum, which would refuse most damage.
+fn proof_content(bytes: &[u8]) -> bool {
+    read::<ProofFile>(bytes).is_some_and(|content| proof(&content.encode()))
 }
 
 fn proven_leaf<S, L>(bytes: &[u8]) -> bool

@@ -8,6 +8,8 @@ mod command;
 mod dataset;
 #[path = "disputed.rs"]
 mod disputed;
+#[path = "proofs.rs"]
+mod proofs;
 #[path = "protected_object.rs"]
 mod protected_object;
 #[path = "service.rs"]
@@ -121,6 +123,12 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         "manifest" => canonical::encode(&protected_object::manifest()),
         "outcome" => canonical::encode(&sample.outcome(TaskIndex(0))),
         "placement" => canonical::encode(&protected_object::placement()),
+        "proof" => proofs::files()[2].encode(),
+        "proof_log_reply" => canonical::encode(&proofs::log_messages().1),
+        "proof_log_request" => canonical::encode(&proofs::log_messages().0),
+        "proof_of_log" => canonical::encode(&proofs::files()[1]),
+        "proof_of_name" => canonical::encode(&proofs::files()[0]),
+        "proof_of_possession" => canonical::encode(&proofs::files()[3]),
         "question_receipt" => {
             let file = include_bytes!("../../../statistics/tests/golden/shares/receipt.polity");
             let receipt = protocol::datasets::receipt::QuestionReceipt::decode(file);
