@@ -1,8 +1,11 @@
 //! All records by their ids, seen as a Merkle tree. Its shape and root depend only on the ids.
 
 use crate::CheckedRecord;
-use identity::{Digest, Hasher};
-use protocol::catalog::sync::{Branch, Prefix};
+use identity::Digest;
+use protocol::{
+    catalog::sync::{Branch, Prefix},
+    proofs::CatalogPath,
+};
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 /// A branch with no more ids than this is a leaf.
@@ -84,15 +87,26 @@ impl MerkleSet {
             return *hash;
         }
         if let Some(ids) = self.leaf(prefix) {
-            let mut hasher = Hasher::new("polity catalog leaf");
-            ids.iter().for_each(|id| hasher.part(id.as_bytes()));
-            return hasher.finish();
+            return CatalogPath::leaf_hash(&ids);
         }
-        let mut hasher = Hasher::new("polity catalog branch");
-        (0..CHILDREN).for_each(|index| hasher.part(self.hash(child(prefix, index)).as_bytes()));
-        let hash = hasher.finish();
+        let children: Vec<_> = (0..CHILDREN).map(|index| self.hash(child(prefix, index))).collect();
+        let hash = CatalogPath::branch_hash(&children);
         self.hashes.insert(prefix, hash);
         hash
+    }
+
+    pub(crate) fn path_to(&mut self, id: &Digest) -> CatalogPath {
+        let (mut prefix, mut siblings) = (Prefix::default(), Vec::new());
+        // Every branch at the greatest depth is a leaf.
+        loop {
+            if let Some(leaf) = self.leaf(prefix) {
+                return CatalogPath { siblings, leaf };
+            }
+            let next = prefix_of(id, prefix.0 + 1);
+            let others = (0..CHILDREN).map(|index| child(prefix, index)).filter(|it| *it != next);
+            siblings.push(others.map(|other| self.hash(other)).collect::<Vec<_>>());
+            prefix = next;
+        }
     }
 
     pub(crate) fn branch(&mut self, prefix: Prefix) -> Branch {

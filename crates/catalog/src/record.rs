@@ -9,6 +9,7 @@ use protocol::{
     Time,
     catalog::{DELETION_KEPT_MS, Name, Record, RecordNumber, Version, sync::VectorClock},
     limits,
+    proofs::CatalogPath,
 };
 use std::{fmt, sync::Arc};
 
@@ -86,7 +87,7 @@ impl CheckedRecord {
         let terms = entry.as_ref().map(Term::all_of).transpose()?.unwrap_or_default();
         Ok(Self {
             key: Arc::new(EntryKey { owner, name, version }),
-            id: Digest::of("polity catalog record", &[bytes]),
+            id: CatalogPath::record_id(bytes),
             number,
             writer: signed.by,
             holder,

@@ -13,6 +13,7 @@ use protocol::{
         CLOCK_DRIFT_MS, DELETION_KEPT_MS, Name, RecordNumber, VersionChoice,
         sync::{Prefix, VectorClock},
     },
+    proofs::CatalogPath,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -262,6 +263,11 @@ impl Catalog {
     /// Equal replicas have equal roots.
     pub fn root(&mut self) -> Digest {
         self.records.hash(Prefix::default())
+    }
+
+    /// The way from [`Self::root`] to the leaf where a record with this id belongs.
+    pub fn path_to(&mut self, id: &Digest) -> CatalogPath {
+        self.records.path_to(id)
     }
 
     pub fn sync_state(&self) -> &SyncState {

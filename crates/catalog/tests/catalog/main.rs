@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod merging;
+mod paths;
 mod queries;
 mod repair;
 
