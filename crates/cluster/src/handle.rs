@@ -1,7 +1,8 @@
 //! [`Cluster`], the handle of a running cluster: propose inputs, read the state, change members.
 
 use crate::{
-    ClusterSnapshot, ClusterStatus, Error, Following, MemberStatus, Replicated,
+    ClusterSnapshot, ClusterStatus, Error, Following, LogDigests, MemberStatus, Replicated,
+    digests,
     engine::Member,
     log_client::LogClient,
     membership_controller::{is_at_rest, silent_ms},
@@ -14,9 +15,11 @@ use concurrency::{lock, try_blocking};
 use futures::FutureExt;
 use identity::PublicKey;
 use openraft::async_runtime::watch::WatchReceiver;
+use protocol::port::Log;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    ops::RangeInclusive,
+    sync::{Arc, Mutex, Weak},
 };
 use tokio::task::JoinSet;
 
@@ -39,6 +42,8 @@ impl<M: Replicated> Clone for Cluster<M> {
 
 pub(crate) struct Inner<M: Replicated> {
     pub(crate) log_client: LogClient<M>,
+    /// A handle must not keep the log open after a shutdown.
+    pub(crate) log: Weak<dyn Log>,
     pub(crate) state: SharedState<M>,
     pub(crate) stop: watch::Sender<bool>,
     pub(crate) stop_server: watch::Sender<bool>,
@@ -272,6 +277,21 @@ impl<M: Replicated> Cluster<M> {
             Ok((ClusterSnapshot::of(cluster_identity, &content, origin)?, seen))
         };
         try_blocking(take).await.map_err(|error| Error::Failed(error.to_string()))?
+    }
+
+    /// The digests of committed entries in this member's own log, after a linearizable read.
+    ///
+    /// # Errors
+    /// As [`Self::read`], and [`Error::Log`].
+    pub async fn log_digests(&self, range: RangeInclusive<u64>) -> Result<LogDigests, Error> {
+        let last = self.read_at(|index, _| index).await?;
+        if *range.end() > last {
+            return Ok(LogDigests::Uncommitted { last });
+        }
+        // A member may apply an entry before it has written it.
+        self.inner.log_client.write_barrier.wait().await?;
+        let log = self.inner.log.upgrade().ok_or(Error::Stopped)?;
+        digests::read(&*log, *range.start()..*range.end() + 1).await
     }
 
     /// The leader, as far as this node knows.

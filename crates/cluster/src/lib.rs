@@ -30,6 +30,7 @@ mod admission;
 mod alone;
 mod attachment;
 mod config;
+mod digests;
 mod driver;
 mod engine;
 mod error;
@@ -71,6 +72,7 @@ use tokio::sync::watch;
 
 pub use attachment::Following;
 pub use config::Config;
+pub use digests::LogDigests;
 pub use error::Error;
 pub use handle::{Cluster, Freshness, LeadershipWatch, Leading};
 pub use members::{ClusterId, ClusterStatus, MEMBERS, MemberStatus, Superseded};

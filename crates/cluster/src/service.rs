@@ -174,7 +174,7 @@ pub async fn start<M: Replicated>(
     };
     let taking_over = takeover::run(log_client.clone());
     let probing = leaderless_probe::run(log_client.clone(), clock.clone());
-    let following = follower::run(log_client.clone(), log);
+    let following = follower::run(log_client.clone(), log.clone());
     tasks.spawn(spares::run(log_client.clone()));
     tasks.spawn(async move {
         let probing = async {
@@ -224,6 +224,7 @@ pub async fn start<M: Replicated>(
     }
     let inner = Inner {
         log_client,
+        log: Arc::downgrade(&log),
         state,
         stop,
         stop_server,

@@ -2,6 +2,7 @@
 
 mod clock;
 mod contract;
+mod digests;
 mod disk;
 mod failures;
 mod faults;
