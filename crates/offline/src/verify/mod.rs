@@ -9,6 +9,7 @@ mod file_index;
 mod files;
 mod owners;
 mod pins;
+mod proof;
 pub mod query_text;
 mod question;
 mod receipt_groups;
@@ -24,6 +25,7 @@ pub use command::{CommandCheck, ValidCommand};
 pub use evidence::{EvidenceCheck, ValidEvidence, verify_evidence};
 pub use files::{Difference, Files};
 pub use pins::NetworkPins;
+pub use proof::{Expectation, ProofCheck};
 pub use question::{CheckSum, QuestionCheck, RecomputedAnswer};
 pub use receipt_set::ReceiptSet;
 pub use rerun::{OnProgress, Rerun, RerunInputs, RerunOrder, RunTask};
@@ -38,7 +40,7 @@ use crate::{
 use identity::NetworkId;
 use protocol::{
     Certificate, Evidence, Genesis, HandOver, Receipt, ReceiptError, Report, fleet::CommandReceipt,
-    limits,
+    limits, proofs::ProofFile,
 };
 use serde_json::{Value, json};
 use std::{
@@ -147,6 +149,10 @@ pub fn check_any(
     pins: &NetworkPins,
 ) -> Result<Checked, Failure> {
     let bytes = read(path)?;
+    if ProofFile::has_magic(&bytes) {
+        return Err(Failure::usage(format!("{} is a proof, not a receipt", text::path(path)))
+            .next("save it as a file, and check that with: polity verify FILE"));
+    }
     if CommandReceipt::has_magic(&bytes) {
         return Ok(Checked::Command(Box::new(command::check(&bytes, path, outputs, pins)?)));
     }
