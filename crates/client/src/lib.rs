@@ -14,6 +14,7 @@ pub mod buckets;
 pub mod connect;
 pub mod content;
 pub mod data;
+pub mod embargo;
 pub mod fleet;
 pub mod flow;
 pub mod founding;
