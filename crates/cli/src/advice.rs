@@ -27,6 +27,7 @@ const ABOUT_NODE: &[&str] = &[
     "name",
     "node",
     "pin",
+    "proof",
     "put",
     "rerun",
     "run",

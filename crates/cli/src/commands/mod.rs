@@ -36,6 +36,7 @@ mod order_job;
 mod pin;
 mod private_job;
 mod program_args;
+mod proof;
 mod put;
 mod rerun;
 mod run;
@@ -148,6 +149,9 @@ enum Command {
     Secret(secret::Command),
     /// Check results against their receipt, or check evidence of a lie
     Verify(verify::Args),
+    /// Prove a name, your cluster's log, or that you still have data
+    #[command(subcommand)]
+    Proof(proof::Command),
     /// Store a file or directory on your node, and print its CID
     Put(put::Args),
     /// Write stored content to a file or directory
@@ -250,6 +254,9 @@ impl Command {
     fn may_wait_for_ledger(&self) -> bool {
         if let Self::S3(args) = self {
             return !args.serves();
+        }
+        if let Self::Proof(command) = self {
+            return command.is_made_by_node();
         }
         let uses_no_node = matches!(
             self,
@@ -487,6 +494,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Anonymize(args) => anonymize::run(args, context),
         Command::Secret(command) => secret::run(command, context),
         Command::Verify(args) => verify::run(args, context),
+        Command::Proof(command) => block_on(proof::run(command, context)),
         Command::Put(args) => block_on(put::run(args, context)),
         Command::Get(args) => block_on_several(get::run(args, context)),
         Command::Ls(args) => block_on(ls::run(args, context)),

@@ -1,6 +1,6 @@
 //! `polity verify`: checks a receipt with its result files, or evidence, without node and network.
 
-use super::{Context, model::rerun_files};
+use super::{Context, model::rerun_files, proof};
 use crate::{
     content::bar::Bar,
     launch::rerun,
@@ -9,12 +9,14 @@ use crate::{
 };
 use client::{
     data::DataDir,
+    embargo,
     exit::Exit,
     failure::Failure,
     job::{interpreter, script::notebook},
     pins, text,
     verify::{
-        self, NetworkPins, QuestionCheck, RerunInputs, RerunOrder, statement::StatementCheck,
+        self, Expectation, NetworkPins, ProofCheck, QuestionCheck, RerunInputs, RerunOrder,
+        statement::StatementCheck,
     },
 };
 use std::path::{Path, PathBuf};
@@ -46,6 +48,9 @@ also proves that the total is the sum of what the sites signed, plus noise.
 For the statement of an account it checks the proof of every entry, adds them up
 again, and compares the CSV file and the journal in its directory.
 
+For a file of 'polity proof' it says what is proven, by whose word and as of
+when. With --json, a refusal has a stable code.
+
 With --rerun the tasks also run on this machine, so that you need not trust
 anybody. The command finds the program and the inputs by their content; they may
 have other names now. If it lacks the interpreter of a script, it names the
@@ -64,13 +69,14 @@ Examples:
   polity verify out/receipt.polity
   polity verify receipt.polity --outputs results/ --genesis genesis.polity
   polity verify out/ --rerun --program sweep.wasm --inputs data/ --task 17.csv
-  polity verify evidence.polity --rerun --program sweep.wasm --inputs data/";
+  polity verify evidence.polity --rerun --program sweep.wasm --inputs data/
+  polity verify name.proof --challenge CHALLENGE";
 
 /// `polity verify`
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A receipt, a directory of results with its receipt, an evidence file, or a statement
+    /// A receipt, a directory of results with its receipt, an evidence file, a statement or a proof
     #[arg(value_name = "RECEIPT|EVIDENCE")]
     file: PathBuf,
     /// Directory of the results. Default: that of the receipt
@@ -94,6 +100,15 @@ pub(super) struct Args {
     /// Also write verify.html beside the receipt: a page that does these checks in a browser
     #[arg(long)]
     with_page: bool,
+    /// For a proof: the challenge that you sent, which it must answer
+    #[arg(long, value_name = "TEXT")]
+    challenge: Option<String>,
+    /// For a proof of possession: the commitment that you got earlier
+    #[arg(long, value_name = "FILE")]
+    commitment: Option<PathBuf>,
+    /// For a commitment: the released file or directory, to compare with it
+    #[arg(long, value_name = "DATA", conflicts_with_all = ["challenge", "commitment"])]
+    released: Option<PathBuf>,
 }
 
 /// Writes `verify.html` into a directory, and says so.
@@ -122,6 +137,12 @@ pub(super) fn load_pins(
 
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let pins = load_pins(args.genesis.as_deref(), context)?;
+    // With one of these options, a genuine receipt must not pass in place of a proof.
+    let expects_proof =
+        args.challenge.is_some() || args.commitment.is_some() || args.released.is_some();
+    if expects_proof || ProofCheck::is_proof(&args.file) {
+        return verify_proof(&args, &pins, context.out);
+    }
     if let Some(receipt) = QuestionCheck::find(&args.file) {
         return verify_question(&receipt, &args, &pins, context.out);
     }
@@ -183,6 +204,27 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     print_headline(exit, &caveats, out);
     Ok(exit)
+}
+
+fn verify_proof(args: &Args, pins: &NetworkPins, out: Out) -> Result<Exit, Failure> {
+    if args.rerun || args.with_page || args.outputs.is_some() {
+        return Err(Failure::usage("--rerun, --outputs and --with-page are not for proofs")
+            .next("leave out the option"));
+    }
+    let checked = match &args.released {
+        Some(data) => {
+            proof::with_bar(out, |on_read| embargo::check_release(data, &args.file, on_read))?
+        }
+        None => {
+            let challenge = args.challenge.as_deref().map(proof::parse_challenge).transpose()?;
+            let commitment = args.commitment.as_deref().map(ProofCheck::read_commitment);
+            let expected = Expectation { challenge, commitment: commitment.transpose()? };
+            ProofCheck::new(&args.file, &expected, pins)?
+        }
+    };
+    out.data(&checked.json(), || checked.text())?;
+    print_headline(checked.exit(), checked.caveats(), out);
+    Ok(checked.exit())
 }
 
 fn verify_question(

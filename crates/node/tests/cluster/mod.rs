@@ -9,6 +9,7 @@ mod failover;
 mod maintenance;
 mod placement;
 mod private_job;
+mod proofs;
 mod recovery;
 mod removal;
 mod standing_order;

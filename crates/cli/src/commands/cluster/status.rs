@@ -56,6 +56,7 @@ fn show(cluster: &ClusterInfo) -> String {
             ),
         ),
         ("log", log),
+        ("entries", entries_text(cluster.snapshot, cluster.committed)),
         ("state", if cluster.current { CURRENT } else { STALE }.into()),
     ];
     if !cluster.cordons.is_empty() {
@@ -72,6 +73,15 @@ fn show(cluster: &ClusterInfo) -> String {
     let is_changing = has_leader && !cluster.at_rest;
     let change = if is_changing { "A machine is being added or removed.\n" } else { "" };
     format!("{fields}{problems}{change}\n{}", members::table(cluster))
+}
+
+/// The numbers of the entries, as `polity proof log` takes them.
+fn entries_text(snapshot: u64, committed: u64) -> String {
+    match snapshot {
+        0 => format!("0..{committed} are confirmed"),
+        _ if snapshot >= committed => format!("a snapshot covers all up to {snapshot}"),
+        _ => format!("{}..{committed} are confirmed since the last snapshot", snapshot + 1),
+    }
 }
 
 /// How many more voters may be missing, if `missing` of `voters` are missing now.
@@ -94,6 +104,13 @@ fn tolerance_text(voters: usize, missing: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_entries_begin_after_the_snapshot() {
+        assert_eq!(entries_text(0, 1_200), "0..1200 are confirmed");
+        assert!(entries_text(100, 120).starts_with("101..120 "));
+        assert_eq!(entries_text(120, 120), "a snapshot covers all up to 120");
+    }
 
     #[test]
     fn a_minority_of_the_voters_may_be_away() {
