@@ -217,6 +217,15 @@ test("it says what to drop if there is no receipt, or several", async (context) 
   );
 });
 
+test("it names the command that checks a proof", async (context) => {
+  const page = await trusting(context);
+  writeFileSync(join(world.dir, "embargoed"), "data");
+  for (const name of ["data.commitment", "commitment.polity"]) {
+    assert.equal(world.polity("proof", "commit", "embargoed", "-o", name).status, 0);
+    assert.match(await drop(page, join(world.dir, name)), /cannot check a proof[^]*polity verify/);
+  }
+});
+
 test("names with markup stay text", async (context) => {
   const page = await trusting(context);
   const [copy] = copyOfResults("<b>é & ü");

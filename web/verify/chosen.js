@@ -4,6 +4,9 @@
 
 const RECEIPT = "receipt.polity";
 const MANIFEST = ".polity/run";
+const PROOF_MAGIC = "POLITYP";
+/** The most files that are opened to see whether one is a proof. */
+const PROBED_FILES = 16;
 const OF_DESKTOPS = /(^|\/)(\.DS_Store|Thumbs\.db|desktop\.ini)$/;
 
 const isGenesis = (/** @type {string} */ path) => `/${path}`.endsWith("/genesis.polity");
@@ -108,6 +111,18 @@ export function verifiable(chosen) {
   if (hasEarlier && directories.length > 0)
     return directories.map((place) => ({ place, outputs: "" }));
   return topmost(chosen, (path) => path.endsWith(".polity") && !isGenesis(path)).map(withOutputs);
+}
+
+/**
+ * Whether one of these files is from `polity proof`. Such a file can have any name.
+ * @param {Chosen} chosen
+ * @param {string[]} paths
+ */
+export async function hasProof(chosen, paths) {
+  const start = async (/** @type {string} */ path) =>
+    chosen.get(path)?.slice(0, PROOF_MAGIC.length).text();
+  const starts = await Promise.all(paths.slice(0, PROBED_FILES).map(start));
+  return starts.includes(PROOF_MAGIC);
 }
 
 /**

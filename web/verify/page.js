@@ -1,6 +1,6 @@
 // The page: it takes files and a network from the user, and verifies again after every change.
 
-import { droppedFiles, pickedFiles, unproven, verifiable } from "./chosen.js";
+import { droppedFiles, hasProof, pickedFiles, unproven, verifiable } from "./chosen.js";
 import { banner, details, verdict } from "./report.js";
 import { ask, canVerify, checkArgs, compileVerifier } from "./verifier.js";
 
@@ -35,6 +35,16 @@ function show(headline, below = []) {
  */
 async function verifyChosen(program) {
   const found = verifiable(chosen);
+  const places = found.length > 0 ? found.map(({ place }) => place) : [...chosen.keys()];
+  if (await hasProof(chosen, places)) {
+    return [
+      banner(
+        "warning",
+        "This page cannot check a proof",
+        "Nothing was verified. Check it with: polity verify FILE",
+      ),
+    ];
+  }
   if (found.length === 0) {
     return [
       banner(
