@@ -36,6 +36,11 @@ fn the_page_on_names_works() {
 }
 
 #[test]
+fn the_page_on_proofs_works() {
+    Newcomer::new().follow("docs/proofs.md");
+}
+
+#[test]
 fn the_page_on_services_works() {
     Newcomer::new().follow("docs/services.md");
 }
