@@ -24,10 +24,10 @@ use api::request::{
         ListInvitations, ListJobs, ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrograms,
         ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
         LocateContent, LocateObject, MergeRecord, NameProgram, OrderCommand, OrderJob, PauseJob,
-        PinBoot, ProposeRecovery, RemoveEdgeDevice, RemoveName, RemoveNode, RemovePin,
-        RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant, RunService,
-        SearchNames, SetFaults, SetKeySchedule, SetName, StoreBucketDirectory, SyncCatalog,
-        WithdrawInvitation,
+        PinBoot, ProposeRecovery, ProveLog, ProveName, RemoveEdgeDevice, RemoveName, RemoveNode,
+        RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant,
+        RunService, SearchNames, SetFaults, SetKeySchedule, SetName, StoreBucketDirectory,
+        SyncCatalog, WithdrawInvitation,
     },
     visit_requests,
 };
@@ -335,6 +335,16 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "GET /v1/accounts/KEY/statement?from=1&until=2",
             "",
         ),
+        (
+            ProveName { name: "a".into(), challenge: Some(digest) }.into_any(),
+            "GET /v1/proofs/name?name=a&challenge=DIGEST",
+            "",
+        ),
+        (
+            ProveLog { from: Some(1), to: None, challenge: None }.into_any(),
+            "GET /v1/proofs/log?from=1",
+            "",
+        ),
         (GetServiceTrust { cid: cid() }.into_any(), "GET /v1/trust/services/CID", ""),
         (
             ChangeTrust { change: api::TrustChange::Unblock { owner: PublicKey([3; 32]) } }
@@ -522,7 +532,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 132);
+    assert_eq!(decoder.types, 134);
 }
 
 #[test]

@@ -11,7 +11,9 @@ mod shared_parts;
 mod tx_routes;
 
 use crate::{
-    api_service::{ApiService, KeyedOrders, RevocationQuota, Router, StoredInterpreters},
+    api_service::{
+        ApiService, KeyedOrders, RevocationQuota, Router, StoredInterpreters, serve_log_proofs,
+    },
     idle::IdleMonitor,
     load_history::LoadHistory,
     maintenance::Maintenance,
@@ -116,6 +118,7 @@ impl Node {
             parts.restrictions,
         )?;
         tasks.spawn("the revocations of grants", context.clone().submit_revocations());
+        tasks.spawn("the proofs of the cluster's log", serve_log_proofs(context.clone())?);
         let load_history = LoadHistory::open(context.data.root());
         tasks.spawn(
             "the load history",

@@ -759,6 +759,23 @@ requests! {
     GetStatement { owner: PublicKey, from: Time, until: Time }
         -> Bytes as Raw, Manage, "GET", "/v1/accounts" "/{owner}/statement";
 
+    /// Writes the proof of the entry that a name means on this node, as a file for `polity verify`.
+    ProveName {
+        name: String,
+        /// Random bytes from the verifier, which show that the proof is new.
+        #[serde(default, skip_serializing_if = "Option::is_none")] challenge: Option<Digest>,
+    } -> Bytes as Raw, Read, "GET", "/v1/proofs" "/name";
+
+    /// Writes the proof of the entries `from` to `to` of the cluster's log, which a majority of its
+    /// voters sign. An end that is left out reaches as far as their logs do. [`Code::Expired`] if a
+    /// snapshot has replaced an entry, and [`Code::NotFound`] if one is not committed.
+    ProveLog {
+        #[serde(default, skip_serializing_if = "Option::is_none")] from: Option<u64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")] to: Option<u64>,
+        /// Random bytes from the verifier, which show that the proof is new.
+        #[serde(default, skip_serializing_if = "Option::is_none")] challenge: Option<Digest>,
+    } -> Bytes as Raw, Manage, "GET", "/v1/proofs" "/log";
+
     /// Lists the buckets of this node's cluster.
     ListBuckets {} -> Vec<BucketInfo> as Json, Read, "GET", "/v1/buckets" "";
 

@@ -2,6 +2,7 @@
 
 mod attestations;
 mod names;
+mod proofs;
 mod signers;
 
 use crate::CatalogReplica;
@@ -9,6 +10,7 @@ use node_core::RoutesTo;
 
 pub(crate) fn routes(routes: &mut RoutesTo<'_, CatalogReplica>) {
     names::routes(routes);
+    proofs::routes(routes);
     signers::routes(routes);
     attestations::routes(routes);
 }

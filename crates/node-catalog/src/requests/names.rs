@@ -245,7 +245,7 @@ pub(super) fn metadata_text(metadata: Metadata) -> String {
     }
 }
 
-fn bounded(text: &str) -> Result<&str, ApiError> {
+pub(super) fn bounded(text: &str) -> Result<&str, ApiError> {
     let message = || format!("a name or a query has at most {TEXT_BYTES} bytes");
     Some(text)
         .filter(|it| it.len() <= TEXT_BYTES)

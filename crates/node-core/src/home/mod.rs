@@ -25,6 +25,7 @@ mod private_cleanup;
 mod private_files;
 mod private_server;
 mod progress;
+mod proof_members;
 mod receipt;
 mod reports;
 pub mod result_cache;

@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 36] = [
+const STREAMS: [(&str, Audience); 37] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -67,6 +67,7 @@ const STREAMS: [(&str, Audience); 36] = [
     ("/polity/bft-mempool/2", Validators),
     ("/polity/cluster/1", OwnMachines),
     ("/polity/mirror/1", OwnMachines),
+    ("/polity/log-proof/1", OwnMachines),
     ("/polity/owner-key/1", OwnMachines),
     ("/polity/usage/1", OwnMachines),
     ("/ipfs/bitswap/1.2.0", Guests),

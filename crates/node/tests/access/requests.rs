@@ -141,6 +141,8 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("ListAccounts", Owner, ""),
     ("ChangeAccount", Owner, ""),
     ("GetStatement", Owner, ""),
+    ("ProveName", Readers, "?name=notes"),
+    ("ProveLog", Owner, ""),
     ("AddDataset", Owner, ""),
     ("ListDatasets", Owner, ""),
     ("GetDataset", Owner, ""),
