@@ -20,7 +20,7 @@ use node_core::{
 };
 use protocol::{
     Job, JobId, NoResult, Outcome, ProvenValidators, Reveal, TaskIndex,
-    accounts::{Amount, Entry, Sum},
+    accounts::{Account, Amount, Entry, Sum},
     port::Clock,
 };
 use std::{
@@ -177,22 +177,32 @@ impl AccountStore {
         own.into_iter().map(|(_, node)| node).collect()
     }
 
-    /// Empty unless this owner gives credit. Has no owners or amounts, because reading metrics needs
-    /// fewer rights than reading accounts.
+    /// Empty unless this owner gives or receives credit. Has no owners or amounts, because reading
+    /// metrics needs fewer rights than reading accounts.
     pub(crate) fn metrics(&self) -> String {
         let machines = self.machines();
         let state = lock(&self.state);
-        let mut limited = state.accounts.accounts();
-        limited.retain(|it| it.credit_given.is_some());
-        if limited.is_empty() {
-            return String::new();
+        let (accounts, mut text) = (state.accounts.accounts(), MetricsText::default());
+        let given = accounts.iter().filter(|it| it.credit_given.is_some());
+        let (available, exhausted): (Vec<&Account>, Vec<&Account>) =
+            given.partition(|it| state.accounts.has_credit(it.owner, machines));
+        if !(available.is_empty() && exhausted.is_empty()) {
+            let help = "Owners with a credit, by whether this node starts their tasks";
+            let lines = [("available", available.len()), ("exhausted", exhausted.len())];
+            text.gauges("polity_account_credits", help, "state", lines);
         }
-        let open =
-            limited.iter().filter(|it| state.accounts.has_credit(it.owner, machines)).count();
-        let (mut text, name) = (MetricsText::default(), "polity_account_credits");
-        text.header(name, "Owners with a credit, by whether this node starts their tasks", "gauge");
-        text.line(name, &[("state", "available")], open);
-        text.line(name, &[("state", "exhausted")], limited.len() - open);
+        // A credit of 0 is a deliberate stop.
+        let is_low = |account: &Account| {
+            let limit = Sum::from(account.credit_received?).0;
+            (limit > 0).then_some(-account.balance.0 >= limit - limit / 10)
+        };
+        let (low, available): (Vec<bool>, Vec<bool>) =
+            accounts.iter().filter_map(is_low).partition(|is_low| *is_low);
+        if !(low.is_empty() && available.is_empty()) {
+            let help = "Credits from other owners, by whether nine tenths are used";
+            let lines = [("available", available.len()), ("low", low.len())];
+            text.gauges("polity_account_credits_received", help, "state", lines);
+        }
         text.into_string()
     }
 

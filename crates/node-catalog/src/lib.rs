@@ -85,6 +85,10 @@ impl Capability for CatalogReplica {
     fn is_busy(&self) -> Reply<'_, bool> {
         async { Ok(snapshot::schedule::exists(&self.context.data)) }.boxed()
     }
+
+    fn metrics(&self) -> String {
+        schedules::metrics(&self.context.data, self.home().clock.now())
+    }
 }
 
 impl CatalogReplica {

@@ -2,8 +2,10 @@
 
 use api::NodeApi;
 use client::data::DataDir;
+use concurrency::block_in_place;
 use futures::{StreamExt, stream::FuturesUnordered};
-use protocol::port::Clock;
+use node_core::metrics::MetricsText;
+use protocol::{Time, port::Clock};
 use snapshot::schedule::{self, Schedule};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -61,4 +63,20 @@ async fn take(
         }
     }
     schedule.plan.name
+}
+
+pub(crate) fn metrics(data: &DataDir, now: Time) -> String {
+    let (all, mut text) = (block_in_place(|| schedule::all(data)), MetricsText::default());
+    let help = "1 if the schedules cannot be read, so that none of them runs";
+    text.gauge("polity_snapshot_schedules_unreadable", help, u8::from(all.is_err()));
+    let all = all.unwrap_or_default();
+    let failing = all.iter().map(|it| (it.plan.name.as_str(), u8::from(it.problem(now).is_some())));
+    let help = "1 if the last run of a schedule had a problem, or the next one is overdue";
+    text.gauges("polity_snapshot_schedule_failing", help, "snapshot", failing);
+    let started = all
+        .iter()
+        .filter_map(|it| Some((it.plan.name.as_str(), it.last_run.as_ref()?.started.0 / 1_000)));
+    let help = "When the last run of a schedule began";
+    text.gauges("polity_snapshot_last_run_timestamp_seconds", help, "snapshot", started);
+    text.into_string()
 }

@@ -259,7 +259,7 @@ pub fn seconds(us: u64) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_string()
 }
 
-/// Metrics in the text format. Labels and values come from this file and need no escaping.
+/// Metrics in the text format. It escapes the values of labels.
 #[derive(Default)]
 pub struct MetricsText(String);
 
@@ -278,15 +278,33 @@ impl MetricsText {
     }
 
     pub fn line(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
+        let escape =
+            |value: &str| value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
         let labels: Vec<_> =
-            labels.iter().map(|(name, value)| format!("{name}=\"{value}\"")).collect();
+            labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escape(value))).collect();
         match labels.as_slice() {
             [] => self.push(format_args!("{name} {value}")),
             labels => self.push(format_args!("{name}{{{}}} {value}", labels.join(","))),
         }
     }
 
-    fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
+    /// A gauge with one line for each value of a label. Writes nothing if there is none.
+    pub fn gauges<'a, V: Display>(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &str,
+        lines: impl IntoIterator<Item = (&'a str, V)>,
+    ) {
+        for (index, (key, value)) in lines.into_iter().enumerate() {
+            if index == 0 {
+                self.header(name, help, "gauge");
+            }
+            self.line(name, &[(label, key)], value);
+        }
+    }
+
+    pub fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
         self.header(name, help, "gauge");
         self.line(name, &[], value);
     }
@@ -390,6 +408,13 @@ mod tests {
         ] {
             assert!(text.0.lines().any(|other| other == line), "{line} in {}", text.0);
         }
+    }
+
+    #[test]
+    fn the_value_of_a_label_stays_text() {
+        let mut text = MetricsText::default();
+        text.gauges("x", "Help", "name", [("a\"\\\nb", 1)]);
+        assert_eq!(text.0.lines().skip(2).collect::<Vec<_>>(), [r#"x{name="a\"\\\nb"} 1"#]);
     }
 
     #[test]

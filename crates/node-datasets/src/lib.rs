@@ -178,8 +178,16 @@ impl Capability for Datasets {
         for (result, count) in counts {
             text.line(questions, &[("result", result)], count.load(Ordering::Relaxed));
         }
+        let offered: Vec<_> = self.registry.offered().collect();
+        let budgets = offered.iter().map(|it| (it.name.as_str(), it.budget));
+        text.gauges(
+            "polity_dataset_epsilon_budget",
+            "The privacy budget of a dataset",
+            "dataset",
+            budgets,
+        );
         text.header(left, "The unspent privacy budget of a dataset", "gauge");
-        for dataset in self.registry.offered() {
+        for dataset in &offered {
             text.line(left, &[("dataset", &dataset.name)], dataset.left_after(Decimal::ZERO));
         }
         text.into_string()

@@ -13,6 +13,7 @@ mod edge;
 mod job_files;
 mod journal;
 mod labels;
+mod metrics;
 mod outputs;
 mod program;
 mod receipt;
@@ -77,6 +78,10 @@ impl Capability for Fleet {
         let ledger = self.home().chain.ledger();
         let is_running = |it: &LedgerCommand| it.rollout.halt.is_none() && !has_ended(it, &ledger);
         ready(Ok(ledger.commands().any(is_running))).boxed()
+    }
+
+    fn metrics(&self) -> String {
+        metrics::text(self)
     }
 }
 

@@ -15,6 +15,7 @@ mod info;
 mod leader;
 mod licences;
 mod listeners;
+mod metrics;
 mod orders;
 mod records;
 mod requests;
@@ -121,6 +122,10 @@ impl Capability for Services {
     fn is_busy(&self) -> Reply<'_, bool> {
         let is_active = |work: &Work| work.services().any(|(_, service)| service.is_active());
         self.home().cluster.read(is_active).map_err(unavailable).boxed()
+    }
+
+    fn metrics(&self) -> String {
+        self.home().cluster.read_if_attached(metrics::text)
     }
 }
 

@@ -39,6 +39,20 @@ impl NodeContext {
         peer_info.presence(streams, node)
     }
 
+    /// Whether a node was online at the last contact, for metrics. This never waits, and dials an
+    /// unconnected node only when that contact is some minutes old.
+    pub fn seems_online(&self, node: &PublicKey) -> bool {
+        let (streams, peer_info) = (self.home.streams.as_ref(), &self.objects.peer_info);
+        match peer_info.presence(streams, node) {
+            Presence::Online => true,
+            Presence::Offline => false,
+            Presence::Unknown => {
+                peer_info.request_if_due(streams, *node);
+                !peer_info.has_failed(node)
+            }
+        }
+    }
+
     /// Brings the presence and the descriptions of all nodes up to date.
     pub async fn survey_all(&self) {
         let streams = self.home.streams.as_ref();

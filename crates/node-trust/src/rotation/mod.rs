@@ -9,7 +9,7 @@ use api::{
 };
 use futures::FutureExt;
 use node_catalog::CatalogReplica;
-use node_core::{Capability, NodeContext, Routes, TaskSet};
+use node_core::{Capability, NodeContext, Routes, TaskSet, metrics::MetricsText};
 use objects::Cid;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
@@ -56,5 +56,18 @@ impl Capability for KeyRotation {
 
     fn is_busy(&self) -> Reply<'_, bool> {
         async { Ok(self.own_schedule().is_some()) }.boxed()
+    }
+
+    fn metrics(&self) -> String {
+        let Some(schedule) = self.schedule() else { return String::new() };
+        let (schedule, mut text) = (self.describe(schedule).ok(), MetricsText::default());
+        let is_failing = schedule.as_ref().is_none_or(|it| it.problem.is_some());
+        let help = "1 if the owner's key cannot be replaced on schedule";
+        text.gauge("polity_key_rotation_failing", help, u8::from(is_failing));
+        if let Some(due) = schedule.and_then(|it| it.next) {
+            let help = "When this machine replaces the key next";
+            text.gauge("polity_key_rotation_due_timestamp_seconds", help, due.0 / 1_000);
+        }
+        text.into_string()
     }
 }

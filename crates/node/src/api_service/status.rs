@@ -81,7 +81,10 @@ impl ApiService {
             (node_core::metrics::MetricsText::default(), "polity_received_bytes_total");
         traffic.header(name, "Bytes from other nodes since this node started", "counter");
         traffic.line(name, &[], self.context.network.received_bytes());
-        self.home().render_metrics().await + &traffic.into_string() + &of_capabilities
+        self.home().render_metrics().await
+            + &traffic.into_string()
+            + &self.quorum_metrics()
+            + &of_capabilities
     }
 
     async fn list_nodes(&self, dial: bool) -> Vec<NodeInfo> {
