@@ -27,9 +27,10 @@ Examples:
 
 /// clap lists commands under one heading only, so this template has its own list.
 pub(super) fn template() -> String {
-    let mut text = "{about}\n\nUsage: polity [--data DIR] [--network NAME] [--json] COMMAND\n\n\
+    let mut text =
+        "{about}\n\n{usage-heading} polity [--data DIR] [--network NAME] [--json] COMMAND\n\n\
                     Commands ('polity COMMAND --help' explains each, and the options):"
-        .to_string();
+            .to_string();
     for (heading, names) in GROUPS {
         let names: Vec<_> = names.split(", ").filter(|it| Command::has_subcommand(it)).collect();
         text.push_str(&format!("\n  {heading:<22}{}", names.join(", ")));

@@ -1,7 +1,7 @@
 //! `polity cluster status`: shows the leader, the members and the replicated log.
 
 use super::super::Context;
-use super::members;
+use super::list;
 use crate::{connect, out};
 use api::{ClusterApi, ClusterInfo};
 use client::{exit::Exit, failure::Failure, text};
@@ -72,7 +72,7 @@ fn show(cluster: &ClusterInfo) -> String {
     let problems: String = problems.map(|why| text::wrap_sentences(why) + "\n").collect();
     let is_changing = has_leader && !cluster.at_rest;
     let change = if is_changing { "A machine is being added or removed.\n" } else { "" };
-    format!("{fields}{problems}{change}\n{}", members::table(cluster))
+    format!("{fields}{problems}{change}\n{}", list::table(cluster))
 }
 
 /// The numbers of the entries, as `polity proof log` takes them.
