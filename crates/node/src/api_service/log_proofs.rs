@@ -126,7 +126,7 @@ async fn collect(context: &NodeContext, request: LogRequest) -> Result<Collected
                     }
                     continue;
                 }
-                "it signed something else, perhaps because the voters are changing".into()
+                "it signed something else, perhaps because the voters are changing".to_string()
             }
             Ok(LogReply::Replaced { first }) => {
                 starts.push(first);
