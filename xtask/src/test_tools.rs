@@ -15,7 +15,8 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 /// Debian packages of `unshare`, `nsenter`, `mount`, `ip`, `nft`, `miniupnpd`, `xz`, `git`, `hledger`.
 const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils git hledger";
 /// Debian packages with a server that tests start by themselves. Each has a service of its name.
-const SERVERS: [&str; 3] = ["mosquitto", "nginx", "postgresql"];
+/// Of Prometheus they need only `promtool`.
+const SERVERS: [&str; 4] = ["prometheus", "mosquitto", "nginx", "postgresql"];
 const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl logrotate";
 /// What the tests of services put into boxes, and what builds and runs these.
 const FOR_BOXES: [&str; 6] = ["busybox-static", "buildah", "runc", "runsc", "sqlite3", "uidmap"];

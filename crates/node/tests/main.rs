@@ -5,6 +5,7 @@
 
 mod access;
 mod accounts;
+mod alerts;
 mod background_node;
 mod buckets;
 mod catalog;
