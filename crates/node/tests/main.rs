@@ -10,6 +10,7 @@ mod background_node;
 mod buckets;
 mod catalog;
 mod cluster;
+mod daily_work;
 mod edge;
 mod explain;
 mod faults;

@@ -76,6 +76,19 @@ impl ApiClient {
         self.runtime.block_on(call(&self.client, request))
     }
 
+    /// The results of a finished job as a tar file.
+    pub(crate) fn results_archive(&self, job: JobId) -> Result<Vec<u8>, ApiError> {
+        self.runtime.block_on(async {
+            let caller = api::request::Caller::owner();
+            let mut chunks = self.client.results_archive(caller, job).await?;
+            let mut whole = Vec::<u8>::new();
+            while let Some(chunk) = chunks.next().await {
+                whole.extend_from_slice(&chunk?);
+            }
+            Ok(whole)
+        })
+    }
+
     /// Stores a file in the node.
     pub(crate) fn put(&self, content: Bytes) -> Cid {
         let (root, blocks) = objects::file(&content);
