@@ -132,6 +132,9 @@ pub enum Ineligible {
     Trust,
     /// The job asks for a measured boot, and the node has no valid quote.
     Boot,
+    /// The node is temporary. It ends before a task's wall time is over, or the job is another
+    /// owner's, a flow's, or runs in a box.
+    Temporary,
 }
 
 /// One number for each factor by which a home chooses nodes.

@@ -5,3 +5,4 @@ pub(crate) mod expulsion;
 pub(crate) mod owner_keys;
 pub(crate) mod profile;
 pub(crate) mod roster;
+pub(crate) mod temporary;

@@ -97,6 +97,20 @@ impl Roster {
         self.removed.iter()
     }
 
+    /// A copy that can draw nodes, but cannot prove past members. Its size does not grow with every
+    /// node that has come and gone.
+    #[must_use]
+    pub fn without_removed_nodes(&self) -> Self {
+        Self {
+            owners: self.owners.clone(),
+            nodes: self.nodes.clone(),
+            distinct: self.distinct,
+            removed: BTreeMap::new(),
+            expelled: self.expelled.clone(),
+            draw_cache: DrawCache::default(),
+        }
+    }
+
     /// All owners.
     pub fn owners(&self) -> impl Iterator<Item = (&PublicKey, &OwnerRecord)> {
         self.owners.iter()

@@ -164,6 +164,9 @@ impl JobFacts<'_> {
             Ineligible::Accused => "contradicted themselves in this job".into(),
             Ineligible::Cordoned { reason } => format!("cordoned ({reason})"),
             Ineligible::Window => "in maintenance now, or soon".into(),
+            Ineligible::Temporary => {
+                "on Slurm, and too close to their end or closed to such a job".into()
+            }
             Ineligible::Unknown => "have not reported what they have".into(),
             Ineligible::Label { name } => match needs.labels.get(name) {
                 Some(value) => format!("without the label {name}={value}"),
@@ -270,6 +273,7 @@ pub(super) fn suggestion(misfit: &Ineligible, nodes: &[PublicKey]) -> Option<Str
             "lower --min-trust, or trust more owners: polity trust set OWNER 2".into()
         }
         Ineligible::Boot => "see the boot checks with: polity trust boot list".into(),
+        Ineligible::Temporary => "polity slurm list".into(),
         Ineligible::Barred => "polity ledger sanctions".into(),
         Ineligible::Arch
         | Ineligible::Cpus

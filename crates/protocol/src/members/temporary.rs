@@ -1,0 +1,14 @@
+//! Temporary nodes, such as workers in Slurm allocations: they end at a known time and never return.
+
+use crate::Time;
+use std::collections::BTreeMap;
+
+/// The label of a temporary node. Its value is the node's end, in milliseconds since 1970.
+pub const TEMPORARY_LABEL: &str = "polity.until";
+/// Every version that follows these rules of the ledger knows that label.
+pub const TEMPORARY_RULES: u32 = 8;
+
+/// When the node with these labels ends, if it is temporary.
+pub fn temporary_until(labels: &BTreeMap<String, String>) -> Option<Time> {
+    labels.get(TEMPORARY_LABEL)?.parse().ok().map(Time)
+}
