@@ -440,7 +440,7 @@ impl Home {
         // The draw uses the roster that `work` has for this height.
         let roster = work::Input::Roster {
             height: ledger.roster_since(),
-            roster: ledger.roster().as_ref().clone(),
+            roster: ledger.roster().without_removed_nodes(),
         };
         self.submit_input_with_timeout(roster).await.map_err(unavailable)?;
         if admitted.order.payload.is_ordered_first() {
@@ -462,7 +462,7 @@ impl Home {
     pub(super) async fn draw(self, job: JobId) -> Result<(), HomeError> {
         let ledger = self.chain.ledger();
         let (drawn, beacon) = (ledger.tip().height, ledger.tip().beacon);
-        let roster = ledger.roster().as_ref().clone();
+        let roster = ledger.roster().without_removed_nodes();
         Ok(self.submit_input(work::Input::Drawn { job, drawn, beacon, roster }).await?)
     }
 }

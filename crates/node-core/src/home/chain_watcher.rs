@@ -157,7 +157,7 @@ impl Home {
             else {
                 continue;
             };
-            let (beacon, roster) = (*beacon, roster.as_ref().clone());
+            let (beacon, roster) = (*beacon, roster.without_removed_nodes());
             self.submit_input(Input::Drawn { job, drawn, beacon, roster }).await?;
         }
         Ok(())
@@ -166,7 +166,7 @@ impl Home {
     async fn submit_roster(&self) -> Result<Height, HomeError> {
         let ledger = self.chain.ledger();
         let height = ledger.roster_since();
-        let roster = ledger.roster().as_ref().clone();
+        let roster = ledger.roster().without_removed_nodes();
         self.submit_input(Input::Roster { height, roster }).await?;
         Ok(height)
     }
