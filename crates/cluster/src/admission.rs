@@ -52,7 +52,8 @@ impl<M: Replicated> LogClient<M> {
         permit.map_err(|_| Error::UnderWay)?.map_err(|_| self.failure.error())
     }
 
-    /// Adds a node, as a worker if enough members hold the log. The caller has begun a change.
+    /// Adds a node, as a worker if it is temporary or enough members hold the log. The caller has begun
+    /// a change.
     pub(crate) async fn admit(
         &self,
         node: PublicKey,
@@ -74,9 +75,18 @@ impl<M: Replicated> LogClient<M> {
             let reason = format!("the cluster has {members} members, at most {MEMBERS} are taken");
             return Err(Error::Members(reason));
         }
+        let is_temporary = is_new && protocol::temporary_until(&tags.0).is_some();
+        if is_temporary && let Some(member) = self.outdated_member().await {
+            let member = member.short();
+            let reason =
+                format!("a temporary node cannot join until …{member} is running and updated");
+            return Err(Error::Members(reason));
+        }
         let is_surplus = knows_workers && is_new && holders.len() >= self.voter_policy.holders();
         let patience = Duration::from_millis(self.voter_policy.election_ms);
-        if is_worker || (is_surplus && timeout(patience, self.outdated_member()).await == Ok(None))
+        if is_worker
+            || is_temporary
+            || (is_surplus && timeout(patience, self.outdated_member()).await == Ok(None))
         {
             self.propose_command(leader, Command::Worker { node, tags }).await?;
             return Ok(Admission { at: self.state.read().applied, is_worker: true });

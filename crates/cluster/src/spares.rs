@@ -189,6 +189,9 @@ impl<M: Replicated> Spares<'_, M> {
         let to_beat = replaced.map(|it| shared_domains(&it.labels, &staying, &policy.domains));
         let mut ranked = Vec::new();
         for (node, tags) in state.read().workers.iter() {
+            if protocol::temporary_until(&tags.0).is_some() {
+                continue;
+            }
             let shared = shared_domains(&tags.0, &staying, &policy.domains);
             if !self.silent.contains(node) && to_beat.as_ref().is_none_or(|most| shared < *most) {
                 let follows = replicas.workers.iter().any(|it| it.key == *node);

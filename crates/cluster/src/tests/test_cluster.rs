@@ -152,6 +152,14 @@ impl TestCluster {
         self.start(1, Begin::Found { name: "home".into() }, TestLog::new()).await
     }
 
+    pub(super) async fn join_temporarily(&self, n: u8) -> Member {
+        let (log, begin) = (TestLog::new(), Begin::Join { seeds: vec![key(1)] });
+        let labels = BTreeMap::from([(protocol::TEMPORARY_LABEL.into(), "1".into())]);
+        let parts = Parts { labels, ..self.parts(self.mesh.node(key(n)), n, begin, &log) };
+        let (cluster, effects) = start(parts).await.unwrap();
+        Member { key: key(n), cluster, effects, log }
+    }
+
     pub(super) async fn join(&self, n: u8) -> Member {
         self.start(n, Begin::Join { seeds: vec![key(1)] }, TestLog::new()).await
     }

@@ -80,6 +80,17 @@ async fn a_worker_follows_only_while_it_needs_the_log_also_after_restarts() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn temporary_nodes_stay_workers_although_voters_and_spares_are_missing() {
+    let test_cluster = TestCluster::with(config(3));
+    let leader = test_cluster.found().await;
+    let _workers = [test_cluster.join_temporarily(2).await, test_cluster.join_temporarily(3).await];
+    // Several reviews of the spares, on the paused clock.
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!(Vec::from_iter(leader.cluster.workers().into_keys()), [key(2), key(3)]);
+    assert_eq!(leader.voters(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn workers_find_the_cluster_after_all_holders_were_replaced() {
     let (test_cluster, members) = start(3, 10).await;
     // Member 9 knows the first holders from the log, and member 10 from its join.
