@@ -334,7 +334,8 @@ impl Work {
         step: &StepContext<'_>,
     ) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let attempts = TaskAttempts { candidate_order, ..TaskAttempts::default() };
+        let redrawn = record.redrawn();
+        let attempts = TaskAttempts { candidate_order, redrawn, ..TaskAttempts::default() };
         let times = TaskTimes { began: Some(step.now), agreed: None };
         let state = TaskState::Open(Box::new(attempts));
         record.tasks.begin(task, TaskRecord { assigned: Vec::new(), state, times });

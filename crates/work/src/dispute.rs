@@ -181,7 +181,7 @@ impl JobRecord {
         let dispute = Dispute {
             order: self.order.clone(),
             addition: self.addition_of(task),
-            drawn: self.drawn()?,
+            drawn: self.redrawn_for(task).or(self.drawn())?,
             task,
             claims,
             audits: Vec::new(),

@@ -2,7 +2,7 @@
 
 use crate::{JobRecord, Work};
 use identity::PublicKey;
-use protocol::{Class, Ineligible, Job, NodeRequirements, Roster};
+use protocol::{Class, Ineligible, Job, NodeRequirements, Profile, Roster};
 
 impl Work {
     pub fn is_cordoned(&self, node: &PublicKey) -> bool {
@@ -56,6 +56,9 @@ impl Work {
         if self.workers.in_window(node, self.now, span_ms) {
             return Some(Ineligible::Window);
         }
+        if let Some(reason) = self.unmet_by_temporary(record, node) {
+            return Some(reason);
+        }
         let kind = record.order.payload.kind;
         if *needs == NodeRequirements::default() && kind.may_run(false) {
             return None;
@@ -83,7 +86,8 @@ impl Work {
         node: &PublicKey,
     ) -> Option<Ineligible> {
         let needs = &record.order.payload.terms.needs;
-        self.too_far(needs, node).or_else(|| self.missing_resource(record, node))
+        self.too_far(needs, node)
+            .or_else(|| Self::missing_resource(record, self.workers.profile(node)))
     }
 
     fn too_far(&self, needs: &NodeRequirements, node: &PublicKey) -> Option<Ineligible> {
@@ -92,7 +96,10 @@ impl Work {
         rtt_ms.is_none_or(|rtt_ms| rtt_ms > near_ms).then_some(Ineligible::Far)
     }
 
-    fn missing_resource(&self, record: &JobRecord, node: &PublicKey) -> Option<Ineligible> {
+    pub(crate) fn missing_resource(
+        record: &JobRecord,
+        profile: Option<&Profile>,
+    ) -> Option<Ineligible> {
         let job = &record.order.payload;
         let needs = &job.terms.needs;
         let restricted = needs.class == Class::Restricted;
@@ -101,7 +108,7 @@ impl Work {
         if !asks && needs.arch.is_none() && needs.labels.is_empty() {
             return None;
         }
-        let Some(profile) = self.workers.profile(node) else { return Some(Ineligible::Unknown) };
+        let Some(profile) = profile else { return Some(Ineligible::Unknown) };
         let (name, value) = Class::RESTRICTED;
         let own = restricted.then_some((name, value));
         let asked = needs.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));

@@ -48,6 +48,15 @@ pub enum Input {
         /// The roster at that height.
         roster: Roster,
     },
+    /// Draws the jobs again that lack a connected temporary node of their submitter: see
+    /// [`crate::Work::needs_redraw`]. Earlier versions cannot read this.
+    Redraw {
+        /// Height of a final block.
+        drawn: Height,
+        beacon: Digest,
+        /// The roster at that height.
+        roster: Roster,
+    },
     /// A node connected. Earlier messages to it may be lost.
     Connected(PublicKey),
     Disconnected(PublicKey),

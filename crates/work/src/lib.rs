@@ -66,6 +66,7 @@ pub mod service;
 mod settle;
 mod state;
 mod step;
+mod temporary;
 mod unconnected;
 mod view;
 
@@ -82,6 +83,7 @@ pub use state::{
     Counts, JobRecord, JobTimes, NodeHistory, Progress, Summary, TaskTimes, UnfinishedTask,
     WASTE_BYTES, Window,
 };
+pub use view::backlog::{Backlog, Obstacle, PlannedNode};
 pub use view::{Included, NodeView, PlacementView, QueueView, ScoredNode, TaskStatus, TaskView};
 
 use identity::{Digest, NetworkId, PublicKey};
@@ -321,6 +323,9 @@ impl Machine for Work {
             Input::Hold { order, after } => self.on_hold(order, &after, &mut step),
             Input::Drawn { job, drawn, beacon, roster } => {
                 self.on_drawn(job, drawn, beacon, roster, &mut step);
+            }
+            Input::Redraw { drawn, beacon, roster } => {
+                self.on_redraw(drawn, beacon, &roster, &mut step);
             }
             Input::Connected(node) => self.on_connected(node, &mut step),
             Input::Disconnected(node) => self.on_disconnected(node, &mut step),

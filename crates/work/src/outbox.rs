@@ -211,7 +211,8 @@ pub(crate) fn pack(
     let mut too_large = Vec::new();
     // Conflicts are rare. The limit bounds the cost of a node that causes them on purpose.
     for settlement in agreed.values().take(most_tasks.saturating_mul(4)) {
-        if settlement.alone && !builder.tasks.is_empty() {
+        let is_apart = |first: &Settlement| settlement.alone || settlement.redrawn != first.redrawn;
+        if builder.tasks.first().is_some_and(is_apart) {
             continue;
         }
         match builder.add(settlement, most_bytes) {

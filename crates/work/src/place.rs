@@ -55,7 +55,10 @@ impl Work {
                 return self.wait_for_candidates(job, task, step);
             }
             self.ask_candidates(job, task, step);
-            if !self.is_placed(&job, task) && !self.readmit(job, task, Readmission::Offline) {
+            if !self.is_placed(&job, task)
+                && !self.readmit(job, task, Readmission::Offline)
+                && !self.move_to_latest_draw(job, task, step)
+            {
                 self.set_lacks_candidates(job, task, true);
                 return self.wait_for_candidates(job, task, step);
             }
@@ -139,9 +142,11 @@ impl Work {
             .is_some_and(|attempts| attempts.candidate_order.is_empty())
         {
             let candidate_order = self.candidate_order_of(&job, task);
+            let redrawn = self.jobs.get(&job).and_then(|record| record.redrawn());
             if let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task))
             {
                 attempts.candidate_order = candidate_order;
+                attempts.redrawn = redrawn;
             }
         }
         let mut parties = self.party_of_first(&job, task);

@@ -107,6 +107,7 @@ impl Work {
     pub(crate) fn readiness_of(&self, record: &JobRecord, node: &PublicKey) -> Readiness {
         match self.workers.readiness_for(node, record.resources(), self.held_back(record, node)) {
             Readiness::Free if self.must_yield(record, node) => Readiness::Wait,
+            Readiness::Free if self.is_full_temporary(record, node) => Readiness::Wait,
             readiness => readiness,
         }
     }

@@ -263,7 +263,7 @@ fn settlement_of(record: &JobRecord, task: TaskIndex) -> Option<Settlement> {
         .iter()
         .filter_map(|candidate| Some((*candidate, *attempts.skips.get(candidate)?)))
         .collect();
-    skips.sort_unstable();
+    skips.sort_unstable_by_key(|(candidate, _)| record.node(*candidate));
     let listed: BTreeSet<_> = skips.iter().map(|(candidate, _)| *candidate).collect();
     let allowed_reveals = assigned
         .iter()
@@ -286,7 +286,8 @@ fn settlement_of(record: &JobRecord, task: TaskIndex) -> Option<Settlement> {
             ));
     let first = first.filter(|_| !decided).map(|candidate| record.node(candidate));
     let agreed = Agreed { task, outcome: outcome?, sets, skipped, decided, first };
-    Some(Settlement { agreed, commits, reveals, allowed_reveals, alone: false })
+    let redrawn = record.redrawn_for(task);
+    Some(Settlement { agreed, commits, reveals, allowed_reveals, alone: false, redrawn })
 }
 
 /// Whether the executors follow from the order of candidates: every earlier candidate is an

@@ -20,6 +20,7 @@ mod pause;
 mod profile;
 mod quota;
 mod receipt_stored;
+mod redraw;
 mod refused;
 mod reserve;
 mod revealed;

@@ -16,6 +16,7 @@ impl Work {
         let is_barred = |node: &PublicKey| party(node).is_some_and(|p| parties.contains(&p));
         let barred: BTreeSet<_> = roster.nodes().map(|(node, _)| *node).filter(is_barred).collect();
         self.update_unconnected(&roster);
+        self.forget_temporary_nodes(&roster);
         self.rosters.insert(root, roster);
         self.roster = Some((height, root));
         self.drop_rosters();

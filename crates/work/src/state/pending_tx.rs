@@ -20,6 +20,9 @@ pub(crate) struct Settlement {
     /// The ledger refused the task together with others, so it goes into a transaction of its own.
     /// One invalid task then affects no other.
     pub(crate) alone: bool,
+    /// Height of the task's draw, unless that was the job's first one. A transaction has one draw.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) redrawn: Option<Height>,
 }
 
 /// The state of a transaction.

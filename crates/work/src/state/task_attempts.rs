@@ -2,7 +2,9 @@
 
 use super::{CandidateIndex, Jump};
 use identity::Digest;
-use protocol::{Attempt, NoResult, Outcome, OutcomeDigest, Reveal, Time, draw::SkipReason, pairs};
+use protocol::{
+    Attempt, Height, NoResult, Outcome, OutcomeDigest, Reveal, Time, draw::SkipReason, pairs,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,6 +71,9 @@ pub(crate) struct TaskAttempts {
     /// All candidates in the order of the draw.
     #[serde(rename = "walk")]
     pub(crate) candidate_order: Vec<CandidateIndex>,
+    /// Height of the draw that gave this order, unless that was the job's first one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) redrawn: Option<Height>,
     /// By attempt. Replicas that no longer count stay, because they may count again.
     pub(crate) replicas: Vec<Replica>,
     /// Skipped candidates and the reasons.

@@ -372,6 +372,13 @@ impl Workers {
         Some(self.nodes.entry(node).or_default())
     }
 
+    /// Drops an idle node with everything that is known about it.
+    pub(crate) fn forget(&mut self, node: &PublicKey) {
+        if self.nodes.get(node).is_some_and(NodeState::is_idle) {
+            self.nodes.remove(node);
+        }
+    }
+
     pub(crate) fn forget_idle(&mut self, node: &PublicKey) {
         if self.nodes.get(node).is_some_and(|s| s.is_idle() && s.is_plain()) {
             self.nodes.remove(node);

@@ -1,5 +1,6 @@
 //! Views that explain the state of jobs and nodes to users. Each is computed on request.
 
+pub(crate) mod backlog;
 mod job;
 mod node;
 mod placement;

@@ -132,6 +132,11 @@ fn inputs() -> Vec<Input> {
         until: protocol::Time(5),
         block_time: protocol::Time(4),
     })])
+    .chain([Input::Redraw {
+        drawn: protocol::Height(12),
+        beacon: Digest([4; 32]),
+        roster: protocol::Roster::default(),
+    }])
     .collect()
 }
 
@@ -148,6 +153,7 @@ fn name(input: &Input) -> &'static str {
         Input::Seal { .. } => "seal",
         Input::Hold { .. } => "hold",
         Input::Drawn { .. } => "drawn",
+        Input::Redraw { .. } => "redraw",
         Input::Connected(_) => "connected",
         Input::Disconnected(_) => "disconnected",
         Input::Committed { .. } => "committed",

@@ -39,6 +39,8 @@ pub(crate) struct Ledger {
     pub(crate) roster: Roster,
     /// Height, beacon and roster with which each job was drawn.
     pub(crate) draws: BTreeMap<JobId, (Height, Digest, Roster)>,
+    /// Beacon and roster of each later draw, which any job may use.
+    pub(crate) redraws: BTreeMap<Height, (Digest, Roster)>,
     pub(crate) finals: BTreeMap<(JobId, TaskIndex), Settled>,
     pub(crate) accepted: BTreeMap<Digest, Height>,
     pub(crate) cases: BTreeMap<(JobId, TaskIndex), Case>,
@@ -53,6 +55,7 @@ impl Ledger {
             validators: Validators::Prompt,
             roster,
             draws: BTreeMap::new(),
+            redraws: BTreeMap::new(),
             finals: BTreeMap::new(),
             accepted: BTreeMap::new(),
             cases: BTreeMap::new(),
@@ -66,14 +69,21 @@ impl Ledger {
         self.draws.entry(job).or_insert(drawn).clone()
     }
 
+    /// The beacon and the roster of the draw that a transaction names.
+    fn draw_at(&self, job: &JobId, height: Height) -> (Digest, Roster) {
+        match &self.draws[job] {
+            (first, beacon, roster) if *first == height => (*beacon, roster.clone()),
+            _ => self.redraws[&height].clone(),
+        }
+    }
+
     /// Accepts a valid dispute, and returns the answers to the home.
     pub(crate) fn dispute(&mut self, dispute: &Dispute) -> Vec<Input> {
         let claimed = dispute.check_claims(self.network).expect("the dispute is valid");
         let (job, task) = (dispute.statement_id(), dispute.task);
         let order = dispute.order.payload.id();
-        let (drawn, beacon, roster) = &self.draws[&order];
-        assert_eq!(dispute.drawn, *drawn);
-        let candidates = draw::candidates(beacon, &order, task, roster);
+        let (beacon, roster) = self.draw_at(&order, dispute.drawn);
+        let candidates = draw::candidates(&beacon, &order, task, &roster);
         assert!(claimed.executors.keys().all(|node| candidates.iter().any(|c| c.node == *node)));
         if self.validators == Validators::Refusing && !self.cases.contains_key(&(job, task)) {
             return vec![Input::DisputeRefused { job, task, reason: "too much fuel".into() }];
@@ -143,8 +153,7 @@ impl Ledger {
         if settled.iter().any(open) {
             return false;
         }
-        let (drawn, beacon, roster) = self.draws[&job].clone();
-        assert_eq!(agreements.drawn, drawn);
+        let (beacon, roster) = self.draw_at(&job, agreements.drawn);
         for task in settled {
             let candidates = draw::candidates(&beacon, &job, task.task, &roster);
             self.check(&task, &candidates, usize::from(agreements.order.payload.verification.k));
@@ -177,7 +186,7 @@ impl Ledger {
             let party = self.roster.party_of_node(&skip.node).expect("the node is admitted");
             assert!(barred.contains(&party), "{:?} is not sanctioned", skip.node);
         }
-        let party = |node| self.roster.party_of_node(node).expect("the node is admitted");
+        let party = |node: &PublicKey| candidates.iter().find(|c| c.node == *node).unwrap().party;
         let parties: BTreeSet<_> = task.executors.iter().map(party).collect();
         assert_eq!(parties.len(), task.executors.len());
         assert!(parties.len() >= if task.decided { 1 } else { k });

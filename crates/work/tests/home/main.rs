@@ -30,6 +30,7 @@ mod sealed;
 mod services;
 mod standing;
 mod task_view;
+mod temporary;
 mod trust;
 mod unconnected;
 mod worker;

@@ -18,10 +18,11 @@ impl JobRecord {
         let mut additions: Vec<_> = tasks.filter_map(|task| self.addition_of(task)).collect();
         // The tasks are sorted.
         additions.dedup();
+        let redrawn = pending.tasks.first().and_then(|settlement| settlement.redrawn);
         Agreements {
             order: self.order.clone(),
             additions,
-            drawn: self.drawn().expect("a job with agreements was drawn"),
+            drawn: redrawn.or(self.drawn()).expect("a job with agreements was drawn"),
             commits,
             reveals,
             tasks: pending.tasks.iter().map(|settlement| settlement.agreed.clone()).collect(),
