@@ -12,7 +12,7 @@ const VERBS: &[(&str, &[&str])] = &[
     ("diff", &["compare"]),
     ("run", &["start", "submit", "launch", "exec"]),
     ("resume", &["continue", "unpause", "restart"]),
-    ("logs", &["log", "tail"]),
+    ("logs", &["tail"]),
     ("signer", &["vouch"]),
 ];
 
