@@ -24,7 +24,7 @@ const OWNERS: [(&str, &[&str]); 22] = [
     ("landlock", &["native"]),
     ("axum", &["gateway"]),
     // Services serve HTTP to boxes, and the client speaks it to services. `inference` serves models.
-    ("hyper", &["gateway", "client", "inference", "node-services", "s3-endpoint"]),
+    ("hyper", &["gateway", "client", "grpc-endpoint", "inference", "node-services", "s3-endpoint"]),
     ("tonic", &["grpc-endpoint"]),
     ("clap", &["cli"]),
     ("indicatif", &["cli"]),

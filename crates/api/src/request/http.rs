@@ -163,7 +163,7 @@ fn whole_number(token: &[u8]) -> Option<u64> {
 }
 
 /// Escapes a text for a path or a query (RFC 3986, section 2).
-pub(crate) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
     let escape = |byte: u8| match plain(byte) {
         true => char::from(byte).to_string(),

@@ -17,8 +17,7 @@ mod schema;
 pub use attachment::{Attached, split_attachment};
 pub use caller::{Caller, Scope};
 pub use format::{DagCbor, Format, Json, Raw, Text};
-pub(crate) use http::escaped;
-pub use http::{HttpRequest, read_json};
+pub use http::{HttpRequest, escaped, read_json};
 pub use list::{AnyRequest, RequestVisitor, visit_requests};
 #[cfg(feature = "schema")]
 pub use schema::{AnswerSchema, RequestSchemas};
