@@ -29,15 +29,20 @@ impl TokenAuth {
         Self { owner_token: digest(token), api, has_tls }
     }
 
-    /// The rights of the caller; none for the description of the API, which anybody may read.
-    pub(crate) fn check(&self, request: &Request) -> Result<Option<Authenticated>, ApiError> {
-        let headers = request.headers();
-        // A web page can send requests to loopback, but the browser sets the `Host` header to the
-        // name that the page used (DNS rebinding).
+    /// A web page can send requests to loopback, but the browser sets the `Host` header to the name
+    /// that the page used (DNS rebinding).
+    pub(crate) fn check_host(&self, headers: &HeaderMap) -> Result<(), ApiError> {
         if !self.has_tls && !host_is_one_of(headers, &LOOPBACK_HOSTS) {
             return Err(ApiError::new(Code::WrongHost, "this API answers to loopback names only")
                 .next("ask for 127.0.0.1"));
         }
+        Ok(())
+    }
+
+    /// The rights of the caller; none for the description of the API, which anybody may read.
+    pub(crate) fn check(&self, request: &Request) -> Result<Option<Authenticated>, ApiError> {
+        let headers = request.headers();
+        self.check_host(headers)?;
         if [path::OPENAPI_PATH, path::DOCS_PATH].contains(&request.uri().path()) {
             return Ok(None);
         }

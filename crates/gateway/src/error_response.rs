@@ -26,7 +26,7 @@ impl IntoResponse for ErrorResponse {
     }
 }
 
-fn status(code: Code) -> StatusCode {
+pub(crate) fn status(code: Code) -> StatusCode {
     match code {
         Code::Malformed | Code::Cut | Code::BadSignature | Code::ContentMismatch => {
             StatusCode::BAD_REQUEST

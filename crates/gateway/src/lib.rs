@@ -1,7 +1,8 @@
 //! Serves the API over HTTP, and content to tools of IPFS.
 //!
 //! [`serve`] offers an [`api::NodeApi`] as a REST API on loopback, under the paths of
-//! [`api::path`] and the DeCube API, and [`serve_tls`] does so beyond loopback.
+//! [`api::path`] and the DeCube API, and [`serve_tls`] does so beyond loopback. Both also
+//! answer gRPC.
 //! [`ipfs::serve`] offers the node's content to IPFS tools, on a listener of its
 //! own, and [`web::serve`] the view in a browser. All parse requests, enforce size and time limits and translate; no rule of the protocol
 //! lives here.
@@ -19,7 +20,9 @@ mod error;
 mod error_response;
 mod files;
 mod flow_source;
+mod grpc;
 mod handlers;
+mod http2;
 pub mod ipfs;
 mod openapi;
 mod server;

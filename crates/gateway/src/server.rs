@@ -5,7 +5,9 @@ use crate::{
     access::{self, Access, PeerAddr},
     auth::TokenAuth,
     cluster, decube, files, flow_source,
+    grpc::Grpc,
     handlers::{self, ApiState},
+    http2::{self, Peeked},
     openapi, storage, tunnel, upload,
     write_timeout::WriteTimeout,
 };
@@ -21,6 +23,7 @@ use axum::{
     Router, middleware,
     routing::{MethodRouter, delete, get, post, put},
 };
+use grpc_endpoint::{Endpoint, Timeouts};
 use hyper::service::{Service, service_fn};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
@@ -90,9 +93,10 @@ pub async fn serve(
     if !addr.ip().is_loopback() {
         return Err(Error::NotLoopback(addr));
     }
-    let (router, connection_limits) =
-        api_server(&config, TokenAuth::new(token, api.clone(), false), api);
-    listen(addr, router, connection_limits, stop).await
+    let services = api_services(&config, TokenAuth::new(token, api.clone(), false), api).await;
+    let failed = |source| Error::Listen { addr, source };
+    let listener = TcpListener::bind(addr).await.map_err(failed)?;
+    start(listener, None, services, ConnectionLimits::of(&config), stop).map_err(failed)
 }
 
 /// As [`serve`], with TLS at any address.
@@ -102,23 +106,21 @@ pub async fn serve(
 pub async fn serve_tls(
     config: &Config,
     addr: SocketAddr,
-    tls: ServerConfig,
+    mut tls: ServerConfig,
     api: Arc<dyn NodeApi>,
     token: &str,
     stop: oneshot::Receiver<()>,
 ) -> Result<ServerHandle, Error> {
-    let (router, connection_limits) =
-        api_server(config, TokenAuth::new(token, api.clone(), true), api);
+    // Browsers and curl offer both, and keep HTTP/1.1. gRPC clients offer only HTTP/2.
+    tls.alpn_protocols = vec![b"http/1.1".to_vec(), b"h2".to_vec()];
+    let services = api_services(config, TokenAuth::new(token, api.clone(), true), api).await;
     let failed = |source| Error::Listen { addr, source };
     let listener = TcpListener::bind(addr).await.map_err(failed)?;
-    start(listener, Some(Arc::new(tls).into()), router, connection_limits, stop).map_err(failed)
+    let tls = Some(Arc::new(tls).into());
+    start(listener, tls, services, ConnectionLimits::of(config), stop).map_err(failed)
 }
 
-fn api_server(
-    config: &Config,
-    auth: TokenAuth,
-    api: Arc<dyn NodeApi>,
-) -> (Router, ConnectionLimits) {
+async fn api_services(config: &Config, auth: TokenAuth, api: Arc<dyn NodeApi>) -> Services {
     let state = ApiState {
         api,
         idle_timeout: Duration::from_millis(config.silence_ms),
@@ -126,7 +128,24 @@ fn api_server(
         tunnels: Arc::new(Semaphore::new(config.connections)),
         chunks: Arc::new(Semaphore::new(MAX_CHUNK_REQUESTS)),
     };
-    (router(state, auth), ConnectionLimits::of(config))
+    let unread = Duration::from_millis(config.unread_ms);
+    let endpoint = Endpoint::new(Timeouts { silence: state.idle_timeout, unread }).await;
+    let access = Access::new(auth);
+    let router = router(state, access.clone());
+    Services { router: router.clone(), grpc: Some(Arc::new(Grpc { endpoint, access, router })) }
+}
+
+/// What a listener answers: HTTP/1.1 with its router, and HTTP/2 only if it has gRPC.
+#[derive(Clone)]
+pub(crate) struct Services {
+    router: Router,
+    grpc: Option<Arc<Grpc>>,
+}
+
+impl From<Router> for Services {
+    fn from(router: Router) -> Self {
+        Self { router, grpc: None }
+    }
 }
 
 /// Limits that a listener enforces.
@@ -179,17 +198,18 @@ pub(crate) fn serve_on(
 pub(crate) fn start(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
-    router: Router,
+    services: impl Into<Services>,
     connection_limits: ConnectionLimits,
     stop: oneshot::Receiver<()>,
 ) -> std::io::Result<ServerHandle> {
     let addr = listener.local_addr()?;
     let (open_count, open) = watch::channel(0);
-    let task = tokio::spawn(accept(listener, tls, router, connection_limits, open_count, stop));
+    let services = services.into();
+    let task = tokio::spawn(accept(listener, tls, services, connection_limits, open_count, stop));
     Ok(ServerHandle { addr, task, open })
 }
 
-fn router(state: ApiState, token: TokenAuth) -> Router {
+fn router(state: ApiState, access: Arc<Access>) -> Router {
     let add = |router: Router<_>, (_, path, handler): StreamRoute| router.route(&path, handler);
     let streams = stream_routes().into_iter().fold(Router::new(), add);
     let add = |router: Router<_>, route: decube::Route| router.route(route.path, route.handler);
@@ -199,7 +219,7 @@ fn router(state: ApiState, token: TokenAuth) -> Router {
         .0
         .method_not_allowed_fallback(handlers::unsupported_method)
         .fallback(handlers::unknown_path)
-        .layer(middleware::from_fn_with_state(Access::new(token), access::guard))
+        .layer(middleware::from_fn_with_state(access, access::guard))
         .with_state(state)
 }
 
@@ -261,7 +281,7 @@ impl RequestVisitor for Routes {
 async fn accept(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
-    router: Router,
+    services: Services,
     connection_limits: ConnectionLimits,
     open: watch::Sender<usize>,
     mut stop: oneshot::Receiver<()>,
@@ -282,9 +302,9 @@ async fn accept(
                     }
                 };
                 let Ok(permit) = permits.clone().try_acquire_owned() else { continue };
-                let (router, tls) = (router.clone(), tls.clone());
+                let (services, tls) = (services.clone(), tls.clone());
                 connections.spawn(async move {
-                    serve_connection(stream, tls, PeerAddr(peer), router, connection_limits).await;
+                    serve_connection(stream, tls, PeerAddr(peer), services, connection_limits).await;
                     drop(permit);
                 });
                 open.send_replace(connections.len());
@@ -306,7 +326,7 @@ async fn serve_connection(
     stream: TcpStream,
     tls: Option<TlsAcceptor>,
     peer: PeerAddr,
-    router: Router,
+    Services { router, grpc }: Services,
     connection_limits: ConnectionLimits,
 ) {
     // On a connection that stays open, the end of an answer would wait for an acknowledgement.
@@ -314,7 +334,7 @@ async fn serve_connection(
         tracing::debug!(%error, "answers may be delayed");
     }
     let stream = WriteTimeout::new(stream, connection_limits.write_timeout);
-    let stream: Box<dyn Transport> = match tls {
+    let mut stream: Box<dyn Transport> = match tls {
         None => Box::new(stream),
         Some(tls) => {
             match tokio::time::timeout(connection_limits.head_timeout, tls.accept(stream)).await {
@@ -324,6 +344,16 @@ async fn serve_connection(
             }
         }
     };
+    if let Some(grpc) = grpc {
+        let peeked = tokio::time::timeout(connection_limits.head_timeout, Peeked::read(stream));
+        let Ok(Ok(peeked)) = peeked.await else {
+            return tracing::debug!("a connection ended before its first request");
+        };
+        if peeked.is_http2() {
+            return http2::serve(peeked, grpc, peer, connection_limits).await;
+        }
+        stream = Box::new(peeked);
+    }
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request| {
         request.extensions_mut().insert(peer);

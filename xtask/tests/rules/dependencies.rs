@@ -25,6 +25,7 @@ fn may_depend(from: &str, to: &str) -> bool {
                         | ("cli", "anonymize" | "s3-endpoint" | "snapshot" | "statistics")
                         | ("client" | "statistics", "offline")
                         | ("cli", "inference" | "model-hub" | "model-import")
+                        | ("gateway", "grpc-endpoint")
                         | ("inference", "client" | "model-import")
                 )
         }

@@ -9,10 +9,10 @@ pub(crate) use lease::Lease;
 
 use crate::{
     auth::{Authenticated, TokenAuth},
-    error_response::ErrorResponse,
+    error_response::{self, ErrorResponse},
 };
 use api::{
-    ApiError, path,
+    ApiError, GrantToken, path,
     request::{Caller, Scope},
 };
 use audit::{AuditLog, AuditedRequest};
@@ -37,9 +37,40 @@ pub(crate) struct Access {
     audit: AuditLog,
 }
 
+/// A gRPC call whose token holds. Its REST requests share its lease, so it counts once.
+pub(crate) struct Admitted {
+    pub(crate) caller: Caller,
+    /// `None` for the owner.
+    pub(crate) lease: Option<Lease>,
+}
+
 impl Access {
     pub(crate) fn new(auth: TokenAuth) -> Arc<Self> {
         Arc::new(Self { auth, limits: CallerLimits::default(), audit: AuditLog::new() })
+    }
+
+    /// Authenticates and counts a gRPC call before any of its messages is read; `None` if it needs no
+    /// token. The REST requests that it becomes pass [`guard`] like all others.
+    pub(crate) fn admit_call(&self, request: &Request) -> Result<Option<Admitted>, ApiError> {
+        let refuse = |error: ApiError, caller: Option<&Caller>| {
+            let mut audited = AuditedRequest::of(&self.audit, request, caller);
+            audited.status = Some(error_response::status(error.code));
+            error
+        };
+        let checked = match grpc_endpoint::is_public(request.uri().path()) {
+            true => self.auth.check_host(request.headers()).map(|()| None),
+            false => self.auth.check(request),
+        };
+        let checked = checked.map_err(|error| refuse(error, None))?;
+        let Some(Authenticated { caller, token }) = checked else { return Ok(None) };
+        let lease = token.map(|token| self.lease(token, allowed_rate(&caller, request)));
+        let lease = lease.transpose().map_err(|error| refuse(error, Some(&caller)))?;
+        Ok(Some(Admitted { caller, lease }))
+    }
+
+    fn lease(&self, token: GrantToken, rate: u32) -> Result<Lease, ApiError> {
+        let permit = self.limits.admit(Grant::id(&token.0.payload.chain.grants()[0]), rate)?;
+        Ok(Lease::new(self.auth.api.clone(), token, permit))
     }
 
     async fn answer(
@@ -51,8 +82,8 @@ impl Access {
         let rate = allowed_rate(&caller, &request);
         request.extensions_mut().insert(caller);
         let Some(token) = token else { return Ok(next.run(request).await) };
-        let permit = self.limits.admit(Grant::id(&token.0.payload.chain.grants()[0]), rate)?;
-        let lease = Lease::new(self.auth.api.clone(), token, permit);
+        let of_call = request.extensions().get::<Lease>().cloned();
+        let lease = of_call.map_or_else(|| self.lease(token, rate), Ok)?;
         request.extensions_mut().insert(lease.clone());
         let response = lease.run(next.run(request)).await?;
         Ok(lease.bind(response))

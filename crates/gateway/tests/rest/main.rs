@@ -12,6 +12,7 @@ mod fake;
 mod files;
 mod fleet;
 mod flows;
+mod http2;
 mod ledger_samples;
 mod live;
 mod node_samples;

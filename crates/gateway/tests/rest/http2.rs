@@ -1,0 +1,83 @@
+//! HTTP/2 on the address of the API, where it carries gRPC and nothing else.
+
+use crate::fake::{TOKEN, TestServer};
+use api::NodeApi;
+use bytes::Bytes;
+use gateway::Config;
+use http_body_util::{BodyExt, Full};
+use hyper::{
+    Request,
+    client::conn::http2::{SendRequest, handshake},
+};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::{net::TcpStream, task::JoinHandle};
+
+type Sender = SendRequest<Full<Bytes>>;
+
+const STATUS: &str = "http://127.0.0.1/polity.v1.Node/GetStatus";
+
+/// A connection, and a task that ends with it.
+async fn connect(server: &TestServer) -> (Sender, JoinHandle<hyper::Result<()>>) {
+    let stream = TokioIo::new(TcpStream::connect(server.addr()).await.unwrap());
+    let (sender, connection) = handshake(TokioExecutor::new(), stream).await.unwrap();
+    (sender, tokio::spawn(connection))
+}
+
+fn empty_message(url: &str, token: &str) -> Request<Full<Bytes>> {
+    let request = Request::post(url).header("content-type", "application/grpc");
+    let request = request.header("authorization", format!("Bearer {token}"));
+    request.body(Full::new(Bytes::from_static(&[0; 5]))).unwrap()
+}
+
+/// The gRPC status of a call, followed by its stable code if it has one.
+async fn call(sender: &mut Sender, url: &str, token: &str) -> String {
+    let (head, body) = sender.send_request(empty_message(url, token)).await.unwrap().into_parts();
+    let headers = match head.headers.contains_key("grpc-status") {
+        true => head.headers,
+        false => body.collect().await.unwrap().trailers().unwrap().clone(),
+    };
+    let values = ["grpc-status", "polity-code"].into_iter().filter_map(|name| headers.get(name));
+    values.map(|value| value.to_str().unwrap()).collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test]
+async fn a_call_needs_the_token_and_a_loopback_name_and_health_only_the_name() {
+    let server = TestServer::start().await;
+    let (mut sender, _connection) = connect(&server).await;
+    for (url, token, expected) in [
+        (STATUS, TOKEN, "0"),
+        (STATUS, "wrong", "16 unauthorized"),
+        ("http://other.test/polity.v1.Node/GetStatus", TOKEN, "7 wrong_host"),
+        ("http://localhost/grpc.health.v1.Health/Check", "wrong", "0"),
+        ("http://other.test/grpc.health.v1.Health/Check", TOKEN, "7 wrong_host"),
+        ("http://localhost/v1/status", TOKEN, "12 unsupported"),
+        ("http://localhost/v1/docs", "wrong", "12 unsupported"),
+    ] {
+        assert_eq!(call(&mut sender, url, token).await, expected, "{url}");
+    }
+
+    let rest = Request::get("http://localhost/v1/status").body(Full::default()).unwrap();
+    let response = sender.send_request(rest).await.unwrap();
+    assert_eq!(response.status().as_u16(), 405);
+    let text = response.into_body().collect().await.unwrap().to_bytes();
+    assert!(String::from_utf8_lossy(&text).contains("HTTP/1.1"));
+    assert!(server.client().status().await.is_ok());
+}
+
+#[tokio::test]
+async fn an_idle_connection_is_closed_and_a_busy_one_ends_with_the_server() {
+    let server =
+        TestServer::start_with(Config { head_ms: 1_000, ..Config::default() }, false).await;
+    let mut open = server.running.connections();
+    let _client = connect(&server).await;
+    open.wait_for(|count| *count == 1).await.unwrap();
+    open.wait_for(|count| *count == 0).await.unwrap();
+
+    let mut server = TestServer::start().await;
+    let (mut sender, _connection) = connect(&server).await;
+    let watch = empty_message("http://localhost/grpc.health.v1.Health/Watch", "");
+    let mut body = sender.send_request(watch).await.unwrap().into_body();
+    assert!(body.frame().await.unwrap().unwrap().is_data());
+    server.stop.take().unwrap().send(()).unwrap();
+    assert!(body.collect().await.is_err());
+}
