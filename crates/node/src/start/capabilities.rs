@@ -9,6 +9,7 @@ use node_core::{Capability, NodeContext, TaskSet, peer_info_cache::PeerInfoCache
 use node_datasets::Datasets;
 use node_fleet::Fleet;
 use node_flows::Flows;
+use node_kv::Kv;
 use node_services::{OpenBoxes, Services};
 use node_tiers::Tiers;
 use node_trust::{TrustService, boot::MeasuredBoot, rotation::KeyRotation};
@@ -49,12 +50,14 @@ impl Capabilities {
         let datasets = Datasets::start(context.clone(), fault, tasks)?;
         let hot: Vec<Arc<dyn Capability>> =
             vec![Arc::new(fleet.clone()), Arc::new(services.clone()), flows.clone()];
+        let kv = Kv::start(context.clone(), catalog.clone(), tasks);
         let buckets = Buckets::start(context.clone(), catalog.clone(), tasks);
         let tiers = Tiers::open(context.clone(), hot, buckets.clone()).await?;
         let all: Vec<Arc<dyn Capability>> = vec![
             Arc::new(fleet.clone()),
             // Before the catalog: listing the roots of buckets updates their names.
             buckets,
+            kv,
             Arc::new(catalog),
             Arc::new(services.clone()),
             flows,

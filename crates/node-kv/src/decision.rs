@@ -1,0 +1,57 @@
+//! What a node sends to the ledger, and what a state of the ledger means for a prepared commit.
+//!
+//! These functions are pure. A node's own clock only chooses what to send; it never decides a commit.
+
+use identity::{Digest, PublicKey};
+use ledger::{Ledger, WriteStatus};
+use protocol::{
+    Time,
+    kv::{KvTx, LedgerWrite, Operation, Refresh},
+};
+use work::kv::Decision;
+
+/// The latest decisions are not acknowledged. A cluster that is recovered from a lagging member or
+/// from a backup may have to finish these commits again.
+pub(crate) const KEPT_DECISIONS: usize = 256;
+
+/// The ledger's part of a new commit. The cluster removes its unfinished commits from the
+/// acknowledgements, so `ledger` must be from before the proposal.
+pub(crate) fn ledger_part(
+    ledger: &Ledger,
+    owner: &PublicKey,
+    id: Digest,
+    operation: Operation,
+) -> LedgerWrite {
+    let table = ledger.kv_table(owner);
+    let acknowledged = table.decisions().rev().skip(KEPT_DECISIONS).collect();
+    let write = LedgerWrite::new(id, ledger.tip().time, operation);
+    LedgerWrite { is_prepared: true, acknowledged, ..write }
+}
+
+/// `None` while a later block may still hold the commit.
+pub(crate) fn decide(ledger: &Ledger, owner: &PublicKey, write: &LedgerWrite) -> Option<Decision> {
+    if let Some(version) = ledger.kv_table(owner).decision(&write.id) {
+        return Some(Decision::Commit(version));
+    }
+    match ledger.write_status(owner, write) {
+        WriteStatus::Open => None,
+        WriteStatus::Decided(Ok(applied), _) => Some(Decision::Commit(applied.version)),
+        WriteStatus::Decided(Err(_), _) | WriteStatus::Expired | WriteStatus::Forgotten => {
+            Some(Decision::Abort)
+        }
+    }
+}
+
+/// What a node sends while a write is open. An expired write causes no block, and an idle ledger needs
+/// one to show the expiry.
+pub(crate) fn next_tx(ledger: &Ledger, node: &PublicKey, write: &LedgerWrite, now: Time) -> KvTx {
+    match now < write.expires() {
+        true => KvTx::Write(write.clone()),
+        false => refresh(ledger, node, write.id, now),
+    }
+}
+
+pub(crate) fn refresh(ledger: &Ledger, node: &PublicKey, nonce: Digest, now: Time) -> KvTx {
+    let earliest = ledger.last_refresh(node).map_or(Time(0), |last| last.issued.after_ms(1));
+    KvTx::Refresh(Refresh { issued: ledger.next_time(now).max(earliest), nonce })
+}
