@@ -137,6 +137,7 @@ fn inputs() -> Vec<Input> {
         beacon: Digest([4; 32]),
         roster: protocol::Roster::default(),
     }])
+    .chain([crate::kv::specimen()])
     .collect()
 }
 
@@ -183,6 +184,7 @@ fn name(input: &Input) -> &'static str {
         Input::Service(_) => "service",
         Input::Bucket(_) => "bucket",
         Input::Guest(_) => "guest",
+        Input::Kv(_) => "kv",
         Input::Lead => "lead",
         Input::Led { .. } => "led",
         Input::Tick => "tick",

@@ -14,6 +14,7 @@ mod heartbeats;
 mod held_orders;
 mod inputs;
 mod invalid_messages;
+mod kv;
 mod large_jobs;
 mod ledger;
 mod lifecycle;
