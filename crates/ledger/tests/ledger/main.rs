@@ -16,6 +16,7 @@ mod first_replica;
 mod fixture;
 mod fleet;
 mod keys;
+mod kv;
 mod parties;
 mod private_jobs;
 mod proofs;

@@ -10,6 +10,7 @@ use protocol::{
     Withdrawal,
     catalog::{Attestation, AttestationType},
     fleet::{Action, Command, FleetTx, Grant, GrantChain},
+    kv::{KvTx, Refresh},
 };
 use serde::de::{DeserializeOwned, value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +54,8 @@ const TABLE: &[Row] = &[
     ("expel", "owner", |s, by| expel(&s.polity, by, 10)),
     // It ends only an invitation of its signer.
     ("withdraw", "owner member", |s, by| Tx::Withdraw(s.polity.sign(by, Withdrawal { key: public(51), expires: Time(50_000) }))),
+    // It concerns only the keys of its signer's owner.
+    ("kv", "owner member", |s, by| Tx::Kv(s.polity.sign(by, KvTx::Refresh(Refresh { issued: s.polity.time(), nonce: Default::default() })).into())),
     // The commands name the removed node, too.
     ("start", "owner", |s, by| s.polity.start(s.waiting, by)),
     ("record", "owner", |s, by| s.polity.record(s.started, by, COMPLETED)),
