@@ -148,7 +148,36 @@ fn encodings() -> String {
         line(t, "digest of a proof file", &Digest::plain(&file.encode()));
     }
     line(t, "log proof messages", &proofs::log_messages());
+    keys(t);
     text
+}
+
+/// Encodings of the transactions about keys.
+fn keys(t: &mut String) {
+    use protocol::kv::{Action, Change, Consistency, Entry, KvTx, LedgerWrite, Operation, Refresh};
+    let name = |text: &str| text.parse::<protocol::catalog::Name>().unwrap();
+    let tx = |tx: KvTx| Tx::Kv(Box::new(Signed::new(tx, network(), &key(101))));
+    let (id, issued, consistency) = (Digest([1; 32]), Time(9), Consistency::Hybrid);
+    let changes = vec![
+        Change { if_version: Some(4), ..Change::new(name("a/b"), Action::Set("0.7".into())) },
+        Change { fence: Some(2), ..Change::new(name("a/c"), Action::Check) },
+        Change::new(name("a/d"), Action::Add(-1)),
+        Change::new(name("a/e"), Action::Remove),
+    ];
+    let write = LedgerWrite::new(id, issued, Operation::Write(changes));
+    let write = LedgerWrite { is_prepared: true, acknowledged: [Digest([2; 32])].into(), ..write };
+    line(t, "tx kv write", &tx(KvTx::Write(write)));
+    line(t, "tx kv refresh", &tx(KvTx::Refresh(Refresh { issued, nonce: id })));
+    let operations = vec![
+        Operation::Acquire { key: name("a/b"), holder: "me".into(), lease_ms: 1_000 },
+        Operation::Renew { key: name("a/b"), fence: 2, lease_ms: 1_000 },
+        Operation::Release { key: name("a/b"), fence: 2 },
+        Operation::CreatePrefix { prefix: name("a"), consistency },
+        Operation::RemovePrefix { prefix: name("a"), consistency, floor: 3 },
+    ];
+    line(t, "kv operations", &operations);
+    let entry = Entry { key: name("a/b"), version: 5, value: Some("0.7".into()), write: Some(id) };
+    line(t, "kv entry with its path", &(Entry::path("a/b"), entry));
 }
 
 /// A table with axes of parameters.
