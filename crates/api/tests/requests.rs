@@ -6,6 +6,8 @@
 mod datasets;
 #[path = "forms/flows.rs"]
 mod flows;
+#[path = "forms/kv.rs"]
+mod kv;
 
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
@@ -184,6 +186,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         ),
     ];
     forms.extend(flows::forms());
+    forms.extend(kv::forms());
     forms.extend(fleet_forms());
     forms.extend(catalog_forms());
     forms.extend(live_forms());
@@ -532,7 +535,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 134);
+    assert_eq!(decoder.types, 149);
 }
 
 #[test]
