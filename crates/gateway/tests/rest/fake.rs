@@ -366,6 +366,7 @@ impl RequestHandler for FakeNode {
                 .or_else(|| crate::trust::answer(&other))
                 .or_else(|| crate::accounts::answer(&other))
                 .or_else(|| crate::buckets::answer(&other))
+                .or_else(|| crate::kv::answer(&other))
                 .or_else(|| crate::datasets::answer(&other))
                 .or_else(|| live::answer(other))
                 .unwrap_or_else(unsupported),

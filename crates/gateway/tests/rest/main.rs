@@ -13,6 +13,7 @@ mod files;
 mod fleet;
 mod flows;
 mod http2;
+mod kv;
 mod ledger_samples;
 mod live;
 mod node_samples;
