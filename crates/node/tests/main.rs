@@ -18,6 +18,7 @@ mod fleet;
 mod garbage_collection;
 mod helia;
 mod json_orders;
+mod kv;
 mod liars;
 mod long_lived;
 mod lost_machines;

@@ -60,6 +60,20 @@ impl TestCluster {
         Self::found(dir, (ip, &locations[0].prefix), ip, &locations, params)
     }
 
+    /// As [`Self::at`], with a ledger that follows the newest rules from the start.
+    pub(crate) fn with_newest_rules_at(dir: &Path, ip: &str, locations: &[Location; 3]) -> Self {
+        let params = protocol::Params { rules: protocol::RULES, ..fast_blocks() };
+        Self::found(dir, (ip, &locations[0].prefix), ip, locations, params)
+    }
+
+    /// Kills the validator, as a power failure would, and starts it again.
+    pub(crate) fn kill_and_start_validator(&mut self, prefix: &CommandPrefix) {
+        CommandPrefix::default().shell(&format!("kill -9 {}", self.validator.pid()));
+        until("the validator to end", || self.validator.is_over().then_some(()));
+        self.validator = Node::up_with(prefix, &self.validator.data, &[], None);
+        self.validator.ready(2);
+    }
+
     fn found(
         dir: &Path,
         (ip, validator): (&str, &CommandPrefix),
