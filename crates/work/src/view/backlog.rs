@@ -49,7 +49,7 @@ impl Work {
         let (queue, nodes) = (self.queue_snapshot(), self.temporary_nodes());
         let mut backlog = Backlog::default();
         // In thousandths, so that several small jobs share a node.
-        let mut needed = 0;
+        let mut needed = 0_u64;
         for (at, entry) in queue.entries().iter().enumerate() {
             let Some(record) = self.jobs.get(&entry.job) else { continue };
             let started = self.started_tasks_waiting(record, &nodes, &roster.party(&planned.owner));
