@@ -43,6 +43,7 @@ mod program_name;
 pub mod request;
 mod scheduling_status;
 mod service;
+pub mod slurm;
 mod status;
 mod storage;
 mod task_result;

@@ -13,23 +13,23 @@ use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
         AddEdgeDevices, AddSigner, AddTasks, AgreeToRecovery, Attest, BuyLicence, CancelJob,
-        ChangeAccount, ChangeBucket, ChangeCluster, ChangeCommand, ChangeKey, ChangeService,
-        ChangeTiers, ChangeTrust, CheckBoot, CheckGrants, CheckName, CloseJob, ElectValidators,
-        EndGrant, EndKeySchedule, EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob,
-        GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence,
+        ChangeAccount, ChangeAllocators, ChangeBucket, ChangeCluster, ChangeCommand, ChangeKey,
+        ChangeService, ChangeTiers, ChangeTrust, CheckBoot, CheckGrants, CheckName, CloseJob,
+        ElectValidators, EndGrant, EndKeySchedule, EndorseOwner, EnrolTpm, ExpelOwner, FindResults,
+        ForgetJob, GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand, GetEvidence,
         GetFinalBlock, GetHead, GetJob, GetKeySchedule, GetLoadHistory, GetMetrics, GetName,
         GetNodeUsage, GetObject, GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks, GetPrivateFile,
         GetReceipt, GetRights, GetService, GetServiceLog, GetServiceTrust, GetSimulation,
         GetStatement, GetStatus, GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators,
-        GrantReading, HasBlocks, Invite, ListAccounts, ListBlocks, ListBuckets, ListCommands,
-        ListCompilations, ListDevices, ListDisputes, ListEvidence, ListFailedTasks, ListGrants,
-        ListInvitations, ListJobs, ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrograms,
-        ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices,
-        LocateContent, LocateObject, MergeRecord, NameProgram, OrderCommand, OrderJob, PauseJob,
-        PinBoot, ProposeRecovery, ProveLog, ProveName, RemoveEdgeDevice, RemoveName, RemoveNode,
-        RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant,
-        RunService, SearchNames, SetFaults, SetKeySchedule, SetName, StoreBucketDirectory,
-        SyncCatalog, WithdrawInvitation,
+        GrantReading, HasBlocks, Invite, ListAccounts, ListAllocators, ListBlocks, ListBuckets,
+        ListCommands, ListCompilations, ListDevices, ListDisputes, ListEvidence, ListFailedTasks,
+        ListGrants, ListInvitations, ListJobs, ListNodeTasks, ListNodes, ListObjects, ListPins,
+        ListPrograms, ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions,
+        ListServices, LocateContent, LocateObject, MergeRecord, NameProgram, OrderCommand,
+        OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveLog, ProveName, RemoveEdgeDevice,
+        RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob,
+        ResumeJob, RevokeGrant, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
+        StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
     },
     visit_requests,
 };
@@ -381,6 +381,13 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/buckets/b/directories",
             r#"{"path":"a"}"#,
         ),
+        (ListAllocators {}.into_any(), "GET /v1/slurm", ""),
+        (
+            ChangeAllocators { change: api::slurm::AllocatorChange::Resume { name: "a".into() } }
+                .into_any(),
+            "POST /v1/slurm",
+            r#"{"change":{"resume":{"name":"a"}}}"#,
+        ),
         (GetTiers {}.into_any(), "GET /v1/tiers", ""),
         (
             ChangeTiers { change: api::tiers::TierChange::Recall { content: "a".into() } }
@@ -535,7 +542,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 149);
+    assert_eq!(decoder.types, 151);
 }
 
 #[test]

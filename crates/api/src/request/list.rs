@@ -39,6 +39,7 @@ use crate::{
         STATUS_PATH, STOCK_PATH, TRUST_PATH, TXS_PATH, VALIDATORS_PATH, WHERE_PATH,
     },
     request::AnyAnswer,
+    slurm::{AllocatorChange, AllocatorInfo},
     tiers::{ContentLocation, TierChange, TierReport, TiersInfo},
 };
 use bytes::Bytes;
@@ -959,6 +960,14 @@ requests! {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         remove: Vec<String>,
     } -> SetInfo as Json, Command, "POST", "/v1/kv" "/set";
+
+    /// Lists this node's Slurm allocators, each with its allocations and the reason for what it does.
+    ListAllocators {} -> Vec<AllocatorInfo> as Json, Manage, "GET", "/v1/slurm" "";
+
+    /// Adds, resumes or removes an allocator. A removal answers when no allocation is left.
+    ///
+    /// [`Code::Refused`] with Slurm's message if it does not accept the arguments.
+    ChangeAllocators { change: AllocatorChange } -> () as Json, Manage, "POST", "/v1/slurm" "";
 
     /// Lists the tiers of this node, and their policies.
     GetTiers {} -> TiersInfo as Json, Manage, "GET", "/v1/tiers" "";

@@ -363,6 +363,7 @@ impl RequestHandler for FakeNode {
                 .or_else(|| catalog::answer(other.clone()))
                 .or_else(|| services::answer(&other))
                 .or_else(|| crate::tiers::answer(&other))
+                .or_else(|| crate::slurm::answer(&other))
                 .or_else(|| crate::trust::answer(&other))
                 .or_else(|| crate::accounts::answer(&other))
                 .or_else(|| crate::buckets::answer(&other))

@@ -21,6 +21,7 @@ mod openapi;
 mod orders;
 mod schema;
 mod services;
+mod slurm;
 mod storage;
 mod tiers;
 mod trust;

@@ -172,6 +172,8 @@ const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET", "/v1/kv/holds", ""),
     ("GET", "/v1/kv/set?key=a/b", ""),
     ("POST", "/v1/kv/set", r#"{"key":"a/b","add":["x"]}"#),
+    ("GET", "/v1/slurm", ""),
+    ("POST", "/v1/slurm", r#"{"change":{"resume":{"name":"a"}}}"#),
     ("GET", "/v1/tiers", ""),
     ("POST", "/v1/tiers", r#"{"change":{"sync":{"tier":"cold"}}}"#),
     ("GET", "/v1/tiers/content?content=a", ""),

@@ -171,6 +171,8 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("GetSet", Readers, "?key=notes/a"),
     ("ChangeSet", Writers, r#"{"key":"notes/a","add":["a"]}"#),
     ("RemovePrefix", Writers, "?prefix=notes/"),
+    ("ListAllocators", Owner, ""),
+    ("ChangeAllocators", Owner, ""),
     ("GetTiers", Owner, ""),
     ("ChangeTiers", Owner, ""),
     ("LocateContent", Owner, ""),
