@@ -7,14 +7,22 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Memory that this process may use: that of the machine, or less if its control groups limit it.
+/// Memory that this process may use: that of the machine, or less if its control groups or its
+/// Slurm allocation limit it.
 pub fn memory_bytes() -> u64 {
     let machine = fs::read_to_string("/proc/meminfo").ok().and_then(|text| parse_meminfo(&text));
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let limits = limit_files(&groups, Path::new("/sys/fs/cgroup"));
     let allowed =
         limits.iter().filter_map(|path| fs::read_to_string(path).ok()?.trim().parse().ok());
-    allowed.chain(machine).min().unwrap_or(0)
+    let allocated = slurm_memory_bytes(|name| std::env::var(name).ok()?.parse().ok());
+    allowed.chain(machine).chain(allocated).min().unwrap_or(0)
+}
+
+/// Many sites enforce this limit without control groups. Slurm counts in MiB, and 0 means all.
+fn slurm_memory_bytes(variable: impl Fn(&str) -> Option<u64>) -> Option<u64> {
+    let by_cpus = || variable("SLURM_MEM_PER_CPU")?.checked_mul(variable("SLURM_CPUS_ON_NODE")?);
+    variable("SLURM_MEM_PER_NODE").or_else(by_cpus).filter(|mib| *mib > 0)?.checked_mul(1 << 20)
 }
 
 /// Parses the line `MemTotal: 1024 kB`.
@@ -102,6 +110,17 @@ fn profile_name(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_allocation_has_memory_by_node_or_by_processor() {
+        let of = |all: &[(&str, u64)]| {
+            slurm_memory_bytes(|name| all.iter().find(|it| it.0 == name).map(|it| it.1))
+        };
+        assert_eq!(of(&[("SLURM_MEM_PER_NODE", 100)]), Some(100 << 20));
+        assert_eq!(of(&[("SLURM_MEM_PER_CPU", 100), ("SLURM_CPUS_ON_NODE", 2)]), Some(200 << 20));
+        assert_eq!(of(&[("SLURM_MEM_PER_NODE", 0)]), None);
+        assert_eq!(of(&[("SLURM_CPUS_ON_NODE", 4)]), None);
+    }
 
     #[test]
     fn the_smallest_limit_above_a_process_counts() {

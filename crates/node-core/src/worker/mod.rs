@@ -5,6 +5,7 @@ mod billing;
 mod box_outcomes;
 mod commitment_log;
 mod compilations;
+mod control;
 mod executor;
 mod fair_queue;
 mod fault_injection;
@@ -25,6 +26,7 @@ mod unrevealed_outputs;
 pub use box_outcomes::BoxOutcomes;
 pub use commitment_log::{CommitmentLog, CommitmentRecord};
 pub(crate) use compilations::Compilations;
+pub use control::WorkerControl;
 pub use executor::{Execution, Executor, LoadedTask};
 pub use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
@@ -121,6 +123,7 @@ pub struct Parts {
     /// `None` for the further executors of a process, which work only for their own owner.
     pub accounting: Option<Accounting>,
     pub unrevealed: Arc<UnrevealedOutputs>,
+    pub control: Arc<WorkerControl>,
 }
 
 struct Worker {
@@ -144,6 +147,7 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
     );
     let replicas =
         Arc::new(Mutex::new(Replicas::new(parts.key.public(), parts.commitment_log.clone())));
+    parts.control.attach(&replicas);
     let (messenger, key) = (parts.messenger.clone(), parts.key.clone());
     let fault_injection = parts.fault_injection.clone();
     let statement_sender = StatementSender::new(
@@ -215,6 +219,9 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
 
 impl Worker {
     fn handle(&self, from: PublicKey, message: ToWorker) {
+        if self.parts.control.is_closed() {
+            return;
+        }
         match message {
             ToWorker::Assign { order, drawn, replicas, addition } => {
                 self.assign(from, order, addition, drawn, replicas);
@@ -256,6 +263,7 @@ impl Worker {
             return;
         }
         tracing::debug!(%job, %drawn, replicas = replicas.len(), "assigned");
+        self.parts.control.count_assignment();
         let order = Arc::new(order);
         let mut new_replicas = Vec::new();
         let mut repeated: Vec<Arc<CommitBatch>> = Vec::new();
@@ -374,6 +382,10 @@ impl Worker {
         if [from, self.parts.key.public()].iter().any(|node| !Job::is_open_to(order, roster, node))
         {
             return Err("it is private, and closed to this node or to its home");
+        }
+        let owner = roster.node(&self.parts.key.public()).map(|record| record.owner);
+        if self.parts.control.serves_only_owner() && owner != Some(Job::submitter(order)) {
+            return Err("this node runs only the jobs of its owner");
         }
         if ledger.check_order_is_live(order).is_err() {
             return Err("its submitter's key is unknown or replaced, or its home was removed");

@@ -109,6 +109,10 @@ impl Replicas {
         Self { me, states: BTreeMap::new(), commitment_log }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.states.is_empty()
+    }
+
     /// The state of a replica; `None` if it is new. From now on the worker answers `from`, because
     /// another node may lead the home's cluster by now.
     pub(super) fn find(&mut self, replica_id: &ReplicaId, from: PublicKey) -> Option<KnownReplica> {

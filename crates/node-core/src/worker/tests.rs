@@ -71,6 +71,7 @@ async fn world_with(runtime: Arc<dyn Runtime>) -> World {
         commitment_log: Arc::default(),
         restrictions: Default::default(),
         accounting: None,
+        control: Arc::default(),
         box_outcomes: BoxOutcomes::new(dir.path().join("outcomes")),
         unrevealed,
     };

@@ -1,0 +1,55 @@
+//! Lets the rest of a node see whether its worker is busy, and close it.
+
+use super::replicas::Replicas;
+use concurrency::lock;
+use std::sync::{
+    Arc, Mutex, OnceLock,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+#[derive(Default)]
+pub struct WorkerControl {
+    serves_only_owner: bool,
+    /// Those of the node's own executor, which starts first.
+    replicas: OnceLock<Arc<Mutex<Replicas>>>,
+    assignments: AtomicU64,
+    is_closed: AtomicBool,
+}
+
+impl WorkerControl {
+    /// With `serves_only_owner`, the worker refuses the jobs of all other owners.
+    pub fn new(serves_only_owner: bool) -> Self {
+        Self { serves_only_owner, ..Self::default() }
+    }
+
+    /// Whether a replica runs, or its home has not closed it yet.
+    pub fn has_replicas(&self) -> bool {
+        self.replicas.get().is_some_and(|replicas| !lock(replicas).is_empty())
+    }
+
+    /// The number of assignments that the worker has accepted.
+    pub fn assignments(&self) -> u64 {
+        self.assignments.load(Ordering::Relaxed)
+    }
+
+    /// From now on the worker accepts no task and reveals no outcome.
+    pub fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn attach(&self, replicas: &Arc<Mutex<Replicas>>) {
+        self.replicas.get_or_init(|| replicas.clone());
+    }
+
+    pub(super) fn count_assignment(&self) {
+        self.assignments.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn serves_only_owner(&self) -> bool {
+        self.serves_only_owner
+    }
+}
