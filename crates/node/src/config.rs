@@ -35,6 +35,9 @@ pub struct Config {
     /// How this node lies. Only a network that was founded as a demonstration allows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) misbehave: Option<Misbehaviour>,
+    /// Set by `polity slurm` for the worker in an allocation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) slurm_worker: Option<node_slurm::WorkerConfig>,
     /// Connections to other nodes.
     pub network: network::Config,
     /// How long the node keeps the blocks of the ledger.
@@ -88,6 +91,7 @@ impl Default for Config {
             price: 0,
             labels: BTreeMap::new(),
             misbehave: None,
+            slurm_worker: None,
             network: network::Config::default(),
             chain: chain::Config::default(),
             consensus: consensus::Config::default(),

@@ -33,6 +33,7 @@ use node_core::{
     Capability, NodeContext, TaskSet, chain::Chain, engine_settings::with_packaged_programs, home,
 };
 use node_services::OpenBoxes;
+use node_slurm::{SlurmWorker, join_in_time};
 use protocol::port::{Log, Streams};
 use shared_parts::SharedParts;
 use std::{sync::Arc, time::Instant};
@@ -52,6 +53,7 @@ pub struct Node {
     /// Time without jobs and requests after which the node ends; 0: never.
     idle_exit_ms: u64,
     executors_admitted: Option<oneshot::Receiver<()>>,
+    slurm_worker: Option<SlurmWorker>,
 }
 
 impl Node {
@@ -80,12 +82,21 @@ impl Node {
         // The chain: validators vote on blocks, all other nodes follow.
         polity::choose_start_of_chain(&startup, &parts.chain, !cluster_log.range().is_empty());
         let (recovery, consensus) = ledger_role::start(&startup, &parts, &mut tasks).await?;
-        polity::join_polity(&startup, &parts, &mut tasks).await?;
+        let on_slurm = config.slurm_worker.as_ref();
+        join_in_time(on_slurm, Box::pin(polity::join_polity(&startup, &parts, &mut tasks))).await?;
         let executors_admitted = Some(polity::admit_executors(&startup, &parts, &mut tasks));
 
         // Jobs: the home for jobs of this owner, and the worker for tasks of all homes.
-        let (cluster, effects) =
-            membership::start_cluster(&startup, &parts.chain, &parts.streams, cluster_log).await?;
+        let joining =
+            membership::start_cluster(&startup, &parts.chain, &parts.streams, cluster_log);
+        let (cluster, effects) = join_in_time(on_slurm, Box::pin(joining)).await?;
+        let slurm_worker = on_slurm.map(|settings| SlurmWorker {
+            config: settings.clone(),
+            until: protocol::temporary_until(&config.labels).unwrap_or_default(),
+            clock: startup.clock.clone(),
+            streams: parts.streams.clone(),
+            control: parts.worker_control.clone(),
+        });
         let (objects, members) = parts.start_content(&startup, &mut tasks).await?;
         let engine = Arc::new(engine.await.context("the engine")??);
         let threads = config.execution.threads();
@@ -172,6 +183,7 @@ impl Node {
             gateways,
             idle_exit_ms: config.idle_exit_ms,
             executors_admitted,
+            slurm_worker,
         })
     }
 
@@ -193,6 +205,13 @@ impl Node {
     /// # Errors
     /// The error of the part that failed.
     pub async fn run(&mut self, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
+        let slurm_worker = self.slurm_worker.clone();
+        let stop = async move {
+            match slurm_worker {
+                Some(worker) => worker.run(stop).await,
+                None => stop.await,
+            }
+        };
         let mut cluster_failed = self.cluster.failed();
         let idle_monitor = IdleMonitor {
             data: self.data.clone(),

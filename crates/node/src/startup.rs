@@ -55,10 +55,15 @@ impl StartupContext {
                  names other addresses"
             );
         }
-        let config = with_options(saved, &options)?;
+        let mut config = with_options(saved, &options)?;
         config.check(&genesis, data.root())?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         check_founding_time(&genesis, clock.now())?;
+        if let Some(worker) = &config.slurm_worker {
+            let resources = worker.resources(clock.now())?;
+            config.execution.threads = resources.cpus;
+            config.labels.extend(resources.labels);
+        }
         if genesis.tolerated_faults() == 0 {
             tracing::warn!(
                 validators = genesis.validators.len(),

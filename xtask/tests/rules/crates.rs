@@ -26,7 +26,7 @@ pub(crate) enum Layer {
 }
 
 /// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 51] = [
+pub(crate) const CRATES: [(&str, Layer); 52] = [
     ("disk", Layer::Base),
     ("kernels", Layer::Base),
     ("possession", Layer::Base),
@@ -76,6 +76,7 @@ pub(crate) const CRATES: [(&str, Layer); 51] = [
     ("node-fleet", Layer::Capabilities),
     ("node-flows", Layer::Capabilities),
     ("node-services", Layer::Capabilities),
+    ("node-slurm", Layer::Capabilities),
     ("polity", Layer::Node),
     ("xtask", Layer::Xtask),
 ];

@@ -44,6 +44,7 @@ const OWNERS: [(&str, &[&str]); 22] = [
             "node-flows",
             "node-kv",
             "node-services",
+            "node-slurm",
             "node-tiers",
             "node-trust",
             "polity",

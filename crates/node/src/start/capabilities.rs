@@ -11,6 +11,7 @@ use node_fleet::Fleet;
 use node_flows::Flows;
 use node_kv::Kv;
 use node_services::{OpenBoxes, Services};
+use node_slurm::Allocators;
 use node_tiers::Tiers;
 use node_trust::{TrustService, boot::MeasuredBoot, rotation::KeyRotation};
 use std::sync::Arc;
@@ -66,6 +67,7 @@ impl Capabilities {
             Arc::new(trust),
             Arc::new(boot),
             Arc::new(rotation),
+            Arc::new(Allocators::open(context.clone())?),
             accounts,
         ];
         Ok(Self { all: all.into(), fleet, services })

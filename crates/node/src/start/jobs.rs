@@ -175,6 +175,7 @@ fn start_executor(
         restrictions: parts.restrictions.clone(),
         accounting: (key.public() == startup.key.public()).then(|| parts.accounting.clone()),
         unrevealed: unrevealed.clone(),
+        control: parts.worker_control.clone(),
     };
     tasks.spawn("the executor", async move {
         worker::run(parts, messages).await;

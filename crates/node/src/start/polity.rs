@@ -31,8 +31,10 @@ pub(super) fn choose_start_of_chain(startup: &StartupContext, chain: &Chain, has
     let of_inviter = options.join.iter().flat_map(|line| &line.recoveries);
     chain.accept_recoveries(of_inviter.chain(&options.recoveries).copied());
     let is_founding_validator = startup.genesis.validators.contains(&startup.key.public());
-    // A machine without its owner's key takes over jobs of others of the same owner.
-    let has_jobs = has_queue || startup.owner.is_none();
+    // A machine without its owner's key takes over jobs of others of the same owner, unless it is a
+    // worker on Slurm, which never leads.
+    let may_lead = startup.config.slurm_worker.is_none();
+    let has_jobs = has_queue || (startup.owner.is_none() && may_lead);
     if !has_jobs && !is_founding_validator && startup.config.chain.archive != Some(true) {
         chain.allow_checkpoints();
     }

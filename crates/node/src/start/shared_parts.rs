@@ -14,7 +14,7 @@ use node_core::{
     messenger::{InboundQueues, Messenger},
     private::{self, PrivateStores},
     restrictions::Restrictions,
-    worker::UnrevealedOutputs,
+    worker::{UnrevealedOutputs, WorkerControl},
 };
 use protocol::port::Streams;
 use std::sync::Arc;
@@ -39,6 +39,7 @@ pub(super) struct SharedParts {
     pub(super) submit: Submit,
     pub(super) restrictions: Restrictions,
     pub(super) accounting: Accounting,
+    pub(super) worker_control: Arc<WorkerControl>,
     ipfs: Option<Ipfs>,
 }
 
@@ -104,6 +105,7 @@ impl SharedParts {
             submit,
             restrictions,
             accounting: Accounting::default(),
+            worker_control: Arc::new(WorkerControl::new(config.slurm_worker.is_some())),
             ipfs,
         };
         Ok((parts, inbound))

@@ -1,0 +1,250 @@
+//! The decisions of one allocator: when to submit, when to cancel, and what counts as a failure.
+
+use crate::{
+    allocation::{Allocation, SlurmJob, Stage, job_name},
+    reason::Reason,
+};
+use api::slurm::{AllocationState, AllocatorInfo, AllocatorSettings, AllocatorState};
+use identity::PublicKey;
+use protocol::{Profile, Time};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+use work::Backlog;
+
+/// Failures in a row that pause an allocator.
+pub(crate) const MAX_FAILURES: u32 = 3;
+/// The pauses after the failures before that.
+const RETRY_MS: [u64; 2] = [2_000, 8_000];
+/// Allocations that may be queued or starting at a time. Tasks may end before more would start.
+const MAX_COMING: u64 = 4;
+/// Tasks that wait for less than this get no allocation.
+pub(crate) const WAIT_MS: u64 = 2_000;
+/// A queued allocation is replaced this long before its invitation expires.
+const EXPIRY_MARGIN_MS: u64 = 60_000;
+/// The part of the walltime in which a worker joins and leaves.
+pub(crate) const OVERHEAD_MS: u64 = 60_000;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Allocator {
+    pub(crate) settings: AllocatorSettings,
+    pub(crate) walltime_ms: u64,
+    pub(crate) directory: String,
+    pub(crate) allocations: Vec<Allocation>,
+    /// The profile of the last worker, which shows what Slurm gives for the arguments.
+    pub(crate) profile: Option<Profile>,
+    pub(crate) failures: u32,
+    pub(crate) last_failure: Option<String>,
+    pub(crate) is_removed: bool,
+    /// Ended workers whose logs are kept, the oldest first.
+    pub(crate) logged: VecDeque<PublicKey>,
+    #[serde(skip)]
+    pub(crate) transient: Transient,
+}
+
+/// What an allocator finds out again after a restart.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Transient {
+    pub(crate) reason: Reason,
+    /// Why the last cleanup failed.
+    pub(crate) cleanup_error: Option<String>,
+    waiting_tasks: u64,
+    /// When tasks began to wait, or ceased to.
+    changed: Option<Time>,
+    failed: Time,
+}
+
+/// What the cluster knows about a worker.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WorkerFacts {
+    pub(crate) stage: Stage,
+    pub(crate) is_connected: bool,
+    pub(crate) profile: Option<Profile>,
+}
+
+impl Allocator {
+    pub(crate) fn new(settings: AllocatorSettings, walltime_ms: u64, directory: String) -> Self {
+        Self {
+            settings,
+            walltime_ms,
+            directory,
+            allocations: Vec::new(),
+            profile: None,
+            failures: 0,
+            last_failure: None,
+            is_removed: false,
+            logged: VecDeque::new(),
+            transient: Transient::default(),
+        }
+    }
+
+    /// The longest wall time of a task that fits.
+    pub(crate) fn span_ms(&self) -> u64 {
+        self.walltime_ms.saturating_sub(OVERHEAD_MS)
+    }
+
+    fn is_paused(&self) -> bool {
+        self.failures >= MAX_FAILURES
+    }
+
+    pub(crate) fn resume(&mut self) {
+        (self.failures, self.last_failure, self.profile) = (0, None, None);
+        self.transient.reason = Reason::default();
+    }
+
+    pub(crate) fn remove(&mut self) {
+        self.is_removed = true;
+        self.allocations.iter_mut().for_each(|allocation| allocation.is_cancelled = true);
+    }
+
+    pub(crate) fn fail(&mut self, now: Time, message: String) {
+        self.failures = self.failures.saturating_add(1);
+        self.last_failure = Some(message);
+        self.transient.failed = now;
+    }
+
+    /// Records how `sbatch` ended. After a timeout Slurm may have the job nevertheless.
+    pub(crate) fn on_submitted(&mut self, now: Time, node: PublicKey, result: Result<(), String>) {
+        if let Some(allocation) = self.allocations.iter_mut().find(|it| it.node == node) {
+            allocation.is_submitted = result.is_ok();
+            allocation.is_cancelled |= result.is_err();
+        }
+        if let Err(message) = result {
+            self.fail(now, message);
+        }
+    }
+
+    pub(crate) fn on_workers(&mut self, workers: &BTreeMap<PublicKey, WorkerFacts>) {
+        let is_paused = self.is_paused();
+        for allocation in &mut self.allocations {
+            let Some(facts) = workers.get(&allocation.node) else { continue };
+            if facts.stage >= Stage::Online && allocation.stage < Stage::Online {
+                self.profile.clone_from(&facts.profile);
+            }
+            if facts.stage == Stage::Working && allocation.stage < Stage::Working && !is_paused {
+                (self.failures, self.last_failure) = (0, None);
+            }
+            allocation.stage = allocation.stage.max(facts.stage);
+            allocation.is_connected = facts.is_connected;
+        }
+    }
+
+    /// Takes in all jobs that Slurm lists, by their names. `log_of` describes the log of a worker.
+    pub(crate) fn on_jobs(
+        &mut self,
+        now: Time,
+        jobs: &BTreeMap<String, SlurmJob>,
+        log_of: impl Fn(&PublicKey) -> String,
+    ) {
+        let mut failures = Vec::new();
+        for allocation in self.allocations.iter_mut().filter(|it| !it.has_ended) {
+            let listed = jobs.get(&job_name(&allocation.node));
+            let was_submitted = allocation.is_submitted || listed.is_some();
+            allocation.is_submitted = was_submitted;
+            allocation.job = listed.cloned().or(allocation.job.take());
+            let has_left = allocation.stage > Stage::Expected && !allocation.is_connected;
+            // On a machine that hangs, a job can stay in the state COMPLETING for hours.
+            allocation.has_ended =
+                listed.is_none_or(|job| job.has_ended() || (job.is_completing() && has_left));
+            if allocation.is_cancelled || !was_submitted {
+                continue;
+            }
+            let said = listed.map_or_else(
+                || "Slurm no longer lists a job".into(),
+                |job| format!("Slurm reports job {} as {}", job.id, job.describe()),
+            );
+            if listed.is_some_and(SlurmJob::never_starts) {
+                allocation.is_cancelled = true;
+                failures.push(format!("{said}, so it would never start"));
+            } else if allocation.has_ended {
+                let what = match allocation.stage {
+                    Stage::Expected => "never joined",
+                    Stage::Joined | Stage::Online if self.transient.waiting_tasks > 0 => {
+                        "took none of the waiting tasks"
+                    }
+                    Stage::Joined | Stage::Online | Stage::Working => continue,
+                };
+                failures
+                    .push(format!("{said}, and its worker {what}. {}", log_of(&allocation.node)));
+            }
+        }
+        failures.into_iter().for_each(|message| self.fail(now, message));
+    }
+
+    /// The ids of the jobs to cancel, right after [`Self::on_jobs`].
+    pub(crate) fn jobs_to_cancel(&self) -> impl Iterator<Item = String> {
+        let unwanted = self.allocations.iter().filter(|it| it.is_cancelled && !it.has_ended);
+        let jobs = unwanted.filter_map(|allocation| allocation.job.as_ref());
+        jobs.filter(|job| !job.is_completing()).map(|job| job.id.clone())
+    }
+
+    /// Gives up the queued allocations that are of no use, and returns whether to submit one more.
+    /// `blocked` is what keeps it from submitting any.
+    pub(crate) fn decide(&mut self, now: Time, backlog: &Backlog, blocked: Option<String>) -> bool {
+        let transient = &mut self.transient;
+        if (backlog.tasks > 0) != (transient.waiting_tasks > 0) {
+            transient.changed = None;
+        }
+        transient.waiting_tasks = backlog.tasks;
+        // The clock may have been set back.
+        let changed = transient.changed.map_or(now, |changed| changed.min(now));
+        (transient.changed, transient.failed) = (Some(changed), transient.failed.min(now));
+        let unchanged_ms = now.since_ms(changed);
+        let is_idle = backlog.tasks == 0 && unchanged_ms >= self.settings.idle_ms;
+        for allocation in &mut self.allocations {
+            let is_stale = now.after_ms(EXPIRY_MARGIN_MS) >= allocation.expires;
+            let is_queued = allocation.state() == AllocationState::Queued;
+            allocation.is_cancelled |= is_queued && (is_idle || is_stale);
+        }
+        self.transient.reason = self.reason(now, backlog, unchanged_ms, blocked);
+        self.transient.reason == Reason::Submitting && !self.is_paused() && !self.is_removed
+    }
+
+    fn reason(
+        &self,
+        now: Time,
+        backlog: &Backlog,
+        waited_ms: u64,
+        blocked: Option<String>,
+    ) -> Reason {
+        let active = self.allocations.iter().filter(|it| !it.has_ended).count();
+        let coming = self.allocations.iter().filter(|it| it.is_coming()).count() as u64;
+        let retry_ms = self.failures.checked_sub(1).and_then(|at| RETRY_MS.get(at as usize));
+        if let Some(error) = blocked {
+            Reason::Blocked(error)
+        } else if backlog.tasks == 0 {
+            backlog.obstacle.clone().map_or(Reason::NoTasks, |(job, why)| Reason::Unfit(job, why))
+        } else if active >= self.settings.max as usize {
+            Reason::AtMax
+        } else if coming >= backlog.nodes.min(MAX_COMING) {
+            Reason::Coming
+        } else if retry_ms.is_some_and(|ms| now < self.transient.failed.after_ms(*ms)) {
+            Reason::Retrying
+        } else if waited_ms < WAIT_MS {
+            Reason::JustQueued
+        } else {
+            Reason::Submitting
+        }
+    }
+
+    pub(crate) fn info(&self) -> AllocatorInfo {
+        let cleanup = self.transient.cleanup_error.clone().map(Reason::Blocked);
+        let (state, reason) = match cleanup.unwrap_or_else(|| self.transient.reason.clone()) {
+            blocked @ Reason::Blocked(_) if self.is_removed => (AllocatorState::Removing, blocked),
+            _ if self.is_removed => (AllocatorState::Removing, Reason::Removing),
+            _ if self.is_paused() => (AllocatorState::Paused, Reason::Paused),
+            blocked @ Reason::Blocked(_) => (AllocatorState::Blocked, blocked),
+            reason => (AllocatorState::Active, reason),
+        };
+        AllocatorInfo {
+            settings: self.settings.clone(),
+            directory: self.directory.clone(),
+            state,
+            reason: reason.text(self),
+            next: reason.next(self),
+            waiting_tasks: self.transient.waiting_tasks,
+            failures: self.failures,
+            last_failure: self.last_failure.clone(),
+            allocations: self.allocations.iter().map(Allocation::info).collect(),
+        }
+    }
+}

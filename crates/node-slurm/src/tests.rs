@@ -1,0 +1,215 @@
+//! The decisions of an allocator. The lines of `squeue` have the form that Slurm 22.05 prints.
+
+use crate::{
+    allocation::{Allocation, Stage, job_name},
+    allocator::{Allocator, MAX_FAILURES, WAIT_MS, WorkerFacts},
+    commands::parse_jobs,
+};
+use api::slurm::{AllocationState, AllocatorSettings, AllocatorState};
+use identity::{PublicKey, SecretKey};
+use objects::{Cid, Codec};
+use protocol::{JobId, Profile, Time};
+use work::{Backlog, Obstacle};
+
+const IDLE_MS: u64 = 300_000;
+const INVITATION_MS: u64 = 86_400_000;
+
+struct World {
+    allocator: Allocator,
+    now: Time,
+    submitted: u8,
+}
+
+fn node(n: u8) -> PublicKey {
+    SecretKey::from_seed([n; 32]).public()
+}
+
+impl World {
+    fn new(max: u32) -> Self {
+        let settings = AllocatorSettings {
+            name: "short".into(),
+            max,
+            idle_ms: IDLE_MS,
+            shared_dir: None,
+            arguments: Vec::new(),
+        };
+        let allocator = Allocator::new(settings, 600_000, "/shared".into());
+        Self { allocator, now: Time(1_000_000), submitted: 0 }
+    }
+
+    /// Runs 20 rounds in which tasks wait for this many nodes. Returns the number of submissions.
+    fn run(&mut self, nodes: u64, sbatch: Result<(), &str>) -> u8 {
+        let before = self.submitted;
+        for _ in 0..20 {
+            self.now = self.now.after_ms(1_000);
+            let backlog = Backlog { tasks: nodes * 4, nodes, obstacle: None };
+            if self.allocator.decide(self.now, &backlog, None) {
+                let node = self.store();
+                self.allocator.on_submitted(self.now, node, sbatch.map_err(String::from));
+            }
+        }
+        self.submitted - before
+    }
+
+    fn store(&mut self) -> PublicKey {
+        self.submitted += 1;
+        let (node, expires) = (node(self.submitted), self.now.after_ms(INVITATION_MS));
+        self.allocator.allocations.push(Allocation::new(node, node, expires));
+        node
+    }
+
+    /// Each job has the number of its submission as its id.
+    fn squeue(&mut self, jobs: &[(u8, &str)]) {
+        let mut text = "7_[1-9]|PENDING|None|the user's own\n".to_string();
+        text.extend(jobs.iter().map(|(n, state)| format!("{n}|{state}|{}\n", job_name(&node(*n)))));
+        self.allocator.on_jobs(self.now, &parse_jobs(&text), |_| "Its log.".into());
+    }
+
+    fn worker(&mut self, n: u8, stage: Stage, is_connected: bool) {
+        let profile = Some(Profile { cores: 4, ..Profile::default() });
+        self.allocator
+            .on_workers(&[(node(n), WorkerFacts { stage, is_connected, profile })].into());
+    }
+
+    fn restart(&mut self) {
+        let stored = serde_json::to_vec(&self.allocator).unwrap();
+        self.allocator = serde_json::from_slice(&stored).unwrap();
+    }
+
+    fn cancelled(&self) -> Vec<String> {
+        self.allocator.jobs_to_cancel().collect()
+    }
+
+    fn ended(&self) -> Vec<bool> {
+        self.allocator.allocations.iter().map(|it| it.has_ended).collect()
+    }
+
+    #[track_caller]
+    fn says(&self, part: &str) {
+        let info = self.allocator.info();
+        let all = format!("{} {:?} {:?}", info.reason, info.next, info.last_failure);
+        assert!(all.contains(part), "{all}");
+    }
+}
+
+#[test]
+fn it_asks_for_what_the_tasks_need_a_few_at_a_time_up_to_the_maximum() {
+    let mut world = World::new(6);
+    assert_eq!(world.run(0, Ok(())), 0);
+    world.says("no task waits");
+    assert_eq!(world.run(2, Ok(())), 2);
+    world.says("queued or starting");
+    assert_eq!(world.run(100, Ok(())), 2);
+    (1..=4).for_each(|n| world.worker(n, Stage::Working, true));
+    assert_eq!(world.allocator.profile.as_ref().map(|it| it.cores), Some(4));
+    assert_eq!(world.run(100, Ok(())), 2);
+    world.says("--max 6");
+
+    // Workers that have worked are replaced however they end, and even if Slurm has forgotten them.
+    let rest = [(4, "RUNNING|None"), (5, "PENDING|Resources"), (6, "PENDING|Priority")];
+    world.squeue(&[&[(1, "TIMEOUT|TimeLimit"), (2, "NODE_FAIL|NodeDown")][..], &rest[..]].concat());
+    assert_eq!(world.ended(), [true, true, true, false, false, false]);
+    assert_eq!((world.allocator.failures, world.run(100, Ok(()))), (0, 2));
+}
+
+#[test]
+fn it_submits_nothing_for_a_short_wait_for_unfit_tasks_or_while_it_is_blocked() {
+    let mut world = World::new(6);
+    let (now, waiting) = (world.now, Backlog { tasks: 1, nodes: 1, obstacle: None });
+    assert!(!world.allocator.decide(now, &waiting, None));
+    let later = now.after_ms(WAIT_MS);
+    assert!(!world.allocator.decide(later, &waiting, Some("Slurm does not answer".into())));
+    assert_eq!(world.allocator.info().state, AllocatorState::Blocked);
+    assert!(world.allocator.decide(later, &waiting, None));
+
+    let job = JobId(Cid::of(Codec::DagCbor, b"job"));
+    let obstacle = Some((job, Obstacle::WallTime { wall_ms: 600_000 }));
+    assert!(!world.allocator.decide(later, &Backlog { tasks: 0, nodes: 0, obstacle }, None));
+    world.says("may run for 10m, and an allocation has time for 9m");
+    world.says("--wall 9m");
+}
+
+#[test]
+fn refused_submissions_pause_it_until_it_is_resumed() {
+    let mut world = World::new(6);
+    let refusal = "sbatch: error: Batch job submission failed: Invalid account";
+    assert_eq!(u32::from(world.run(1, Err(refusal))), MAX_FAILURES);
+    // The second one has reached Slurm nevertheless.
+    world.squeue(&[(2, "PENDING|None")]);
+    assert_eq!(world.cancelled(), ["2"]);
+    world.restart();
+    assert_eq!(world.run(1, Ok(())), 0);
+    assert_eq!(world.allocator.info().state, AllocatorState::Paused);
+    world.says(refusal);
+    world.says("polity slurm resume short");
+    world.allocator.resume();
+    assert_eq!(world.run(1, Ok(())), 1);
+}
+
+#[test]
+fn allocations_that_run_no_task_count_as_failures_until_one_does() {
+    let mut world = World::new(6);
+    world.run(1, Ok(()));
+    world.squeue(&[(1, "FAILED|NonZeroExitCode")]);
+    world.says("job 1 as FAILED (NonZeroExitCode), and its worker never joined. Its log.");
+    world.run(1, Ok(()));
+    world.squeue(&[(2, "PENDING|PartitionTimeLimit")]);
+    world.says("PartitionTimeLimit");
+    assert_eq!(world.cancelled(), ["2"]);
+    world.squeue(&[(2, "CANCELLED|PartitionTimeLimit")]);
+    assert_eq!(world.allocator.failures, 2);
+    world.run(1, Ok(()));
+    world.worker(3, Stage::Working, true);
+    assert_eq!(world.allocator.failures, 0);
+
+    world.run(2, Ok(()));
+    world.worker(4, Stage::Online, true);
+    world.worker(5, Stage::Online, true);
+    world.squeue(&[(4, "COMPLETED|None"), (5, "RUNNING|None")]);
+    world.says("took none of the waiting tasks");
+    // A worker that comes after the last task is not at fault.
+    world.run(0, Ok(()));
+    world.squeue(&[(5, "COMPLETED|None")]);
+    assert_eq!(world.allocator.failures, 1);
+}
+
+#[test]
+fn a_crash_around_sbatch_neither_doubles_nor_loses_an_allocation() {
+    let mut world = World::new(6);
+    world.store();
+    world.store();
+    world.restart();
+    assert_eq!(world.run(2, Ok(())), 0);
+    world.squeue(&[(2, "PENDING|Priority")]);
+    assert_eq!(world.ended(), [true, false]);
+    assert_eq!((world.allocator.failures, world.run(2, Ok(()))), (0, 1));
+}
+
+#[test]
+fn queued_allocations_are_cancelled_when_idle_or_expiring_and_all_on_removal() {
+    let mut world = World::new(6);
+    world.run(2, Ok(()));
+    let jobs = [(1, "RUNNING|None"), (2, "PENDING|Priority")];
+    world.squeue(&jobs);
+    world.worker(1, Stage::Working, true);
+    world.run(0, Ok(()));
+    assert!(world.cancelled().is_empty(), "it keeps its place in Slurm's queue for a while");
+    world.now = world.now.after_ms(IDLE_MS);
+    world.run(0, Ok(()));
+    assert_eq!(world.cancelled(), ["2"]);
+
+    assert_eq!(world.run(1, Ok(())), 1);
+    world.now = world.now.after_ms(INVITATION_MS);
+    assert_eq!(world.run(1, Ok(())), 1, "it replaces the one whose invitation expires");
+    assert_eq!(world.allocator.allocations[2].state(), AllocationState::Ending);
+
+    world.allocator.remove();
+    assert_eq!(world.run(9, Ok(())), 0);
+    world.squeue(&[(1, "RUNNING|None"), (4, "PENDING|None")]);
+    assert_eq!(world.cancelled(), ["1", "4"]);
+    world.squeue(&[(1, "COMPLETING|None")]);
+    assert_eq!(world.ended(), [false, true, true, true], "the home may still fetch outputs");
+    world.worker(1, Stage::Working, false);
+    world.squeue(&[(1, "COMPLETING|None")]);
+    assert_eq!((world.ended(), world.allocator.failures), (vec![true; 4], 0));
+}
