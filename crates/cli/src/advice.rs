@@ -34,6 +34,7 @@ const ABOUT_NODE: &[&str] = &[
     "s3",
     "secret",
     "service",
+    "slurm",
     "snapshot",
     "stat",
     "status",

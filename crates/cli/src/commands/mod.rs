@@ -47,6 +47,7 @@ mod scheduling_options;
 mod secret;
 mod service;
 mod simulate;
+mod slurm;
 mod snapshot;
 mod stat;
 mod status;
@@ -194,6 +195,9 @@ enum Command {
     /// Manage your machines that share one queue of jobs
     #[command(subcommand)]
     Cluster(cluster::Command),
+    /// Get workers from Slurm while tasks wait
+    #[command(subcommand)]
+    Slurm(slurm::Command),
     /// Watch nodes, jobs and the ledger live
     Top(top::Args),
     /// Watch the network, run jobs and verify them in a browser
@@ -515,6 +519,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Trust(command) => block_on(trust::run(command, context)),
         Command::Validator(command) => block_on(validator::run(command, context)),
         Command::Cluster(command) => cluster::run(command, context),
+        Command::Slurm(command) => block_on(slurm::run(command, context)),
         Command::Top(args) => block_on(top::run(args, context)),
         Command::Web(args) => block_on(web::run(args, context)),
         Command::Ledger(command) => block_on(ledger::run(command, context)),

@@ -14,6 +14,7 @@ mod ports;
 mod python;
 mod running;
 mod services;
+mod slurm;
 mod tiers;
 mod trust;
 
@@ -130,6 +131,8 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
         checks.extend(
             tokio::time::timeout(ANSWER_TIMEOUT, services::checks(&node)).await.unwrap_or_default(),
         );
+        let slurm = slurm::checks(&node);
+        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, slurm).await.unwrap_or_default());
         let tiers = tiers::checks(&node);
         checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, tiers).await.unwrap_or_default());
         let accounts = accounts::checks(&node);
