@@ -14,6 +14,7 @@ mod failover;
 mod features;
 mod fix;
 mod fuzz;
+mod grpc_clients;
 mod guest_tools;
 mod guests;
 mod helia;

@@ -21,9 +21,10 @@ const PACKAGES: &str = "python3 python3-venv";
 /// Files beside the package that belong into its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that follow the rules of the package, from its directory.
-const SCRIPTS: [&str; 13] = [
+const SCRIPTS: [&str; 14] = [
     "../bench/models",
     "../crates/client/src/training",
+    "../crates/node/tests/grpc",
     "../crates/node/tests/systemd_filter.py",
     "../examples/edge",
     "../examples/streams/blocks",

@@ -13,11 +13,13 @@ const NEEDS: &[(&str, &[Tool])] = &[
     ("execution/examples/", &[Tool::Guests]),
     ("native/", &[Tool::Namespaces]),
     ("polity/processes/", &[Tool::Namespaces, Tool::Servers, Tool::Interpreters]),
+    ("polity/processes/access::grpc::", &[Tool::GrpcClients]),
     ("polity/processes/background_node::", &[Tool::Guests]),
     ("polity/processes/catalog::model_programs::", &[Tool::Models]),
     ("polity/processes/edge::", &[Tool::PythonTools]),
     ("polity/processes/helia::", &[Tool::Helia]),
     ("polity/processes/newcomer::", &[Tool::Guests]),
+    ("polity/processes/newcomer::guides::grpcurl_", &[Tool::GrpcClients]),
     ("tpm/swtpm/", &[Tool::Servers]),
 ];
 

@@ -1,8 +1,8 @@
 //! The tools that Rust tests need besides their own program.
 
 use crate::{
-    c_compiler::CCompiler, guest_tools, guests, helia, models, project::Project, python_package,
-    small_interpreters, steps::Steps, test_tools,
+    c_compiler::CCompiler, grpc_clients, guest_tools, guests, helia, models, project::Project,
+    python_package, small_interpreters, steps::Steps, test_tools,
 };
 use std::path::PathBuf;
 
@@ -18,6 +18,8 @@ pub(super) enum Tool {
     /// The example programs, and the compilers that the pages in `docs/guests` use.
     Guests,
     Helia,
+    /// grpcurl, and Python's grpcio.
+    GrpcClients,
     /// The Python that runs the client of edge devices.
     PythonTools,
     /// The small CPython and QuickJS-ng.
@@ -27,12 +29,13 @@ pub(super) enum Tool {
 }
 
 impl Tool {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::Namespaces,
         Self::Servers,
         Self::S3Server,
         Self::Guests,
         Self::Helia,
+        Self::GrpcClients,
         Self::PythonTools,
         Self::Interpreters,
         Self::Models,
@@ -61,6 +64,7 @@ pub(super) fn set_up(
                 guests::build_c(project, steps, &compiler)?;
                 guest_tools::set_up(project, steps, &compiler)?;
             }
+            Tool::GrpcClients => grpc_clients::set_up(project, steps)?,
             Tool::Helia => helia::set_up(project, steps)?,
             Tool::Models => drop(models::build(project, steps)?),
             Tool::PythonTools => drop(python_package::install(project, steps)?),

@@ -1,6 +1,7 @@
 //! Who gets what from a real node, and how access ends.
 
 mod grants;
+mod grpc;
 mod guests;
 mod key_recovery;
 mod peers;

@@ -2,7 +2,11 @@
 //! and compares the output.
 
 use super::new_user::{Newcomer, root, tools};
-use std::{fs, os::unix::fs::symlink};
+use crate::test_network::grpc_tools;
+use std::{
+    fs,
+    os::unix::fs::{PermissionsExt, symlink},
+};
 
 #[test]
 fn the_readme_commands_work() {
@@ -28,6 +32,19 @@ fn the_fleet_page_works() {
 #[test]
 fn the_api_page_works() {
     Newcomer::new().follow("docs/api.md");
+}
+
+#[test]
+fn grpcurl_and_grpcio_run_the_jobs_of_the_grpc_page() {
+    let newcomer = Newcomer::new();
+    fs::create_dir(newcomer.at("bin")).unwrap();
+    symlink(grpc_tools::grpcurl(), newcomer.at("bin/grpcurl")).unwrap();
+    // Through a link, Python would not find its virtual environment.
+    let python = format!("#!/bin/sh\nexec '{}' \"$@\"\n", grpc_tools::python().display());
+    fs::write(newcomer.at("bin/python"), python).unwrap();
+    fs::set_permissions(newcomer.at("bin/python"), fs::Permissions::from_mode(0o755)).unwrap();
+    fs::copy(grpc_tools::proto(), newcomer.at("work/polity.proto")).unwrap();
+    newcomer.follow("docs/grpc.md");
 }
 
 #[test]

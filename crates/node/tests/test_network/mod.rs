@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 pub(crate) mod api_client;
+pub(crate) mod grpc_tools;
 pub(crate) mod namespace;
 pub(crate) mod nat_network;
 pub(crate) mod planted;

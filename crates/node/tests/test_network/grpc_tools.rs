@@ -1,0 +1,26 @@
+//! Finds the gRPC clients that `cargo xtask test` has installed.
+
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
+
+pub(crate) fn grpcurl() -> PathBuf {
+    installed("grpcurl/bin/grpcurl")
+}
+
+/// A Python with grpcio and grpcio-tools.
+pub(crate) fn python() -> PathBuf {
+    installed("grpc-python/bin/python")
+}
+
+pub(crate) fn proto() -> PathBuf {
+    Path::new(&env::var_os("CARGO_MANIFEST_DIR").unwrap())
+        .join("../grpc-endpoint/proto/polity.proto")
+}
+
+fn installed(path: &str) -> PathBuf {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name(path);
+    assert!(path.exists(), "{} is not there; run: cargo xtask test grpc", path.display());
+    path
+}
