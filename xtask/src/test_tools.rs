@@ -16,8 +16,9 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 const PACKAGES: &str = "util-linux mount iproute2 nftables miniupnpd-nftables xz-utils git hledger";
 /// Debian packages with a server that tests start by themselves. Each has a service of its name.
 /// Of Prometheus they need only `promtool`.
-const SERVERS: [&str; 4] = ["prometheus", "mosquitto", "nginx", "postgresql"];
-const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl logrotate";
+const SERVERS: [&str; 7] =
+    ["munge", "slurmctld", "slurmd", "prometheus", "mosquitto", "nginx", "postgresql"];
+const CLIENTS: &str = "mosquitto-clients openssl ca-certificates curl logrotate slurm-client";
 /// What the tests of services put into boxes, and what builds and runs these.
 const FOR_BOXES: [&str; 6] = ["busybox-static", "buildah", "runc", "runsc", "sqlite3", "uidmap"];
 /// Debian packages for the tests of the edge client, the systemd units and TPMs, each with one path.
@@ -78,8 +79,9 @@ pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
 /// services their boxes.
 pub(crate) fn find_or_install_servers(steps: &mut Steps) -> anyhow::Result<()> {
     let missing = || {
-        let has_clients =
-            ["mosquitto_pub", "openssl", "curl", "logrotate"].into_iter().all(has_program);
+        let has_clients = ["mosquitto_pub", "openssl", "curl", "logrotate", "sbatch"]
+            .into_iter()
+            .all(has_program);
         let servers = SERVERS.into_iter().filter(|server| !has_server(server));
         let for_boxes = FOR_BOXES.into_iter().filter(|it| !has_box_tool(it));
         let for_devices = FOR_DEVICES.into_iter().filter(|(_, path)| !Path::new(path).exists());

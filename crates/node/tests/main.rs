@@ -32,6 +32,7 @@ mod released;
 mod returning_validators;
 mod services;
 mod sites;
+mod slurm;
 mod snapshots;
 mod standing_orders;
 mod storage;

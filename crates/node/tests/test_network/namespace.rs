@@ -28,6 +28,11 @@ impl CommandPrefix {
         Self(words)
     }
 
+    /// The same prefix, and then a program that runs the rest of the command line.
+    pub(crate) fn followed_by(&self, words: &str) -> Self {
+        Self(self.0.iter().cloned().chain(words.split(' ').map(String::from)).collect())
+    }
+
     /// Runs a shell command with this prefix, which must succeed, and returns its output.
     #[track_caller]
     pub(crate) fn shell(&self, line: &str) -> String {

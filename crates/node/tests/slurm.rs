@@ -1,0 +1,190 @@
+//! Workers on a real Slurm, which runs without root in a network of its own.
+
+use crate::test_network::{
+    CommandOutput, Node, POLITY, fast_blocks, found,
+    namespace::{CommandPrefix, Namespace},
+    until,
+};
+use serde_json::Value;
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{BufRead, BufReader},
+    path::{Path, PathBuf},
+    process::{Child, Stdio},
+};
+
+/// Counts for about a tenth of a second.
+const COUNT: &str = r#"(module (memory (export "memory") 1) (func (export "_start") (local $n i32)
+  (loop $again
+    (local.set $n (i32.add (local.get $n) (i32.const 1)))
+    (br_if $again (i32.lt_u (local.get $n) (i32.const 100000000))))))"#;
+const TASKS: usize = 60;
+const AS_NOBODY: &str = "unshare --user --map-user=65534 --map-group=65534";
+
+struct LoginNode {
+    dir: PathBuf,
+    prefix: CommandPrefix,
+    /// All daemons and jobs end with it.
+    slurm: Child,
+    _network: Namespace,
+}
+
+impl LoginNode {
+    fn start(dir: &Path) -> Self {
+        let network = Namespace::network();
+        // Slurm resolves no address while 127.0.0.1 is the only one.
+        network.prefix().shell("ip addr add 127.0.0.2/8 dev lo");
+        let path = |name: &str| {
+            fs::create_dir(dir.join(name)).unwrap();
+            dir.join(name).display().to_string()
+        };
+        let root = network.prefix().with("SLURM_CONF", &(path("slurm") + "/slurm.conf"));
+        let root = root.with("TMPDIR", &path("tmp")).with("XDG_CACHE_HOME", &path("cache"));
+        let apart = root.followed_by("unshare --pid --fork --kill-child --mount-proc");
+        let mut command = apart.followed_by(AS_NOBODY).command("sh");
+        command.args(["-c", include_str!("slurm.sh")]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let (mut slurm, mut line) = (command.spawn().unwrap(), String::new());
+        BufReader::new(slurm.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        let prefix = root.followed_by(AS_NOBODY);
+        let login = Self { dir: dir.into(), prefix, slurm, _network: network };
+        assert_eq!(line, "started\n", "install slurmctld, slurmd, slurm-client and munge");
+        until("Slurm's machine", || {
+            login.run("sinfo", "-h -o %T").out.contains("idle\n").then_some(())
+        });
+        login
+    }
+
+    fn run(&self, program: &str, line: &str) -> CommandOutput {
+        let mut command = self.prefix.command(program);
+        command.args(line.split(' ')).current_dir(&self.dir).output().unwrap().into()
+    }
+
+    fn polity(&self, line: &str) -> CommandOutput {
+        self.run(POLITY, &format!("--data owner-1 {line}"))
+    }
+
+    fn up(&self, data: &Path) -> Node {
+        let genesis = self.dir.join("genesis.polity").display().to_string();
+        // A user's filter for squeue must not hide the allocations.
+        let prefix = self.prefix.with("SQUEUE_PARTITION", "other");
+        let mut node = Node::up_with(&prefix, data, &["--genesis", &genesis], None);
+        node.ready(1);
+        node
+    }
+
+    fn set_partition(&self, state: &str) {
+        self.run("scontrol", &format!("update PartitionName=short State={state}")).ok();
+    }
+
+    fn slurm_jobs(&self) -> Vec<String> {
+        self.run("squeue", "-h -o %i").ok().out.lines().map(String::from).collect()
+    }
+
+    fn submit(&self, options: &str) -> String {
+        let line = format!("run count.wasm --fresh --detach --array {TASKS} {options}");
+        self.polity(&line).ok().out.trim().into()
+    }
+
+    #[track_caller]
+    fn allocator_when(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
+        until(what, || Some(self.polity("slurm list --json").ok().json()[0].clone()).filter(&holds))
+    }
+
+    fn settled(&self, job: &str) -> u64 {
+        let all = self.polity("job list --json").ok().json();
+        let summary = all.as_array().unwrap().iter().find(|summary| summary["job"] == job);
+        summary.unwrap()["settled"].as_u64().unwrap()
+    }
+
+    fn members(&self) -> Vec<Value> {
+        self.polity("cluster status --json").ok().json()["members"].as_array().unwrap().clone()
+    }
+}
+
+impl Drop for LoginNode {
+    fn drop(&mut self) {
+        // Waiting closes its stdin.
+        let _ended = self.slurm.wait();
+        if std::thread::panicking() {
+            let logs = self.run("sh", "-c tail\t-n20\tslurm/*.log\towner-1/slurm-default/*.log");
+            eprintln!("{}", logs.out);
+        }
+    }
+}
+
+fn says(value: &Value, part: &str) -> bool {
+    value.as_str().is_some_and(|text| text.contains(part))
+}
+
+#[test]
+fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(dir.join("count.wasm"), wat::parse_str(COUNT).unwrap()).unwrap();
+    let params = protocol::Params { rules: protocol::RULES, ..fast_blocks() };
+    let data = found(dir, 1, 1, params).remove(0);
+    let login = LoginNode::start(dir);
+    let node = login.up(&data);
+    login.polity("node cordon").ok();
+
+    let refused = login.polity("slurm add --max 2 -- --partition nope --time 5");
+    assert!(refused.code != Some(0) && refused.err.contains("nope"), "{}", refused.err);
+    let words: Vec<_> = refused.err.split_whitespace().collect();
+    assert!(words.join(" ").contains("Invalid partition name specified"), "{}", refused.err);
+    login.polity("slurm add --max 2 --idle 2s -- -p short --time 9 -c 1 --mem 600").ok();
+    let too_long = login.submit("--wall 1h");
+    login.allocator_when("advice about the walltime", |it| says(&it["next"], "--wall 8m"));
+    assert!(login.slurm_jobs().is_empty());
+    login.polity(&format!("job cancel {too_long}")).ok();
+
+    // A queued allocation shows Slurm no secret, and outlives its node.
+    login.set_partition("DOWN");
+    let job = login.submit("--wall 1m");
+    let is_queued = |it: &Value| says(&it["allocations"][0]["slurm_state"], "PENDING");
+    let queued = login.allocator_when("a queued allocation", is_queued);
+    let first = queued["allocations"][0]["slurm_job"].as_str().unwrap();
+    let name = login.run("squeue", "-h -o %j").ok().out;
+    let secrets = data.join("slurm-default").join(name.trim());
+    let invitation = fs::read_to_string(secrets.join("invitation")).unwrap();
+    let script = login.run("scontrol", &format!("write batch_script {first} -")).ok().out;
+    let shown = script + &login.run("scontrol", "show job").ok().out;
+    assert!(shown.contains("--join") && !shown.contains(&invitation), "{shown}");
+    node.kill();
+    let _node = login.up(&data);
+    login.allocator_when("the same allocation", |it| says(&it["reason"], "queued or starting"));
+    assert_eq!(login.slurm_jobs(), [first]);
+
+    login.set_partition("UP");
+    until("a first result", || (login.settled(&job) > 0).then_some(()));
+    let members = login.members();
+    login.run("scancel", first).ok();
+    let workers = members.iter().filter(|it| it["worker"] == true && it["votes"] == false);
+    assert!(members.len() > 1 && workers.count() == members.len() - 1, "{members:?}");
+    assert!(!secrets.exists());
+    until("all results", || (login.settled(&job) == TASKS as u64).then_some(()));
+    let is_empty = |it: &Value| it["allocations"].as_array().is_some_and(Vec::is_empty);
+    assert_eq!(login.allocator_when("the end of all allocations", is_empty)["failures"], 0);
+    until("an empty squeue", || login.slurm_jobs().is_empty().then_some(()));
+    assert_eq!(login.members().len(), 1);
+    assert_eq!(login.polity("node list --json").ok().json().as_array().unwrap().len(), 1);
+
+    // Results and receipt outlast their executors.
+    login.polity(&format!("job get {job} -o out")).ok();
+    login.polity("verify out/receipt.polity").ok();
+    let receipt = protocol::Receipt::decode(&fs::read(dir.join("out/receipt.polity")).unwrap());
+    let report = receipt.unwrap().verify(None).unwrap();
+    let executors: BTreeSet<_> = report.settled.values().map(|task| task.executors[0].0).collect();
+    assert!(report.settled.len() == TASKS && executors.len() > 1, "{executors:?}");
+
+    login.set_partition("DRAIN");
+    login.submit("--wall 1m");
+    let paused = login.allocator_when("a pause", |it| it["state"] == "paused");
+    assert!(says(&paused["last_failure"], "Required partition not available"), "{paused}");
+    assert!(login.polity("doctor --json").out.contains("polity slurm resume default"));
+    login.set_partition("DOWN");
+    login.polity("slurm resume").ok();
+    until("another allocation", || (!login.slurm_jobs().is_empty()).then_some(()));
+    assert_eq!(login.polity("slurm remove --json").ok().out.trim(), "[]");
+    assert!(login.slurm_jobs().is_empty() && !data.join("slurm-default").exists());
+}
