@@ -44,6 +44,7 @@ pub mod request;
 mod scheduling_status;
 mod service;
 pub mod slurm;
+pub mod snapshot_record;
 mod status;
 mod storage;
 mod task_result;

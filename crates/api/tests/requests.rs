@@ -26,10 +26,10 @@ use api::request::{
         ListGrants, ListInvitations, ListJobs, ListNodeTasks, ListNodes, ListObjects, ListPins,
         ListPrograms, ListProtected, ListRecords, ListRecoveries, ListResults, ListSanctions,
         ListServices, LocateContent, LocateObject, MergeRecord, NameProgram, OrderCommand,
-        OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveLog, ProveName, RemoveEdgeDevice,
-        RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob,
-        ResumeJob, RevokeGrant, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
-        StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
+        OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName,
+        RemoveEdgeDevice, RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner,
+        RemoveTpm, RepeatJob, ResumeJob, RevokeGrant, RunService, SearchNames, SetFaults,
+        SetKeySchedule, SetName, StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
     },
     visit_requests,
 };
@@ -343,6 +343,7 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "GET /v1/proofs/name?name=a&challenge=DIGEST",
             "",
         ),
+        (ProveKey { key: "a".into(), challenge: None }.into_any(), "GET /v1/proofs/key?key=a", ""),
         (
             ProveLog { from: Some(1), to: None, challenge: None }.into_any(),
             "GET /v1/proofs/log?from=1",

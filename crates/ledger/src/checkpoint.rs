@@ -37,8 +37,12 @@ impl CheckpointTracking {
     }
 }
 
+pub(crate) fn content_digest(content: &[u8]) -> Digest {
+    Digest::of("polity checkpoint content", &[content])
+}
+
 fn digest(root: &Digest, content: &[u8]) -> Digest {
-    let content = Digest::of("polity checkpoint content", &[content]);
+    let content = content_digest(content);
     Digest::of("polity checkpoint", &[root.as_bytes(), content.as_bytes()])
 }
 

@@ -6,15 +6,19 @@
 
 use crate::{
     Ledger, Quota, Refusal,
+    checkpoint::content_digest,
     trie::{Expires, Trie},
 };
 use identity::{Digest, PublicKey, Signed, canonical};
 use protocol::{
     Height, Time,
+    catalog::Name,
     kv::{
         Consistency, Entries, Entry, KV_RULES, KvTx, LedgerWrite, Limits, Operation, Outcome,
         Prefixes, Refresh, Rejection, Table, View,
     },
+    merkle::{self, Inclusion},
+    proofs::{ChallengeAnswer, ChallengePath, Freshness, KeyPath, Refreshed, TablePath},
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -60,13 +64,6 @@ struct Decided {
     expires: Time,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Refreshed {
-    refresh: Refresh,
-    height: Height,
-}
-
 /// What a state of the ledger shows of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteStatus {
@@ -85,15 +82,17 @@ impl Expires for KvTable {
         NEVER
     }
 
-    /// The root of the entries, then a digest of everything else.
+    /// The roots of the entries and of the prefixes, then a digest of everything else.
     fn hashed_bytes(&self) -> Vec<u8> {
-        let rest = (self.table.state(), &self.prefixes, self.routes, &self.decisions);
-        let rest = Digest::of("polity kv table", &[&canonical::encode(&rest)]);
-        [self.table.entries().0.root().0, rest.0].concat()
+        [self.table.entries().0.root().0, self.prefixes_root().0, self.rest_digest().0].concat()
     }
 }
 
 impl Expires for Entry {
+    fn hashed_bytes(&self) -> Vec<u8> {
+        self.digest().0.to_vec()
+    }
+
     fn expires(&self) -> Time {
         NEVER
     }
@@ -196,6 +195,35 @@ impl KvTable {
         self.table.state().size_bytes + self.prefixes.size_bytes() + decisions
     }
 
+    fn prefix_leaves(&self) -> impl Iterator<Item = Vec<u8>> {
+        self.prefixes.iter().map(|prefix| canonical::encode(&prefix))
+    }
+
+    fn prefixes_root(&self) -> Digest {
+        merkle::root(self.prefix_leaves())
+    }
+
+    fn rest_digest(&self) -> Digest {
+        let rest = (self.table.state(), self.routes, &self.decisions);
+        Digest::of("polity kv table", &[&canonical::encode(&rest)])
+    }
+
+    fn path_to(&self, key: &str) -> TablePath {
+        let (entries, place) = (&self.table.entries().0, Entry::path(key));
+        let leaves: Vec<_> = self.prefix_leaves().collect();
+        let found = self.prefixes.iter().enumerate().find(|(_, it)| key.starts_with(it.0));
+        let prefix = found.and_then(|(at, (prefix, consistency))| {
+            Some((prefix.to_owned(), consistency, Inclusion::of(&leaves, at)?))
+        });
+        TablePath {
+            entry: entries.get(&place).cloned(),
+            entries: entries.path_to(&place),
+            prefix,
+            prefixes_root: self.prefixes_root(),
+            rest: self.rest_digest(),
+        }
+    }
+
     fn apply(&mut self, write: &LedgerWrite, time: Time, limit_bytes: u64) -> Outcome {
         let LedgerWrite { id, operation, is_prepared, acknowledged, .. } = write;
         self.table.end_leases(time);
@@ -271,6 +299,37 @@ impl Ledger {
     /// The prefixes, keys and locks of an owner.
     pub fn kv_table(&self, owner: &PublicKey) -> KvTable {
         self.kv.owners.get(&Digest(owner.0)).cloned().unwrap_or_default()
+    }
+
+    /// The path from a key to the state root of the last block. `None` if the state has nothing about
+    /// keys, or lacks the refresh of `answer`. At a checkpoint this encodes the whole state.
+    pub fn key_path(
+        &self,
+        owner: PublicKey,
+        key: Name,
+        answer: Option<ChallengeAnswer>,
+    ) -> Option<KeyPath> {
+        let kv = Some(&self.kv).filter(|kv| !kv.is_empty())?;
+        let freshness = match answer {
+            None => Freshness::Unchallenged(kv.refreshes.root()),
+            Some(answer) => {
+                let node = Digest(answer.node.0);
+                let refreshed =
+                    *kv.refreshes.get(&node).filter(|it| it.refresh.nonce == answer.nonce())?;
+                let refreshes = kv.refreshes.path_to(&node);
+                Freshness::Answered(Box::new(ChallengePath { answer, refreshed, refreshes }))
+            }
+        };
+        Some(KeyPath {
+            table: kv.owners.get(&Digest(owner.0)).map(|table| table.path_to(key.as_str())),
+            owners: kv.owners.path_to(&Digest(owner.0)),
+            outcomes_root: kv.outcomes.root(),
+            rest_root: self.root_without_kv(),
+            checkpoint: self.checkpoint().map(|it| content_digest(&it.content)),
+            owner,
+            key,
+            freshness,
+        })
     }
 
     pub fn write_status(&self, owner: &PublicKey, write: &LedgerWrite) -> WriteStatus {

@@ -393,6 +393,15 @@ impl Ledger {
     /// The state root in the header. The beacon, the height and the validators are separate fields
     /// of the header.
     pub(crate) fn root(&self) -> Digest {
+        let rest = self.root_without_kv();
+        if self.kv.is_empty() {
+            return rest;
+        }
+        // The last part has the shortest path from the root, which proofs of keys follow.
+        Digest::of("polity state and kv", &[rest.as_bytes(), self.kv.root().as_bytes()])
+    }
+
+    pub(crate) fn root_without_kv(&self) -> Digest {
         // A part counts only while it has content, so that the roots under older rules stay the same.
         let mut root = self.root_without_fleet();
         let mut add =
@@ -402,10 +411,6 @@ impl Ledger {
         }
         if !self.catalog.is_empty() {
             add("polity state and catalog", self.catalog.root());
-        }
-        // The last part has the shortest path from the root, which proofs of keys follow.
-        if !self.kv.is_empty() {
-            add("polity state and kv", self.kv.root());
         }
         root
     }

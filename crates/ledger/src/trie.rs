@@ -7,7 +7,7 @@
 //! order their entries were added.
 
 use identity::{Digest, Hasher, canonical};
-use protocol::Time;
+use protocol::{Time, proofs::TriePath};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::{Arc, OnceLock};
 
@@ -78,6 +78,24 @@ impl<V: Expires> Trie<V> {
             }
         }
         None
+    }
+
+    /// The path that shows the value of a key, or its absence.
+    pub(crate) fn path_to(&self, key: &Digest) -> TriePath {
+        let (mut path, mut node) = (TriePath::default(), self.root_node.as_ref());
+        while let Some(Node::Branch(branch)) = node {
+            let index = child_index(key, path.branches.len());
+            let mut roots = branch.children.each_ref().map(|child| child.as_ref().map(Node::root));
+            roots[index] = None;
+            path.branches.push(roots);
+            node = branch.children[index].as_ref();
+        }
+        if let Some(Node::Leaf(leaf)) = node
+            && leaf.key != *key
+        {
+            path.neighbour = Some((leaf.key, leaf.value.hashed_bytes().into()));
+        }
+        path
     }
 
     /// Inserts or replaces the value of a key.
@@ -364,6 +382,30 @@ mod tests {
             if let Some((model, trie, root)) = copy {
                 prop_assert!(trie.iter().eq(&model));
                 prop_assert_eq!((trie.root(), rebuilt(&model).root()), (root, root));
+            }
+        }
+
+        #[test]
+        fn a_path_shows_the_value_or_the_absence_of_a_key_and_nothing_else(
+            content in vec((prop_oneof![0u16..24, 0x300u16..0x310], 0u64..40), 0..12),
+        ) {
+            let all: Vec<_> = content.into_iter().map(|(n, time)| (key(n), Time(time))).collect();
+            // Absent keys end in an empty trie, at a free child, or at another leaf.
+            for count in [0, 1, all.len()] {
+                let trie = rebuilt(&all.iter().copied().take(count).collect());
+                let root = Some(trie.root());
+                for wanted in [0, 7, 23, 0x305, 0x400, 0xf000].map(key) {
+                    let (path, value) = (trie.path_to(&wanted), trie.get(&wanted));
+                    let value = value.map(Expires::hashed_bytes);
+                    prop_assert_eq!(path.root(&wanted, value.as_deref()), root);
+                    prop_assert_ne!(path.root(&wanted, Some(b"other".as_slice())), root);
+                    if let Some(value) = value {
+                        prop_assert_ne!(path.root(&wanted, None), root);
+                        let neighbour = Some((wanted, value.into()));
+                        let own = TriePath { neighbour, ..path };
+                        prop_assert_eq!(own.root(&wanted, None), None);
+                    }
+                }
             }
         }
 

@@ -767,6 +767,14 @@ requests! {
         #[serde(default, skip_serializing_if = "Option::is_none")] challenge: Option<Digest>,
     } -> Bytes as Raw, Read, "GET", "/v1/proofs" "/name";
 
+    /// Writes the proof of a ledger or hybrid key's value, or of its absence, as of a new block.
+    /// [`Code::Refused`] for keys of other consistencies.
+    ProveKey {
+        key: String,
+        /// Random bytes from the verifier, which show that the block is new.
+        #[serde(default, skip_serializing_if = "Option::is_none")] challenge: Option<Digest>,
+    } -> Bytes as Raw, Read, "GET", "/v1/proofs" "/key";
+
     /// Writes the proof of the entries `from` to `to` of the cluster's log, which a majority of its
     /// voters sign. An end that is left out reaches as far as their logs do. [`Code::Expired`] if a
     /// snapshot has replaced an entry, and [`Code::NotFound`] if one is not committed.

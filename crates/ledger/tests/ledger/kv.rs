@@ -10,6 +10,7 @@ use protocol::{
         Action, Change, Consistency, KV_RULES, KvTx, LedgerWrite, Limits, MAX_CHANGES, Operation,
         Outcome, Refresh, Rejection,
     },
+    proofs::ChallengeAnswer,
 };
 
 fn name(text: &str) -> Name {
@@ -202,4 +203,39 @@ fn refreshes_use_no_quota_and_do_not_grow_the_state() {
     assert!(has_keys(&polity.ledger));
     polity.block_at(polity.time().after_ms(Refresh::LIFETIME_MS), Vec::new());
     assert!(!has_keys(&polity.ledger), "empty state stays out of snapshots and checkpoints");
+}
+
+#[test]
+fn paths_of_keys_lead_to_the_state_root_also_at_a_checkpoint() {
+    let mut polity = with_prefix();
+    apply(&mut polity, 1, create("c", Consistency::Cluster)).unwrap();
+    apply(&mut polity, 1, write(set("a/gone", 1))).unwrap();
+    apply(&mut polity, 1, write(Change::new(name("a/gone"), Action::Remove))).unwrap();
+    apply(&mut polity, 1, write(set("a/x", 3))).unwrap();
+    let answer =
+        ChallengeAnswer { node: public(101), challenge: Digest([7; 32]), salt: Digest([8; 32]) };
+    assert_eq!(polity.ledger.key_path(public(1), name("a/x"), Some(answer)), None);
+    let refresh = Refresh { nonce: answer.nonce(), issued: polity.time() };
+    polity.block(vec![signed(&polity, 101, KvTx::Refresh(refresh))]);
+    let check = |ledger: &Ledger, answer: Option<ChallengeAnswer>| {
+        for (owner, text, is_present, is_on_ledger) in [
+            (1, "a/x", true, true),
+            (1, "a/gone", false, true),
+            (1, "a/never", false, true),
+            (1, "c/x", false, false),
+            (1, "b/x", false, false),
+            (2, "a/x", false, false),
+            (2, ".recorded/x", false, true),
+        ] {
+            let path = ledger.key_path(public(owner), name(text), answer).unwrap();
+            assert_eq!(path.state_root(), Some(ledger.tip().state_root), "{text}");
+            assert_eq!(path.entry().is_some(), is_present, "{text}");
+            assert_eq!(path.consistency().is_some(), is_on_ledger, "{text}");
+        }
+    };
+    check(&polity.ledger, Some(answer));
+    while !polity.ledger.is_checkpoint() {
+        polity.block(Vec::new());
+    }
+    check(&polity.ledger, None);
 }

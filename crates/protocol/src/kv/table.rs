@@ -38,6 +38,11 @@ impl Entry {
         Digest::of("polity kv key", &[key.as_bytes()])
     }
 
+    /// What stands for the entry in that trie, so that a proof need not show a neighbour's value.
+    pub fn digest(&self) -> Digest {
+        Digest::of("polity kv entry", &[&identity::canonical::encode(self)])
+    }
+
     pub(super) fn size_bytes(&self) -> u64 {
         entry_bytes(&self.key, self.value.as_ref())
     }

@@ -3,18 +3,24 @@
 //! A [`NameProof`] is one node's word, and a [`LogProof`] one owner's. Both show with [`ProvenMembers`]
 //! whose nodes signed them. A [`PossessionProof`] needs nobody's word, and the crate `possession` checks
 //! it. Each proof can answer a challenge: 32 random bytes that its verifier chose.
+//!
+//! A [`KeyProof`] is the word of the validators.
 
 mod error;
+mod key;
 mod log;
 mod members;
 mod name;
 mod possession;
+mod trie_path;
 
 pub use self::possession::{DataCommitment, PossessionProof};
 pub use error::InvalidProof;
+pub use key::{ChallengeAnswer, ChallengePath, Freshness, KeyPath, KeyProof, Refreshed, TablePath};
 pub use log::{LogProof, LogRange, LogReply, LogRequest, LogStatement, MAX_LOG_ENTRIES};
 pub use members::{CheckedMembers, ProvenMembers};
 pub use name::{CatalogPath, CatalogStatement, NameProof};
+pub use trie_path::TriePath;
 
 use crate::encoding::checksummed_file::{self, FileError};
 use identity::Digest;
@@ -33,6 +39,7 @@ pub enum ProofFile {
     Log(Box<LogProof>),
     Commitment(DataCommitment),
     Possession(PossessionProof),
+    Key(Box<KeyProof>),
 }
 
 impl ProofFile {

@@ -398,6 +398,7 @@ fn proof(bytes: &[u8]) -> bool {
     assert_eq!(file.encode(), bytes);
     match file {
         ProofFile::Name(proof) => proof.verify(None, None).is_ok(),
+        ProofFile::Key(proof) => proof.verify(None, None).is_ok(),
         ProofFile::Log(proof) => proof.verify(None, None).is_ok(),
         ProofFile::Commitment(_) | ProofFile::Possession(_) => true,
     }
