@@ -37,15 +37,42 @@ pub(crate) struct Refreshes {
     finished: Mutex<u64>,
 }
 
+pub(crate) fn no_block() -> ApiError {
+    let message = "this needs a new block, and this node got none from the validators";
+    ApiError::new(Code::Unavailable, message).next(SEE_DOCTOR)
+}
+
 impl Kv {
     /// A state of the ledger with every block that was final anywhere when this call began.
     pub(crate) async fn fresh_ledger(&self) -> Result<Arc<Ledger>, ApiError> {
         self.home().require_rules(KV_RULES).await?;
-        timeout(QUORUM_TIMEOUT, self.join_refresh()).await.map_err(|_| {
-            let message = "this needs a new block, and this node got none from the validators";
-            ApiError::new(Code::Unavailable, message).next(SEE_DOCTOR)
-        })??;
+        timeout(QUORUM_TIMEOUT, self.join_refresh()).await.map_err(|_| no_block())??;
         Ok(self.home().chain.ledger())
+    }
+
+    /// A state of the ledger in which this node's last refresh has this nonce.
+    pub(crate) async fn ledger_with_nonce(
+        &self,
+        nonce: identity::Digest,
+    ) -> Result<Arc<Ledger>, ApiError> {
+        self.home().require_rules(KV_RULES).await?;
+        let refreshed = async {
+            let Refreshes { started, finished } = &self.refreshes;
+            let mut finished = finished.lock().await;
+            let number = started.fetch_add(1, SeqCst) + 1;
+            self.submit_refresh(nonce).await;
+            *finished = number;
+            self.home().chain.ledger()
+        };
+        timeout(QUORUM_TIMEOUT, refreshed).await.map_err(|_| no_block())
+    }
+
+    async fn submit_refresh(&self, nonce: identity::Digest) {
+        let (me, clock) = (self.context.me(), &self.home().clock);
+        let next = |ledger: &Ledger| decision::refresh(ledger, &me, nonce, clock.now());
+        let is_final =
+            |ledger: &Ledger| ledger.last_refresh(&me).is_some_and(|last| last.nonce == nonce);
+        self.submit_until(next, is_final).await;
     }
 
     async fn join_refresh(&self) -> Result<(), ApiError> {
@@ -55,11 +82,7 @@ impl Kv {
         let mut finished = finished.lock().await;
         if *finished < needed {
             let number = started.fetch_add(1, SeqCst) + 1;
-            let (me, nonce, clock) = (self.context.me(), random_id()?, &self.home().clock);
-            let next = |ledger: &Ledger| decision::refresh(ledger, &me, nonce, clock.now());
-            let is_final =
-                |ledger: &Ledger| ledger.last_refresh(&me).is_some_and(|last| last.nonce == nonce);
-            self.submit_until(next, is_final).await;
+            self.submit_refresh(random_id()?).await;
             *finished = number;
         }
         Ok(())

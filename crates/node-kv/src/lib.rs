@@ -14,6 +14,7 @@ mod holds;
 mod ledger_txs;
 mod locks;
 mod prefixes;
+mod proofs;
 mod reads;
 mod route;
 mod watch;
@@ -25,7 +26,7 @@ use api::{
     kv::Consistency,
     request::list::{
         AcquireLock, ChangeSet, CommitKeys, CreatePrefix, GetKey, GetSet, ListHolds, ListKeys,
-        ListPrefixes, ReleaseLock, RemoveKey, RemovePrefix, RenewLock, SetKey, WatchKeys,
+        ListPrefixes, ProveKey, ReleaseLock, RemoveKey, RemovePrefix, RenewLock, SetKey, WatchKeys,
     },
 };
 use futures::FutureExt;
@@ -57,6 +58,7 @@ impl Capability for Kv {
         routes.on(|kv, it: CreatePrefix, call| kv.create_prefix(call.caller, it).boxed());
         routes.on(|kv, it: RemovePrefix, call| kv.remove_prefix(call.caller, it).boxed());
         routes.on(|kv, it: GetKey, _| kv.get_key(it).boxed());
+        routes.on(|kv, it: ProveKey, _| kv.prove_key(it).boxed());
         routes.on(|kv, it: SetKey, call| kv.set_key(call.caller, it).boxed());
         routes.on(|kv, it: RemoveKey, call| kv.remove_key(call.caller, it).boxed());
         routes.on(|kv, it: ListKeys, _| kv.list_keys(it).boxed());

@@ -1,4 +1,4 @@
-//! `polity proof`: writes files with which others check a name, a cluster's log, or that you have data.
+//! `polity proof`: writes files with which others check a key, a name, a log, or that you have data.
 
 use super::{Context, verify};
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
 };
 use api::request::{
     Request, call,
-    list::{ProveLog, ProveName},
+    list::{ProveKey, ProveLog, ProveName},
 };
 use bytes::Bytes;
 use client::{
@@ -35,12 +35,21 @@ Anybody checks such a file with 'polity verify', without a node. The report says
 what it proves, by whose word, as of when, and what it does not prove.
 
 Examples:
+  polity proof key run/limit -o limit.proof
   polity proof name weather/2013 -o name.proof
   polity proof log 100..200 -o log.proof
   polity proof commit trial/ -o trial.commitment
   polity proof challenge
   polity proof possession trial/ --commitment trial.commitment \\
       --challenge CHALLENGE -o trial.proof";
+
+const AFTER_KEY: &str = "\
+The validators sign a new block, and the proof leads from the key to that block.
+Only ledger and hybrid keys are on the ledger.
+
+Examples:
+  polity proof key run/limit -o limit.proof
+  polity proof key ana/run/limit --challenge CHALLENGE -o limit.proof";
 
 const AFTER_NAME: &str = "\
 The proof has the entry as its owner's node signed it, and your node's word that
@@ -95,6 +104,14 @@ Examples:
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = AFTER)]
 pub(super) enum Command {
+    /// Prove the value of a key on the ledger, or its absence
+    #[command(after_help = AFTER_KEY)]
+    Key {
+        /// A key of yours, or OWNER/KEY
+        key: String,
+        #[command(flatten)]
+        options: NodeProofOptions,
+    },
     /// Prove what a name stands for
     #[command(after_help = AFTER_NAME)]
     Name {
@@ -177,13 +194,16 @@ impl FromStr for EntryRange {
 
 impl Command {
     pub(super) fn is_made_by_node(&self) -> bool {
-        matches!(self, Self::Name { .. } | Self::Log { .. })
+        matches!(self, Self::Key { .. } | Self::Name { .. } | Self::Log { .. })
     }
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
     let out = context.out;
     match command {
+        Command::Key { key, options } => {
+            fetch(|challenge| ProveKey { key, challenge }, options, context).await?;
+        }
         Command::Name { name, options } => {
             fetch(|challenge| ProveName { name, challenge }, options, context).await?;
         }

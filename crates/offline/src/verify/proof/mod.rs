@@ -79,6 +79,7 @@ impl ProofCheck {
             // A genuine proof of something else must not pass for one of possession.
             (Ok(_), Some(_)) => Err(InvalidProof::WrongCommitment),
             (Ok(ProofFile::Name(proof)), None) => signed::check_name(&proof, *challenge, pins),
+            (Ok(ProofFile::Key(proof)), None) => signed::check_key(&proof, *challenge, pins),
             (Ok(ProofFile::Log(proof)), None) => signed::check_log(&proof, *challenge, pins),
             (Ok(ProofFile::Commitment(found)), None) => {
                 let message = format!(

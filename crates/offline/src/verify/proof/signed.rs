@@ -1,4 +1,4 @@
-//! The reports on proofs that nodes sign: a name, and a range of a cluster's log.
+//! The reports on proofs that nodes sign: a key, a name, and a range of a cluster's log.
 
 use super::{ProofReport, escaped_row};
 use crate::{
@@ -14,9 +14,55 @@ use crate::{
 use identity::Digest;
 use protocol::{
     Time, Warning,
-    proofs::{CheckedMembers, InvalidProof, LogProof, NameProof, ProvenMembers},
+    kv::Consistency,
+    proofs::{CheckedMembers, InvalidProof, KeyProof, LogProof, NameProof, ProvenMembers},
 };
 use serde_json::{Value, json};
+
+const MEMBERSHIP: &str = "that a node was still a member when it signed";
+const SIGNERS_CLOCK: &str = "the signer's clock";
+
+pub(super) fn check_key(
+    proof: &KeyProof,
+    challenge: Option<Digest>,
+    pins: &NetworkPins,
+) -> Result<ProofReport, InvalidProof> {
+    let (pin, pinned_by) = pins.choose(proof.members.genesis.network());
+    let (members, consistency) = proof.verify(pin, challenge)?;
+    let KeyProof { header, certificate, path, .. } = proof;
+    let names = names_in(&proof.members);
+    let version = path.entry().map_or(0, |entry| entry.version);
+    let bytes = path.entry().and_then(|entry| entry.value.as_deref());
+    let value = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
+    let base64 = bytes.filter(|_| value.is_none()).map(|bytes| data_encoding::BASE64.encode(bytes));
+    let mut rows =
+        vec![escaped_row("Key", &format!("{} of {}", path.key, names.owner(&path.owner)))];
+    rows.extend(value.map(|value| escaped_row("Value", value)));
+    rows.extend(base64.as_deref().map(|value| row("Base64", value)));
+    let state = if bytes.is_some() { "had this value" } else { "was absent" };
+    let signers = text::plural(certificate.signatures.len(), "validator");
+    rows.extend([
+        row("Version", &version.to_string()),
+        row("Proven", &format!("this {consistency} key {state} after block {}", header.height.0)),
+        row("Word of", &format!("a quorum: {signers} signed that block")),
+    ]);
+    let json = json!({
+        "kind": "key", "owner": path.owner, "owner_name": names.name(&path.owner), "key": path.key,
+        "present": bytes.is_some(), "value": value, "base64": base64, "version": version,
+        "consistency": consistency, "height": header.height, "block": header.digest(),
+    });
+    let mut not_proven = vec![
+        "what the key held before that block, or holds now",
+        "that a value is true: the owner can write anything",
+        "anything, if a quorum of the signers lies, also after others have replaced them",
+    ];
+    if consistency == Consistency::Hybrid {
+        not_proven.push("that no node has a provisional write of this key");
+    }
+    let signing =
+        Signing { file: &proof.members, members, pinned_by, time: header.time, challenge };
+    Ok(signing.report("the validators' clocks", rows, json, not_proven))
+}
 
 pub(super) fn check_name(
     proof: &NameProof,
@@ -60,10 +106,11 @@ pub(super) fn check_name(
          the ledger",
         "that this is the highest version of the name",
         "that anybody has the content",
+        MEMBERSHIP,
     ];
     let signing =
         Signing { file: &proof.members, members, pinned_by, time: statement.time, challenge };
-    Ok(signing.report(rows, json, not_proven))
+    Ok(signing.report(SIGNERS_CLOCK, rows, json, not_proven))
 }
 
 pub(super) fn check_log(
@@ -99,10 +146,11 @@ pub(super) fn check_log(
         "what the entries say: the file has only their digests",
         "that the owner is honest: its machines can sign any log and any list of voters, but two \
          proofs of one cluster with different digests for an entry show the lie",
+        MEMBERSHIP,
     ];
     let time = proof.statements.iter().map(|it| it.payload.time).min().unwrap_or_default();
     let signing = Signing { file: &proof.members, members, pinned_by, time, challenge };
-    Ok(signing.report(rows, json, not_proven))
+    Ok(signing.report(SIGNERS_CLOCK, rows, json, not_proven))
 }
 
 fn names_in(members: &ProvenMembers) -> OwnerNames {
@@ -123,6 +171,7 @@ impl Signing<'_> {
     /// Completes the parts of a report that depend on the kind of proof.
     fn report(
         self,
+        clock: &str,
         mut rows: Vec<String>,
         mut json: Value,
         mut not_proven: Vec<&'static str>,
@@ -131,13 +180,12 @@ impl Signing<'_> {
         let breaks = breaks::of(&file.genesis, &file.hand_overs);
         let fresh = if challenge.is_some() { ", and after you chose your challenge" } else { "" };
         let when = text::format_time(time);
-        rows.push(row("As of", &format!("{when} by the signer's clock{fresh}")));
+        rows.push(row("As of", &format!("{when} by {clock}{fresh}")));
         rows.extend(network_lines("Network", members.network, pinned_by.as_deref()));
         rows.extend(breaks.iter().map(Break::row));
         let warns = |warning| members.warnings.contains(&warning);
         let limits = [
             (challenge.is_none(), "that the proof is recent: for that, use --challenge"),
-            (true, "that a node was still a member when it signed"),
             (
                 file.membership.is_some() && warns(Warning::NoFaultTolerance),
                 "whose nodes these are, if a validator lies: the validators were too few to outvote it",
