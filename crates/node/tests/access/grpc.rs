@@ -4,7 +4,7 @@
 use super::tokens::{Holder, token_of};
 use crate::{
     storage::TestNetwork,
-    test_network::{CommandOutput, api_client::ApiClient, free_port, grpc_tools, polity, program},
+    test_network::{CommandOutput, api_client::ApiClient, free_port, grpc_tools, program},
 };
 use api::request::list::RevokeGrant;
 use client::data::DataDir;
@@ -49,7 +49,7 @@ fn grpcio_runs_a_job_to_its_receipt_and_every_call_has_the_rights_of_its_token()
     let standing = run(python().args(["-c", include_str!("../grpc/client.py")]).envs(variables));
     let standing = standing.ok().out;
     assert_eq!(fs::read(dir.join("out/a.txt")).unwrap(), b"text");
-    let verified = polity(&dir, &["verify", "out", "--data", node.data.to_str().unwrap()]).ok();
+    let verified = node.polity(&["verify", "out"]).ok();
     assert!(verified.out.contains("OK"), "{}", verified.out);
 
     let log = node.log();
@@ -74,6 +74,7 @@ fn grpcio_runs_a_job_to_its_receipt_and_every_call_has_the_rights_of_its_token()
     curl.current_dir(&dir).args(["-s", "--noproxy", "*", "--http2", "--cacert", "owner.pem"]);
     curl.args(["-o", "/dev/null", "-w", "%{http_version} %{http_code}"]);
     assert_eq!(run(curl.arg(format!("https://{tls}/v1/docs"))).ok().out, "1.1 200");
+    assert!(run(curl.arg("--http1.0")).ok().out.ends_with(" 200"));
 
     let job = format!("{{\"job\": \"{}\"}}", standing.trim());
     let mut watch = grpcurl(&["-plaintext", "-d", &job, &plain, "polity.v1.Jobs/WatchJob"]);

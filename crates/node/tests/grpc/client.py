@@ -66,10 +66,11 @@ def run_job(channel: Any) -> tuple[str, str]:
     (result,) = jobs.ListResults(pb.ListResultsRequest(job=job), metadata=OWNER).results
     assert result.outcome.end.succeeded, result
 
-    Path("out").mkdir()
-    for output in result.outcome.outputs:
-        content = files.GetFile(pb.FileRequest(cid=output.cid), metadata=OWNER)
-        Path("out", output.path).write_bytes(content.data)
+    Path("out/.polity/stdout").mkdir(parents=True)
+    cids = {output.path: output.cid for output in result.outcome.outputs}
+    cids[f".polity/stdout/{result.name}"] = result.outcome.stdout_cid
+    for path, cid in cids.items():
+        Path("out", path).write_bytes(files.GetFile(pb.FileRequest(cid=cid), metadata=OWNER).data)
     receipt = jobs.GetReceipt(pb.GetReceiptRequest(job=job), metadata=OWNER)
     Path("out/receipt.polity").write_bytes(joined(receipt))
     return job, program
@@ -117,7 +118,7 @@ def use_keys(channel: Any) -> None:
     lock = keys.AcquireLock(pb.AcquireLockRequest(key="run/n", lease_ms=600_000), metadata=OWNER)
     count = pb.KeyWrite(key="run/n", add=2, fence=lock.fence)
     keys.CommitKeys(pb.CommitKeysRequest(changes=[count]), metadata=OWNER)
-    assert next(changed).value == b"2"
+    assert next(key.value for key in changed if key.version > 0) == b"2"
     keys.ReleaseLock(pb.ReleaseLockRequest(key="run/n", fence=lock.fence), metadata=OWNER)
     watch.cancel()
 
