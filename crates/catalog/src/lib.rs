@@ -10,6 +10,7 @@
 
 mod config;
 mod index;
+mod key_log;
 mod merkle;
 mod query;
 mod reconciliation;
@@ -20,6 +21,7 @@ mod state;
 mod term;
 
 pub use config::Config;
+pub use key_log::{FreeEntries, KV_NAMES, KeyLog};
 pub use query::Query;
 pub use reconciliation::{Next, Reconciliation};
 pub use record::{CheckedRecord, EntryKey};

@@ -3,6 +3,7 @@
 use crate::{
     CheckedRecord, Config, EntryKey, Refusal,
     index::{ByKey, Index},
+    key_log::{KV_NAMES, KeyLog, memory_of_entries},
     merkle::MerkleSet,
     term::{Field, Term},
 };
@@ -52,6 +53,7 @@ pub struct Catalog {
     pub(crate) keys: BTreeMap<Arc<EntryKey>, Vec<Arc<CheckedRecord>>>,
     pub(crate) index: Index,
     pub(crate) records: MerkleSet,
+    pub(crate) key_logs: BTreeMap<PublicKey, KeyLog>,
     deletions: BTreeSet<(RecordNumber, Digest)>,
     /// The memory that the records of each owner take.
     usage: BTreeMap<PublicKey, u64>,
@@ -67,6 +69,7 @@ impl Catalog {
             keys: BTreeMap::new(),
             index: Index::default(),
             records: MerkleSet::default(),
+            key_logs: BTreeMap::new(),
             deletions: BTreeSet::new(),
             usage: BTreeMap::new(),
             equivocators: BTreeSet::new(),
@@ -166,6 +169,7 @@ impl Catalog {
         is_removed: impl Fn(&CheckedRecord) -> bool,
     ) {
         let records = self.keys.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
+        let kv_bytes = key.name.as_str().starts_with(KV_NAMES).then(|| memory_of_entries(records));
         records.last().inspect(|winner| self.index.remove(winner));
         for old in records.extract_if(.., |old| is_removed(old)) {
             *self.usage.entry(key.owner).or_default() -= old.memory_bytes();
@@ -174,6 +178,10 @@ impl Catalog {
         }
         records.extend(added.cloned());
         records.sort_by(|one, other| one.rank().cmp(&other.rank()));
+        if let Some(before) = kv_bytes {
+            let log = self.key_logs.entry(key.owner).or_default();
+            log.note(key.clone(), before, memory_of_entries(records));
+        }
         match records.last() {
             Some(winner) => self.index.add(winner),
             None => drop(self.keys.remove(key)),
