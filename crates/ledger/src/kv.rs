@@ -273,7 +273,8 @@ impl KvTable {
             _ => operation.keys().iter().all(|key| match self.prefixes.find(key.as_str()) {
                 Some((_, Consistency::Ledger)) => true,
                 Some((_, Consistency::Hybrid)) => operation.is_plain_write(),
-                _ => false,
+                None => key.as_str().starts_with(Prefixes::REPLAYED) && operation.is_plain_write(),
+                Some(_) => false,
             }),
         };
         if is_routed { Ok(()) } else { Err(Rejection::Rerouted) }

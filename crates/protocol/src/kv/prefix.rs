@@ -67,6 +67,9 @@ impl Prefixes {
     pub const SNAPSHOTS: &'static str = ".snapshots/";
     /// The ledger's keys about snapshots. The name of the snapshot follows.
     pub const RECORDED: &'static str = ".recorded/";
+    /// The ledger's verdicts on provisional writes. The id of the write follows. No request reaches
+    /// these keys.
+    pub const REPLAYED: &'static str = ".replayed/";
     /// Every owner has these prefixes without creating them.
     pub const BUILT_IN: [(&'static str, Consistency); 2] =
         [(Self::SNAPSHOTS, Consistency::Cluster), (Self::RECORDED, Consistency::Ledger)];
