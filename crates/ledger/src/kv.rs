@@ -21,7 +21,7 @@ use protocol::{
     proofs::{ChallengeAnswer, ChallengePath, Freshness, KeyPath, Refreshed, TablePath},
 };
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{cmp::Ordering, sync::Arc};
 
 /// How long the outcome of a write stays after the write has expired, for a node that lags.
 const OUTCOME_KEPT_MS: u64 = 60_000;
@@ -29,6 +29,8 @@ const OUTCOME_KEPT_MS: u64 = 60_000;
 const AHEAD_MS: u64 = 60_000;
 /// What a decision takes of the quota.
 const DECISION_BYTES: u64 = 48;
+/// So many acknowledgements take as much of a block as a key with the largest value.
+const ACKNOWLEDGEMENTS_PER_KEY: usize = 32;
 const NEVER: Time = Time(u64::MAX);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +50,7 @@ pub struct KvTable {
     table: Table<TrieEntries>,
     prefixes: Arc<Prefixes>,
     routes: u64,
+    rewinds: u64,
     /// The ids and versions of applied commits that the cluster has not acknowledged, the oldest first.
     decisions: Arc<Vec<(Digest, u64)>>,
 }
@@ -73,7 +76,7 @@ pub enum WriteStatus {
     Decided(Outcome, Height),
     /// No block holds it, and none will.
     Expired,
-    /// It expired so long ago that its outcome, if it had one, is gone.
+    /// No later block will hold it, and its outcome, if it had one, is gone.
     Forgotten,
 }
 
@@ -179,6 +182,11 @@ impl KvTable {
         self.routes
     }
 
+    /// How often block time has gone back. Every write names this number.
+    pub fn rewinds(&self) -> u64 {
+        self.rewinds
+    }
+
     /// The version with which the ledger applied a commit, until the cluster acknowledges that.
     pub fn decision(&self, id: &Digest) -> Option<u64> {
         self.decisions.iter().find(|(other, _)| other == id).map(|(_, version)| *version)
@@ -204,7 +212,7 @@ impl KvTable {
     }
 
     fn rest_digest(&self) -> Digest {
-        let rest = (self.table.state(), self.routes, &self.decisions);
+        let rest = (self.table.state(), self.routes, self.rewinds, &self.decisions);
         Digest::of("polity kv table", &[&canonical::encode(&rest)])
     }
 
@@ -334,9 +342,12 @@ impl Ledger {
     }
 
     pub fn write_status(&self, owner: &PublicKey, write: &LedgerWrite) -> WriteStatus {
+        let rewinds = self.kv.owners.get(&Digest(owner.0)).map_or(0, KvTable::rewinds);
         match self.kv.outcomes.get(&outcome_key(owner, &write.id)) {
             Some(decided) => WriteStatus::Decided(decided.outcome.clone(), decided.height),
-            None if self.tip.time < write.expires() => WriteStatus::Open,
+            None if write.rewinds < rewinds => WriteStatus::Forgotten,
+            // A state from before the write's rewind has a time that says nothing about it.
+            None if write.rewinds > rewinds || self.tip.time < write.expires() => WriteStatus::Open,
             None if self.tip.time.since_ms(write.expires()) <= OUTCOME_KEPT_MS => {
                 WriteStatus::Expired
             }
@@ -347,6 +358,17 @@ impl Ledger {
     /// The last refresh of a node, for [`Refresh::LIFETIME_MS`].
     pub fn last_refresh(&self, node: &PublicKey) -> Option<Refresh> {
         self.kv.refreshes.get(&Digest(node.0)).map(|last| last.refresh)
+    }
+
+    /// The present block's time has gone back. That ends all writes that were issued before, and leases
+    /// keep their remaining time.
+    pub(crate) fn rewind_keys(&mut self, back_ms: u64) {
+        let only_owner = self.roster.owners().next().map(|(owner, _)| *owner);
+        let Some(owner) = only_owner.filter(|_| self.rules() >= KV_RULES) else { return };
+        let mut table = self.kv_table(&owner);
+        table.rewinds += 1;
+        table.table.carry_leases_over(self.tip.time.after_ms(back_ms), self.tip.time);
+        self.kv.owners.insert(Digest(owner.0), table);
     }
 
     pub(crate) fn apply_kv(
@@ -372,17 +394,22 @@ impl Ledger {
         owner: &PublicKey,
         write: &LedgerWrite,
     ) -> Result<(), Refusal> {
-        check_time(write.issued, LedgerWrite::LIFETIME_MS, AHEAD_MS, time)?;
         let (key, mut table) = (outcome_key(owner, &write.id), self.kv_table(owner));
+        match write.rewinds.cmp(&table.rewinds) {
+            Ordering::Less => return Err(Refusal::Outdated),
+            Ordering::Equal => check_time(write.issued, LedgerWrite::LIFETIME_MS, AHEAD_MS, time)?,
+            Ordering::Greater => return Err(Refusal::Early { issued: write.issued, time }),
+        }
         if self.kv.outcomes.get(&key).is_some() || table.decision(&write.id).is_some() {
             return Err(Refusal::NothingNew);
         }
-        let cost = write.operation.keys().len().max(1) as u64;
+        let acknowledgements = write.acknowledged.len() / ACKNOWLEDGEMENTS_PER_KEY;
+        let cost = (write.operation.keys().len().max(1) + acknowledgements) as u64;
         self.charge(self.account(owner), &[(Quota::KeyWrites, cost)], time)?;
         let limit_bytes = Limits::LEDGER.table_bytes.saturating_sub(self.bytes_of_others(owner));
         let outcome = table.apply(write, time, limit_bytes);
         // The version must outlive all keys, or it would be used again.
-        if table.size_bytes() == 0 && table.table.state().version == 0 {
+        if table.size_bytes() == 0 && table.table.state().version == 0 && table.rewinds == 0 {
             self.kv.remove_owner(owner);
         } else {
             self.kv.owners.insert(Digest(owner.0), table);
@@ -412,6 +439,7 @@ impl Ledger {
     ) -> Result<(), Refusal> {
         check_time(refresh.issued, Refresh::LIFETIME_MS, Refresh::LIFETIME_MS, time)?;
         let last = self.kv.refreshes.get(&Digest(node.0));
+        let last = last.filter(|last| !last.refresh.is_ahead_of(time));
         if last.is_some_and(|last| last.refresh.issued >= refresh.issued || last.height == height) {
             return Err(Refusal::Outdated);
         }

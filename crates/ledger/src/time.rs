@@ -26,11 +26,12 @@ impl Ledger {
     }
 
     /// Adjusts the state for a block at `height` whose time goes back by `back_ms`: open disputes
-    /// keep their remaining time, and all sanctions end.
+    /// and leases keep their remaining time, and all sanctions and open writes of keys end.
     pub(crate) fn go_back(&mut self, height: Height, back_ms: u64, effects: &mut Vec<Effect>) {
         if self.disputes.open() > 0 {
             self.disputes.go_back(back_ms);
         }
+        self.rewind_keys(back_ms);
         let end = Time(u64::MAX);
         if self.standing.is_over(end) {
             self.release(height, end, effects);

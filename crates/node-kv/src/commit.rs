@@ -141,6 +141,14 @@ impl Kv {
         let (mut finishing, mut submitting, mut has_refresh) = (Vec::new(), Vec::new(), false);
         for (since, write) in prepared {
             if let Some(decision) = decision::decide(&ledger, &owner, &write) {
+                if decision::may_be_dropped(&ledger, &owner, &write) {
+                    tracing::warn!(
+                        commit = %write.id,
+                        ledger_keys = ?write.operation.keys(),
+                        "aborts an old commit; if this cluster was restored from a backup, the \
+                         ledger may have applied its part, so check these keys"
+                    );
+                }
                 finishing.push(self.finish(write.id, decision));
             } else if now.0.abs_diff(since.0) >= GRACE_MS {
                 let tx = decision::next_tx(&ledger, &me, &write, now);

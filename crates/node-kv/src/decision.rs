@@ -25,7 +25,7 @@ pub(crate) fn ledger_part(
     let table = ledger.kv_table(owner);
     let acknowledged = table.decisions().rev().skip(KEPT_DECISIONS).collect();
     let write = LedgerWrite::new(id, ledger.tip().time, operation);
-    LedgerWrite { is_prepared: true, acknowledged, ..write }
+    LedgerWrite { rewinds: table.rewinds(), is_prepared: true, acknowledged, ..write }
 }
 
 /// `None` while a later block may still hold the commit.
@@ -42,6 +42,15 @@ pub(crate) fn decide(ledger: &Ledger, owner: &PublicKey, write: &LedgerWrite) ->
     }
 }
 
+/// Whether the ledger may have applied a commit and dropped that decision. Only a cluster that has lost
+/// its record of finishing the commit can be wrong to abort it.
+pub(crate) fn may_be_dropped(ledger: &Ledger, owner: &PublicKey, write: &LedgerWrite) -> bool {
+    let table = ledger.kv_table(owner);
+    ledger.write_status(owner, write) == WriteStatus::Forgotten
+        && table.decision(&write.id).is_none()
+        && table.decisions().count() >= KEPT_DECISIONS
+}
+
 /// What a node sends while a write is open. An expired write causes no block, and an idle ledger needs
 /// one to show the expiry.
 pub(crate) fn next_tx(ledger: &Ledger, node: &PublicKey, write: &LedgerWrite, now: Time) -> KvTx {
@@ -52,6 +61,8 @@ pub(crate) fn next_tx(ledger: &Ledger, node: &PublicKey, write: &LedgerWrite, no
 }
 
 pub(crate) fn refresh(ledger: &Ledger, node: &PublicKey, nonce: Digest, now: Time) -> KvTx {
-    let earliest = ledger.last_refresh(node).map_or(Time(0), |last| last.issued.after_ms(1));
-    KvTx::Refresh(Refresh { issued: ledger.next_time(now).max(earliest), nonce })
+    let time = ledger.next_time(now);
+    let last = ledger.last_refresh(node).filter(|last| !last.is_ahead_of(time));
+    let earliest = last.map_or(Time(0), |last| last.issued.after_ms(1));
+    KvTx::Refresh(Refresh { issued: time.max(earliest), nonce })
 }

@@ -93,7 +93,12 @@ impl Kv {
         &self,
         operation: Operation,
     ) -> Result<(Outcome, Height), ApiError> {
-        let issued = self.home().chain.ledger().next_time(self.home().clock.now());
+        let (mut ledger, clock) = (self.home().chain.ledger(), &self.home().clock);
+        // The block whose time goes back would end the write.
+        if ledger.next_time(clock.now()) < ledger.tip().time {
+            ledger = self.fresh_ledger().await?;
+        }
+        let issued = ledger.next_time(clock.now());
         let write = LedgerWrite::new(random_id()?, issued, operation);
         outcome_of(self.submit_write(&write, WRITE_TIMEOUT).await?)
     }
@@ -106,6 +111,12 @@ impl Kv {
         patience: Duration,
     ) -> Result<WriteStatus, ApiError> {
         let (owner, me, clock) = (self.owner()?, self.context.me(), &self.home().clock);
+        // A prepared commit stays as the cluster has logged it.
+        let rewinds = match write.is_prepared {
+            true => write.rewinds,
+            false => self.home().chain.ledger().kv_table(&owner).rewinds(),
+        };
+        let write = &LedgerWrite { rewinds, ..write.clone() };
         let next = |ledger: &Ledger| decision::next_tx(ledger, &me, write, clock.now());
         let is_closed = |ledger: &Ledger| ledger.write_status(&owner, write) != WriteStatus::Open;
         let closed = timeout(patience, self.submit_until(next, is_closed)).await;
@@ -168,7 +179,7 @@ pub(crate) fn outcome_of(status: WriteStatus) -> Result<(Outcome, Height), ApiEr
         }
         WriteStatus::Open => Err(outcome_unknown("this node got no block that decides the write")),
         WriteStatus::Forgotten => {
-            Err(outcome_unknown("this node lagged behind the ledger, or its clock is behind"))
+            Err(outcome_unknown("this node lagged behind the ledger, or a clock was wrong"))
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Commits in two phases on the real state machines, with a crash at every step.
 
 use crate::{
-    decision::{KEPT_DECISIONS, decide, ledger_part, next_tx},
+    decision::{KEPT_DECISIONS, decide, ledger_part, may_be_dropped, next_tx},
     watch::{cursor_text, parse_cursor},
 };
 use api::Code;
@@ -341,10 +341,13 @@ fn the_ledger_keeps_a_decision_until_the_cluster_has_applied_it() {
     world.now = world.now.after_ms(6 * WEEK_MS);
     world.heartbeat();
     world.restart_ledger();
+    let first = world.logged(0).unwrap();
+    assert!(!may_be_dropped(&world.ledger, &world.owner, &first));
     world.finish(0).unwrap();
     assert_eq!(world.counters(), (Some(Some("1".into())), Some("1".into())));
     commit(&mut world, 1_000);
     assert!(!decisions(&world).contains(&id(0)));
+    assert!(may_be_dropped(&world.ledger, &world.owner, &first));
 
     // A cluster that is restored to the middle of a commit learns its end, too.
     world.begin(1_001, add_one("c/n", None), add_one("l/n", None));

@@ -3,6 +3,7 @@
 use crate::fixture::{Polity, key, public};
 use identity::{Digest, Signed, canonical};
 use ledger::{CheckedTx, Ledger, Quota, Refusal, WriteStatus};
+use proptest::{collection::vec, prelude::ProptestConfig, proptest};
 use protocol::{
     InvitationKind, RULES, Time, Tx,
     catalog::Name,
@@ -12,6 +13,7 @@ use protocol::{
     },
     proofs::ChallengeAnswer,
 };
+use std::collections::BTreeMap;
 
 fn name(text: &str) -> Name {
     text.parse().unwrap()
@@ -39,7 +41,8 @@ fn signed(polity: &Polity, node: u8, tx: KvTx) -> Tx {
 
 /// A write whose id no other block has.
 fn next_write(polity: &Polity, operation: Operation) -> LedgerWrite {
-    LedgerWrite::new(polity.ledger.tip().digest(), polity.time(), operation)
+    let write = LedgerWrite::new(polity.ledger.tip().digest(), polity.time(), operation);
+    LedgerWrite { rewinds: polity.ledger.kv_table(&public(1)).rewinds(), ..write }
 }
 
 /// Puts an operation of an owner's first node into a block.
@@ -238,4 +241,94 @@ fn paths_of_keys_lead_to_the_state_root_also_at_a_checkpoint() {
         polity.block(Vec::new());
     }
     check(&polity.ledger, None);
+}
+
+#[test]
+fn a_block_time_that_goes_back_revives_no_write_and_prolongs_no_lease() {
+    let mut polity = Polity::found(1, 1, |params| params.rules = RULES);
+    apply(&mut polity, 1, create("a", Consistency::Ledger)).unwrap();
+    let refresh = |polity: &Polity| {
+        let nonce = polity.ledger.tip().digest();
+        signed(polity, 101, KvTx::Refresh(Refresh { issued: polity.time(), nonce }))
+    };
+    let (start, expired) = (polity.time(), next_write(&polity, write(set("a/x", 1))));
+    polity.block_at(start.after_ms(3_600_000), Vec::new());
+    polity.block(vec![refresh(&polity)]);
+    apply(&mut polity, 1, acquire("a/lock")).unwrap();
+    let (lagging, ahead) = (polity.ledger.clone(), next_write(&polity, write(set("a/x", 2))));
+
+    polity.block_at(start.after_ms(1_000), Vec::new());
+    for old in [expired, ahead] {
+        assert_eq!(polity.ledger.write_status(&public(1), &old), WriteStatus::Forgotten);
+        assert_eq!(polity.refusal(signed(&polity, 101, KvTx::Write(old))), Some(Refusal::Outdated));
+    }
+    let table = polity.ledger.kv_table(&public(1));
+    assert_eq!(table.view().state.locks["a/lock"].expires, polity.time().after_ms(1_000));
+    let new = next_write(&polity, write(set("a/x", 3)));
+    assert_eq!(lagging.write_status(&public(1), &new), WriteStatus::Open);
+    apply(&mut polity, 1, new.operation).unwrap();
+    assert_eq!(polity.refusal(refresh(&polity)), None);
+}
+
+#[test]
+fn acknowledgements_use_the_quota() {
+    let mut polity = with_prefix();
+    let ids = (0..LedgerWrite::MAX_DECISIONS).map(|n| Digest::of("id", &[&n.to_be_bytes()]));
+    let plain = next_write(&polity, write(set("a/x", 1)));
+    let large = LedgerWrite { acknowledged: ids.collect(), ..plain };
+    polity.block(vec![signed(&polity, 101, KvTx::Write(large))]);
+    let left = polity.ledger.quota_left(&public(1), &public(1), Quota::KeyWrites);
+    assert!(left <= Quota::KeyWrites.capacity() - 32, "{left}");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(12))]
+
+    #[test]
+    fn random_writes_match_a_map_apply_once_and_survive_a_snapshot(
+        steps in vec((0u8..7, 0u8..3, 0u64..8), 1..30),
+    ) {
+        check_random_writes(&steps);
+    }
+}
+
+/// Each step has the kind of its operation, its key, and a number for its condition.
+fn check_random_writes(steps: &[(u8, u8, u64)]) {
+    let (mut polity, mut versions, mut highest) = (with_prefix(), BTreeMap::new(), 0);
+    for &(kind, key, number) in steps {
+        let key = format!("a/{key}");
+        let operation = match kind {
+            0 => write(set(&key, 3)),
+            1 => write(Change { if_version: Some(number), ..set(&key, 1) }),
+            2 => write(Change { fence: Some(number), ..set(&key, 2) }),
+            3 => write(Change::new(name(&key), Action::Add(1))),
+            4 => write(Change::new(name(&key), Action::Remove)),
+            5 => acquire(&key),
+            _ => Operation::Release { key: name(&key), fence: number },
+        };
+        let again = signed(&polity, 101, KvTx::Write(next_write(&polity, operation.clone())));
+        match (kind, apply(&mut polity, 1, operation)) {
+            (0..=3 | 5, Ok(applied)) => {
+                assert!(applied.version > highest);
+                assert!(kind != 1 || versions.get(&key).copied().unwrap_or(0) == number);
+                highest = applied.version;
+                if kind != 5 {
+                    versions.insert(key, highest);
+                }
+            }
+            (4, Ok(_)) => {
+                versions.remove(&key);
+            }
+            _ => {}
+        }
+        assert_eq!(polity.refusal(again), Some(Refusal::NothingNew));
+        let table = polity.ledger.kv_table(&public(1));
+        let (entries, _) = table.view().list("a/", "", 10);
+        let found = BTreeMap::from_iter(entries.iter().map(|it| (it.key.to_string(), it.version)));
+        assert_eq!((&found, table.view().state.keys), (&versions, versions.len() as u64));
+        let snapshot = canonical::encode(&polity.ledger);
+        let restored: Ledger = canonical::decode(&snapshot, usize::MAX).unwrap();
+        assert!(restored == polity.ledger);
+        polity.ledger = restored;
+    }
 }

@@ -46,6 +46,10 @@ pub struct LedgerWrite {
     /// The ledger takes one write of an owner with this id, whichever node signs it.
     pub id: Digest,
     pub issued: Time,
+    /// How often block time had gone back when it was issued. The next time ends the write, because
+    /// `issued` means nothing afterwards.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub rewinds: u64,
     pub operation: Operation,
     /// Whether the owner's cluster has prepared a part of this commit. If the write is applied, the
     /// ledger keeps that decision until a later write acknowledges it.
@@ -56,6 +60,10 @@ pub struct LedgerWrite {
     pub acknowledged: BTreeSet<Digest>,
 }
 
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
 impl LedgerWrite {
     /// How long after `issued` a block can hold a write, in block time.
     pub const LIFETIME_MS: u64 = 20_000;
@@ -64,7 +72,14 @@ impl LedgerWrite {
 
     /// A write that concerns the ledger alone.
     pub fn new(id: Digest, issued: Time, operation: Operation) -> Self {
-        Self { id, issued, operation, is_prepared: false, acknowledged: BTreeSet::new() }
+        Self {
+            id,
+            issued,
+            rewinds: 0,
+            operation,
+            is_prepared: false,
+            acknowledged: BTreeSet::new(),
+        }
     }
 
     /// The first block time that is too late for it.
@@ -86,4 +101,10 @@ pub struct Refresh {
 impl Refresh {
     /// How far `issued` may be from the time of the block.
     pub const LIFETIME_MS: u64 = 600_000;
+
+    /// Whether a block with this time cannot hold it yet. The last refresh of a node is that far ahead
+    /// only after block time has gone back, and then the next one need not be later.
+    pub fn is_ahead_of(&self, time: Time) -> bool {
+        self.issued > time.after_ms(Self::LIFETIME_MS)
+    }
 }
