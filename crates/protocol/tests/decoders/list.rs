@@ -17,6 +17,7 @@ use protocol::{
     datasets::{message, receipt::QuestionReceipt},
     durability::{KeepReply, KeepRequest, Placement, slot_of},
     fleet::{CommandReceipt, GrantChain, HolderProof, JournalEntry},
+    kv::KvTx,
     limits,
     merkle::Inclusion,
     port::read_frame,
@@ -85,6 +86,8 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("keep_reply", decodes::<KeepReply>),
     ("keep_request", decodes::<KeepRequest>),
     ("key_change", decodes::<Signed<KeyChange>>),
+    ("kv_refresh", kv_tx),
+    ("kv_write", kv_tx),
     ("licence_order", licence_order),
     ("links", links),
     ("manifest", manifest),
@@ -131,6 +134,12 @@ fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 
 fn decodes<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
     read::<T>(bytes).is_some()
+}
+
+fn kv_tx(bytes: &[u8]) -> bool {
+    let Some(tx) = read::<Signed<KvTx>>(bytes) else { return false };
+    assert!(KvTx::check_by(&tx, NETWORK, &mut Immediate).is_err(), "signed for another network");
+    true
 }
 
 fn licence_order(bytes: &[u8]) -> bool {

@@ -26,6 +26,7 @@ use protocol::{
     Recovery, RecoveryReport, ReplicaProgress, Reveal, RevealBatch, Salt, Speed, TaskIndex,
     TaskSpec, TaskTable, Time, ToHome, ToWorker, Tx, Verification, Voucher, commitment_of,
     draw::{Skip, SkipReason},
+    kv,
     merkle::Inclusion,
     set_digest,
 };
@@ -119,6 +120,11 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         "journal_entry" => canonical::encode(&command::journal()[2]),
         "keep_reply" => canonical::encode(&protected_object::replies()[4]),
         "keep_request" => canonical::encode(&protected_object::requests()[0]),
+        "kv_refresh" => {
+            let refresh = kv::Refresh { issued: Time(2_000), nonce: Digest([6; 32]) };
+            canonical::encode(&Signed::new(kv::KvTx::Refresh(refresh), sample.network, &key(101)))
+        }
+        "kv_write" => canonical::encode(&Signed::new(kv_write(), sample.network, &key(101))),
         "links" => canonical::encode(&vec![sample.order.payload.table; 3]),
         "manifest" => canonical::encode(&protected_object::manifest()),
         "outcome" => canonical::encode(&sample.outcome(TaskIndex(0))),
@@ -451,6 +457,20 @@ impl Sample {
         bytes.extend(blocks.iter().flat_map(car::section));
         bytes
     }
+}
+
+/// The ledger's part of a commit, with every kind of change.
+fn kv_write() -> kv::KvTx {
+    let change = |key: &str, action| kv::Change::new(key.parse().expect("a name"), action);
+    let changes = vec![
+        kv::Change { if_version: Some(3), ..change("a/set", kv::Action::Set("value".into())) },
+        kv::Change { fence: Some(4), ..change("a/lock", kv::Action::Check) },
+        change("a/count", kv::Action::Add(-1)),
+        change("a/old", kv::Action::Remove),
+    ];
+    let write = kv::LedgerWrite::new(Digest([6; 32]), Time(2_000), kv::Operation::Write(changes));
+    let acknowledged = [Digest([7; 32])].into();
+    kv::KvTx::Write(kv::LedgerWrite { rewinds: 1, is_prepared: true, acknowledged, ..write })
 }
 
 fn salt(replica: u8) -> Salt {
