@@ -10,7 +10,7 @@ use axum::{
     Router,
     body::{Body, to_bytes},
     extract::Request,
-    http::{HeaderMap, HeaderName, HeaderValue, header},
+    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture};
@@ -40,7 +40,8 @@ impl Grpc {
         let media = crate::body::media_type(&request);
         if !matches!(media.as_str(), "application/grpc" | "application/grpc+proto") {
             let error = ApiError::new(Code::Unsupported, "this node uses HTTP/2 only for gRPC");
-            return ErrorResponse(error.next("send this request with HTTP/1.1")).into_response();
+            let error = ErrorResponse(error.next("send this request with HTTP/1.1"));
+            return (StatusCode::UNSUPPORTED_MEDIA_TYPE, error).into_response();
         }
         // In HTTP/2, `:authority` replaces `Host`.
         let host = request.uri().authority().map(|host| HeaderValue::from_str(host.as_str()));

@@ -1,12 +1,16 @@
 //! Recognises a connection of HTTP/2 by its preface, and serves gRPC on it.
 
 use crate::{access::PeerAddr, grpc::Grpc, server::ConnectionLimits};
-use axum::body::Body;
-use futures::FutureExt;
+use axum::{
+    BoxError,
+    body::{Body, Bytes, HttpBody},
+};
+use futures::{FutureExt, stream};
+use http_body_util::{BodyExt, StreamBody};
 use hyper::{
     Request, body::Incoming, rt::Executor, server::conn::http2::Builder, service::service_fn,
 };
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::{
     convert::Infallible,
     io,
@@ -29,6 +33,9 @@ const MAX_STREAMS: u32 = 100;
 const CONNECTION_WINDOW_BYTES: u32 = 2 << 20;
 /// What waits for the socket, for each call.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
+/// A quiet stream sends nothing, so only a ping shows that its client's machine is gone. It also keeps
+/// the connection in the tables of routers and firewalls.
+const PING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A connection whose first bytes have been read, and are read once more.
 pub(crate) struct Peeked<S> {
@@ -61,11 +68,17 @@ where
 {
     let service = service_fn(move |request: Request<Incoming>| {
         let grpc = grpc.clone();
-        async move { Ok::<_, Infallible>(grpc.answer(request.map(Body::new), peer).await) }.boxed()
+        async move { Ok::<_, Infallible>(grpc.answer(request.map(complete_body), peer).await) }
+            .boxed()
     });
     let (count, mut calls) = watch::channel(0);
     let connection = Builder::new(CallTasks(count))
+        .timer(TokioTimer::new())
+        .keep_alive_interval(PING_INTERVAL.min(limits.write_timeout))
+        .keep_alive_timeout(limits.write_timeout)
         .max_concurrent_streams(MAX_STREAMS)
+        // By default, a client that cancels over 20 new calls at once loses its other calls too.
+        .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_send_buf_size(SEND_BUFFER_BYTES)
         .serve_connection(TokioIo::new(stream), service);
@@ -83,6 +96,25 @@ where
             () = idle_for(&mut calls, limit) => connection.as_mut().graceful_shutdown(),
         }
     }
+}
+
+/// A body that fails unless the client has ended it. hyper takes a reset with `NO_ERROR` for the end,
+/// which would store the first part of an upload as a whole file.
+fn complete_body<B>(body: B) -> Body
+where
+    B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
+    B::Error: Into<BoxError>,
+{
+    let frames = stream::try_unfold(body, |mut body| async move {
+        let next = body.frame().await;
+        match next {
+            Some(Ok(frame)) => Ok(Some((frame, body))),
+            Some(Err(error)) => Err(axum::Error::new(error)),
+            None if body.is_end_stream() => Ok(None),
+            None => Err(axum::Error::new("the client has reset the call")),
+        }
+    });
+    Body::new(StreamBody::new(frames))
 }
 
 async fn idle_for(calls: &mut watch::Receiver<usize>, limit: Duration) {
@@ -156,7 +188,18 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Peeked<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use http_body_util::Full;
+    use hyper::body::Frame;
     use tokio::io::{AsyncWriteExt, duplex};
+
+    #[tokio::test]
+    async fn a_body_that_stops_without_its_end_is_an_error() {
+        let data = Bytes::from_static(b"part");
+        let whole = complete_body(Full::new(data.clone())).collect().await.unwrap();
+        assert_eq!(whole.to_bytes(), data);
+        let reset = StreamBody::new(stream::iter([Ok::<_, Infallible>(Frame::data(data))]));
+        assert!(complete_body(reset).collect().await.is_err());
+    }
 
     #[tokio::test]
     async fn the_preface_is_recognised_byte_by_byte_and_no_byte_is_lost() {

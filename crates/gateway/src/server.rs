@@ -111,8 +111,9 @@ pub async fn serve_tls(
     token: &str,
     stop: oneshot::Receiver<()>,
 ) -> Result<ServerHandle, Error> {
-    // Browsers and curl offer both, and keep HTTP/1.1. gRPC clients offer only HTTP/2.
-    tls.alpn_protocols = vec![b"http/1.1".to_vec(), b"h2".to_vec()];
+    // Browsers and curl offer both, and keep HTTP/1.1. gRPC clients offer only HTTP/2. The
+    // handshake fails for a client that offers none of these.
+    tls.alpn_protocols = vec![b"http/1.1".to_vec(), b"h2".to_vec(), b"http/1.0".to_vec()];
     let services = api_services(config, TokenAuth::new(token, api.clone(), true), api).await;
     let failed = |source| Error::Listen { addr, source };
     let listener = TcpListener::bind(addr).await.map_err(failed)?;
