@@ -44,6 +44,8 @@ class ChainNode(ThreadingHTTPServer):
         self.switches = {}
         # The next answers instead of the right ones, as (status, body).
         self.faults = []
+        # Closes each connection after its answer without saying so, as after an idle time.
+        self.drops_connections = False
         self.starts = 0
         self.write_cookie()
 
@@ -116,6 +118,7 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
+        self.close_connection |= node.drops_connections
 
     def log_message(self, *_):
         pass

@@ -236,6 +236,11 @@ def test_a_lasting_fault_ends_the_run_after_three_attempts(server, start, real, 
     assert len(server.faults) == 1
 
 
+def test_a_connection_that_the_node_has_closed_is_no_failure(server, start, real):
+    server.drops_connections = True
+    start().prints_only(real)
+
+
 def test_a_run_that_starts_in_an_outage_ends_at_once(server, start):
     server.faults = [WARMING_UP]
     assert "is still starting" in start().failure()
@@ -253,6 +258,7 @@ def test_wrong_credentials_are_explained_and_not_shown(server, start):
     server.cookie.write_text("ann:secret-of-ann\n")
     assert "--credentials" in start().failure()
     server.secret = "ann:secret-of-ann"
+    server.cookie.write_bytes(b"\xef\xbb\xbfann:secret-of-ann\r\n")
     start().prints(server.chain)
 
 

@@ -6,6 +6,7 @@ replaced the last N blocks. It never exits with 0, which would end the source.
 
 import argparse
 import base64
+import codecs
 import hashlib
 import http.client
 import json
@@ -58,7 +59,7 @@ class Node:
         headers = {"Content-Type": "application/json"}
         if self.credentials:
             try:
-                secret = self.credentials.read_bytes().strip()
+                secret = self.credentials.read_bytes().removeprefix(codecs.BOM_UTF8).strip()
             except OSError as error:
                 raise RetryError(
                     f"cannot read {self.credentials}: {error.strerror}. "
@@ -67,12 +68,24 @@ class Node:
             headers["Authorization"] = "Basic " + base64.b64encode(secret).decode()
         return headers
 
+    def exchange(self, body: str) -> tuple[int, bytes]:
+        """One attempt, on the open connection or else on a new one."""
+        self.connection.request("POST", self.path, body, self.headers())
+        with self.connection.getresponse() as response:
+            return response.status, response.read(MAX_ANSWER_BYTES)
+
     def post(self, body: str) -> tuple[int, bytes]:
         """The status and the body of the answer to a request."""
         try:
-            self.connection.request("POST", self.path, body, self.headers())
-            with self.connection.getresponse() as response:
-                return response.status, response.read(MAX_ANSWER_BYTES)
+            # zcashd closes a connection that is idle for 30 s, which shows only at its next use.
+            if self.connection.sock is not None:
+                try:
+                    return self.exchange(body)
+                except OSError as error:
+                    if isinstance(error, TimeoutError):
+                        raise
+                    self.connection.close()
+            return self.exchange(body)
         except ConnectionResetError as error:
             raise RetryError(
                 f"{self.name} closed the connection without an answer. "
