@@ -48,7 +48,8 @@ impl Kv {
         on_ledger: Operation,
     ) -> Result<Result<Written, Rejection>, ApiError> {
         let (owner, id, recent) = (self.owner()?, random_id()?, self.recent_ledger().await?);
-        let write = decision::ledger_part(&recent, &owner, id, on_ledger);
+        let write =
+            self.cluster_table(|it| decision::ledger_part(&recent, it, &owner, id, on_ledger));
         let ledger = Box::new(write.clone());
         let prepare = Step::Prepare { routes, operation: in_cluster, ledger };
         let sums = match self.propose(prepare).await? {

@@ -8,22 +8,28 @@ use protocol::{
     Time,
     kv::{KvTx, LedgerWrite, Operation, Refresh},
 };
-use work::kv::Decision;
+use work::kv::{Decision, KvTable, MAX_PREPARED};
 
 /// The latest decisions are not acknowledged. A cluster that is recovered from a lagging member or
 /// from a backup may have to finish these commits again.
 pub(crate) const KEPT_DECISIONS: usize = 256;
+/// Another cluster of the owner may still need the decisions that this one does not know. They go only
+/// to make room for new commits, because that cluster may be gone.
+const KEPT_UNKNOWN_DECISIONS: usize = LedgerWrite::MAX_DECISIONS - MAX_PREPARED;
 
 /// The ledger's part of a new commit. The cluster removes its unfinished commits from the
 /// acknowledgements, so `ledger` must be from before the proposal.
 pub(crate) fn ledger_part(
     ledger: &Ledger,
+    cluster: &KvTable,
     owner: &PublicKey,
     id: Digest,
     operation: Operation,
 ) -> LedgerWrite {
     let table = ledger.kv_table(owner);
-    let acknowledged = table.decisions().rev().skip(KEPT_DECISIONS).collect();
+    let older = table.decisions().rev().enumerate().skip(KEPT_DECISIONS);
+    let done = older.filter(|(age, id)| *age >= KEPT_UNKNOWN_DECISIONS || cluster.has_finished(id));
+    let acknowledged = done.map(|(_, id)| id).collect();
     let write = LedgerWrite::new(id, ledger.tip().time, operation);
     LedgerWrite { rewinds: table.rewinds(), is_prepared: true, acknowledged, ..write }
 }

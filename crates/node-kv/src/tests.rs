@@ -141,7 +141,8 @@ impl World {
     }
 
     fn prepare(&self, n: usize, in_cluster: Operation, on_ledger: Operation) -> Step {
-        let ledger = Box::new(ledger_part(&self.ledger, &self.owner, id(n), on_ledger));
+        let ledger =
+            Box::new(ledger_part(&self.ledger, self.work.kv(), &self.owner, id(n), on_ledger));
         let routes = self.ledger.kv_table(&self.owner).routes();
         Step::Prepare { routes, operation: in_cluster, ledger }
     }
@@ -360,6 +361,24 @@ fn the_ledger_keeps_a_decision_until_the_cluster_has_applied_it() {
     world.work.continue_after_loss(world.now);
     assert!(world.finish(1_001).unwrap().version > version + 1, "no version is used twice");
     assert_eq!(world.counters(), (Some(Some("2".into())), Some("2".into())));
+}
+
+#[test]
+fn a_cluster_leaves_the_decisions_of_another_cluster_of_its_owner() {
+    let mut world = World::new();
+    let second = world.work.clone();
+    world.begin(0, add_one("c/x", None), add_one("l/x", None));
+    let first = std::mem::replace(&mut world.work, second);
+    for n in 1..=KEPT_DECISIONS + 2 {
+        world.begin(n, add_one("c/other", None), add_one("l/other", None));
+        world.finish(n).unwrap();
+    }
+    let decisions = Vec::from_iter(world.ledger.kv_table(&world.owner).decisions());
+    assert_eq!(decisions[..2], [id(0), id(2)]);
+    world.now = world.now.after_ms(WEEK_MS);
+    world.heartbeat();
+    world.work = first;
+    assert_eq!(world.finish(0).unwrap().sums, [1]);
 }
 
 #[test]

@@ -22,8 +22,8 @@ use std::{
 
 /// Maximum number of commits that wait for the ledger at a time.
 pub const MAX_PREPARED: usize = 256;
-/// Applied commits whose versions are kept for the member that began them.
-const MAX_FINISHED: usize = 256;
+/// Applied commits that are kept, for the member that began them and to acknowledge their decisions.
+const MAX_FINISHED: usize = LedgerWrite::MAX_DECISIONS;
 /// Sessions that are kept. Only machines that have left the cluster can exceed this number.
 const MAX_SESSIONS: usize = 4_096;
 const LIMITS: Limits = Limits::CLUSTER;
@@ -150,6 +150,11 @@ impl KvTable {
     /// The commits that wait for the ledger, by their ids.
     pub fn prepared(&self) -> &BTreeMap<Digest, Prepared> {
         &self.prepared
+    }
+
+    /// Whether this is one of the latest commits that this cluster has applied.
+    pub fn has_finished(&self, id: &Digest) -> bool {
+        self.finished.iter().any(|(other, _)| other == id)
     }
 
     /// Whether a prefix was removed after a member looked at the ledger.
