@@ -851,8 +851,8 @@ requests! {
     /// Sets a key to `value` or `base64`, or adds to its number. A grant needs `write:NAME` for the key
     /// or a name above it.
     ///
-    /// After [`Code::OutcomeUnknown`], or without an answer, the write may have taken effect. After
-    /// every other error it has not, and never will.
+    /// After [`Code::OutcomeUnknown`], without an answer, or if the grant ends during the request, the
+    /// write may have taken effect. After every other error it has not, and never will.
     #[derive(Default)]
     SetKey {
         key: String,
