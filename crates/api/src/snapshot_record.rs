@@ -1,6 +1,7 @@
 //! The two keys that record a snapshot: its root on the ledger, and its details in the cluster.
 
-use crate::{Metadata, kv::KeyWrite, request::list::CommitKeys};
+use crate::{EntryInfo, Metadata, kv::KeyWrite, request::list::CommitKeys};
+use identity::Digest;
 use objects::Cid;
 use protocol::{catalog::Name, kv::Prefixes};
 use serde::{Deserialize, Serialize};
@@ -12,12 +13,25 @@ pub struct SnapshotRecord {
     pub snapshot: String,
     /// A program can register a snapshot without one.
     pub root: Option<Cid>,
+    /// The id of the signed request, if one has registered the snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<Digest>,
 }
 
 impl SnapshotRecord {
     pub fn new(name: &str, version: Option<&str>, root: Option<Cid>) -> Self {
         let snapshot = version.map_or_else(|| name.to_owned(), |it| format!("{name}@{it}"));
-        Self { snapshot, root }
+        Self { snapshot, root, request: None }
+    }
+
+    pub fn of(entry: &EntryInfo) -> Self {
+        Self::new(&entry.name, entry.version.as_deref(), entry.cid)
+    }
+
+    /// Whether the value of a key records this snapshot with this root.
+    pub fn is_in(&self, value: &[u8]) -> bool {
+        serde_json::from_slice::<Self>(value)
+            .is_ok_and(|found| found.snapshot == self.snapshot && found.root == self.root)
     }
 
     /// The key on the ledger.

@@ -14,10 +14,14 @@ use offline::{
 use protocol::{
     Time,
     catalog::Record,
-    proofs::{DataCommitment, InvalidProof, LogProof, NameProof, PossessionProof, ProofFile},
+    kv::Consistency,
+    proofs::{
+        DataCommitment, Freshness, InvalidProof, KeyProof, LogProof, NameProof, PossessionProof,
+        ProofFile, TablePath,
+    },
 };
 use serde_json::json;
-use specimens::{CHALLENGE, files, key, log_proof, name_proof, network, record};
+use specimens::{CHALLENGE, files, key, key_proof, log_proof, name_proof, network, record};
 use std::{fs, path::Path};
 
 const VOTERS: [u8; 3] = [101, 102, 103];
@@ -249,4 +253,52 @@ fn cut_extended_and_newer_files_are_refused() {
     }
     let as_receipt = verify::check_at(&path, None, &pinned()).unwrap_err();
     assert!(as_receipt.message.contains("not a receipt"), "{as_receipt}");
+}
+
+#[test]
+fn a_key_is_proven_only_as_the_validators_signed_it() {
+    fn table(proof: &mut KeyProof) -> &mut TablePath {
+        proof.path.table.as_mut().unwrap()
+    }
+    let file = |proof: KeyProof| ProofFile::Key(Box::new(proof));
+    let good = file(key_proof(Consistency::Hybrid));
+    let report = check(&good, &answering(CHALLENGE), &pinned());
+    let text = words(&report);
+    let phrases =
+        ["run/limit of lab1", "Value 0.7", "after block 9", "after you chose", "provisional"];
+    assert!(phrases.iter().all(|phrase| text.contains(phrase)), "{text}");
+    assert_eq!((report.exit(), &report.json()["version"]), (Exit::Success, &json!(4)));
+    assert_refused(&check(&good, &answering(OTHER), &pinned()), "wrong_challenge", "old one");
+    let foreign = NetworkPins::one(NetworkId(OTHER), "a test");
+    assert_refused(&check(&good, &answering(CHALLENGE), &foreign), "foreign_network", "pinned");
+
+    let refused = |proof: KeyProof, reason: &str| {
+        assert_refused(&check(&file(proof), &Expectation::default(), &pinned()), "forged", reason);
+    };
+    let forged = |reason: &str, change: fn(&mut KeyProof)| {
+        let mut proof = key_proof(Consistency::Ledger);
+        change(&mut proof);
+        refused(proof, reason);
+    };
+    let (astray, no_prefix) = ("does not lead", "below a prefix");
+    forged(astray, |it| table(it).entry.as_mut().unwrap().value = Some("0.9".into()));
+    forged(astray, |it| table(it).entry.as_mut().unwrap().version = 5);
+    forged(astray, |it| table(it).entry = None);
+    forged(astray, |it| table(it).entries.branches = vec![[None; 16]; 65]);
+    forged(astray, |it| it.path.table = None);
+    forged(astray, |it| it.path.key = "run/other".parse().unwrap());
+    forged(astray, |it| it.path.owner = key(2).public());
+    forged(astray, |it| it.path.checkpoint = None);
+    forged(astray, |it| {
+        if let Freshness::Answered(path) = &mut it.path.freshness {
+            path.answer.challenge = OTHER;
+        }
+    });
+    forged("another block's", |it| it.header.time = Time(77_000));
+    forged("forged", |it| it.certificate.signatures.clear());
+    forged("another set", |it| it.certificate.epoch = 1);
+    forged(no_prefix, |it| table(it).prefix = None);
+    forged(no_prefix, |it| table(it).prefix.as_mut().unwrap().1 = Consistency::Hybrid);
+    refused(key_proof(Consistency::Cluster), no_prefix);
+    refused(key_proof(Consistency::Eventual), no_prefix);
 }

@@ -99,6 +99,7 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("proof", proof),
     ("proof_log_reply", decodes::<LogReply>),
     ("proof_log_request", decodes::<LogRequest>),
+    ("proof_of_key", proof_content),
     ("proof_of_log", proof_content),
     ("proof_of_name", proof_content),
     ("proof_of_possession", proof_content),

@@ -6,9 +6,12 @@ use protocol::{
     Certificate, Founder, Genesis, Header, Height, MembershipProof, NodeRecord, OwnerRecord,
     PROOF_RULES, Params, Roster, Time,
     catalog::{Entry, Record, RecordNumber},
+    kv::{self, Consistency, Refresh},
+    merkle::{self, Inclusion},
     proofs::{
-        CatalogPath, CatalogStatement, DataCommitment, LogProof, LogRange, LogReply, LogRequest,
-        LogStatement, NameProof, PossessionProof, ProofFile, ProvenMembers,
+        CatalogPath, CatalogStatement, ChallengeAnswer, ChallengePath, DataCommitment, Freshness,
+        KeyPath, KeyProof, LogProof, LogRange, LogReply, LogRequest, LogStatement, NameProof,
+        PossessionProof, ProofFile, ProvenMembers, Refreshed, TablePath, TriePath,
     },
 };
 
@@ -103,8 +106,47 @@ pub(crate) fn log_proof(voters: &[u8], signers: &[u8]) -> LogProof {
     LogProof { members: members(), digests, statements }
 }
 
-/// One file of each kind. The last two only have the right form.
-pub(crate) fn files() -> [ProofFile; 4] {
+/// A proof that `run/limit` of owner 1 is 0.7, below a prefix of this consistency.
+pub(crate) fn key_proof(consistency: Consistency) -> KeyProof {
+    let name: protocol::catalog::Name = "run/limit".parse().expect("a valid name");
+    let leaves = [canonical::encode(&("run/", consistency))];
+    let inclusion = Inclusion { index: 0, size: 1, path: Vec::new() };
+    let entry = kv::Entry { key: name.clone(), version: 4, value: Some("0.7".into()), write: None };
+    let mut children = [Some(Digest([1; 32])); 16];
+    children[usize::from(kv::Entry::path("run/limit").0[0] >> 4)] = None;
+    let table = TablePath {
+        entry: Some(entry),
+        entries: TriePath { branches: vec![children], neighbour: None },
+        prefix: Some(("run/".into(), consistency, inclusion)),
+        prefixes_root: merkle::root(&leaves),
+        rest: Digest([2; 32]),
+    };
+    let answer =
+        ChallengeAnswer { node: key(101).public(), challenge: CHALLENGE, salt: Digest([3; 32]) };
+    let refresh = Refresh { issued: Time(2_000), nonce: answer.nonce() };
+    let refreshed = Refreshed { refresh, height: Height(9) };
+    let answered = ChallengePath { answer, refreshed, refreshes: TriePath::default() };
+    let path = KeyPath {
+        owner: key(1).public(),
+        key: name,
+        table: Some(table),
+        owners: TriePath::default(),
+        outcomes_root: Digest([4; 32]),
+        freshness: Freshness::Answered(Box::new(answered)),
+        rest_root: Digest([5; 32]),
+        checkpoint: Some(Digest([6; 32])),
+    };
+    let block = members().membership.and_then(|it| it.block).expect("the members have a block");
+    let (header, mut certificate) = *block;
+    let header = Header { state_root: path.state_root().expect("the parts fit"), ..header };
+    certificate.payload = header.digest();
+    certificate.signatures = vec![(0, key(101).sign(&certificate.signing_bytes(network())))];
+    let members = ProvenMembers { genesis: genesis(), hand_overs: Vec::new(), membership: None };
+    KeyProof { members, header, certificate, path }
+}
+
+/// One file of each kind. Those about possession only have the right form.
+pub(crate) fn files() -> [ProofFile; 5] {
     let commitment = DataCommitment { size_bytes: 3, points: vec![8; 32] };
     let (id, response) = (commitment.id(), vec![9; 96]);
     [
@@ -112,6 +154,7 @@ pub(crate) fn files() -> [ProofFile; 4] {
         ProofFile::Log(Box::new(log_proof(&[101, 102, 103], &[101, 103]))),
         ProofFile::Commitment(commitment),
         ProofFile::Possession(PossessionProof { commitment: id, challenge: CHALLENGE, response }),
+        ProofFile::Key(Box::new(key_proof(Consistency::Ledger))),
     ]
 }
 

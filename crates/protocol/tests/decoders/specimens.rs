@@ -132,6 +132,7 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         "proof" => proofs::files()[2].encode(),
         "proof_log_reply" => canonical::encode(&proofs::log_messages().1),
         "proof_log_request" => canonical::encode(&proofs::log_messages().0),
+        "proof_of_key" => canonical::encode(&proofs::files()[4]),
         "proof_of_log" => canonical::encode(&proofs::files()[1]),
         "proof_of_name" => canonical::encode(&proofs::files()[0]),
         "proof_of_possession" => canonical::encode(&proofs::files()[3]),
