@@ -17,6 +17,7 @@ mod exclude;
 mod format;
 mod machine;
 mod patterns;
+pub mod record;
 mod restore;
 pub mod retention;
 pub mod schedule;

@@ -127,6 +127,8 @@ pub async fn prune(
     let gone = entries.into_iter().zip(keeps).filter(|(_, keeps)| !keeps);
     let gone: Vec<_> = gone.map(|(entry, _)| entry).rev().collect();
     for entry in gone.iter().filter(|_| !dry_run) {
+        // If this fails, the snapshot stays, and the next run removes both.
+        crate::record::remove(node, entry).await?;
         call(&**node, RemoveName { name: entry.full_name() }).await?;
     }
     Ok(gone)

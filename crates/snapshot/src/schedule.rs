@@ -133,6 +133,11 @@ impl Schedule {
             plan.tags.push(TAG.into());
             let created = create(node, data, &plan, Arc::new(|_, _| {})).await?;
             run.snapshot = Some(created.entry.reference.clone());
+            // Pruning goes on after a failure, because it makes room for the next record.
+            let record_failure = match plan.record {
+                true => crate::record::add(node, &created.entry).await.err(),
+                false => None,
+            };
             let kept = created.notes.iter().take(MAX_NOTES);
             run.notes.extend(kept.map(|note| format!("{}: {}", note.path, note.reason)));
             if let Some(more @ 1..) = created.notes.len().checked_sub(MAX_NOTES) {
@@ -149,7 +154,7 @@ impl Schedule {
                 return Err(Failure::usage(shortfall));
             }
             run.notes.extend(self.prune(node, &created.entry).await?);
-            created.after_failure.map_or(Ok(()), Err)
+            created.after_failure.or(record_failure).map_or(Ok(()), Err)
         };
         let done = done.await;
         run.problem = done.err().map(|Failure { message, next, .. }| match next {

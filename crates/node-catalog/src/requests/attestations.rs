@@ -1,7 +1,8 @@
 //! Checks a request that a program has signed, puts it on the ledger, and carries it out.
 //!
 //! The ledger knows a request for an hour, and the entry `.attested/ID` of the catalog for ever. That
-//! entry comes last, so a client that got no answer can repeat its request.
+//! entry comes last, so a client that got no answer can repeat its request. A request about a snapshot
+//! first changes its record, by a commit in two phases.
 
 use super::names::metadata_text;
 use crate::{CatalogReplica, PendingWrite};
@@ -9,8 +10,9 @@ use api::{
     ApiError, AttestedRequest, Code, JobOrder, Metadata,
     request::{
         Caller, Request, Scope, call,
-        list::{Attest, OrderJob},
+        list::{Attest, CommitKeys, OrderJob},
     },
+    snapshot_record::SnapshotRecord,
 };
 use catalog::EntryKey;
 use data_encoding::{BASE64, HEXLOWER_PERMISSIVE};
@@ -21,6 +23,7 @@ use node_core::{Call, RoutesTo, errors::internal};
 use protocol::{
     Tx,
     catalog::{Attestation, AttestationType, CATALOG_RULES, Entry, EntryType},
+    kv::KV_RULES,
     limits, printable,
 };
 use serde_json::{Value, json};
@@ -62,6 +65,9 @@ impl CatalogReplica {
             }
             Action::Create(..) | Action::Delete(_) => None,
         };
+        if let Some(commit) = self.record_change(&action, id) {
+            call(node, commit).await?;
+        }
         let Attested { tx, height, .. } = self.make_final(attestation, id).await?;
         let place = json!({ "tx_hash": tx, "block_height": height });
         let change = match action {
@@ -79,6 +85,32 @@ impl CatalogReplica {
         let entry = Entry { metadata: place.to_string(), ..Entry::default() };
         self.write_name(node, PendingWrite::new(marker, Some(entry))).await?;
         Ok(AttestedRequest { tx, height, key: signer, job })
+    }
+
+    /// The commit that writes or removes the record of a snapshot. Under older rules, and with a name
+    /// that is too long for a key, the ledger has only the attestation.
+    fn record_change(&self, action: &Action, id: Digest) -> Option<CommitKeys> {
+        let (key, details) = match action {
+            Action::Create(key, EntryType::Snapshot, more) => (key, Some(more)),
+            Action::Delete(key) => (key, None),
+            Action::Create(..) | Action::Order(_) => return None,
+        };
+        let present = self.lock().entry(key).and_then(|it| it.decode().entry).unwrap_or_default();
+        let version = key.version.as_ref().map(ToString::to_string);
+        let mut record = SnapshotRecord::new(key.name.as_str(), version.as_deref(), present.cid);
+        record.request = Some(id);
+        let ledger = self.home().chain.ledger();
+        if ledger.rules() < KV_RULES || !record.has_valid_keys() {
+            return None;
+        }
+        let Some(more) = details else {
+            let table = ledger.kv_table(&key.owner);
+            let is_recorded = table.view().get(&record.key()).is_some();
+            return is_recorded.then(|| record.removal());
+        };
+        let mut details: Metadata = serde_json::from_str(&present.metadata).unwrap_or_default();
+        details.extend(more.clone());
+        Some(record.commit(details))
     }
 
     /// The attestation of a request, and the name of the key that signed it.

@@ -179,3 +179,61 @@ fn bad_requests_get_their_status_and_change_nothing() {
     let addr = DataDir::at(&node.data).api().unwrap().unwrap().addr;
     assert_eq!(curl(&[&format!("http://{addr}/gossip/status")], "").0, 401);
 }
+
+#[test]
+fn snapshots_are_recorded_in_two_phases_and_proven_until_they_are_removed() {
+    let mut network = TestNetwork::up(1, |_| String::new());
+    let dir = network.path("");
+    let path = |name: &str| dir.join(name).to_str().unwrap().to_owned();
+    std::fs::write(path("one.tex"), "Chapter 1").unwrap();
+    let node = &*network.node(0);
+    let json_of = |args: &[&str]| -> Value {
+        let args = [args, ["--json"].as_slice()].concat();
+        serde_json::from_str(&node.polity(&args).ok().out).unwrap()
+    };
+    let proven = |key: &str| {
+        let challenge = json_of(&["proof", "challenge"])["challenge"].as_str().unwrap().to_owned();
+        let file = path(&challenge);
+        let report = json_of(&["proof", "key", key, "--challenge", &challenge, "-o", &file]);
+        node.polity(&["verify", &file, "--challenge", &challenge]).ok();
+        assert_eq!(report["present"], report["value"].is_string());
+        report["value"].as_str().map(|value| serde_json::from_str::<Value>(value).unwrap())
+    };
+    let details = |key: &str| {
+        let line = format!("GET /v1/kv/key?key={}", key.replace(".recorded/", ".snapshots/"));
+        let (status, found) = send(node, &line, "");
+        assert_eq!(status, 200, "{found}");
+        found["value"].as_str().map(|value| serde_json::from_str::<Value>(value).unwrap())
+    };
+
+    let created = json_of(&["snapshot", "create", "thesis", &path("one.tex"), "--record"]);
+    let first = created["record"].as_str().unwrap();
+    assert_eq!(proven(first).unwrap()["root"], created["snapshot"]["cid"]);
+    assert_eq!(details(first).unwrap()["files"], 1);
+    assert_eq!(json_of(&["snapshot", "describe", "thesis"])["record"], first);
+    assert!(node.polity(&["snapshot", "list"]).ok().out.contains("recorded"));
+
+    json_of(&["snapshot", "create", "thesis", &path("one.tex")]);
+    assert_eq!(json_of(&["snapshot", "describe", "thesis"])["record"], Value::Null);
+    let later = json_of(&["snapshot", "record", "thesis"]);
+    let second = later["record"].as_str().unwrap();
+    json_of(&["snapshot", "prune", "thesis", "--keep", "1"]);
+    assert_eq!((proven(first), details(first)), (None, None));
+    assert!(details(second).is_some());
+    json_of(&["snapshot", "remove", "thesis"]);
+    assert_eq!((proven(second), details(second)), (None, None));
+
+    let submit = |request_type: &str, payload: Value| {
+        let body = signed(node, request_type, payload).to_string();
+        let (status, tx) = send(node, "POST /consensus/transactions", &body);
+        assert_eq!(status, 200, "{tx}");
+    };
+    submit("snapshot_create", json!({ "snapshot_id": "db", "cluster_id": "a" }));
+    assert_eq!(proven(".recorded/db").unwrap()["snapshot"], "db");
+    assert_eq!(details(".recorded/db").unwrap()["cluster"], "a");
+    submit("snapshot_delete", json!({ "snapshot_id": "db" }));
+    assert_eq!((proven(".recorded/db"), details(".recorded/db")), (None, None));
+
+    let (_, refusal) = send(node, "GET /v1/proofs/key?key=.snapshots/db", "");
+    assert_eq!(refusal["code"], "refused", "{refusal}");
+}

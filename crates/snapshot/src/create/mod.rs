@@ -74,6 +74,9 @@ pub struct Plan {
     pub encryption: Encryption,
     pub durability: Option<Durability>,
     pub tags: Vec<String>,
+    /// Whether the caller of [`create()`] goes on with [`crate::record::add`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub record: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,6 +130,9 @@ impl Plan {
                 .next("leave out the @"));
         }
         self.name.parse::<Name>().map_err(|error| Failure::usage(error.to_string()))?;
+        if self.record {
+            crate::record::check_name(&self.name)?;
+        }
         let entry = protocol::catalog::Entry {
             tags: self.tags.iter().cloned().collect(),
             ..Default::default()

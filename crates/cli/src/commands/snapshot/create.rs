@@ -14,9 +14,9 @@ A snapshot has the content, modes, times, owners, links, extended attributes and
 holes of files. Every member of your network can read one that is not encrypted.
 After an interruption the same command stores only what is still missing.
 
-The exit code is 123 if some files cannot be read, or too few nodes are there
-for --durability; the snapshot exists then. A pipe cannot tell that its writer
-has failed, so prefer --stdout-of to --stdin.
+The exit code is 123 if some files cannot be read, too few nodes are there for
+--durability, or --record fails; the snapshot exists then. A pipe cannot tell
+that its writer has failed, so prefer --stdout-of to --stdin.
 
 Examples:
   polity snapshot create thesis ~/thesis --exclude '*.aux'
@@ -79,11 +79,23 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         text::format_size(summary.added),
     ));
     print_protection(&node, &summary, out).await?;
-    let whole =
+    let (mut record, mut record_failure) = (None, None);
+    if plan.record {
+        let added = tokio::select! {
+            biased;
+            () = interruption.wait() => Err(Failure::new(Exit::Interrupted, "interrupted; the snapshot is saved, but may not be recorded")),
+            added = super::record::add(&node, &entry, out) => added,
+        };
+        (record, record_failure) = (added.as_ref().ok().cloned(), added.err());
+    }
+    let mut whole =
         json!({ "snapshot": entry, "unchanged": unchanged, "left_out": left_out, "notes": notes });
+    super::record::add_to_json(&mut whole, record.as_deref());
     out.data(&whole, || entry.reference.clone())?;
     let is_whole = left_out.is_empty() && summary.shortfall().is_none();
-    after_failure.map_or(Ok(if is_whole { Exit::Success } else { Exit::Unverified }), Err)
+    after_failure
+        .or(record_failure)
+        .map_or(Ok(if is_whole { Exit::Success } else { Exit::Unverified }), Err)
 }
 
 /// Says what the snapshot survives, and who can read it.

@@ -4,6 +4,7 @@ use super::{
     super::{Context, name::metadata_fields},
     node,
     options::{KeyOptions, NodeOption, open},
+    record,
 };
 use crate::out;
 use api::EntryInfo;
@@ -40,21 +41,33 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         context.out.data(&whole.collect::<Vec<_>>(), lines)?;
         return Ok(Exit::Success);
     }
+    let keys = record::keys_of(&node, std::slice::from_ref(&entry), context.out).await;
+    let key = keys.first().and_then(Option::as_deref);
     let Some(root) = entry.cid.filter(|cid| cid.codec() == Codec::DagCbor) else {
-        let fields = [("snapshot", entry.reference.clone()), ("metadata", metadata_fields(&entry))];
-        context.out.data(&json!({ "snapshot": entry, "segments": [] }), || out::fields(&fields))?;
+        let mut fields =
+            vec![("snapshot", entry.reference.clone()), ("metadata", metadata_fields(&entry))];
+        fields.extend(key.map(|key| ("record", key.to_owned())));
+        let mut whole = json!({ "snapshot": entry, "segments": [] });
+        record::add_to_json(&mut whole, key);
+        context.out.data(&whole, || out::fields(&fields))?;
         return Ok(Exit::Success);
     };
     let segments = snapshot::segments(&node, root).await?;
     let listed = segments.iter().map(|(cid, Segment { chunks, sha256, size_bytes, .. })| {
         json!({ "cid": cid, "sha256": HEXLOWER.encode(&sha256.0), "size": size_bytes, "chunks": chunks })
     });
-    let whole = json!({ "snapshot": entry, "segments": listed.collect::<Vec<_>>() });
-    context.out.data(&whole, || summary_text(&entry, root, &segments))?;
+    let mut whole = json!({ "snapshot": entry, "segments": listed.collect::<Vec<_>>() });
+    record::add_to_json(&mut whole, key);
+    context.out.data(&whole, || summary_text(&entry, root, &segments, key))?;
     Ok(Exit::Success)
 }
 
-fn summary_text(entry: &EntryInfo, root: Cid, segments: &[(Cid, Segment)]) -> String {
+fn summary_text(
+    entry: &EntryInfo,
+    root: Cid,
+    segments: &[(Cid, Segment)],
+    key: Option<&str>,
+) -> String {
     let summary = Summary::of(entry);
     let durability = summary.shortfall().or(summary.durability);
     let Summary { size, files, added, created, encrypted, left_out, .. } = summary;
@@ -84,6 +97,7 @@ fn summary_text(entry: &EntryInfo, root: Cid, segments: &[(Cid, Segment)]) -> St
         ("tags", entry.tags.iter().map(String::as_str).collect::<Vec<_>>().join(", ")),
         ("named by", format!("node …{}", entry.writer.short())),
         ("root", root.to_string()),
+        ("record", key.unwrap_or_default().to_owned()),
     ];
     fields.retain(|(_, value)| !value.is_empty());
     out::fields(&fields)

@@ -5,6 +5,7 @@ mod describe;
 mod diff;
 mod list;
 mod options;
+mod record;
 mod remove;
 mod restore;
 mod schedule;
@@ -46,6 +47,8 @@ pub(super) enum Command {
     Restore(restore::Args),
     /// Read and check every byte of a snapshot, without writing it
     Verify(verify::Args),
+    /// Put the name and root of a snapshot on the ledger
+    Record(record::Args),
     /// Delete a snapshot, or all of a name
     #[command(alias = "delete")]
     Remove(remove::RemoveArgs),
@@ -63,6 +66,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Diff(args) => diff::run(args, context).await,
         Command::Restore(args) => restore::run(args, context).await,
         Command::Verify(args) => verify::run(args, context).await,
+        Command::Record(args) => record::run(args, context).await,
         Command::Remove(args) => remove::remove(args, context).await,
         Command::Prune(args) => remove::prune(args, context).await,
         Command::Schedule(args) => schedule::run(*args, context).await,

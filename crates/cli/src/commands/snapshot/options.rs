@@ -53,6 +53,9 @@ pub(super) struct PlanOptions {
     /// A word by which to find it; repeat the option for more
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
+    /// Also put its name and root on the ledger, so that you can prove them
+    #[arg(long)]
+    record: bool,
 }
 
 impl PlanOptions {
@@ -81,6 +84,7 @@ impl PlanOptions {
             after,
             durability,
             tag: tags,
+            record,
             ..
         } = self;
         Ok(Plan {
@@ -95,6 +99,7 @@ impl PlanOptions {
             encryption,
             durability,
             tags,
+            record,
             ..Plan::default()
         })
     }

@@ -87,7 +87,11 @@ pub(super) async fn remove(args: RemoveArgs, context: &Context<'_>) -> Result<Ex
         }
         (false, _) => history,
     };
-    name::remove(gone.iter().map(EntryInfo::full_name).collect(), context).await
+    let exit = name::remove(gone.iter().map(EntryInfo::full_name).collect(), context).await?;
+    for entry in &gone {
+        snapshot::record::remove(&node, entry).await?;
+    }
+    Ok(exit)
 }
 
 pub(super) async fn prune(args: PruneArgs, context: &Context<'_>) -> Result<Exit, Failure> {
