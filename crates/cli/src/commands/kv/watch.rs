@@ -1,0 +1,57 @@
+//! `polity kv watch`: prints keys, and then each change.
+
+use super::{Context, read_failure, report};
+use crate::connect;
+use api::{ApiError, kv::KeyInfo};
+use client::{exit::Exit, failure::Failure, kv::Watch, text};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::time::Duration;
+
+const PIPE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// A key, or a text with a slash at its end for all keys below it
+    key: String,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (node, out) = (connect::node(&context.data()?)?, context.out);
+    let mut watch = Watch::new(args.key);
+    let on_outage = |error: &ApiError| {
+        out.print_message(format!("{}; trying again", text::escape(&error.message)));
+    };
+    loop {
+        let changes = tokio::select! {
+            biased;
+            () = stdout_closed() => return Ok(Exit::Success),
+            changes = watch.changes(&node, on_outage) => changes.map_err(read_failure)?,
+        };
+        for info in &changes {
+            out.data(info, || line(info))?;
+            report::warn(out, info);
+        }
+    }
+}
+
+fn line(info: &KeyInfo) -> String {
+    let summary = report::summary(info);
+    if info.version == 0 {
+        return summary;
+    }
+    let value = report::value_line(info.value.as_deref(), info.base64.as_ref(), usize::MAX);
+    format!("{summary}: {value}")
+}
+
+/// Waits until the reader of a pipe has gone, so that `watch | head -n 1` ends without a further change.
+async fn stdout_closed() {
+    let stdout = std::io::stdout();
+    loop {
+        // Errors and hang-ups are reported without being asked for.
+        let mut polled = [PollFd::new(&stdout, PollFlags::empty())];
+        if poll(&mut polled, Some(&Timespec { tv_sec: 0, tv_nsec: 0 })) == Ok(1) {
+            return;
+        }
+        tokio::time::sleep(PIPE_CHECK_INTERVAL).await;
+    }
+}
