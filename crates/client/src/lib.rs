@@ -19,6 +19,7 @@ pub mod fleet;
 pub mod flow;
 pub mod founding;
 pub mod job;
+pub mod kv;
 pub mod ledger;
 pub mod local_time;
 pub mod machine;
