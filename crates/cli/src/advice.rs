@@ -21,6 +21,7 @@ const ABOUT_NODE: &[&str] = &[
     "import",
     "job",
     "key",
+    "kv",
     "ledger",
     "ls",
     "model",
