@@ -23,6 +23,7 @@ mod invite;
 mod job;
 mod job_plan;
 mod key;
+mod kv;
 mod ledger;
 mod ls;
 mod man;
@@ -172,6 +173,9 @@ enum Command {
     /// Give content names that every node knows
     #[command(subcommand)]
     Name(name::Command),
+    /// Share settings, counters, sets and locks between programs
+    #[command(subcommand)]
+    Kv(kv::Command),
     /// Save and restore directories and databases
     #[command(subcommand)]
     Snapshot(snapshot::Command),
@@ -509,6 +513,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Import(args) => block_on(import::run(args, context)),
         Command::Install(args) => install::run(&args, context),
         Command::Name(command) => block_on(name::run(command, context)),
+        Command::Kv(command) => block_on_and_leave(kv::run(command, context)),
         Command::Snapshot(command) => block_on_and_leave(snapshot::run(command, context)),
         Command::Dataset(command) => block_on(dataset::run(command, context)),
         Command::Storage(command) => block_on(storage::run(command, context)),
