@@ -7,6 +7,7 @@ mod datasets;
 mod directory;
 mod flows;
 mod history;
+mod holds;
 mod key_schedule;
 mod machine;
 mod models;
@@ -131,6 +132,8 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
         checks.extend(
             tokio::time::timeout(ANSWER_TIMEOUT, services::checks(&node)).await.unwrap_or_default(),
         );
+        let holds = holds::check(&node);
+        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, holds).await.unwrap_or_default());
         let slurm = slurm::checks(&node);
         checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, slurm).await.unwrap_or_default());
         let tiers = tiers::checks(&node);
