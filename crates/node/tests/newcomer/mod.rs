@@ -5,6 +5,7 @@
 
 mod guides;
 mod interpreters;
+mod kv;
 mod new_user;
 mod page;
 mod scripts;
