@@ -84,6 +84,8 @@ fn a_node_exports_every_metric_of_the_rules_also_without_a_quorum() {
         "snapshot schedule ward ward.csv --at 02:00",
         "storage tier add cold ./cold --key-file cold.key",
         "storage tier list",
+        "kv create run/",
+        "kv set run/limit 0.7",
         "key recovery",
         "key rotate --every 90d",
     ] {
