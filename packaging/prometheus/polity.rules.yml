@@ -262,3 +262,10 @@ groups:
         annotations:
           summary: "The key of the owner cannot be replaced on schedule"
           description: "See why with: polity key schedule"
+      - alert: PolityCommitStuck
+        expr: polity_kv_prepared_seconds > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "An unfinished commit keeps others from using its keys"
+          description: "See why with: polity kv explain"
