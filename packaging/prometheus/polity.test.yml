@@ -518,3 +518,18 @@ tests:
             exp_annotations:
               summary: "The key of the owner cannot be replaced on schedule"
               description: "See why with: polity key schedule"
+
+  - name: PolityCommitStuck
+    interval: 1m
+    input_series:
+      - { series: 'polity_kv_prepared_seconds{instance="healthy"}', values: 1+0x40 }
+      - { series: 'polity_kv_prepared_seconds{instance="faulty"}', values: 0+60x40 }
+    alert_rule_test:
+      - { alertname: PolityCommitStuck, eval_time: 3m }
+      - alertname: PolityCommitStuck
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { instance: faulty, severity: warning }
+            exp_annotations:
+              summary: "An unfinished commit keeps others from using its keys"
+              description: "See why with: polity kv explain"
