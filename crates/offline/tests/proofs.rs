@@ -12,13 +12,14 @@ use offline::{
     verify::{self, Expectation, NetworkPins, ProofCheck},
 };
 use protocol::{
-    Time,
+    Certificate, HandOver, Header, Height, Time,
     catalog::Record,
     kv::Consistency,
     proofs::{
         DataCommitment, Freshness, InvalidProof, KeyProof, LogProof, NameProof, PossessionProof,
         ProofFile, TablePath,
     },
+    validators_digest,
 };
 use serde_json::json;
 use specimens::{CHALLENGE, files, key, key_proof, log_proof, name_proof, network, record};
@@ -294,11 +295,36 @@ fn a_key_is_proven_only_as_the_validators_signed_it() {
             path.answer.challenge = OTHER;
         }
     });
-    forged("another block's", |it| it.header.time = Time(77_000));
+    forged("another block", |it| it.header.time = Time(77_000));
     forged("forged", |it| it.certificate.signatures.clear());
     forged("another set", |it| it.certificate.epoch = 1);
     forged(no_prefix, |it| table(it).prefix = None);
     forged(no_prefix, |it| table(it).prefix.as_mut().unwrap().1 = Consistency::Hybrid);
     refused(key_proof(Consistency::Cluster), no_prefix);
     refused(key_proof(Consistency::Eventual), no_prefix);
+}
+
+#[test]
+fn a_key_is_proven_by_later_validators_and_not_by_those_that_have_handed_over() {
+    let certify = |header: &Header, epoch: u64, node: u8| {
+        let (payload, signatures) = (header.digest(), Vec::new());
+        let mut certificate = Certificate { epoch, view: 9, parent_view: 8, payload, signatures };
+        certificate.signatures.push((0, key(node).sign(&certificate.signing_bytes(network()))));
+        certificate
+    };
+    let report = |proof: &KeyProof| {
+        check(&ProofFile::Key(Box::new(proof.clone())), &answering(CHALLENGE), &pinned())
+    };
+    let mut proof = key_proof(Consistency::Ledger);
+    let validators = vec![key(104).public()];
+    let next = validators_digest(&validators);
+    let header = Header { height: Height(5), next_validators: Some(next), ..proof.header.clone() };
+    let certificate = certify(&header, 0, 101);
+    proof.members.hand_overs.push(HandOver { header, certificate, validators });
+    assert_refused(&report(&proof), "forged", "had handed over");
+    proof.header.validators = next;
+    proof.certificate = certify(&proof.header, 1, 104);
+    assert_eq!(report(&proof).exit(), Exit::Success);
+    proof.members.hand_overs.clear();
+    assert_refused(&report(&proof), "forged", "another set");
 }

@@ -67,7 +67,7 @@ pub async fn remove(node: &Node, entry: &EntryInfo) -> Result<(), Failure> {
 /// # Errors
 /// If the node refuses.
 pub async fn keys_of(node: &Node, entries: &[EntryInfo]) -> Result<Vec<Option<String>>, Failure> {
-    let mut values = BTreeMap::new();
+    let mut values = BTreeMap::<(_, String), Option<String>>::new();
     for owner in entries.iter().map(|entry| entry.owner).collect::<BTreeSet<_>>() {
         let mut after = None;
         loop {

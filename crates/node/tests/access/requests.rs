@@ -142,7 +142,7 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("ChangeAccount", Owner, ""),
     ("GetStatement", Owner, ""),
     ("ProveName", Readers, "?name=notes"),
-    ("ProveKey", Readers, "?key=notes"),
+    ("ProveKey", Readers, "?key=notes/a"),
     ("ProveLog", Owner, ""),
     ("AddDataset", Owner, ""),
     ("ListDatasets", Owner, ""),

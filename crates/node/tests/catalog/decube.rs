@@ -3,7 +3,7 @@
 
 use crate::{
     storage::TestNetwork,
-    test_network::{Node, program},
+    test_network::{Node, program, until},
 };
 use client::data::DataDir;
 use data_encoding::{BASE64, HEXLOWER};
@@ -236,4 +236,24 @@ fn snapshots_are_recorded_in_two_phases_and_proven_until_they_are_removed() {
 
     let (_, refusal) = send(node, "GET /v1/proofs/key?key=.snapshots/db", "");
     assert_eq!(refusal["code"], "refused", "{refusal}");
+}
+
+#[test]
+fn a_stalled_ledger_loses_no_snapshot() {
+    let mut network = TestNetwork::up(2, |_| String::new());
+    let file = network.path("one.tex");
+    std::fs::write(&file, "Chapter 1").unwrap();
+    // The only validator.
+    network.kill(0);
+    let create = ["snapshot", "create", "thesis", file.to_str().unwrap(), "--record"];
+    let stalled = network.polity(1, &create);
+    assert_eq!(stalled.code, Some(123), "{}", stalled.err);
+    assert!(stalled.err.contains("polity snapshot record thesis@"), "{}", stalled.err);
+    network.polity(1, &["snapshot", "verify", "thesis"]).ok();
+    assert!(!network.polity(1, &["snapshot", "list"]).ok().out.contains("recorded"));
+    network.restart(0);
+    until("the record", || {
+        (network.polity(1, &["snapshot", "record", "thesis"]).code == Some(0)).then_some(())
+    });
+    assert!(network.polity(1, &["snapshot", "list"]).ok().out.contains("recorded"));
 }

@@ -118,7 +118,7 @@ pub(crate) fn key_proof(consistency: Consistency) -> KeyProof {
         entry: Some(entry),
         entries: TriePath { branches: vec![children], neighbour: None },
         prefix: Some(("run/".into(), consistency, inclusion)),
-        prefixes_root: merkle::root(&leaves),
+        prefixes_root: merkle::root(leaves),
         rest: Digest([2; 32]),
     };
     let answer =

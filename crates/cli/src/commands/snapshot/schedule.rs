@@ -131,6 +131,7 @@ fn schedule_json(schedule: &Schedule) -> Value {
         "name": schedule.plan.name, "at": at_text(schedule), "keep": schedule.keep.to_string(),
         "next": schedule.next_run(machine::now()), "last_run": schedule.last_run,
         "problem": schedule.problem(machine::now()), "changes": schedule.changes(),
+        "record": schedule.plan.record,
     })
 }
 
@@ -155,6 +156,7 @@ fn schedule_text(schedule: &Schedule) -> String {
         ("next", local_time::format(schedule.next_run(machine::now()))),
         ("last", last.unwrap_or_else(|| "none yet".into())),
     ];
+    fields.extend(schedule.plan.record.then(|| ("record", "on the ledger".to_owned())));
     fields.extend(schedule.problem(machine::now()).map(|problem| ("problem", problem)));
     fields.extend(schedule.changes().into_iter().map(|change| ("changed", change)));
     let notes = run.into_iter().flat_map(|run| &run.notes);
