@@ -12,8 +12,9 @@ use nix::{
         signal::{SigSet, Signal, killpg},
         wait::{Id, WaitPidFlag, WaitStatus, waitid},
     },
-    unistd::{Pid, getpgrp, tcgetpgrp, tcsetpgrp},
+    unistd::{Pid, getpgrp},
 };
+use rustix::termios::{tcgetpgrp, tcsetpgrp};
 use std::{
     fs::File,
     io::{self, Write},
@@ -134,9 +135,10 @@ impl GuardedCommand {
 
     /// Whether the group `from` had the terminal, and `to` has it now.
     fn move_terminal(&self, from: Pid, to: Pid) -> bool {
-        self.terminal
-            .as_ref()
-            .is_some_and(|it| tcgetpgrp(it) == Ok(from) && tcsetpgrp(it, to).is_ok())
+        let to = rustix::process::Pid::from_raw(to.as_raw());
+        let (Some(terminal), Some(to)) = (&self.terminal, to) else { return false };
+        tcgetpgrp(terminal).is_ok_and(|group| group.as_raw_nonzero().get() == from.as_raw())
+            && tcsetpgrp(terminal, to).is_ok()
     }
 }
 

@@ -48,8 +48,8 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     let summary = format!("{}: {count}, {}", text::escape(&set.key), set.guarantee.as_str());
     if is_listing && !out.json {
         out.print_message(summary);
-        let lines: Vec<_> = set.members.iter().map(|it| text::escape(it) + "\n").collect();
-        out.bytes(lines.concat().as_bytes())?;
+        let lines: String = set.members.iter().map(|it| text::escape(it) + "\n").collect();
+        out.bytes(lines.as_bytes())?;
     } else {
         out.data(&set, || summary)?;
     }
