@@ -3,6 +3,7 @@
 # These stay out of __all__, so that `import *` does not replace scikit-learn's `datasets`.
 from . import datasets as datasets
 from . import federated as federated
+from . import kv as kv
 from ._errors import (
     CannotTravelError,
     NodeError,
@@ -16,12 +17,14 @@ from ._job import Job, Verification, verify
 from ._model import Model, model
 from ._result import File, Result
 from ._run import job, run
+from .kv import Keys
 
 __all__ = [
     "CannotTravelError",
     "Executor",
     "File",
     "Job",
+    "Keys",
     "Model",
     "NodeError",
     "PolityError",

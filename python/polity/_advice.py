@@ -11,6 +11,8 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
+from ._kv_errors import NOT_IN_TASKS
+
 # The maximum number of entries that are read from one directory.
 _ENTRIES = 1000
 # Modules of Python's library that need a terminal, a screen or another system.
@@ -41,6 +43,8 @@ class Origin:
         return None
 
     def _module_advice(self, module: str) -> str:
+        if module == "polity":
+            return f"a task cannot reach a node or its live keys; {NOT_IN_TASKS}"
         path = self._find_nearby(module)
         if path:
             return (

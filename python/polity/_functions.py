@@ -22,6 +22,7 @@ from typing import Any
 from . import _attributes, _own_modules, _present, _script, _source
 from ._environment import Environment
 from ._errors import CannotTravelError
+from ._kv_errors import NO_LIVE_KEYS, NOT_IN_TASKS
 from ._parts import NotPlainError, type_name
 from ._values import Writer
 
@@ -484,6 +485,8 @@ class _Message:
         """What `pickle` would store of an object."""
         kind, owner = type(value), self._place.owner
         package = kind.__module__.partition(".")[0]
+        if package == "polity" and kind.__name__ in ("Keys", "Lock", "Watch"):
+            raise CannotTravelError(f"{owner} cannot travel: {NO_LIVE_KEYS}", NOT_IN_TASKS)
         refusal = CannotTravelError(
             f"{owner} is a {type_name(value)}, which cannot travel", _ADVICE
         )

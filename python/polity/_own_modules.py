@@ -14,6 +14,7 @@ from typing import Any
 from . import _script
 from ._environment import INSTALLED_MODULES
 from ._errors import CannotTravelError
+from ._kv_errors import NOT_IN_TASKS
 
 
 class OwnModules:
@@ -139,6 +140,9 @@ def _is_installed(path: Path) -> bool:
 
 
 def _lacking(root: str, owner: str) -> CannotTravelError:
+    if root == "polity":
+        message = f"{owner} needs the module polity, but a task cannot reach a node or its keys"
+        return CannotTravelError(message, NOT_IN_TASKS)
     have = ", ".join(sorted(INSTALLED_MODULES))
     package = importlib.metadata.packages_distributions().get(root, [root])[0]
     return CannotTravelError(

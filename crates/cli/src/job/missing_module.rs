@@ -28,6 +28,11 @@ pub(crate) fn advice(printed: &str, script_dir: &Path, has_requirements: bool) -
     if !is_name || module.is_empty() || module.len() > 100 {
         return None;
     }
+    if module == "polity" {
+        let advice = "A task cannot reach a node or its live keys. Read the key before you start the \
+                      job, and pass the value as an input or an argument.";
+        return Some(advice.into());
+    }
     Some(if let Some(path) = find_nearby(module, script_dir) {
         format!(
             "The module {module} is on this machine, but the script did not get it. Add: --input {}",
@@ -101,6 +106,7 @@ mod tests {
         for module in ["xarray", "secret"] {
             assert!(of(module).unwrap().ends_with("add: --requirements FILE"), "{module}");
         }
+        assert!(of("polity").unwrap().contains("pass the value as an input"));
         assert!(of("_ctypes").unwrap().ends_with("no package can add it."));
         assert!(advice(&printed("zmq"), &script_dir, true).unwrap().contains("was left out"));
         assert_eq!([of("sklearn.cross_validation"), of("../lib/helper")], [None, None]);
