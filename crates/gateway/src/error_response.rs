@@ -26,7 +26,8 @@ impl IntoResponse for ErrorResponse {
     }
 }
 
-pub(crate) fn status(code: Code) -> StatusCode {
+/// The HTTP status of an error with this code.
+pub fn status(code: Code) -> StatusCode {
     match code {
         Code::Malformed | Code::Cut | Code::BadSignature | Code::ContentMismatch => {
             StatusCode::BAD_REQUEST

@@ -36,4 +36,5 @@ mod write_timeout;
 pub use block_server::{BlockServer, BlockSource};
 pub use config::{Config, TlsConfig};
 pub use error::Error;
+pub use error_response::status as http_status;
 pub use server::{ServerHandle, serve, serve_tls, unlisted_routes};

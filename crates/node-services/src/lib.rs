@@ -12,6 +12,7 @@ mod config;
 mod connections;
 mod host;
 mod info;
+mod keys;
 mod leader;
 mod licences;
 mod listeners;
@@ -79,6 +80,7 @@ pub struct Shared {
     connections: AtomicUsize,
     outgoing: wire::OutgoingStreams,
     licences: licences::Licences,
+    key_users: keys::KeyUsers,
 }
 
 impl Deref for Services {
@@ -107,6 +109,7 @@ impl Capability for Services {
         tasks.spawn("the placement of services", services().lead_when_elected(api.clone()));
         tasks.spawn("the addresses of services", services().run_listeners(api.clone()));
         tasks.spawn("the requests about licences", services().serve_holders(api.clone())?);
+        tasks.spawn("the requests about the keys of services", services().serve_keys(api.clone())?);
         tasks.spawn("the counts of licences", services().return_idle_reserves());
         Ok(())
     }
@@ -145,6 +148,7 @@ impl Services {
             connections: AtomicUsize::new(0),
             outgoing: wire::OutgoingStreams::default(),
             licences: licences::Licences::default(),
+            key_users: keys::KeyUsers::default(),
         })))
     }
 

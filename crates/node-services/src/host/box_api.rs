@@ -3,6 +3,7 @@
 
 use super::{
     box_config::Setup,
+    box_keys::KEYS_PATH,
     box_ports::{Ports, Target, node_address},
     egress::Direct,
     http::{self, Body, Refusal},
@@ -195,6 +196,9 @@ impl BoxApi {
                 StatusCode::UNAUTHORIZED,
                 "send 'Authorization: Bearer' with the value of POLITY_TOKEN".into(),
             ));
+        }
+        if request.uri().path().starts_with(KEYS_PATH) {
+            return Ok(self.prepared.answer_about_keys(request).await);
         }
         let answer =
             match (request.method(), &request.uri().path().split('/').collect::<Vec<_>>()[..]) {

@@ -2,6 +2,7 @@
 
 mod box_api;
 mod box_config;
+mod box_keys;
 mod box_ports;
 mod boxed;
 mod calls;

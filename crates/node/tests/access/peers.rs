@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 37] = [
+const STREAMS: [(&str, Audience); 38] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -59,6 +59,7 @@ const STREAMS: [(&str, Audience); 37] = [
     ("/polity/service/1", Members),
     ("/polity/service-connection/1", Members),
     ("/polity/service-published/1", Members),
+    ("/polity/service-keys/1", Members),
     ("/polity/bft-votes/1", Validators),
     ("/polity/bft-certificates/1", Validators),
     ("/polity/bft-resolver/1", Validators),

@@ -8,6 +8,7 @@ mod faults;
 mod gpus;
 mod image_config;
 mod images;
+mod keys;
 mod licences;
 mod packing;
 mod sealed;
