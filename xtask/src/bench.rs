@@ -12,11 +12,14 @@ mod catalog;
 pub(crate) mod cluster;
 mod crowd;
 mod epochs;
+mod etcd;
 mod execution;
 mod figure;
 mod fleet;
 mod idle;
+mod json_client;
 mod junk;
+mod kv;
 mod ledger;
 mod licensed_call;
 pub(crate) mod local_network;
@@ -57,7 +60,7 @@ use std::{path::PathBuf, time::Instant};
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 30] = [
+const BENCHES: [(&str, Bench); 31] = [
     ("scale", scale::run),
     ("crowd", crowd::run),
     ("warm", warm::run),
@@ -86,11 +89,12 @@ const BENCHES: [(&str, Bench); 30] = [
     ("trust", trust::run),
     ("accounts", accounts::run),
     ("cluster", cluster::run),
+    ("kv", kv::run),
     ("size", size::run),
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 17] = [
+const ONLY_IF_NAMED: [&str; 18] = [
     "web",
     "build",
     "programs",
@@ -108,6 +112,7 @@ const ONLY_IF_NAMED: [&str; 17] = [
     "crowd",
     "trust",
     "accounts",
+    "kv",
 ];
 
 #[derive(Debug, PartialEq, Eq)]
