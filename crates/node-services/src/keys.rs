@@ -253,12 +253,11 @@ impl Services {
             let message = "the owner's cluster is changing its leader";
             return Err(ApiError::new(Code::Unavailable, message).next("try again"));
         }
-        let place = Some(HostEpoch { node: host, epoch: request.instance.epoch });
         let is_there = match self.record(&request.service).await {
             Ok(record) => {
-                let mut instances = record.deployments().flat_map(|it| it.instances.values());
-                record.instance_id(request.instance.epoch) == request.instance
-                    && instances.any(|it| it.host == place)
+                let instances = record.deployments().flat_map(|it| it.instances.values());
+                let places = instances.filter_map(|it| it.host);
+                is_placed(request.instance, host, record.instance_id(0), places)
             }
             Err(error) if error.code == Code::NotFound => false,
             Err(error) => return Err(error),
@@ -362,6 +361,18 @@ impl<'a> ServiceKeys<'a> {
     }
 }
 
+/// Whether an instance is on this host. `service` is the id of any instance of the recorded service.
+fn is_placed(
+    instance: InstanceId,
+    host: PublicKey,
+    service: InstanceId,
+    mut places: impl Iterator<Item = HostEpoch>,
+) -> bool {
+    let epoch = instance.epoch;
+    instance == InstanceId { epoch, ..service }
+        && places.any(|it| it == HostEpoch { node: host, epoch })
+}
+
 /// Whether the keys stay within the quota, or at least do not grow. `sizes` has those of the values.
 fn fits(mut sizes: BTreeMap<String, usize>, changes: &[KeyWrite], quota_bytes: usize) -> bool {
     let total = |sizes: &BTreeMap<String, usize>| -> usize {
@@ -394,9 +405,26 @@ fn too_many_requests() -> ApiError {
 
 #[cfg(test)]
 mod tests {
-    use super::{KEY_OVERHEAD_BYTES, fits};
+    use super::{KEY_OVERHEAD_BYTES, fits, is_placed};
     use api::kv::KeyWrite;
+    use identity::PublicKey;
+    use protocol::service::{HostEpoch, InstanceId};
     use std::collections::BTreeMap;
+
+    #[test]
+    fn only_the_present_host_of_an_instance_has_its_keys() {
+        let [owner, host, other] = [1, 2, 3].map(|byte| PublicKey([byte; 32]));
+        let instance = InstanceId { owner, service: 7, epoch: 2 };
+        let check = |claimed: InstanceId, sender: PublicKey| {
+            let places = [HostEpoch { node: host, epoch: 2 }, HostEpoch { node: other, epoch: 3 }];
+            is_placed(claimed, sender, InstanceId { epoch: 0, ..instance }, places.into_iter())
+        };
+        assert!(check(instance, host));
+        assert!(!check(instance, other), "the host of another instance");
+        assert!(!check(InstanceId { epoch: 1, ..instance }, host), "an instance that has moved");
+        assert!(!check(InstanceId { service: 6, ..instance }, host), "a removed service");
+        assert!(!check(InstanceId { owner: other, ..instance }, host), "another owner's service");
+    }
 
     #[test]
     fn a_write_fits_if_it_stays_within_the_quota_or_adds_nothing() {
