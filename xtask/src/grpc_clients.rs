@@ -13,9 +13,13 @@ const REQUIREMENTS: &str = "crates/node/tests/grpc/requirements.txt";
 /// The package of conda-forge. Debian has none.
 const GRPCURL: &str = "grpcurl=1.9.3";
 
-pub(crate) fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+pub(crate) fn install_grpcio(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let versions = fs::read_to_string(project.root.join(REQUIREMENTS)).context(REQUIREMENTS)?;
     python_package::environment(steps, &project.target.join("grpc-python"), &versions)?;
+    Ok(())
+}
+
+pub(crate) fn install_grpcurl(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let directory = project.target.join("grpcurl");
     install_once(&directory, GRPCURL, || {
         let (cache, prefix) = (directory.join("cache"), directory.join("conda"));
@@ -29,7 +33,7 @@ pub(crate) fn set_up(project: &Project, steps: &mut Steps) -> anyhow::Result<()>
             let path = env::var_os("PATH").unwrap_or_default();
             let mut programs = env::split_paths(&path).map(|directory| directory.join("grpcurl"));
             programs.find(|program| program.is_file()).context(
-                "the tests need grpcurl. Install it, or micromamba, which gets it from conda-forge",
+                "these tests need grpcurl. Install it, or micromamba, which gets it from conda-forge",
             )?
         };
         fs::create_dir(directory.join("bin"))?;

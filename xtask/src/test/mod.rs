@@ -19,9 +19,9 @@ use std::{collections::BTreeSet, process::Command, thread};
 use tools::{Environment, Tool};
 
 const USAGE: &str = "usage: cargo xtask test [--quick | --peers | NAME…]";
-/// Substrings of the names of the comparisons with outside programs that take over 30 s each. They
-/// run only with `--peers`, or when they are selected by name.
-const LONG_PEER_TESTS: &[&str] = &["helia::content_is_exchanged_over_"];
+/// Substrings of the names of the comparisons with outside programs that take over 30 s each, or
+/// whose program Debian lacks. They run only with `--peers`, or when they are selected by name.
+const PEER_TESTS: &[&str] = &["helia::content_is_exchanged_over_", "::grpcurl_"];
 /// The test program with the tests of whole nodes.
 const WHOLE_NODES: &str = "processes";
 
@@ -70,7 +70,7 @@ fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let tests = |steps: &mut Steps| {
         let programs = ["--lib", "--bins", "--test *"].map(String::from).into();
         let build = Build { options: LINTED.into(), programs };
-        test_rust(steps, &build, &environment, &without_long_peer_tests())?;
+        test_rust(steps, &build, &environment, &without_peer_tests())?;
         steps.side_by_side(
             |steps| {
                 web.test(project, steps, &environment)?;
@@ -99,7 +99,7 @@ fn run_quick(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         Ok(environment)
     })?;
     steps.side_by_side(
-        |steps| test_rust(steps, &build, &environment, &without_long_peer_tests()),
+        |steps| test_rust(steps, &build, &environment, &without_peer_tests()),
         Priority::Lowest,
         |steps| run_other_checks(project, steps),
     )
@@ -107,11 +107,11 @@ fn run_quick(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
 
 /// These tests move much data, so they use the build of [`run_all`], which is partly optimised.
 fn run_peers(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
-    let needed = Selection::of(project, LONG_PEER_TESTS)?.tools;
+    let needed = Selection::of(project, PEER_TESTS)?.tools;
     let environment = tools::set_up(project, steps, needed)?;
     let build =
         Build { options: LINTED.into(), programs: [format!("--test {WHOLE_NODES}")].into() };
-    test_rust(steps, &build, &environment, LONG_PEER_TESTS)
+    test_rust(steps, &build, &environment, PEER_TESTS)
 }
 
 /// Runs the Rust tests whose names contain one of `names`, and builds only their programs.
@@ -138,8 +138,8 @@ fn run_other_checks(project: &Project, steps: &mut Steps) -> anyhow::Result<()> 
     steps.run("examples in the documentation", &mut examples)
 }
 
-fn without_long_peer_tests() -> Vec<&'static str> {
-    LONG_PEER_TESTS.iter().flat_map(|name| ["--skip", name]).collect()
+fn without_peer_tests() -> Vec<&'static str> {
+    PEER_TESTS.iter().flat_map(|name| ["--skip", name]).collect()
 }
 
 /// Builds and runs test programs. `filters` are their arguments.

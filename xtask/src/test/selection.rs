@@ -13,13 +13,14 @@ const NEEDS: &[(&str, &[Tool])] = &[
     ("execution/examples/", &[Tool::Guests]),
     ("native/", &[Tool::Namespaces]),
     ("polity/processes/", &[Tool::Namespaces, Tool::Servers, Tool::Interpreters]),
-    ("polity/processes/access::grpc::", &[Tool::GrpcClients]),
+    ("polity/processes/access::grpc::grpcio_", &[Tool::Grpcio]),
+    ("polity/processes/access::grpc::grpcurl_", &[Tool::Grpcurl]),
     ("polity/processes/background_node::", &[Tool::Guests]),
     ("polity/processes/catalog::model_programs::", &[Tool::Models]),
     ("polity/processes/edge::", &[Tool::PythonTools]),
     ("polity/processes/helia::", &[Tool::Helia]),
     ("polity/processes/newcomer::", &[Tool::Guests]),
-    ("polity/processes/newcomer::guides::grpcurl_", &[Tool::GrpcClients]),
+    ("polity/processes/newcomer::guides::grpcurl_", &[Tool::Grpcio, Tool::Grpcurl]),
     ("tpm/swtpm/", &[Tool::Servers]),
 ];
 
@@ -77,7 +78,7 @@ fn full_name(member: &Member, program: &Target, test: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::{NEEDS, Project, Selection, Tool, full_name, names};
-    use crate::test::LONG_PEER_TESTS;
+    use crate::test::PEER_TESTS;
 
     fn select(texts: &[&str]) -> anyhow::Result<Selection> {
         Selection::of(&Project::find()?, texts)
@@ -93,9 +94,9 @@ mod tests {
         assert_eq!(lines(&own), ["--locked --package xtask --all-features --bin xtask"]);
         assert!(own.tools.is_empty());
 
-        let peers = select(LONG_PEER_TESTS)?;
+        let peers = select(PEER_TESTS)?;
         assert_eq!(lines(&peers), ["--locked --package polity --all-features --test processes"]);
-        assert!(peers.tools.contains(&Tool::Helia) && !peers.tools.contains(&Tool::Guests));
+        assert!(peers.tools.contains(&Tool::Helia) && !peers.tools.contains(&Tool::Models));
         Ok(())
     }
 

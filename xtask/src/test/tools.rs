@@ -18,8 +18,9 @@ pub(super) enum Tool {
     /// The example programs, and the compilers that the pages in `docs/guests` use.
     Guests,
     Helia,
-    /// grpcurl, and Python's grpcio.
-    GrpcClients,
+    Grpcio,
+    /// Debian has none, so only the tests of `--peers` use it.
+    Grpcurl,
     /// The Python that runs the client of edge devices.
     PythonTools,
     /// The small CPython and QuickJS-ng.
@@ -29,13 +30,14 @@ pub(super) enum Tool {
 }
 
 impl Tool {
+    /// What a run without options needs.
     pub(super) const ALL: [Self; 9] = [
         Self::Namespaces,
         Self::Servers,
         Self::S3Server,
         Self::Guests,
         Self::Helia,
-        Self::GrpcClients,
+        Self::Grpcio,
         Self::PythonTools,
         Self::Interpreters,
         Self::Models,
@@ -64,7 +66,8 @@ pub(super) fn set_up(
                 guests::build_c(project, steps, &compiler)?;
                 guest_tools::set_up(project, steps, &compiler)?;
             }
-            Tool::GrpcClients => grpc_clients::set_up(project, steps)?,
+            Tool::Grpcio => grpc_clients::install_grpcio(project, steps)?,
+            Tool::Grpcurl => grpc_clients::install_grpcurl(project, steps)?,
             Tool::Helia => helia::set_up(project, steps)?,
             Tool::Models => drop(models::build(project, steps)?),
             Tool::PythonTools => drop(python_package::install(project, steps)?),

@@ -137,8 +137,8 @@ def check_rights(channel: Any, job: str, program: str) -> None:
     assert failure(lambda: files.GetFile(wasm, metadata=GUEST)).startswith("NOT_FOUND")
 
 
-def check_streams(channel: Any, program: str) -> str:
-    """Follows a standing order, which does not end by itself, and returns its id."""
+def check_streams(channel: Any, program: str) -> None:
+    """Follows a standing order, which does not end by itself."""
     jobs = rpc.JobsStub(channel)
     order = pb.OrderJobRequest(program=program, kind=pb.JOB_KIND_STANDING)
     watch = pb.WatchJobRequest(job=jobs.OrderJob(order, metadata=OWNER).job)
@@ -152,7 +152,6 @@ def check_streams(channel: Any, program: str) -> str:
     expect("RESOURCE_EXHAUSTED busy", lambda: next(jobs.WatchJob(watch, metadata=holder)))
     for stream in streams:
         stream.cancel()
-    return str(watch.job)
 
 
 def main() -> None:
@@ -167,7 +166,7 @@ def main() -> None:
         use_files_and_names(channel)
         use_keys(channel)
         check_rights(channel, job, program)
-        print(check_streams(channel, program))
+        check_streams(channel, program)
 
 
 if __name__ == "__main__":
