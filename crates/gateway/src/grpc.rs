@@ -18,6 +18,7 @@ use grpc_endpoint::{Chunks, Endpoint, Rest, RestRequest};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use std::{convert::Infallible, future::pending, sync::Arc};
+use tokio::sync::watch;
 
 /// The metadata of a call that its REST requests carry.
 const PASSED: [HeaderName; 4] = [
@@ -35,8 +36,13 @@ pub(crate) struct Grpc {
 }
 
 impl Grpc {
-    /// Answers a request of HTTP/2.
-    pub(crate) async fn answer(&self, mut request: Request, peer: PeerAddr) -> Response {
+    /// Answers a request of HTTP/2. `calls` counts those of its connection that have a valid token.
+    pub(crate) async fn answer(
+        &self,
+        mut request: Request,
+        peer: PeerAddr,
+        calls: watch::Sender<usize>,
+    ) -> Response {
         let media = crate::body::media_type(&request);
         if !matches!(media.as_str(), "application/grpc" | "application/grpc+proto") {
             let error = ApiError::new(Code::Unsupported, "this node uses HTTP/2 only for gRPC");
@@ -50,21 +56,28 @@ impl Grpc {
         }
         request.extensions_mut().insert(peer);
         let admitted = match self.access.admit_call(&request) {
-            Ok(Some(admitted)) => Ok(Some(self.rest_for(admitted, request.headers(), peer))),
+            Ok(Some(admitted)) => Ok(Some(self.rest_for(admitted, request.headers(), peer, calls))),
             Ok(None) => Ok(None),
             Err(refusal) => Err(refusal),
         };
         self.endpoint.answer(request, admitted).await.map(Body::new)
     }
 
-    fn rest_for(&self, admitted: Admitted, metadata: &HeaderMap, peer: PeerAddr) -> Arc<dyn Rest> {
+    fn rest_for(
+        &self,
+        admitted: Admitted,
+        metadata: &HeaderMap,
+        peer: PeerAddr,
+        calls: watch::Sender<usize>,
+    ) -> Arc<dyn Rest> {
         let mut headers = HeaderMap::new();
         for name in PASSED {
             headers.extend(metadata.get(&name).map(|value| (name, value.clone())));
         }
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(path::JSON));
         let Admitted { caller, lease } = admitted;
-        Arc::new(RoutedCall { router: self.router.clone(), headers, peer, caller, lease })
+        calls.send_modify(|count| *count += 1);
+        Arc::new(RoutedCall { router: self.router.clone(), headers, peer, caller, lease, calls })
     }
 }
 
@@ -74,6 +87,13 @@ struct RoutedCall {
     peer: PeerAddr,
     caller: Caller,
     lease: Option<Lease>,
+    calls: watch::Sender<usize>,
+}
+
+impl Drop for RoutedCall {
+    fn drop(&mut self) {
+        self.calls.send_modify(|count| *count -= 1);
+    }
 }
 
 impl RoutedCall {

@@ -61,18 +61,19 @@ impl<S: AsyncRead + Unpin> Peeked<S> {
     }
 }
 
-/// Answers calls until the client leaves, or has had none under way for a while.
+/// Answers calls until the client leaves, or has had none with a token under way for a while. Other
+/// calls do not count, because anybody can watch the health for ever.
 pub(crate) async fn serve<S>(stream: S, grpc: Arc<Grpc>, peer: PeerAddr, limits: ConnectionLimits)
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let service = service_fn(move |request: Request<Incoming>| {
-        let grpc = grpc.clone();
-        async move { Ok::<_, Infallible>(grpc.answer(request.map(complete_body), peer).await) }
-            .boxed()
-    });
     let (count, mut calls) = watch::channel(0);
-    let connection = Builder::new(CallTasks(count))
+    let tasks = CallTasks(count.clone());
+    let service = service_fn(move |request: Request<Incoming>| {
+        let (grpc, count, request) = (grpc.clone(), count.clone(), request.map(complete_body));
+        async move { Ok::<_, Infallible>(grpc.answer(request, peer, count).await) }.boxed()
+    });
+    let connection = Builder::new(tasks)
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL.min(limits.write_timeout))
         .keep_alive_timeout(limits.write_timeout)
@@ -123,17 +124,16 @@ async fn idle_for(calls: &mut watch::Receiver<usize>, limit: Duration) {
     {}
 }
 
-/// Runs and counts the calls of a connection. They end when the connection is dropped.
+/// Runs the calls of a connection. They end when the connection is dropped.
 #[derive(Clone)]
 struct CallTasks(watch::Sender<usize>);
 
 impl<F: Future<Output = ()> + Send + 'static> Executor<F> for CallTasks {
     fn execute(&self, call: F) {
         let calls = self.0.clone();
-        calls.send_modify(|count| *count += 1);
         tokio::spawn(async move {
             tokio::select! {
-                () = call => calls.send_modify(|count| *count -= 1),
+                () = call => {}
                 () = calls.closed() => {}
             }
         });

@@ -149,3 +149,15 @@ async fn an_idle_connection_is_closed_and_a_busy_one_ends_with_the_server() {
     server.stop.take().unwrap().send(()).unwrap();
     assert!(body.collect().await.is_err());
 }
+
+#[tokio::test]
+async fn a_call_without_a_token_does_not_keep_its_connection_open() {
+    let config = Config { head_ms: 1_000, unread_ms: 2_000, ..Config::default() };
+    let server = TestServer::start_with(config, false).await;
+    let mut open = server.running.connections();
+    let (mut sender, _connection) = connect(&server).await;
+    let watch = empty_message("http://localhost/grpc.health.v1.Health/Watch", "");
+    let body = sender.send_request(watch).await.unwrap().into_body();
+    open.wait_for(|count| *count == 0).await.unwrap();
+    assert!(body.collect().await.is_err());
+}
