@@ -12,8 +12,11 @@ use api::{
         list::{AcquireLock, ReleaseLock, RenewLock},
     },
 };
-use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use std::time::{Duration, SystemTime};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+
+/// How long a renewal may take after the wall clock has jumped past the lease.
+const WAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
 pub struct LockOptions {
@@ -33,6 +36,8 @@ pub struct HeldLock {
     lease: Duration,
     /// When the last successful request for a lease was sent.
     renewed: Instant,
+    /// The same moment by the wall clock, which also runs while the machine is suspended.
+    pub(super) renewed_wall: SystemTime,
 }
 
 impl HeldLock {
@@ -76,8 +81,8 @@ impl HeldLock {
     ) -> Result<Self, ApiError> {
         let (key, holder, lease) = (options.key.clone(), options.holder.clone(), options.lease);
         let request = AcquireLock { key, holder, lease_ms: Some(text::as_ms(lease)), wait_ms };
-        let renewed = Instant::now();
-        let mut lock = Self { info: call(node, request).await?, lease, renewed };
+        let (renewed, renewed_wall) = (Instant::now(), SystemTime::now());
+        let mut lock = Self { info: call(node, request).await?, lease, renewed, renewed_wall };
         // After a wait, the holder cannot tell when the lease began.
         if renewed.elapsed() > lease / 4 {
             lock.renew(node).await?;
@@ -95,38 +100,64 @@ impl HeldLock {
 
     /// Until then nobody else can have the lock. The last tenth of the lease is a margin for clocks.
     pub fn safe_until(&self) -> Instant {
-        self.renewed + self.lease * 9 / 10
+        let span = self.lease * 9 / 10;
+        let left = span.saturating_sub(self.renewed_wall.elapsed().unwrap_or_default());
+        (self.renewed + span).min(Instant::now() + left)
     }
 
     /// Renews the lease whenever a quarter has passed. Returns only if the lock is lost, or three
     /// quarters have passed without a renewal. The guarded work must then end by [`Self::safe_until`].
     pub async fn keep(&mut self, node: &dyn RequestHandler) -> ApiError {
         loop {
-            sleep_until(self.renewed + self.lease / 4).await;
-            let deadline = self.renewed + self.lease * 3 / 4;
-            let mut cause = ApiError::new(Code::Unavailable, "the node did not answer in time");
-            loop {
-                if Instant::now() >= deadline {
-                    return cause;
-                }
-                match timeout_at(deadline, self.renew(node)).await {
-                    Ok(Ok(())) => break,
-                    Ok(Err(error)) if is_temporary(&error) || error.code == Code::Held => {
-                        cause = error;
-                    }
-                    Ok(Err(error)) => return error,
-                    Err(_) => return cause,
-                }
-                sleep_until(deadline.min(Instant::now() + RETRY_PAUSE)).await;
+            let overslept = sleep_until_wall(self.renewed_wall + self.lease * 4 / 5);
+            let in_time = tokio::select! {
+                biased;
+                () = overslept => None,
+                result = self.renew_when_due(node) => Some(result),
+            };
+            let result = match in_time {
+                Some(result) => result,
+                None => self.renew_after_wake(node).await,
+            };
+            if let Err(cause) = result {
+                return cause;
             }
         }
+    }
+
+    async fn renew_when_due(&mut self, node: &dyn RequestHandler) -> Result<(), ApiError> {
+        sleep_until(self.renewed + self.lease / 4).await;
+        let deadline = self.renewed + self.lease * 3 / 4;
+        let mut cause = ApiError::new(Code::Unavailable, "the node did not answer in time");
+        while Instant::now() < deadline {
+            match timeout_at(deadline, self.renew(node)).await {
+                Ok(Err(error)) if is_temporary(&error) || error.code == Code::Held => cause = error,
+                Ok(result) => return result,
+                Err(_) => break,
+            }
+            sleep_until(deadline.min(Instant::now() + RETRY_PAUSE)).await;
+        }
+        Err(cause)
+    }
+
+    /// Tries once, because somebody may only have set the clock.
+    async fn renew_after_wake(&mut self, node: &dyn RequestHandler) -> Result<(), ApiError> {
+        let patience = WAKE_TIMEOUT.min(self.lease / 10);
+        if matches!(timeout(patience, self.renew(node)).await, Ok(Ok(()))) {
+            return Ok(());
+        }
+        Err(ApiError::new(
+            Code::LockLost,
+            "its lease passed while this machine or program was suspended",
+        ))
     }
 
     async fn renew(&mut self, node: &dyn RequestHandler) -> Result<(), ApiError> {
         let (key, fence, sent) = (self.info.key.clone(), self.info.fence, Instant::now());
         let request = RenewLock { key, fence, lease_ms: Some(text::as_ms(self.lease)) };
+        let sent_wall = SystemTime::now();
         self.info = call(node, request).await?;
-        self.renewed = sent;
+        (self.renewed, self.renewed_wall) = (sent, sent_wall);
         Ok(())
     }
 
@@ -135,5 +166,12 @@ impl HeldLock {
         let request = ReleaseLock { key: self.info.key, fence: self.info.fence };
         let answer = timeout_at(self.renewed + self.lease, call(node, request)).await;
         answer.map_err(|_| ApiError::new(Code::Unavailable, "the node did not answer in time"))?
+    }
+}
+
+/// Timers stop while the machine is suspended, so this polls.
+async fn sleep_until_wall(time: SystemTime) {
+    while SystemTime::now() < time {
+        sleep(RETRY_PAUSE).await;
     }
 }

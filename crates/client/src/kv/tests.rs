@@ -63,6 +63,19 @@ async fn a_holder_outlasts_an_outage_and_gives_up_before_its_lease_ends() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn after_a_suspension_a_lock_is_renewed_at_once_or_lost() {
+    for (answer, expected) in
+        [(lease(), Code::Unavailable), (error(Code::Unreachable), Code::LockLost)]
+    {
+        let node = scripted(vec![lease(), answer]);
+        let mut lock = HeldLock::acquire(&node, &options(None), |_| {}).await.unwrap();
+        lock.renewed_wall -= Duration::from_secs(3_600);
+        assert_eq!(lock.safe_until(), Instant::now());
+        assert_eq!(lock.keep(&node).await.code, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_held_or_lost_lock_is_reported() {
     let node = scripted(vec![error(Code::Held), lease(), error(Code::LockLost)]);
     let options = options(Some(Duration::ZERO));
